@@ -69,12 +69,12 @@ export function tickLeader(core: RaftCore): void {
 
 /** Thesis §6.2: a leader that has heard from no quorum for an election timeout steps down, so that its clients go elsewhere. */
 function checkQuorum(core: RaftCore): void {
-  if (!core.tracker.isQuorumActive(core.log.lastIndex)) {
+  if (!core.tracker.isQuorumActive()) {
     core.options.trace?.({ kind: 'quorum-inactive', term: core.term })
     becomeFollower(core, core.term, NO_REPLICA)
   }
   const { ids, all } = core.tracker
   for (let i = 0; i < ids.length; i++) {
-    if (ids[i] !== core.id) (all[i] as Progress).checked()
+    if (ids[i] !== core.id) (all[i] as Progress).checked(core.log.lastIndex)
   }
 }

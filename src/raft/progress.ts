@@ -25,6 +25,8 @@ export class Progress {
   recentlyActive = true
   /** Heard from between the last such check and the one before it. */
   #activeBefore = false
+  /** The leader's last index at that check: it has had a whole election timeout to acknowledge so much by the next one. */
+  #dueIndex = 0
   /** Index of the snapshot it was sent; 0 outside of state `snapshot`. */
   pendingSnapshotIndex = 0
   /** Commit index that it was sent last; lowered when that message may be lost. */
@@ -53,6 +55,7 @@ export class Progress {
     this.nextIndex = lastIndex + 1
     this.recentlyActive = false
     this.#activeBefore = false
+    this.#dueIndex = lastIndex + 1
     this.heardOrder = 0
     this.sentCommitIndex = 0
     this.confirmedReadId = 0
@@ -63,9 +66,15 @@ export class Progress {
   }
 
   /** A check for an active quorum begins to count anew. */
-  checked(): void {
+  checked(lastIndex: number): void {
+    this.#dueIndex = lastIndex
     this.#activeBefore = this.recentlyActive
     this.recentlyActive = false
+  }
+
+  /** Whether it counts in a check for an active quorum. One that watches has nothing to say unless it owes an acknowledgement. */
+  get isActive(): boolean {
+    return this.recentlyActive || (this.isWatching && this.matchIndex >= this.#dueIndex)
   }
 
   /** Heard from within the last one or two election timeouts, or watching, which needs no heartbeats. */

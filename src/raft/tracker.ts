@@ -122,14 +122,8 @@ export class Tracker {
   }
 
   /** Whether a quorum supports this leader, or was heard from since the last check (`Progress.checked`). */
-  isQuorumActive(lastIndex: number): boolean {
-    const active = (id: ReplicaId) => {
-      const progress = this.#byId.get(id)
-      if (progress === undefined) return false
-      // One that watches is silent only while it lacks nothing.
-      return progress.recentlyActive || (progress.isWatching && progress.matchIndex === lastIndex)
-    }
-    return this.#outcome((id) => active(id)) === 'won'
+  isQuorumActive(): boolean {
+    return this.#outcome((id) => this.#byId.get(id)?.isActive === true) === 'won'
   }
 
   tally(votes: ReadonlyMap<ReplicaId, boolean>): VoteTally {

@@ -232,3 +232,25 @@ test('a leader whose members watch steps down when none of them acknowledges wha
   node.tick(3 * ELECTION_TICKS)
   assert.equal(node.raft.isLeader, false)
 })
+
+/** A leader that has served only reads for a while, so that its members had nothing to answer; `ticks` into an election timeout. */
+function quietLeader(ticks: number): TestNode {
+  const node = new TestNode(OPTIONS).lead(2, 3)
+  node.raft.setWatching(2, true)
+  node.raft.setWatching(3, true)
+  node.tick(3 * ELECTION_TICKS + ticks)
+  node.drain()
+  return node
+}
+
+test('a write that is on its way when the quorum is checked does not depose a quiet leader', () => {
+  for (let ticks = 0; ticks < ELECTION_TICKS; ticks++) {
+    const node = quietLeader(ticks)
+    node.propose('one')
+    node.drain()
+    node.tick(ELECTION_TICKS)
+    assert.equal(node.raft.role, 'leader', `members get a whole election timeout to answer, from tick ${ticks} too`)
+    node.tick(ELECTION_TICKS)
+    assert.equal(node.raft.isLeader, false, 'but no more than two')
+  }
+})

@@ -5,6 +5,14 @@ const AREA = 'liveness'
 
 export const LIVENESS_MUTANTS: readonly Mutant[] = [
   {
+    id: 'count a watching member that acknowledges nothing',
+    area: 'liveness',
+    file: 'src/raft/progress.ts',
+    before: '(this.isWatching && this.matchIndex >= this.#dueIndex)',
+    after: 'this.isWatching',
+    breaks: 'a leader that cannot commit steps down',
+  },
+  {
     id: 'vote in spite of a promise',
     area: AREA,
     file: 'src/raft/step.ts',
