@@ -6,7 +6,7 @@
 import { assert, type Clock, EMPTY_BYTES, extended, isSideRow } from '../base/index.ts'
 import { Chain } from './chain.ts'
 import type { DamageNotes } from './damage-notes.ts'
-import { ALL_DUE_ROWS, dueOf, dueRowKey } from './data-keys.ts'
+import { ALL_DUE_ROWS, dueOf, dueRowKey, USER_KEYS_END } from './data-keys.ts'
 import {
   type DamagedGroup,
   type DataKey,
@@ -43,6 +43,7 @@ import type { OverlayGeneration } from './overlay-generation.ts'
 import { captureOverlay, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
 import { RangeCompactor } from './range-compactor.ts'
+import { ReadCache } from './read-cache.ts'
 import type { SealedKvStore } from './sealed-kv-store.ts'
 import { SideRowFilter } from './side-row-filter.ts'
 import { SizeSurvey } from './size-survey.ts'
@@ -75,6 +76,7 @@ export class OverlayDataStore implements DataStore {
   readonly #parts: OverlayDataStoreParts
   readonly #kv: SealedKvStore
   readonly #overlay = new Overlay()
+  readonly #readCache = new ReadCache()
   readonly #sideRows: SideRowFilter
   readonly #survey: SizeSurvey
   readonly #compactor: RangeCompactor
@@ -114,7 +116,8 @@ export class OverlayDataStore implements DataStore {
   peek(key: DataKey): Uint8Array | null | undefined {
     const pending = this.#overlay.pending(key)
     if (pending !== undefined) return pending
-    return isSideRow(key) && this.#lacks(key) ? null : this.#overlay.flushed(key)
+    if (isSideRow(key) && this.#lacks(key)) return null
+    return this.#readCache.get(key) ?? this.#overlay.flushed(key)
   }
 
   /** Whether it is known without asking the engine that it does not have this side row. */
@@ -134,7 +137,7 @@ export class OverlayDataStore implements DataStore {
       const key = keys[i] as DataKey
       const value = this.peek(key)
       if (value === undefined) {
-        missing.push(engineKey(key))
+        missing.push(key)
         positions.push(i)
       } else {
         values[i] = value ?? undefined
@@ -149,8 +152,16 @@ export class OverlayDataStore implements DataStore {
     missing: readonly DataKey[],
     positions: readonly number[],
   ): Promise<(Uint8Array | undefined)[]> {
-    const read = await this.#kv.getMany(missing)
-    for (let i = 0; i < positions.length; i++) values[positions[i] as number] = read[i]
+    const { version } = this.#readCache
+    // A range that is being installed or destroyed changes without a flush.
+    const isSteady = this.#busy.size === 0
+    const read = await this.#kv.getMany(missing.map(engineKey))
+    for (let i = 0; i < positions.length; i++) {
+      const key = missing[i] as DataKey
+      const value = read[i]
+      values[positions[i] as number] = value
+      if (isSteady && value !== undefined && key < USER_KEYS_END) this.#readCache.offer(version, key, value)
+    }
     return values
   }
 
@@ -197,7 +208,7 @@ export class OverlayDataStore implements DataStore {
 
   setState(group: GroupId, state: Uint8Array): void {
     this.#refuseBusy(group)
-    assert(!this.#damaged.has(group), `group ${group} is damaged and must be installed or destroyed first`)
+    if (this.#damaged.has(group)) assert(false, `group ${group} is damaged and must be installed or destroyed first`)
     this.#overlay.setState(group, state)
     this.#states.set(group, state)
   }
@@ -285,6 +296,7 @@ export class OverlayDataStore implements DataStore {
       throw this.#fail(error, 'flush')
     }
     for (const [group, state] of frozen.states) this.#durableStates.set(group, state)
+    this.#readCache.invalidate(frozen.entries.keys())
     this.#overlay.thaw()
     this.#flushing = undefined
   }
@@ -452,6 +464,7 @@ export class OverlayDataStore implements DataStore {
     this.#refuseBusy(group)
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     this.#busy.add(group)
+    this.#readCache.clear()
     const work = run().finally(() => {
       this.#busy.delete(group)
       this.#work.delete(work)
@@ -471,7 +484,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   #refuseBusy(group: GroupId): void {
-    assert(!this.#busy.has(group), `group ${group} is being installed or destroyed`)
+    if (this.#busy.has(group)) assert(false, `group ${group} is being installed or destroyed`)
   }
 
   #fail(error: unknown, doing: string): DataStoreError {
