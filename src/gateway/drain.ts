@@ -6,7 +6,6 @@
  */
 import type { Server } from 'node:http'
 import { Server as NetServer } from 'node:net'
-import type { Duplex } from 'node:stream'
 import type { Clock } from '../base/index.ts'
 import type { ExchangeSet } from './exchange-set.ts'
 import type { GatewayLimits } from './options.ts'
@@ -21,22 +20,20 @@ const FLUSH_MS = 50
 export interface Draining {
   readonly server: Server
   readonly set: ExchangeSet
-  /** Connections that have not brought a request yet, which Node does not count as idle. */
-  readonly unused: ReadonlySet<Duplex>
+  readonly connections: Pick<Server, 'closeIdleConnections' | 'closeAllConnections'>
   readonly clock: Clock
   readonly limits: GatewayLimits
 }
 
 /** Resolves when no connection is left, after `drainMsMax` at the latest. From before it begins, every answer must say that its connection ends. */
-export async function drain({ server, set, unused, clock, limits }: Draining): Promise<void> {
+export async function drain({ server, set, connections, clock, limits }: Draining): Promise<void> {
   await takeBacklog(server, clock)
   const ended = stopListening(server)
-  const impatience = clock.after(limits.drainMsMax, () => server.closeAllConnections())
+  const impatience = clock.after(limits.drainMsMax, () => connections.closeAllConnections())
   await Promise.race([ended, silence(set, clock, limits)])
-  server.closeIdleConnections()
-  for (const socket of unused) if (!hasBegun(socket)) socket.destroy()
+  connections.closeIdleConnections()
   await Promise.race([ended, carriedAway(set, clock)])
-  server.closeAllConnections()
+  connections.closeAllConnections()
   await ended
   // Node's own end of the server, which also stops its timer.
   server.close()
@@ -97,11 +94,6 @@ async function carriedAway(set: ExchangeSet, clock: Clock): Promise<void> {
 /** Resolves when no answer waits for its reader; those who do not read lose their connection after a while. */
 async function unreadGone(set: ExchangeSet, clock: Clock): Promise<void> {
   while (set.unread.bytes > 0) await pause(clock, FLUSH_MS)
-}
-
-/** A part of the first request's head is here. */
-function hasBegun(socket: Duplex): boolean {
-  return 'bytesRead' in socket && typeof socket.bytesRead === 'number' && socket.bytesRead > 0
 }
 
 /** Whatever had arrived when this was called has been read when it resolves. */

@@ -86,7 +86,7 @@ export class ExchangeSet {
 
   /** The requests of a connection that are not answered yet, oldest first. Looks at all of them: for rare occasions. */
   openOn(socket: Duplex): Exchange[] {
-    const isOn = (exchange: Exchange): boolean => exchange.isOn(socket)
+    const isOn = (exchange: Exchange): boolean => exchange.carrier.socket === socket
     const open = [...this.#open.filter(isOn), ...this.#streaming.filter(isOn)]
     return open.sort((left, right) => left.number - right.number)
   }

@@ -1,15 +1,15 @@
 /**
- * One HTTP request and its response. Reads and writes Node's HTTP objects directly, because creating a Request and a Response object for each operation would cost
+ * One HTTP request and its response. Reads and writes through its carrier, because creating a Request and a Response object for each operation would cost
  * more than the operation. Handlers see HTTP only through this class. Only the first response is sent: when the deadline has already answered, what the handler
  * sends later is ignored.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Duplex, Writable } from 'node:stream'
-import { AssertionFailure, Cancellation, type CancelSignal, utf8Encode } from '../base/index.ts'
+import { validateHeaderValue } from 'node:http'
+import { AssertionFailure, Cancellation, type CancelSignal, present } from '../base/index.ts'
 import { ERROR_TABLE, type ErrorValue, FlotillaError, internal } from '../protocol/index.ts'
 import type { CallAccount, CallWitness, Served } from '../router/index.ts'
 import type { Grant } from './access.ts'
-import { type BodySink, collectBody, NO_BODY } from './body.ts'
+import { type BodySink, NO_BODY } from './body.ts'
+import type { Carrier, ResponseStream } from './carrier.ts'
 import { refusal } from './failures.ts'
 import { jsonText } from './json-text.ts'
 import type { LoadLimiter } from './load-limiter.ts'
@@ -20,8 +20,7 @@ import { beginRequestSpan, endRequestSpan, type RequestSpan } from './request-sp
 import { addServedHeaders, printable } from './served-headers.ts'
 import type { Services } from './services.ts'
 import { slowRequestOf } from './slow-request.ts'
-import type { Target } from './target.ts'
-import type { UnreadAnswers } from './unread-answers.ts'
+import { parseTarget, type Target } from './target.ts'
 
 type BodyTooLargeCode = 'VALUE_TOO_LARGE' | 'BATCH_TOO_LARGE' | 'INVALID_ARGUMENT'
 
@@ -41,14 +40,11 @@ export type Phase = 'waiting' | 'reading' | 'working' | 'streaming' | 'done'
 
 const JSON_CONTENT_TYPE = 'application/json'
 const NOT_STORED = 'no-store'
-/** Up to this size a body is handed to Node as text of one byte a character, which it sends in one piece with the head; bytes would be a second piece. */
-const JOINED_BYTES_MAX = 4 * 1024
 /** Of requests to shards, to find the slowest; only scans and batches over very many have more. */
 const CALLS_MAX = 1_000
 
 /** The set that counts the requests in progress, and what they hold. */
 interface ExchangeOwner {
-  readonly unread: UnreadAnswers
   /** False when all bodies together would hold too much memory. */
   reserveBytes(bytes: number): boolean
   releaseBytes(bytes: number): void
@@ -86,10 +82,8 @@ export class Exchange implements BodySink, CallWitness {
   number = 0
   /** Body bytes received; tells a slow body from one that stalled. */
   receivedBytes = 0
-  readonly #incoming: IncomingMessage
-  readonly #outgoing: ServerResponse
+  readonly carrier: Carrier
   readonly #owner: ExchangeOwner
-  readonly #expectsContinue: boolean
   readonly #headers: string[]
   /** What shards were asked for it; the second and later ones are few and far between. */
   #call: CallAccount | undefined
@@ -99,30 +93,19 @@ export class Exchange implements BodySink, CallWitness {
   #reservedBytes = 0
   #closesConnection = false
   #isTagged = false
-  /** The stream is cut into chunks here and not by Node, which would hand four pieces of each to the socket. */
-  #cutsChunks = false
-  #hasHeadLeft = false
+  #stream: ResponseStream | undefined
   #bodyIsComing: boolean
   #wanted: WantedBody | undefined
 
-  constructor(
-    services: Services,
-    owner: ExchangeOwner,
-    incoming: IncomingMessage,
-    outgoing: ServerResponse,
-    target: Target,
-    expectsContinue: boolean,
-  ) {
+  constructor(services: Services, owner: ExchangeOwner, carrier: Carrier) {
     this.services = services
     this.#owner = owner
-    this.#incoming = incoming
-    this.#outgoing = outgoing
-    this.target = target
-    this.method = incoming.method ?? 'GET'
-    this.#expectsContinue = expectsContinue
+    this.carrier = carrier
+    this.target = parseTarget(carrier.url)
+    this.method = carrier.method
     this.startedMs = services.clock.nowMs()
     this.deadlineMs = this.startedMs + services.limits.requestTimeoutMs
-    const headers = incoming.headers
+    const { headers } = carrier
     const ownId = headers['request-id']
     this.requestId = typeof ownId === 'string' && isSaneRequestId(ownId) ? ownId : services.nextRequestId()
     this.#headers = ['Request-Id', this.requestId]
@@ -134,7 +117,7 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Takes the caller's own deadline; throws INVALID_ARGUMENT when it is not one. */
   takeTimeout(): void {
-    const timeout = this.#incoming.headers['flotilla-timeout-ms']
+    const timeout = this.carrier.headers['flotilla-timeout-ms']
     if (timeout !== undefined) this.deadlineMs = this.startedMs + parseTimeoutMs(String(timeout))
   }
 
@@ -143,7 +126,7 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   get remoteAddress(): string {
-    return this.#incoming.socket.remoteAddress ?? ''
+    return this.carrier.socket.remoteAddress ?? ''
   }
 
   /** Called by the router, which was given this as the witness of what it does. */
@@ -164,7 +147,7 @@ export class Exchange implements BodySink, CallWitness {
 
   /** The value of a request header by its lower-case name; repeated ones are joined with ', '. */
   requestHeader(name: string): string | undefined {
-    const value = this.#incoming.headers[name]
+    const value = this.carrier.headers[name]
     return typeof value === 'string' || value === undefined ? value : value.join(', ')
   }
 
@@ -183,15 +166,15 @@ export class Exchange implements BodySink, CallWitness {
     if (this.#cancellation === undefined) {
       const cancellation = new Cancellation()
       this.#cancellation = cancellation
-      if (this.#outgoing.destroyed || this.phase === 'done') cancellation.abort()
-      else this.#outgoing.once('close', () => cancellation.abort())
+      if (this.isAbandoned || this.phase === 'done') cancellation.abort()
+      else this.carrier.whenClosed(() => cancellation.abort())
     }
     return this.#cancellation
   }
 
   /** The client is gone, or never finished its request. */
   get isAbandoned(): boolean {
-    return this.#outgoing.destroyed || this.#incoming.socket.destroyed
+    return this.carrier.isAbandoned
   }
 
   // The body.
@@ -202,15 +185,14 @@ export class Exchange implements BodySink, CallWitness {
    */
   readBody(bytesMax: number, tooLargeCode: BodyTooLargeCode): Promise<Buffer> | Buffer {
     if (!this.#bodyIsComing) return NO_BODY
-    const declared = this.#incoming.headers['content-length']
+    const declared = this.carrier.headers['content-length']
     const declaredBytes = declared === undefined ? undefined : Number(declared)
     if (declaredBytes === 0) return NO_BODY
     if (declaredBytes !== undefined && declaredBytes > bytesMax) throw bodyTooLarge(tooLargeCode, bytesMax)
-    if (this.#expectsContinue) this.#outgoing.writeContinue()
     this.phase = 'reading'
     return new Promise((resolve, reject) => {
       this.#wanted = { bytesMax, tooLargeCode, resolve, reject }
-      collectBody(this.#incoming, declaredBytes, this)
+      this.carrier.readBody(declaredBytes, this)
     })
   }
 
@@ -242,8 +224,9 @@ export class Exchange implements BodySink, CallWitness {
 
   // The answer.
 
-  /** Adds a header to the answer, whatever the answer will be. The value must be printable; Node refuses what could split the answer. */
+  /** Adds a header to the answer, whatever the answer will be. Throws when the value could split the answer. */
   header(name: string, value: string): void {
+    validateHeaderValue(name, value)
     this.#headers.push(name, value)
   }
 
@@ -269,27 +252,20 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   sendEmpty(status: number): void {
-    if (!this.#finish(status)) return
-    this.#outgoing.writeHead(status, this.#headers)
-    this.#outgoing.end()
+    this.#send(status, undefined)
   }
 
   sendBytes(status: number, contentType: string, body: Uint8Array, caching = NOT_STORED): void {
-    if (!this.#finish(status)) return
     if (this.#isTagged) {
       this.#headers.push('Content-Encoding', 'identity')
       caching += ', no-transform'
     }
     this.#headers.push('Content-Type', contentType, 'Content-Length', String(body.length), 'Cache-Control', caching)
-    this.#outgoing.writeHead(status, this.#headers)
-    if (this.isHead) this.#outgoing.end()
-    else if (body.length > JOINED_BYTES_MAX) this.#outgoing.end(body)
-    else this.#outgoing.end(Buffer.from(body.buffer, body.byteOffset, body.length).toString('latin1'), 'latin1')
-    this.#owner.unread.note(this.#outgoing, this.#incoming.socket)
+    this.#send(status, this.isHead ? undefined : body)
   }
 
   sendText(status: number, contentType: string, text: string): void {
-    this.sendBytes(status, contentType, utf8Encode(text))
+    this.sendBytes(status, contentType, Buffer.from(text))
   }
 
   sendJson(status: number, value: unknown): void {
@@ -345,10 +321,7 @@ export class Exchange implements BodySink, CallWitness {
     this.limiter?.withdraw()
     this.limiter = undefined
     this.#headers.push('Content-Type', contentType, 'Cache-Control', NOT_STORED)
-    if (this.services.isDraining()) this.#headers.push('Connection', 'close')
-    this.#outgoing.writeHead(status, this.#headers)
-    this.#cutsChunks = this.#outgoing.chunkedEncoding
-    this.#outgoing.chunkedEncoding = false
+    this.#stream = this.carrier.stream(status, this.#headers, this.services.isDraining())
   }
 
   /** Resolves when the client has room for more. Rejects with CLOSED when it is gone, or does not read for too long. */
@@ -360,39 +333,19 @@ export class Exchange implements BodySink, CallWitness {
   writeNow(text: string): boolean {
     // After its end the connection may carry another answer.
     if (this.isAbandoned || this.phase !== 'streaming') throw clientGone()
-    // An empty chunk would be the end.
-    const chunk = this.#cutsChunks && text !== '' ? `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n` : text
-    const sink = this.#sink
-    this.#hasHeadLeft = true
-    return sink.write(chunk)
+    return present(this.#stream, 'the stream').write(text)
   }
 
-  /** Node's response does much for each write that only its first one needs. Without a socket it waits for answers before it. */
-  get #sink(): Writable {
-    return (this.#hasHeadLeft ? this.#outgoing.socket : null) ?? this.#outgoing
-  }
-
-  drained(): Promise<void> {
-    return new Promise<void>((resolve, reject) => {
-      const sink = this.#sink
-      const stalled = this.services.clock.after(this.services.limits.streamStallMsMax, () => this.#outgoing.destroy())
-      const settle = (): void => {
-        stalled.cancel()
-        sink.off('drain', settle)
-        sink.off('close', settle)
-        if (sink.destroyed) reject(clientGone())
-        else resolve()
-      }
-      sink.on('drain', settle)
-      sink.on('close', settle)
-    })
+  async drained(): Promise<void> {
+    const { clock, limits } = this.services
+    if (!(await present(this.#stream, 'the stream').drained(clock, limits.streamStallMsMax))) throw clientGone()
   }
 
   endStream(): void {
     if (this.phase !== 'streaming') return
-    if (this.#cutsChunks) this.#outgoing.end('0\r\n\r\n')
-    else this.#outgoing.end()
-    this.#done(this.#outgoing.statusCode)
+    const stream = present(this.#stream, 'the stream')
+    stream.end()
+    this.#done(stream.status)
   }
 
   // Called by the set's sweep.
@@ -404,16 +357,6 @@ export class Exchange implements BodySink, CallWitness {
     this.#refuseBody(error)
   }
 
-  /** Whether this is a request of the given connection. */
-  isOn(socket: Duplex): boolean {
-    return this.#incoming.socket === socket
-  }
-
-  /** Calls `run` when the answer has been handed to the connection. */
-  whenFinished(run: () => void): void {
-    this.#outgoing.once('finish', run)
-  }
-
   /** Nobody will read the answer. */
   abandon(): void {
     if (this.phase === 'done') return
@@ -423,23 +366,22 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Ends the connection of an exchange that is over but whose body never came to an end. */
   destroyIfUnread(): void {
-    if (this.hasUnreadBody) this.#incoming.socket.destroy()
+    if (this.hasUnreadBody) this.carrier.socket.destroy()
   }
 
   /** The client has announced a body and not sent all of it. */
   get hasUnreadBody(): boolean {
-    return this.#bodyIsComing && !this.#incoming.complete && !this.#incoming.socket.destroyed
+    return this.#bodyIsComing && !this.carrier.isComplete && !this.carrier.socket.destroyed
   }
 
-  /** Claims the right to answer. */
-  #finish(status: number): boolean {
-    if (this.phase === 'done') return false
+  #send(status: number, body: Uint8Array | undefined): void {
+    if (this.phase === 'done') return
+    const { carrier } = this
     // A client that was not told to continue may or may not send its body, so nobody knows where its next request begins.
-    const bodyIsUncertain = this.#expectsContinue && this.receivedBytes === 0 && !this.#incoming.complete
-    if (this.#closesConnection || bodyIsUncertain || this.services.isDraining())
-      this.#headers.push('Connection', 'close')
+    const bodyIsUncertain = carrier.expectsContinue && this.receivedBytes === 0 && !carrier.isComplete
+    const isLast = this.#closesConnection || bodyIsUncertain || this.services.isDraining()
     this.#done(status)
-    return true
+    carrier.send(status, this.#headers, body, isLast)
   }
 
   #done(status: number): void {

@@ -3,24 +3,25 @@
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { Duplex } from 'node:stream'
 import { silentEvents, silentTracer } from '../base/index.ts'
 import type { AccessToken } from './access.ts'
 import { Admission } from './admission.ts'
 import { GatewayApp } from './app.ts'
+import type { Carrier } from './carrier.ts'
 import { drain } from './drain.ts'
 import { Exchange } from './exchange.ts'
 import { ExchangeSet } from './exchange-set.ts'
+import { FastPath } from './fast-path/fast-path.ts'
 import { createHttpServer, type Expectation, exchangeCertificates } from './http-server.ts'
 import { GATEWAY_LIMITS } from './limits.ts'
 import { LoadLimiter } from './load-limiter.ts'
 import { faultOf } from './message-faults.ts'
+import { NodeCarrier } from './node-carrier.ts'
 import type { GatewayLimits, GatewayOptions, GatewayTls } from './options.ts'
 import { Pipelines } from './pipelines.ts'
 import { routeTable } from './route-table.ts'
 import type { Services } from './services.ts'
 import type { SlowPort } from './slow-request.ts'
-import { parseTarget } from './target.ts'
 
 export interface Gateway {
   readonly host: string
@@ -56,8 +57,7 @@ class RunningGateway implements Gateway {
   readonly #pipelines: Pipelines
   readonly #server: Server
   readonly #limits: GatewayLimits
-  /** Connections that have not brought a request yet, which Node does not count as idle. */
-  readonly #unused = new Set<Duplex>()
+  readonly #fastPath: FastPath
   #draining = false
   #closed: Promise<void> | undefined
   host = ''
@@ -91,9 +91,11 @@ class RunningGateway implements Gateway {
     this.#server = createHttpServer(this.#services, this.#set, options.tls, (incoming, outgoing, expectation) =>
       this.#onRequest(incoming, outgoing, expectation),
     )
-    this.#server.on(options.tls === undefined ? 'connection' : 'secureConnection', (socket: Duplex) => {
-      this.#unused.add(socket)
-      socket.once('close', () => this.#unused.delete(socket))
+    this.#fastPath = new FastPath(this.#server, {
+      clock: options.clock,
+      limits,
+      unread: this.#set.unread,
+      serve: (request) => this.#run(this.#begin(request), undefined),
     })
   }
 
@@ -145,18 +147,20 @@ class RunningGateway implements Gateway {
     const { clock, events, limits } = this.#services
     events.emit({ type: 'gateway_draining', data: { inflight: this.#set.size } })
     for (const end of [...this.#services.drains]) end()
-    await drain({ server: this.#server, set: this.#set, unused: this.#unused, clock, limits })
+    await drain({ server: this.#server, set: this.#set, connections: this.#fastPath, clock, limits })
     this.#set.stop()
     events.emit({ type: 'gateway_closed' })
   }
 
   #onRequest(incoming: IncomingMessage, outgoing: ServerResponse, expectation: Expectation): void {
-    // How long a connection may wait for its first request is no limit for that request.
-    if (this.#unused.delete(incoming.socket)) incoming.socket.setTimeout(0)
-    const target = parseTarget(incoming.url ?? '/')
-    const exchange = new Exchange(this.#services, this.#set, incoming, outgoing, target, expectation === 'continue')
-    this.#set.add(exchange)
+    const exchange = this.#begin(new NodeCarrier(incoming, outgoing, expectation === 'continue', this.#set.unread))
     this.#pipelines.enter(exchange, incoming, outgoing, () => this.#run(exchange, faultOf(incoming, expectation)))
+  }
+
+  #begin(carrier: Carrier): Exchange {
+    const exchange = new Exchange(this.#services, this.#set, carrier)
+    this.#set.add(exchange)
+    return exchange
   }
 
   #run(exchange: Exchange, fault: string | undefined): void {

@@ -11,7 +11,6 @@ import {
   STATUS_CODES,
 } from 'node:http'
 import { createServer as createTlsServer, Server as TlsServer } from 'node:https'
-import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { LIMITS } from '../base/index.ts'
 import { ERROR_TABLE, type FlotillaError } from '../protocol/index.ts'
@@ -19,6 +18,7 @@ import type { ExchangeSet } from './exchange-set.ts'
 import { invalidArgument, refusal } from './failures.ts'
 import { jsonText } from './json-text.ts'
 import { SWEEP_INTERVAL_MS } from './limits.ts'
+import { NodeCarrier } from './node-carrier.ts'
 import type { GatewayTls } from './options.ts'
 import { percentEncode } from './percent.ts'
 import { PROBLEM_CONTENT_TYPE, problemOf } from './problem.ts'
@@ -102,15 +102,12 @@ function onClientError(services: Services, set: ExchangeSet, error: ParserError,
     socket.destroy()
     return
   }
-  if (error.code === HEAD_TIMEOUT && socket instanceof Socket && socket.bytesRead === 0) {
-    // Node counts from the connection to the first head, too. Load balancers connect ahead of time, and a 408 would be the answer to whatever they send next.
-    socket.setTimeout(services.limits.keepAliveMs)
-    return
-  }
   const last = set.openOn(socket).at(-1)
   if (last === undefined) answerRaw(services, socket, failureOf(error))
-  else if (last.phase === 'reading') last.failBody(invalidArgument('the request body is malformed'))
-  else last.whenFinished(() => answerRaw(services, socket, failureOf(error)))
+  else if (last.phase === 'reading' && !last.carrier.isComplete)
+    last.failBody(invalidArgument('the request body is malformed'))
+  else if (last.carrier instanceof NodeCarrier)
+    last.carrier.whenFinished(() => answerRaw(services, socket, failureOf(error)))
 }
 
 function failureOf(error: ParserError): FlotillaError {
@@ -153,6 +150,8 @@ function answerRaw(services: Services, socket: Duplex, error: FlotillaError, ext
 /** Reads on for a moment: closing with unread bytes resets the connection, and the client might never see the answer. */
 function lingeringClose(services: Services, socket: Duplex): void {
   socket.on('error', () => socket.destroy())
+  // Where Node's parser listens, it must not be fed while it is paused.
+  socket.removeAllListeners('data')
   socket.resume()
   services.clock.after(LINGER_MS, () => socket.destroy())
 }

@@ -115,14 +115,12 @@ export function resultOf(result: KvOperationResult, type: DocumentType, requestI
       return { ok: true, revision: result.revision, deleted: result.deleted ? 1 : 0 }
     case 'touch':
       return result.found ? { ok: true, found: true, revision: result.revision } : { ok: true, found: false }
-    case 'get':
+    case 'get': {
       if (!result.found) return { ok: true, found: false }
-      return {
-        ok: true,
-        found: true,
-        ...(type === 'json' ? jsonValue(result.value) : { value: result.value }),
-        revision: result.revision,
-      }
+      if (type !== 'json') return { ok: true, found: true, value: result.value, revision: result.revision }
+      const { value, encoding } = jsonValue(result.value)
+      return { ok: true, found: true, value, encoding, revision: result.revision }
+    }
     case 'condition-failed':
       return { ok: false, error: problemOf(conditionFailed(result.revision), requestId) }
     default:

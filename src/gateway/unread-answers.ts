@@ -1,13 +1,19 @@
 /**
  * Answers that their readers have yet to take. What fits into the buffers of the system is nobody's business; what does not stays in this process until it is
  * read, and a client that asks for much (one packet can hold a thousand requests) and reads nothing must not fill the memory. Streams see to that themselves.
- * Called by exchanges.
+ * Called by carriers.
  */
-import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 
 /** Less than this in each of the most connections there may be is bearable. */
 const SMALL_BYTES = 16 * 1024
+
+/** What is looked at of a response. It emits `close` when it has left. */
+interface Answer {
+  readonly writableLength: number
+  readonly destroyed: boolean
+  once(event: 'close', run: () => void): unknown
+}
 
 export interface UnreadLimits {
   /** How long a reader may take nothing. */
@@ -19,8 +25,8 @@ export interface UnreadLimits {
 export class UnreadAnswers {
   readonly #limits: UnreadLimits
   /** Oldest first, with their bytes. */
-  readonly #waiting = new Map<ServerResponse, { readonly bytes: number; readonly socket: Socket }>()
-  readonly #onSocket = new Map<Socket, Set<ServerResponse>>()
+  readonly #waiting = new Map<Answer, { readonly bytes: number; readonly socket: Socket }>()
+  readonly #onSocket = new Map<Socket, Set<Answer>>()
   readonly #watched = new WeakSet<Socket>()
   #bytes = 0
 
@@ -35,7 +41,7 @@ export class UnreadAnswers {
   }
 
   /** A whole answer was handed over. Cheap where it has left already. */
-  note(answer: ServerResponse, socket: Socket): void {
+  note(answer: Answer, socket: Socket): void {
     const bytes = answer.writableLength
     if (bytes < SMALL_BYTES || answer.destroyed || socket.destroyed) return
     this.#waiting.set(answer, { bytes, socket })
@@ -71,7 +77,7 @@ export class UnreadAnswers {
     }
   }
 
-  #forget(answer: ServerResponse): void {
+  #forget(answer: Answer): void {
     const unread = this.#waiting.get(answer)
     if (unread === undefined) return
     const { bytes, socket } = unread

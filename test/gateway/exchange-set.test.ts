@@ -10,7 +10,7 @@ const SOCKET = {} as Duplex
 
 /** As much of an exchange as the set looks at. */
 function exchangeOn(socket: Duplex): Exchange {
-  return { place: 0, number: 0, hasUnreadBody: false, isOn: (other: Duplex) => other === socket } as unknown as Exchange
+  return { place: 0, number: 0, hasUnreadBody: false, carrier: { socket } } as unknown as Exchange
 }
 
 test('requests of a connection are told in the order in which they came, whoever has left', () => {

@@ -1,0 +1,208 @@
+/**
+ * A connection for as long as it brings ordinary requests, one at a time. At the first thing that is anything else it goes to Node's server for good, with all bytes
+ * that were not served. That happens only between two requests, so Node's parser starts at the beginning of one.
+ *
+ *   idle -> (gathering) -> serving -> idle ...      any of them -> leaving -> gone
+ */
+import { EventEmitter } from 'node:events'
+import type { Socket } from 'node:net'
+import { bytesToLatin1, type Clock, EMPTY_BYTES, type Timer } from '../../base/index.ts'
+import { type Carrier, JOINED_BYTES_MAX } from '../carrier.ts'
+import type { GatewayLimits } from '../options.ts'
+import type { UnreadAnswers } from '../unread-answers.ts'
+import { FastRequest, type Responder } from './fast-request.ts'
+import { HeadRecogniser, REQUEST_BYTES_MAX } from './request-head.ts'
+import type { ResponseHeads } from './response-head.ts'
+
+/** Many clients write head and body one after the other. A body that takes longer, or comes in more pieces, is Node's to wait for. */
+const GATHER_MS_MAX = 20
+const PIECES_MAX = 32
+/** As Node does: a client that relies on the announced time must not meet a closing connection. */
+const KEEP_ALIVE_GRACE_MS = 1_000
+
+/** What the connections of one gateway share. */
+export interface ConnectionHost {
+  readonly clock: Clock
+  readonly limits: Pick<GatewayLimits, 'keepAliveMs'>
+  readonly heads: ResponseHeads
+  readonly unread: UnreadAnswers
+  serve(request: Carrier): void
+  /** Node's server takes the socket as if it had just been accepted. */
+  handOver(socket: Socket): void
+  forget(connection: FastConnection): void
+}
+
+export class FastConnection implements Responder {
+  readonly socket: Socket
+  readonly #host: ConnectionHost
+  #state: 'idle' | 'gathering' | 'serving' | 'leaving' | 'gone' = 'idle'
+  /** Received and not served, oldest first. Invariant: empty while idle. */
+  #kept: Buffer[] = []
+  #keptBytes = 0
+  /** The size of the request that is being gathered. */
+  #wantedBytes = 0
+  readonly #recogniser = new HeadRecogniser()
+  #whenClosed: (() => void) | undefined
+  #gatherTimer: Timer | undefined
+  #idleTimer: Timer | undefined
+  #idleSinceMs = 0
+  /** What the client was told last. */
+  #keepAliveMs = 0
+
+  constructor(socket: Socket, host: ConnectionHost) {
+    this.socket = socket
+    this.#host = host
+    for (const [event, listener] of this.#listeners) socket.on(event, listener)
+    this.#becomeIdle()
+  }
+
+  readonly #listeners: readonly (readonly [string, (bytes: Buffer) => void])[] = [
+    ['data', (bytes) => this.#receive(bytes)],
+    ['end', () => this.#ended()],
+    ['error', () => this.socket.destroy()],
+    ['timeout', () => this.socket.destroy()],
+    ['close', () => this.#release()],
+  ]
+
+  get isIdle(): boolean {
+    return this.#state === 'idle'
+  }
+
+  whenClosed(run: () => void): void {
+    this.#whenClosed = run
+  }
+
+  send(status: number, headers: string[], body: Uint8Array | undefined, isLast: boolean): void {
+    const { socket } = this
+    this.#whenClosed = undefined
+    if (!socket.writable) return
+    const head = this.#host.heads.write(status, headers, isLast ? undefined : this.#host.limits.keepAliveMs)
+    if ((body !== undefined && body.length > JOINED_BYTES_MAX) || socket.writableNeedDrain) {
+      this.#sendAndWait(head, body ?? EMPTY_BYTES, isLast)
+      return
+    }
+    socket.write(body === undefined ? head : head + bytesToLatin1(body), 'latin1')
+    this.#sent(isLast)
+  }
+
+  /** For large responses, and clients that are behind with reading: the next request waits until this response has left, and until then it counts among the unread ones. */
+  #sendAndWait(head: string, body: Uint8Array, isLast: boolean): void {
+    const { socket } = this
+    const answer = Object.assign(new EventEmitter(), { writableLength: 0, destroyed: false })
+    socket.cork()
+    socket.write(head, 'latin1')
+    socket.write(body, () => {
+      answer.emit('close')
+      if (socket.writable) this.#sent(isLast)
+    })
+    socket.uncork()
+    answer.writableLength = socket.writableLength
+    this.#host.unread.note(answer, socket)
+  }
+
+  #sent(isLast: boolean): void {
+    if (isLast) this.socket.destroySoon()
+    else if (this.#keptBytes > 0) this.#leave()
+    else this.#becomeIdle()
+  }
+
+  #receive(bytes: Buffer): void {
+    if (this.#state === 'idle') {
+      this.#begin(bytes)
+      return
+    }
+    this.#keep(bytes)
+    const isFull = this.#kept.length >= PIECES_MAX || this.#keptBytes >= REQUEST_BYTES_MAX
+    if (this.#state === 'serving' && isFull) this.socket.pause()
+    if (this.#state !== 'gathering' || (!isFull && this.#keptBytes < this.#wantedBytes)) return
+    this.#gatherTimer?.cancel()
+    if (this.#keptBytes === this.#wantedBytes) this.#begin(this.#takeKept())
+    else this.#leave()
+  }
+
+  /** `bytes` start where a request must. */
+  #begin(bytes: Buffer): void {
+    const head = this.#recogniser.recognise(bytes)
+    const wantedBytes = head === undefined ? 0 : head.bytes + head.section.bodyBytes
+    if (head !== undefined && wantedBytes === bytes.length) {
+      this.#state = 'serving'
+      this.#host.serve(new FastRequest(this, head, bytes))
+      return
+    }
+    this.#keep(bytes)
+    if (wantedBytes < bytes.length || wantedBytes > REQUEST_BYTES_MAX) {
+      this.#leave()
+      return
+    }
+    this.#state = 'gathering'
+    this.#wantedBytes = wantedBytes
+    this.#gatherTimer = this.#host.clock.after(GATHER_MS_MAX, () => this.#leave())
+  }
+
+  #keep(bytes: Buffer): void {
+    this.#kept.push(bytes)
+    this.#keptBytes += bytes.length
+  }
+
+  #takeKept(): Buffer {
+    const bytes = Buffer.concat(this.#kept)
+    this.#kept = []
+    this.#keptBytes = 0
+    return bytes
+  }
+
+  #becomeIdle(): void {
+    const { clock, limits } = this.#host
+    this.#state = 'idle'
+    this.#idleSinceMs = clock.nowMs()
+    if (this.#idleTimer !== undefined && this.#keepAliveMs === limits.keepAliveMs) return
+    this.#keepAliveMs = limits.keepAliveMs
+    this.#closeIfStale()
+  }
+
+  /** One timer lasts for many requests: when it fires, it finds out how much time is left. */
+  #closeIfStale(): void {
+    this.#idleTimer?.cancel()
+    this.#idleTimer = undefined
+    if (this.#state !== 'idle') return
+    const { clock } = this.#host
+    const leftMs = this.#idleSinceMs + this.#keepAliveMs + KEEP_ALIVE_GRACE_MS - clock.nowMs()
+    if (leftMs <= 0) this.socket.destroy()
+    else this.#idleTimer = clock.after(leftMs, () => this.#closeIfStale())
+  }
+
+  /**
+   * Node's server reads below the stream, so the stream must be empty and waiting for bytes when it takes over; otherwise bytes would overtake others, or the stream
+   * would go on reading when the server pauses it. That is so a turn after it was resumed.
+   */
+  #leave(): void {
+    this.#state = 'leaving'
+    this.socket.resume()
+    this.#host.clock.soon(() => this.#handOver())
+  }
+
+  #handOver(): void {
+    const { socket } = this
+    if (this.#state === 'gone' || socket.destroyed) return
+    for (const [event, listener] of this.#listeners) socket.off(event, listener)
+    this.#release()
+    this.#host.handOver(socket)
+    socket.emit('data', this.#takeKept())
+  }
+
+  /** The client sends no more. As with Node's server, that ends the connection; bytes that it has yet to judge are shown to it first. */
+  #ended(): void {
+    if (this.#state === 'gathering' || this.#state === 'leaving') {
+      this.#handOver()
+      if (!this.socket.destroyed) this.socket.emit('end')
+    } else this.socket.end()
+  }
+
+  #release(): void {
+    this.#state = 'gone'
+    this.#idleTimer?.cancel()
+    this.#gatherTimer?.cancel()
+    this.#host.forget(this)
+    this.#whenClosed?.()
+  }
+}

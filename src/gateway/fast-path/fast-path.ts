@@ -1,0 +1,51 @@
+/**
+ * Takes new connections before Node's HTTP server does. That server makes two streams, a timer and a dozen events for each request, which costs more than a read of a
+ * key. Requests on this path become the same exchanges, with the same admission and handlers; whatever is not ordinary goes to Node (`fast-connection.ts`).
+ */
+import type { Server } from 'node:http'
+import type { Socket } from 'node:net'
+import { Server as TlsServer } from 'node:tls'
+import { assert } from '../../base/index.ts'
+import { type ConnectionHost, FastConnection } from './fast-connection.ts'
+import { ResponseHeads } from './response-head.ts'
+import { withSharedReads } from './shared-reads.ts'
+
+export class FastPath {
+  readonly #server: Server
+  readonly #connections = new Set<FastConnection>()
+
+  /** Before anybody else listens for the connections of `server`. */
+  constructor(server: Server, options: Pick<ConnectionHost, 'clock' | 'limits' | 'unread' | 'serve'>) {
+    this.#server = server
+    const isTls = server instanceof TlsServer
+    const event = isTls ? 'secureConnection' : 'connection'
+    const [accept, ...others] = server.listeners(event)
+    assert(accept !== undefined && others.length === 0, `Node's server has not exactly one listener for ${event}`)
+    const host: ConnectionHost = {
+      ...options,
+      heads: new ResponseHeads(options.clock),
+      handOver: (socket) => {
+        accept.call(server, socket)
+        // TLS goes on delivering records after Node has paused its parser, which drops them. A listener makes Node read through the stream, where they wait.
+        if (isTls) socket.on('data', () => {})
+      },
+      forget: (connection) => this.#connections.delete(connection),
+    }
+    Object.assign(server, { pauseOnConnect: !isTls })
+    server.removeAllListeners(event)
+    server.on(event, (socket: Socket) =>
+      this.#connections.add(new FastConnection(isTls ? socket : withSharedReads(socket), host)),
+    )
+  }
+
+  /** Closes the connections that are between requests, here and in Node's server. */
+  closeIdleConnections(): void {
+    for (const connection of this.#connections) if (connection.isIdle) connection.socket.destroy()
+    this.#server.closeIdleConnections()
+  }
+
+  closeAllConnections(): void {
+    for (const { socket } of this.#connections) socket.destroy()
+    this.#server.closeAllConnections()
+  }
+}

@@ -1,0 +1,65 @@
+/** An ordinary request that has arrived whole, as the carrier of its exchange. Its connection writes the response. */
+import type { Socket } from 'node:net'
+import { AssertionFailure } from '../../base/index.ts'
+import type { BodySink } from '../body.ts'
+import type { Carrier } from '../carrier.ts'
+import type { RequestHead } from './request-head.ts'
+
+export type Responder = Pick<Carrier, 'socket' | 'send' | 'whenClosed'>
+
+export class FastRequest implements Carrier {
+  readonly #connection: Responder
+  readonly #head: RequestHead
+  readonly #bytes: Buffer
+
+  /** `bytes` are the head and the body, and nothing else. */
+  constructor(connection: Responder, head: RequestHead, bytes: Buffer) {
+    this.#connection = connection
+    this.#head = head
+    this.#bytes = bytes
+  }
+
+  get method(): string {
+    return this.#head.method
+  }
+
+  get url(): string {
+    return this.#head.url
+  }
+
+  get headers(): Carrier['headers'] {
+    return this.#head.section.headers
+  }
+
+  get socket(): Socket {
+    return this.#connection.socket
+  }
+
+  get expectsContinue(): boolean {
+    return false
+  }
+
+  get isComplete(): boolean {
+    return true
+  }
+
+  get isAbandoned(): boolean {
+    return this.socket.destroyed
+  }
+
+  readBody(_declaredBytes: number | undefined, sink: BodySink): void {
+    if (sink.takeBytes(this.#head.section.bodyBytes)) sink.endBody(this.#bytes.subarray(this.#head.bytes))
+  }
+
+  send(status: number, headers: string[], body: Uint8Array | undefined, isLast: boolean): void {
+    this.#connection.send(status, headers, body, isLast || this.#head.section.isLast)
+  }
+
+  stream(): never {
+    throw new AssertionFailure('a route that streams was taken for one that answers in one piece')
+  }
+
+  whenClosed(run: () => void): void {
+    this.#connection.whenClosed(run)
+  }
+}
