@@ -3,16 +3,30 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CampaignPace } from '../../src/store/turn/campaign-pace.ts'
 
+interface Candidate {
+  wantsCampaign: boolean
+  readonly isSeekingSupport: boolean
+}
+
+const candidate = (isSeekingSupport = false): Candidate => ({ wantsCampaign: true, isSeekingSupport })
+
+/** How many more may begin in this tick. The first that may not finds a leader. */
+function fill(pace: CampaignPace<Candidate>, neverEnd = false): number {
+  for (let count = 0; ; count++) {
+    const next = candidate(neverEnd)
+    next.wantsCampaign = pace.take(next, 0)
+    if (!next.wantsCampaign) return count
+  }
+}
+
 /** How many begin in the next tick, when everybody wants to. */
-function begun(pace: CampaignPace, isLate: boolean): number {
-  pace.begin(isLate)
-  let count = 0
-  while (pace.take()) count++
-  return count
+function begun(pace: CampaignPace<Candidate>, isLate: boolean, neverEnd = false): number {
+  pace.begin(isLate, () => {})
+  return fill(pace, neverEnd)
 }
 
 test('fewer elections begin while ticks come late, but always some, and more again when they come in time', () => {
-  const pace = new CampaignPace()
+  const pace = new CampaignPace<Candidate>()
   const first = begun(pace, false)
   assert.ok(begun(pace, false) > first)
   assert.ok(begun(pace, true) <= first)
@@ -23,4 +37,26 @@ test('fewer elections begin while ticks come late, but always some, and more aga
   const most = begun(pace, false)
   assert.equal(begun(pace, false), most, 'there is a bound')
   assert.ok(most > first)
+})
+
+test('those that wait go by rank, and one that has found a leader takes nobody’s turn', () => {
+  const pace = new CampaignPace<Candidate>()
+  const inOneTick = begun(pace, false)
+  const [first, led, second, retrying] = [candidate(), candidate(), candidate(), candidate()]
+  const taken = [pace.take(retrying, Infinity), pace.take(second, 1), pace.take(first, 0), pace.take(led, 0)]
+  assert.deepEqual([...taken, pace.hasWaiting], [false, false, false, false, true])
+  led.wantsCampaign = false
+  const resumed: number[] = []
+  pace.begin(false, (each) => resumed.push([first, led, second, retrying].indexOf(each)))
+  assert.deepEqual([resumed.filter((place) => place >= 0), pace.hasWaiting], [[0, 1, 2, 3], false])
+  assert.equal(fill(pace), inOneTick + 4 - 3, 'four more than in the tick before, less the three')
+  assert.ok([first, second, retrying].every((each) => pace.take(each, 0)))
+})
+
+test('only so many elections are under way, and those that never end make room', () => {
+  const pace = new CampaignPace<Candidate>()
+  let underWay = 0
+  for (let tick = 0; tick <= 20; tick++) underWay += begun(pace, false, true)
+  assert.equal(underWay, 256)
+  assert.ok(begun(pace, false) > 0)
 })

@@ -25,7 +25,7 @@ const peek = (key: string): Uint8Array | null | undefined =>
 
 test('what has read a revision that was overwritten is refused; all else is for the log to tell', () => {
   const contention = new Contention({ peek })
-  const conflict = { kind: 'conflict', index: 0 }
+  const conflict = { index: 0, key: 'a' }
   assert.deepEqual(judge(contention, transaction('a', 4, 'x')), conflict)
   assert.equal(judge(contention, transaction('a', 5, 'x')), undefined)
   assert.equal(judge(contention, transaction('a', 6, 'y')), undefined, 'it may be in the log already')

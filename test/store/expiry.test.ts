@@ -6,6 +6,7 @@ import { decodeKvCommand, encodeKvCommand, type KvCommand, type KvDue, KvMachine
 import type { Reply, Request } from '../../src/protocol/index.ts'
 import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../../src/storage/index.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
+import type { ConflictPacing } from '../../src/store/turn/conflict-pacing.ts'
 import { proposeWrites } from '../../src/store/turn/submission.ts'
 import type { TracedWrites } from '../../src/store/turn/traced-writes.ts'
 import { Expiry } from '../../src/store/upkeep/expiry.ts'
@@ -190,7 +191,7 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
       },
     },
   } as unknown as Replica
-  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined })
+  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, {} as ConflictPacing)
   return { commands: commands.map((each) => decodeKvCommand(each)), replies }
 }
 

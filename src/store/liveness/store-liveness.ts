@@ -185,11 +185,8 @@ export class StoreLiveness {
     this.#options.wake(replica)
   }
 
-  /** One member of each group goes first, another one for each group, so that votes are not split and leaders are spread. */
-  #delayTicks(replica: Replica): number {
+  #delayTicks({ rank }: Replica): number {
     const { electionMs, tickMs } = this.#options
-    const { voters } = replica.membership
-    const rank = (voters.indexOf(replica.id) + replica.group) % Math.max(1, voters.length)
     // Who wants more patience than a promise lasts gets it here.
     return Math.max(0, Math.ceil((electionMs - SUPPORT_MS) / tickMs)) + 1 + rank * TICKS_PER_RANK
   }

@@ -5,10 +5,14 @@
  * A shard without conflicts has no such object, and that costs it a look at a field. None outlasts a leadership: the next leader may remove from the log what others wait for.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { type Comparison, isOvertaken, type KvResult, type StateMachine } from '../../machine/index.ts'
+import { type Comparison, isOvertaken, type StateMachine } from '../../machine/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 
-type Refusal = KvResult & { readonly kind: 'conflict' }
+/** The check of a transaction that can never hold again. */
+export interface Overtaken {
+  readonly index: number
+  readonly key: Key
+}
 
 /** What transactions that were proposed together write. */
 interface Writing {
@@ -36,14 +40,14 @@ export class Contention {
     return this.#open >= OPEN_MAX
   }
 
-  /** What a write that waits is bound to be answered with; undefined while that is open. */
-  refusal(machine: StateMachine, command: Uint8Array): Refusal | undefined {
+  /** Why a write that waits is bound to fail; undefined while that is open. */
+  refusal(machine: StateMachine, command: Uint8Array): Overtaken | undefined {
     const comparison = machine.comparison?.(command)
     return comparison && this.#refusal(comparison)
   }
 
   /** The same for one that may be proposed next. `waits`: that depends on what is in the log and not applied yet. */
-  judge(machine: StateMachine, command: Uint8Array, appliedIndex: number): Refusal | 'waits' | undefined {
+  judge(machine: StateMachine, command: Uint8Array, appliedIndex: number): Overtaken | 'waits' | undefined {
     const comparison = machine.comparison?.(command)
     if (comparison === undefined) return undefined
     const refusal = this.#refusal(comparison)
@@ -58,11 +62,12 @@ export class Contention {
     return undefined
   }
 
-  #refusal({ checks }: Comparison): Refusal | undefined {
+  #refusal({ checks }: Comparison): Overtaken | undefined {
     const index = checks.findIndex((check) => isOvertaken(check, this.#data.peek(check.key)))
-    if (index < 0) return undefined
+    const check = checks[index]
+    if (check === undefined) return undefined
     this.#open = 0
-    return { kind: 'conflict', index }
+    return { index, key: check.key }
   }
 
   /** All that was found open since the last call is in the log now, and the last of it at `index`. */

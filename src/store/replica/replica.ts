@@ -86,7 +86,7 @@ export class Replica {
   load: LoadMeter
   /** Has something to do. Invariant: true while it is in the loop's list of these. */
   dirty = false
-  /** Gets ticks; the others are idle, and their leaders' stores are watched. Invariant: true while it is in the loop's set of these. */
+  /** Gets ticks; the others are idle while their leaders' stores are watched, or wait for their turn to campaign. Invariant: true while it is in the loop's set of these. */
   isTicking = false
   /** The leader that it last promised to support; `raft.isPledged` says whether that lasts. Undefined also for promises made before a restart. */
   pledge: Pledge | undefined
@@ -110,6 +110,9 @@ export class Replica {
   keys = 0
   isSized: boolean
   estimatedIndex = -1
+  /** When it was last estimated, on the store's clock, and the bytes of the commands that were applied since. */
+  sizedMs = 0
+  unsizedBytes = 0
   /** When this object was made, on the store's clock. */
   readonly bornMs: number
   /** Grows when the data under this replica is replaced or deleted: a read that began before is refused. */
@@ -230,6 +233,22 @@ export class Replica {
 
   get isLeader(): boolean {
     return this.role === 'leader'
+  }
+
+  /** Its next tick begins an election. */
+  get wantsCampaign(): boolean {
+    return !this.#isRetired && this.raft.isAboutToCampaign
+  }
+
+  /** It campaigns, or has won and no member watches it yet. */
+  get isSeekingSupport(): boolean {
+    return this.isTicking && this.raft.role !== 'follower' && this.watchers.size === 0
+  }
+
+  /** Its place in the order in which the voters campaign. Another one goes first in each group, so that votes are not split and leaders are spread. */
+  get rank(): number {
+    const { voters } = this.#membership
+    return (voters.indexOf(this.id) + this.group) % Math.max(1, voters.length)
   }
 
   /** False for a replica that a first message created and that has no shard yet: it covers no key and must not be asked. */

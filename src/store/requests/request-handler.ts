@@ -280,6 +280,7 @@ export class RequestHandler {
     this.#store.loop.questions.close()
     this.#store.loop.locks.close()
     this.#store.loop.precedence.close()
+    this.#store.loop.conflicts.close()
     for (const replica of this.#store.replicas.values()) {
       for (const { call, proposed } of replica.writes.remove(() => true)) {
         answerError(call, closing(proposed ? 'unknown' : 'none'))

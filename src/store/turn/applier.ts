@@ -256,7 +256,7 @@ export class Applier {
       this.#applyEntry(replica, last, startedMs)
     }
     queue.drop(count)
-    assert(last !== undefined, `group ${replica.group}: applied an empty run`)
+    if (last === undefined) assert(false, `group ${replica.group}: applied an empty run`)
     replica.raft.applied(last.index)
   }
 
@@ -270,6 +270,7 @@ export class Applier {
       replica.writes.applied(entry.index, entry.term, (call) => refuseLost(call, replica))
       return
     }
+    replica.unsizedBytes += entry.data.length
     this.#view.replica = replica
     const result = (replica.machine as StateMachine<KvResult>).apply(entry.data, this.#view)
     if (this.#view.hasNoted) this.#view.handOn(entry.data)

@@ -28,6 +28,7 @@ import { Applier } from './applier.ts'
 import { CampaignPace } from './campaign-pace.ts'
 import { ChangeKeeper } from './change-keeper.ts'
 import { ChangeQuestions } from './change-questions.ts'
+import { ConflictPacing } from './conflict-pacing.ts'
 import { Fetcher } from './fetcher.ts'
 import { LivelyReplicas } from './lively-replicas.ts'
 import { LockWaits } from './lock-waits.ts'
@@ -81,6 +82,7 @@ export class Loop {
   /** Requests that wait until a transaction is finished. */
   readonly locks: LockWaits
   readonly precedence: PrecedenceKeeper
+  readonly conflicts: ConflictPacing
   readonly #clock: Clock
   readonly #log: LogStore
   readonly #transport: Transport
@@ -101,7 +103,7 @@ export class Loop {
   readonly #ticking = new Set<Replica>()
   readonly #heartbeatTicks: number
   #ticks = 0
-  readonly #campaigns = new CampaignPace()
+  readonly #campaigns = new CampaignPace<Replica>()
   #unsynced: PendingAppend[] = []
   #unwritten: (() => void)[] = []
   /** Replicas whose writes wait until the running log write has ended. */
@@ -144,6 +146,7 @@ export class Loop {
     const again = (replica: Replica, call: Call): void => this.#resubmit(replica, call)
     this.locks = new LockWaits(options.clock, options.storeId, again)
     this.precedence = new PrecedenceKeeper(options.clock, options.data, again)
+    this.conflicts = new ConflictPacing(options.clock, options.data)
     this.#applier = new Applier(
       options.data,
       options.clock,
@@ -199,7 +202,7 @@ export class Loop {
   #newPulse(): Pulse {
     return new Pulse({
       clock: this.#clock,
-      isAwake: () => this.#ticking.size > 0 || !this.traces.isIdle,
+      isAwake: () => this.#ticking.size > 0 || this.#campaigns.hasWaiting || !this.traces.isIdle,
       restMs: (nowMs) => this.liveness.restMs(nowMs),
       due: () => this.#schedule(),
     })
@@ -327,6 +330,7 @@ export class Loop {
         this.contain(replica, error)
       }
     }
+    this.conflicts.look()
     this.#sync()
     this.#fetcher.flush()
     this.#transport.flush()
@@ -359,7 +363,7 @@ export class Loop {
 
   #tick(): void {
     this.#ticks++
-    this.#campaigns.begin(this.#pulse.take(this.#nowMs))
+    this.#campaigns.begin(this.#pulse.take(this.#nowMs), (replica) => this.#keepTicking(replica))
     this.traces.sweep(this.#nowMs)
     this.liveness.tick(this.#nowMs)
     const isStuck = this.#isStuck
@@ -378,8 +382,11 @@ export class Loop {
   /** False when time need not pass for it any more, until something happens. */
   #tickReplica(replica: Replica): boolean {
     const { raft } = replica
-    // Time stands still for it.
-    if (raft.isAboutToCampaign && replica.group !== PLACEMENT_SHARD && !this.#campaigns.take()) return true
+    if (raft.isAboutToCampaign && replica.group !== PLACEMENT_SHARD) {
+      // One that has tried in vain goes last: its group may have no quorum, and must not hold up those that have.
+      const rank = raft.role === 'follower' ? replica.rank : Number.POSITIVE_INFINITY
+      if (!this.#campaigns.take(replica, rank)) return hasWork(replica)
+    }
     try {
       // A replica that is about to campaign reads what it has not applied.
       raft.tick()
@@ -388,14 +395,15 @@ export class Loop {
     }
     if (raft.hasReady()) this.wake(replica)
     const rests = this.liveness.rests(replica, (this.#ticks + replica.group) % this.#heartbeatTicks === 0)
-    return !rests || replica.dirty || replica.writes.size > 0 || replica.reads.size > 0
+    return !rests || hasWork(replica)
   }
 
   #process(replica: Replica): void {
     if (replica.installing || this.#replicas.get(replica.group) !== replica) return
     // While a log write is under way new proposals gather for the next one: it could not begin earlier anyway, and one frame then
     // carries what would have been many.
-    if (!this.#syncing) this.stats.writesProposed += proposeWrites(replica, this.traces, this.#time, this.#logWrite)
+    if (!this.#syncing)
+      this.stats.writesProposed += proposeWrites(replica, this.traces, this.#time, this.#logWrite, this.conflicts)
     const readsWait = !beginReads(replica, this.liveness)
     if (replica.raft.hasReady()) this.#perform(replica, replica.raft.ready())
     // A snapshot takes the place of its data: whoever reads them waits until it is there.
@@ -421,7 +429,7 @@ export class Loop {
 
   /** Of the transactions that waited for others, those that can still succeed go on. */
   #compete(replica: Replica, contention: Contention): void {
-    refuseOvertaken(replica, contention)
+    refuseOvertaken(replica, contention, this.conflicts)
     if (replica.writes.hasQueued && !this.#syncing) this.wake(replica)
   }
 
@@ -439,7 +447,7 @@ export class Loop {
   }
 
   #perform(replica: Replica, ready: Ready): void {
-    assert(ready.mode === 'async', `group ${replica.group}: the core runs in another storage mode`)
+    if (ready.mode !== 'async') assert(false, `group ${replica.group}: the core runs in another storage mode`)
     if (ready.softState !== undefined) this.#leadershipChanged(replica)
     noteLogWork(this.#events, replica, ready)
     for (const message of ready.messages) this.#outgoing.send(replica, message)
@@ -562,6 +570,10 @@ export class Loop {
       },
     )
   }
+}
+
+function hasWork({ dirty, writes, reads }: Replica): boolean {
+  return dirty || writes.size > 0 || reads.size > 0
 }
 
 function crash(error: unknown): void {

@@ -1,10 +1,12 @@
 import { assert, type ClusterTime, LIMITS, present } from '../../base/index.ts'
 import type { KvResult } from '../../machine/index.ts'
+import type { Reply } from '../../protocol/index.ts'
 import { answerError, type Call, type LogWrite } from '../replica/call.ts'
-import type { Contention } from '../replica/contention.ts'
+import type { Contention, Overtaken } from '../replica/contention.ts'
 import { notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/refusals.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ShardRest } from '../replica/shard-rest.ts'
+import type { ConflictPacing } from './conflict-pacing.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
 /** Returns the index that must be applied before a read, at a leader that certainly is the only one now. */
@@ -18,7 +20,13 @@ interface Leases {
  */
 
 /** Returns how many writes were proposed, to go with the log's next write; the others were refused with the cure. */
-export function proposeWrites(replica: Replica, traces: TracedWrites, time: ClusterTime, logWrite: LogWrite): number {
+export function proposeWrites(
+  replica: Replica,
+  traces: TracedWrites,
+  time: ClusterTime,
+  logWrite: LogWrite,
+  pacing: ConflictPacing,
+): number {
   if (!replica.writes.hasQueued) return 0
   const calls: Call[] = []
   const commands: Uint8Array[] = []
@@ -34,7 +42,7 @@ export function proposeWrites(replica: Replica, traces: TracedWrites, time: Clus
       answerError(call, timeUnknown(replica.group, replica.leaderStore))
       continue
     }
-    if (replica.contention !== undefined && !mayCompete(replica, replica.contention, call, command)) continue
+    if (replica.contention !== undefined && !mayCompete(replica, replica.contention, call, command, pacing)) continue
     calls.push(call)
     commands.push(command)
   }
@@ -50,7 +58,7 @@ export function proposeWrites(replica: Replica, traces: TracedWrites, time: Clus
     for (const call of calls) answerError(call, refusal)
     return 0
   }
-  assert(!proposed.forwarded, `group ${replica.group}: a proposal was forwarded`)
+  if (proposed.forwarded) assert(false, `group ${replica.group}: a proposal was forwarded`)
   replica.contention?.proposed(proposed.firstIndex + calls.length - 1)
   for (let i = 0; i < calls.length; i++) {
     const call = present(calls[i], 'call')
@@ -61,26 +69,40 @@ export function proposeWrites(replica: Replica, traces: TracedWrites, time: Clus
 }
 
 /** Of two transactions that have read the same, one that can only fail by now is refused, and one of which nobody knows yet waits. */
-function mayCompete(replica: Replica, contention: Contention, call: Call, command: Uint8Array): boolean {
+function mayCompete(
+  replica: Replica,
+  contention: Contention,
+  call: Call,
+  command: Uint8Array,
+  pacing: ConflictPacing,
+): boolean {
   const prospect = contention.judge(replica.machine, command, replica.appliedIndex)
   if (prospect === 'waits') replica.writes.enqueue(call)
-  else if (prospect !== undefined) refuse(replica, call, prospect)
+  else if (prospect !== undefined) refuseLoser(replica, call, prospect, pacing)
   return prospect === undefined
 }
 
 /** Something has been applied: those that wait may know by now that they fail, whether the log can be written or not. */
-export function refuseOvertaken(replica: Replica, contention: Contention): void {
+export function refuseOvertaken(replica: Replica, contention: Contention, pacing: ConflictPacing): void {
   for (const call of replica.writes.takeQueued()) {
     const refusal = call.request.kind === 'write' && contention.refusal(replica.machine, call.request.command)
-    if (refusal) refuse(replica, call, refusal)
+    if (refusal) refuseLoser(replica, call, refusal, pacing)
     else replica.writes.enqueue(call)
   }
 }
 
-/** Without an entry in the log. It is load all the same. */
-function refuse({ shard, load }: Replica, call: Call, result: KvResult): void {
+function refuseLoser(replica: Replica, call: Call, { index, key }: Overtaken, pacing: ConflictPacing): void {
+  const reply = refusalOf(replica, call, { kind: 'conflict', index })
+  const { request } = call
+  // A transaction over several shards holds locks elsewhere until it hears.
+  if (request.kind === 'write' && replica.machine.transactionStep?.(request.command) !== undefined) call.answer(reply)
+  else pacing.refuse(key, call, reply)
+}
+
+/** The answer to a write that gets no entry in the log. It counts as load all the same. */
+function refusalOf({ shard, load }: Replica, call: Call, result: KvResult): Reply {
   if (call.request.kind === 'write') load.wrote(call.request.command)
-  call.answer({ kind: 'write', result, timing: { raftMs: 0, applyMs: 0 }, epoch: shard.epoch })
+  return { kind: 'write', result, timing: { raftMs: 0, applyMs: 0 }, epoch: shard.epoch }
 }
 
 /** Who hears that gives up what he holds elsewhere, for which the snapshot would have to wait, and begins again. */
@@ -90,7 +112,7 @@ const NO_LOCKS = { kind: 'locks-full' } as const
 function whatMayGo(replica: Replica, rest: ShardRest, calls: readonly Call[]): readonly Call[] {
   const { proposed, waiting, refused } = rest.judge(replica.machine, calls)
   for (const call of waiting) replica.writes.enqueue(call)
-  for (const call of refused) refuse(replica, call, NO_LOCKS)
+  for (const call of refused) call.answer(refusalOf(replica, call, NO_LOCKS))
   return proposed
 }
 

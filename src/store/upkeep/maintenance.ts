@@ -9,6 +9,7 @@ import { isTombstone } from '../replica/tombstone.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
 import { isWholeRound } from '../turn/lively-replicas.ts'
 import type { StoreContext } from '../turn/store-context.ts'
+import { dueForSizing } from './sizing-order.ts'
 
 /**
  * What a store does now and then: flush the overlay, shorten logs up to what is flushed, estimate sizes, roll load figures. Nothing here is
@@ -258,10 +259,13 @@ export class Maintenance {
     const changed = [...this.#store.replicas.values()].filter(
       (replica) => canBeSized(replica) && replica.estimatedIndex !== replica.appliedIndex,
     )
-    const itemsMax = Math.max(COUNTED_ITEMS_MIN, Math.floor(COUNTED_ITEMS / changed.length))
-    for (const replica of changed) {
+    const due = dueForSizing(changed)
+    const itemsMax = Math.max(COUNTED_ITEMS_MIN, Math.floor(COUNTED_ITEMS / due.length))
+    for (const replica of due) {
       const { appliedIndex, shard } = replica
       if (this.#stopped) return
+      replica.sizedMs = this.#lastEstimateMs
+      replica.unsizedBytes = 0
       const size = await this.#surveySize(replica, itemsMax)
       if (size === undefined) continue
       // A split meanwhile has made a better guess than this.

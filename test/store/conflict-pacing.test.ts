@@ -1,0 +1,74 @@
+/** When the transactions that lost the race for a key hear of it. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Call } from '../../src/store/replica/call.ts'
+import { ConflictPacing } from '../../src/store/turn/conflict-pacing.ts'
+import { VirtualClock } from '../transport/clocks.ts'
+
+function race() {
+  const clock = new VirtualClock()
+  let record = new Uint8Array(8)
+  const pacing = new ConflictPacing(clock, { peek: () => record })
+  const told: number[] = []
+  let losers = 0
+  const lose = (count: number, key = 'a', timeoutMs = 10_000): void => {
+    for (let i = 0; i < count; i++) {
+      const loser = losers++
+      const call = { deadlineMs: clock.nowMs() + timeoutMs, answer: () => told.push(loser) } as unknown as Call
+      pacing.refuse(key, call, { kind: 'done' })
+    }
+  }
+  const write = (): void => {
+    record = new Uint8Array(8)
+    pacing.look()
+  }
+  return { clock, pacing, told, lose, write }
+}
+
+test('the first loser hears at once, and one more with each write of the key, oldest first', () => {
+  const { pacing, told, lose, write } = race()
+  lose(4)
+  pacing.look()
+  assert.deepEqual(told, [0])
+  write()
+  pacing.look()
+  assert.deepEqual(told, [0, 1])
+  lose(1, 'another key')
+  write()
+  assert.deepEqual(told, [0, 1, 4, 2])
+  pacing.close()
+  assert.deepEqual(told, [0, 1, 4, 2, 3])
+})
+
+test('losers that do not retry are all told soon, and the key is forgotten', () => {
+  const { clock, told, lose } = race()
+  lose(1_000)
+  clock.advance(55)
+  assert.equal(new Set(told).size, 1_000)
+  lose(1)
+  assert.equal(told.length, 1_001)
+})
+
+test('nobody waits for more than 100 ms, however long the queue is', () => {
+  const { clock, told, lose, write } = race()
+  lose(500)
+  for (let ms = 0; ms < 100; ms += 2) {
+    assert.ok(told.length <= 50)
+    write()
+    clock.advance(2)
+  }
+  assert.equal(told.length, 500)
+})
+
+test('a caller with little time, and whoever is beyond the limits, hears at once', () => {
+  const { told, lose } = race()
+  lose(2)
+  lose(1, 'a', 150)
+  assert.deepEqual(told, [0, 2])
+  lose(1_000)
+  assert.deepEqual(told, [0, 2, 1_002])
+  for (let key = 1; key < 64; key++) lose(1, String(key))
+  const before = told.length
+  lose(3, 'one key too many')
+  assert.equal(told.length - before, 3)
+})
