@@ -6,7 +6,10 @@ export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure'
 }
 
-/** Throws AssertionFailure unless `condition` holds. Put the numbers that disagree into `message`. */
+/**
+ * Throws AssertionFailure unless `condition` holds. Put the numbers that disagree into `message`. On a hot path write `if (broken) assert(false, ...)`,
+ * because the message is built even when nothing fails.
+ */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionFailure(message)
 }

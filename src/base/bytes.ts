@@ -3,6 +3,8 @@
  */
 const encoder = new TextEncoder()
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+/** Works on any Uint8Array without making a Buffer of it first, which would cost more than the reading. */
+export const latin1Slice = Buffer.prototype.latin1Slice
 
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0)
 
@@ -45,7 +47,7 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
 
 /** The bytes as a string of code units 0 to 255: a cheap Map key with the same order as the bytes. */
 export function bytesToLatin1(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
+  return latin1Slice.call(bytes as Buffer, 0, bytes.length)
 }
 
 export function latin1ToBytes(text: string): Uint8Array {

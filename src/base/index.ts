@@ -5,6 +5,7 @@ export {
   bytesToLatin1,
   compareBytes,
   EMPTY_BYTES,
+  latin1Slice,
   latin1ToBytes,
   prefixEnd,
   utf8Decode,

@@ -3,10 +3,7 @@
  * thing that does not fit sets `failed`, and from then on everything reads as zero or empty, so a decoder checks once, at its
  * end. Numbers are big-endian. The decoders of this folder and of `protocol` use it.
  */
-import { EMPTY_BYTES, joinWords } from '../base/index.ts'
-
-/** Works on any Uint8Array without making a Buffer of it first, which would cost more than the reading. */
-const latin1Slice = Buffer.prototype.latin1Slice
+import { EMPTY_BYTES, joinWords, latin1Slice } from '../base/index.ts'
 
 export class ByteReader {
   readonly #bytes: Uint8Array

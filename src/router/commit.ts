@@ -1,6 +1,6 @@
 /** Transactions. One whose keys lie in one shard is one command, which is applied if everything that was read is still so; others take more steps (`transactions/`). */
 import type { Key, Shard } from '../../shard-map/index.ts'
-import { extended, present } from '../base/index.ts'
+import { present } from '../base/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { Repetition } from './repetition.ts'
 import { deadlineOf, until } from './route.ts'
@@ -23,10 +23,10 @@ export async function commit(context: RoutingContext, admin: AdminRouter, work: 
   const home = homeOf(request)
   if (home === undefined) return { results: [] }
   const deadlineMs = deadlineOf(context, options)
-  await context.refresher.whenKnown(options.timeoutMs)
+  if (context.view.isEmpty) await context.refresher.whenKnown(options.timeoutMs)
   if (fits(present(context.view.locate(home), 'the shard of a key'), request)) {
     // The map may have taken its time.
-    const left = extended(work, { options: until(context, options, deadlineMs) })
+    const left = { request, options: until(context, options, deadlineMs), repetition }
     const answer = await unlessSpread(commitInOneShard(context, admin, home, left))
     if (answer !== undefined) return answer
   }
@@ -48,12 +48,13 @@ async function commitInOneShard(
   home: Key,
   { request, options, repetition }: Commit,
 ): Promise<CommitAnswer> {
+  const { checks, ranges, operations } = request
   const misfit = (shard: Shard): FlotillaError | undefined => (fits(shard, request) ? undefined : severalShards())
   const answer = await sendWholeWrite(context, admin, {
     home,
     misfit,
     request: (shard, once) =>
-      requestOf(shard, { kind: 'transaction', rangeEpoch: shard.epoch.range, ...request }, once),
+      requestOf(shard, { kind: 'transaction', rangeEpoch: shard.epoch.range, checks, ranges, operations }, once),
     options,
     repetition,
   })

@@ -104,7 +104,7 @@ export class DataRouter implements Router {
         target,
         options,
         (reply, shard, store) => {
-          assert(reply.kind === 'get', `a get was answered with ${reply.kind}`)
+          if (reply.kind !== 'get') assert(false, `a get was answered with ${reply.kind}`)
           resolve({
             found: reply.values[0],
             served: this.#served(call, reply, shard, isStale ? undefined : store),
@@ -154,7 +154,7 @@ export class DataRouter implements Router {
         withLifetimes: options.withLifetimes,
       }),
       results: (reply) => {
-        assert(reply.kind === 'get', `a get was answered with ${reply.kind}`)
+        if (reply.kind !== 'get') assert(false, `a get was answered with ${reply.kind}`)
         for (const found of reply.values) bytes += found?.value.length ?? 0
         if (bytes > LIMITS.batchAnswerBytesMax) throw answerTooLarge()
         return reply.values
@@ -423,7 +423,7 @@ export class DataRouter implements Router {
   }
 
   #served(call: RoutedCall, reply: Reply, shard: Shard, leader: StoreId | undefined): Served {
-    assert(reply.kind === 'write' || reply.kind === 'get', `${reply.kind} has no timing`)
+    if (reply.kind !== 'write' && reply.kind !== 'get') assert(false, `${reply.kind} has no timing`)
     return {
       shard: shard.id,
       epoch: reply.epoch,

@@ -6,6 +6,9 @@ import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { CallOptions } from './types.ts'
 
+/** Node keeps a list for each length of timer, and wakes up for it even when its timers were cancelled. So all waits begin with the same length. */
+const FIRST_WAIT_MS = 1_000
+
 /** Rejects with a FlotillaError. */
 export function route(
   context: RoutingContext,
@@ -27,7 +30,9 @@ export function until<Options extends CallOptions>(
   options: Options,
   deadlineMs: number,
 ): Options {
-  return extended(options, { timeoutMs: Math.max(1, deadlineMs - clock.nowMs()) })
+  const timeoutMs = Math.max(1, deadlineMs - clock.nowMs())
+  // A copy that gains no field is the cheaper one.
+  return options.timeoutMs === undefined ? extended(options, { timeoutMs }) : { ...options, timeoutMs }
 }
 
 /** Undefined when `work` has no result by then. It goes on all the same. */
@@ -37,7 +42,12 @@ export function unlessLate<Result>(
   deadlineMs: number,
 ): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
-    const timer = clock.after(Math.max(1, deadlineMs - clock.nowMs()), () => resolve(undefined))
-    work.then(resolve, reject).finally(() => timer.cancel())
+    const leftMs = (): number => Math.max(1, deadlineMs - clock.nowMs())
+    const giveUp = (): void => resolve(undefined)
+    const waitOn = (): void => {
+      timer = clock.after(leftMs(), giveUp)
+    }
+    let timer = leftMs() > FIRST_WAIT_MS ? clock.after(FIRST_WAIT_MS, waitOn) : clock.after(leftMs(), giveUp)
+    work.then(resolve, reject).then(() => timer.cancel())
   })
 }

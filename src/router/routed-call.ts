@@ -145,8 +145,8 @@ export class RoutedCall implements CallAccount {
 
   #choose(shard: Shard, request: Request): StoreId {
     const { view, channel } = this.#context
-    const stores = view.storesOf(shard)
     if (this.#target.anyReplica) {
+      const stores = view.storesOf(shard)
       if (this.#attempts === 0 && channel.localId !== undefined && stores.includes(channel.localId))
         return channel.localId
       return this.#oneOf(stores, this.#turn + this.#attempts)
@@ -160,7 +160,7 @@ export class RoutedCall implements CallAccount {
     const local = isFirstRead ? channel.whomToRead(shard.id) : channel.whomToAsk(shard.id)
     if (local !== undefined) return local
     const known = view.leaderOf(shard.id)
-    return known !== undefined && !channel.isAbsent(known) ? known : this.#oneOf(stores)
+    return known !== undefined && !channel.isAbsent(known) ? known : this.#oneOf(view.storesOf(shard))
   }
 
   #oneOf(stores: readonly StoreId[], turn = this.#attempts): StoreId {

@@ -35,7 +35,7 @@ export interface Part {
 export async function scatter<Item, Result>(context: RoutingContext, work: Scatter<Item, Result>): Promise<Result[]> {
   const results = new Array<Result>(work.items.length)
   const deadlineMs = context.clock.nowMs() + (work.options.timeoutMs ?? LIMITS.requestTimeoutMsDefault)
-  await context.refresher.whenKnown(work.options.timeoutMs)
+  if (context.view.isEmpty) await context.refresher.whenKnown(work.options.timeoutMs)
   await sendParts(
     context,
     work,
@@ -46,25 +46,24 @@ export async function scatter<Item, Result>(context: RoutingContext, work: Scatt
   return results
 }
 
-async function sendParts<Item, Result>(
+function sendParts<Item, Result>(
   context: RoutingContext,
   work: Scatter<Item, Result>,
   deadlineMs: number,
   { positions, repetition }: Part,
   results: Result[],
-): Promise<void> {
-  const parts = new Map<number, { readonly positions: number[] }>()
+): Promise<unknown> {
+  const parts = new Map<number, number[]>()
   for (const position of positions) {
     const shard = present(context.view.locate(work.keyOf(present(work.items[position], 'item'))), 'the shard of a key')
     const part = parts.get(shard.id)
-    if (part === undefined) parts.set(shard.id, { positions: [position] })
-    else part.positions.push(position)
+    if (part === undefined) parts.set(shard.id, [position])
+    else part.push(position)
   }
-  await Promise.all(
-    [...parts.values()].map((part) =>
-      sendPart(context, work, deadlineMs, { positions: part.positions, repetition: repetition?.part() }, results),
-    ),
-  )
+  const sent: Promise<void>[] = []
+  for (const part of parts.values())
+    sent.push(sendPart(context, work, deadlineMs, { positions: part, repetition: repetition?.part() }, results))
+  return sent.length === 1 ? present(sent[0], 'the only part') : Promise.all(sent)
 }
 
 async function sendPart<Item, Result>(
@@ -95,7 +94,7 @@ async function sendPart<Item, Result>(
 }
 
 /** The store's answer for the items at `positions`, or how asking for it failed. Only typed errors stand for a failed part; bugs go up. */
-async function askPart<Item, Result>(
+function askPart<Item, Result>(
   context: RoutingContext,
   work: Scatter<Item, Result>,
   deadlineMs: number,
@@ -116,7 +115,7 @@ async function askPart<Item, Result>(
   }
   // All parts share one deadline, however often they are cut anew and however long the map took to come.
   const timeoutMs = Math.max(1, deadlineMs - context.clock.nowMs())
-  return await new Promise((resolve) => {
+  return new Promise((resolve) => {
     new RoutedCall(context, target, { ...work.options, timeoutMs }, resolve, resolve).start()
   })
 }

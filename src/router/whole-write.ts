@@ -38,7 +38,7 @@ export async function sendWholeWrite(
 ): Promise<WholeAnswer> {
   const { view, refresher } = context
   const deadlineMs = deadlineOf(context, options)
-  await refresher.whenKnown(options.timeoutMs)
+  if (view.isEmpty) await refresher.whenKnown(options.timeoutMs)
   // Shards that have merged may be two for this router still. The opposite is found by the shard's leader.
   if (misfit(present(view.locate(home), 'the shard of a key')) !== undefined)
     await learnShardOf(context, admin, home, options, deadlineMs)

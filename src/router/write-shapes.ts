@@ -34,7 +34,7 @@ export function fingerprintOf(asked: KvRepeatable): number {
 }
 
 export function writeResults(reply: Reply): readonly KvOperationResult[] {
-  assert(reply.kind === 'write', `a write was answered with ${reply.kind}`)
+  if (reply.kind !== 'write') assert(false, `a write was answered with ${reply.kind}`)
   return resultsOf(reply.result)
 }
 
@@ -43,7 +43,7 @@ export function resultsOf(result: KvResult): readonly KvOperationResult[] {
     throw new FlotillaError({ code: 'INVALID_ARGUMENT', message: result.reason, outcome: 'none', retryable: false })
   }
   if (result.kind === 'key-reused') throw keyReused('none')
-  assert(result.kind === 'operations', `operations were answered with ${result.kind}`)
+  if (result.kind !== 'operations') assert(false, `operations were answered with ${result.kind}`)
   return result.results
 }
 

@@ -10,10 +10,8 @@ import { type GroupId, LogStoreError, UNKNOWN_GROUP } from './log-store.ts'
 /** Asserts that `entries` are consecutive and begin in [firstIndex, lastIndex + 1]. */
 export function checkAppend(group: GroupId, firstIndex: number, lastIndex: number, entries: readonly Entry[]): void {
   let expected = entries[0]?.index ?? firstIndex
-  assert(
-    expected >= firstIndex && expected <= lastIndex + 1,
-    `group ${group}: append at ${expected}, the log is [${firstIndex}, ${lastIndex}]`,
-  )
+  if (expected < firstIndex || expected > lastIndex + 1)
+    assert(false, `group ${group}: append at ${expected}, the log is [${firstIndex}, ${lastIndex}]`)
   for (let i = 0; i < entries.length; i++) {
     const index = (entries[i] as Entry).index
     if (index !== expected) assert(false, `group ${group}: entry ${index} follows entry ${expected - 1}`)

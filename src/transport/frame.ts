@@ -67,15 +67,19 @@ const ENTRY_VALUES: readonly number[] = [2, 4, 3, 6, 5, 1, 2]
 /** Turns the array of a frame into bytes. What it returns is good until it writes the next frame into the same memory. */
 export class FrameWriter {
   readonly #encoder = new Encoder({ initialBufferSize: 16 * 1024 })
-  readonly #secondEncoder = new Encoder({ initialBufferSize: 16 * 1024 })
+  readonly #joined = new Uint8Array(TRANSPORT_LIMITS.joinedBytesMax)
 
   write(values: readonly unknown[]): Uint8Array {
     return this.#encoder.encodeSharedRef(values)
   }
 
-  /** Two frames for one message. */
+  /** Two frames for one message, of at most `joinedBytesMax` together. */
   writeBoth(first: readonly unknown[], second: readonly unknown[]): Uint8Array {
-    return Buffer.concat([this.#encoder.encodeSharedRef(first), this.#secondEncoder.encodeSharedRef(second)])
+    const head = this.write(first)
+    this.#joined.set(head)
+    const tail = this.write(second)
+    this.#joined.set(tail, head.length)
+    return this.#joined.subarray(0, head.length + tail.length)
   }
 }
 

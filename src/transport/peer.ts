@@ -154,7 +154,7 @@ export class Stream {
   /** `frame` leaves: pays for it and answers what the header says. */
   pay(frame: OutgoingFrame): number {
     this.#sent += frame.bytes
-    assert(this.#sent <= this.#granted, `sent ${this.#sent} bytes of ${this.#granted} granted`)
+    if (this.#sent > this.#granted) assert(false, `sent ${this.#sent} bytes of ${this.#granted} granted`)
     return this.#sent
   }
 

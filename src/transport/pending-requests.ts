@@ -138,7 +138,7 @@ export class PendingRequests {
   #finish(index: number, answer: Uint8Array | RequestFailure): void {
     const place = this.#at(index)
     const { done } = place
-    assert(done !== undefined, `request place ${index} ends twice`)
+    if (done === undefined) assert(false, `request place ${index} ends twice`)
     place.done = undefined
     place.stream = undefined
     place.generation++
@@ -148,7 +148,7 @@ export class PendingRequests {
 
   #at(index: number): Place {
     const place = this.#places[index]
-    assert(place !== undefined, `request place ${index} of ${this.#places.length}`)
+    if (place === undefined) assert(false, `request place ${index} of ${this.#places.length}`)
     return place
   }
 }

@@ -34,7 +34,7 @@ export class TimerWheel {
 
   /** Hands `index` out once `nowMs + delayMs` has come. */
   arm(index: number, nowMs: number, delayMs: number): void {
-    assert(this.#deadlines[index] === NONE, `timer ${index} is armed already`)
+    if (this.#deadlines[index] !== NONE) assert(false, `timer ${index} is armed already`)
     if (this.#size === 0) this.#tick = Math.floor(nowMs / this.#slotMs)
     const deadline = Math.max(this.#tick + 1, Math.ceil((nowMs + delayMs) / this.#slotMs))
     const slot = deadline % this.#heads.length

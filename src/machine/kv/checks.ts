@@ -21,7 +21,7 @@ export function brokenCheck({ checks, ranges }: Read, data: MachineData): number
     const { key, revision } = checks[index] as KvCheck
     if ((currentRevision(data.get(key)) ?? 0) !== revision) return index
   }
-  assert(ranges.length === 0 || data.found.length === ranges.length, `${data.found.length} ranges were read`)
+  if (ranges.length !== 0 && data.found.length !== ranges.length) assert(false, `${data.found.length} ranges were read`)
   const broken = ranges.findIndex((range, position) => !isSame(range, present(data.found[position], 'a range')))
   return broken < 0 ? undefined : checks.length + broken
 }

@@ -15,9 +15,9 @@ export interface Met {
 }
 
 export class LockTable {
-  readonly #holds = new Map<string, KvHold>()
-  /** Of each hold its bytes: the table is saved whenever one comes or goes, and the others have not changed. */
-  readonly #encoded = new Map<string, Uint8Array>()
+  /** Oldest first, each with its bytes: the table is saved whenever one comes or goes, and the others have not changed. */
+  readonly #holds = new Map<KvHold, Uint8Array>()
+  readonly #byAttempt = new Map<string, KvHold[]>()
   readonly #byKey = new Map<Key, KvHold[]>()
   /** Those that hold ranges, which few do: they are asked about every key. */
   readonly #ranged = new Set<KvHold>()
@@ -38,12 +38,12 @@ export class LockTable {
   }
 
   get holds(): Iterable<KvHold> {
-    return this.#holds.values()
+    return this.#holds.keys()
   }
 
   /** Everybody who holds something, each with a place where that is. */
   get all(): readonly Met[] {
-    return [...this.#holds.values()].map(({ holder, keys, ranges }) => {
+    return [...this.#holds.keys()].map(({ holder, keys, ranges }) => {
       const [key = ranges[0]?.start ?? ''] = keys.keys()
       return { key, holder }
     })
@@ -51,43 +51,36 @@ export class LockTable {
 
   /** Its bytes. They are asked for in every turn in which the shard applies something, and made when the table has changed. */
   get saved(): Uint8Array {
-    this.#saved ??= encodeHolds([...this.#encoded.values()])
+    this.#saved ??= encodeHolds([...this.#holds.values()])
     return this.#saved
   }
 
   /** What the same holder has already, because two shards have become one, is joined. */
   add(hold: KvHold): void {
-    const name = nameOf(hold.holder)
-    const before = this.#holds.get(name)
-    if (before !== undefined) this.#remove(name, before)
+    const before = this.get(hold.holder)
+    if (before !== undefined) this.#remove(before)
     const joined = before === undefined ? hold : join(before, hold)
-    this.#holds.set(name, joined)
     if (joined.ranges.length > 0) this.#ranged.add(joined)
     const encoded = encodeHold(joined)
-    this.#encoded.set(name, encoded)
+    this.#holds.set(joined, encoded)
     this.#bytes += encoded.length
     this.#saved = undefined
-    for (const key of joined.keys.keys()) {
-      const others = this.#byKey.get(key)
-      if (others === undefined) this.#byKey.set(key, [joined])
-      else others.push(joined)
-    }
+    enter(this.#byAttempt, joined.holder.id, joined)
+    for (const key of joined.keys.keys()) enter(this.#byKey, key, joined)
   }
 
   /** What this part of the transaction holds, under whatever number. */
   holdOf(id: string, part: number): KvHold | undefined {
-    for (const hold of this.#holds.values()) if (hold.holder.id === id && hold.holder.part === part) return hold
-    return undefined
+    return this.#byAttempt.get(id)?.find(({ holder }) => holder.part === part)
   }
 
-  get(part: KvPartName): KvHold | undefined {
-    return this.#holds.get(nameOf(part))
+  get({ id, part, number }: KvPartName): KvHold | undefined {
+    return this.#byAttempt.get(id)?.find(({ holder }) => holder.part === part && holder.number === number)
   }
 
   /** Invariant: it is held. */
   release(part: KvPartName): void {
-    const name = nameOf(part)
-    this.#remove(name, present(this.#holds.get(name), 'what is released'))
+    this.#remove(present(this.get(part), 'what is released'))
   }
 
   /** Who keeps others from reading or writing the key; `but`: the transaction that asks, which is not in its own way. */
@@ -113,7 +106,7 @@ export class LockTable {
   /** The same for all keys of a range, also those that do not exist: each place where somebody is in the way, ascending. */
   within(range: KeyRange, mode: LockMode, but?: string): readonly Met[] {
     const met: Met[] = []
-    for (const { holder, keys, ranges } of this.#holds.values()) {
+    for (const { holder, keys, ranges } of this.#holds.keys()) {
       if (holder.id === but) continue
       for (const [key, held] of keys)
         if ((mode === 'write' || held === 'write') && contains(range, key)) met.push({ key, holder })
@@ -126,17 +119,13 @@ export class LockTable {
     return met.sort((one, other) => (one.key < other.key ? -1 : one.key > other.key ? 1 : 0))
   }
 
-  #remove(name: string, hold: KvHold): void {
-    this.#holds.delete(name)
+  #remove(hold: KvHold): void {
     if (hold.ranges.length > 0) this.#ranged.delete(hold)
-    this.#bytes -= present(this.#encoded.get(name), 'the bytes of a hold').length
-    this.#encoded.delete(name)
+    this.#bytes -= present(this.#holds.get(hold), 'the bytes of a hold').length
+    this.#holds.delete(hold)
     this.#saved = undefined
-    for (const key of hold.keys.keys()) {
-      const holds = present(this.#byKey.get(key), 'who holds a key')
-      if (holds.length === 1) this.#byKey.delete(key)
-      else holds.splice(holds.indexOf(hold), 1)
-    }
+    leave(this.#byAttempt, hold.holder.id, hold)
+    for (const key of hold.keys.keys()) leave(this.#byKey, key, hold)
   }
 }
 
@@ -161,6 +150,14 @@ function contains({ start, end }: KeyRange, key: Key): boolean {
   return key >= start && (end === undefined || key < end)
 }
 
-function nameOf({ id, part, number }: KvPartName): string {
-  return `${id}${part}/${number}`
+function enter(index: Map<string, KvHold[]>, name: string, hold: KvHold): void {
+  const others = index.get(name)
+  if (others === undefined) index.set(name, [hold])
+  else others.push(hold)
+}
+
+function leave(index: Map<string, KvHold[]>, name: string, hold: KvHold): void {
+  const holds = present(index.get(name), 'a hold in its index')
+  if (holds.length === 1) index.delete(name)
+  else holds.splice(holds.indexOf(hold), 1)
 }

@@ -63,7 +63,7 @@ export class RecordWriter {
     const view = new StagedData(records, data)
     const results: KvOperationResult[] = []
     for (let index = 0; index < operations.length; index++) {
-      const result = this.operation(present(operations[index], `operation ${index}`), view)
+      const result = this.operation(present(operations[index], 'an operation'), view)
       if (result.kind === 'condition-failed') {
         this.revision = revisionBefore
         return { kind: 'aborted', index, revision: result.revision }

@@ -17,11 +17,10 @@ const DELETED = 18
 export type StagedWrite = { readonly kind: 'put' | 'touch'; readonly record: Uint8Array } | { readonly kind: 'delete' }
 
 export function stagedRow(key: string, { id, part, number }: KvPartName): string {
-  const bytes = Buffer.allocUnsafe(9)
-  bytes.writeUInt16BE(part)
-  bytes.writeUIntBE(Math.floor(number / 0x1_0000_0000), 2, 3)
-  bytes.writeUInt32BE(number >>> 0, 5)
-  return sideRowOf(key, SIDE_ROW_STAGED, id + bytes.toString('latin1'))
+  const high = Math.floor(number / 0x1_0000_0000)
+  const upper = String.fromCharCode(part >>> 8, part & 0xff, high >>> 16, (high >>> 8) & 0xff, high & 0xff)
+  const lower = String.fromCharCode(number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff)
+  return sideRowOf(key, SIDE_ROW_STAGED, id + upper + lower)
 }
 
 export function encodeStaged(write: StagedWrite): Uint8Array {

@@ -31,7 +31,8 @@ export function createMetrics(read: () => Partial<PartReading>, delay: LateTimer
   collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: NEVER_MS })
   replaceLoopLag(registry, delay)
   for (const name of MISNAMED) registry.removeSingleMetric(name)
-  const requests = new Map<string, HistogramSample>()
+  const requests: HistogramSample[] = []
+  const byStatus: HistogramSample[][] = []
   return {
     contentType: registry.contentType,
     async metrics() {
@@ -40,12 +41,13 @@ export function createMetrics(read: () => Partial<PartReading>, delay: LateTimer
     },
     requests: () => requests.values(),
     observe(route, method, status, seconds): void {
-      const key = `${route} ${method} ${status}`
-      let sample = requests.get(key)
+      // Looked up without building a key: this runs for every request.
+      let sample = byStatus[status]?.find(({ labels }) => labels[0] === route && labels[1] === method)
       if (sample === undefined) {
-        if (requests.size >= REQUEST_SERIES_MAX) return
+        if (requests.length >= REQUEST_SERIES_MAX) return
         sample = { labels: [route, method, String(status)], histogram: new Histogram(SECONDS_BOUNDS) }
-        requests.set(key, sample)
+        requests.push(sample)
+        byStatus[status] = [...(byStatus[status] ?? []), sample]
       }
       sample.histogram.observe(seconds)
     },

@@ -118,7 +118,7 @@ export class Attempt {
     )
     try {
       if (isOrdered) for (const piece of pieces) await this.#prepare(piece, piece === home && !isReading)
-      else await all(pieces.flatMap((piece) => (piece === home && !isReading ? [] : [this.#prepare(piece, false)])))
+      else await all(pieces.filter((piece) => piece !== home || isReading).map((piece) => this.#prepare(piece, false)))
       return isReading ? await this.#compare() : await this.#decide(home)
     } catch (error) {
       // Only where it is certain that the transaction has not happened, and never will.
@@ -217,11 +217,15 @@ export class Attempt {
     const parts = this.#prepared.map(({ name, piece, isHome }) =>
       finishPart(this.#context, piece.span, extended(name, { isCommitted: isCommitted && !isHome })),
     )
-    const finished = (await Promise.all(parts)).flat()
-    return {
-      isHeld: finished.every(({ isHeld }) => isHeld),
-      written: new Map(finished.flatMap(({ written }) => written.map(({ key, revision }) => [key, revision] as const))),
+    let isHeld = true
+    const written = new Map<Key, number>()
+    for (const answers of await Promise.all(parts)) {
+      for (const answer of answers) {
+        isHeld &&= answer.isHeld
+        for (const { key, revision } of answer.written) written.set(key, revision)
+      }
     }
+    return { isHeld, written }
   }
 
   /**
@@ -229,7 +233,6 @@ export class Attempt {
    */
   async #send(span: KeySpan, isRepeatable: boolean, step: Step, timeoutMs = Number.POSITIVE_INFINITY): Promise<Answer> {
     const { options, deadlineMs } = this.#shared
-    const left = until(this.#context, options, deadlineMs)
     const { reply, shard } = await route(
       this.#context,
       {
@@ -242,9 +245,9 @@ export class Attempt {
         isRead: isRepeatable,
         anyReplica: false,
       },
-      extended(left, { timeoutMs: Math.max(1, Math.min(timeoutMs, left.timeoutMs ?? timeoutMs)) }),
+      until(this.#context, options, Math.min(deadlineMs, this.#context.clock.nowMs() + timeoutMs)),
     )
-    assert(reply.kind === 'write', `a step of a transaction was answered with ${reply.kind}`)
+    if (reply.kind !== 'write') assert(false, `a step of a transaction was answered with ${reply.kind}`)
     return { result: reply.result, shard }
   }
 
@@ -316,9 +319,10 @@ async function unlessCut(answer: Promise<Answer>): Promise<Answer | undefined> {
 
 /** Waits for all of them, so that nothing is under way any more when one has failed. What cannot be helped by another attempt comes first. */
 async function all(steps: readonly Promise<void>[]): Promise<void> {
-  const failures = (await Promise.allSettled(steps)).flatMap((step) =>
-    step.status === 'rejected' ? [step.reason] : [],
-  )
+  if (steps.length === 1) return await steps[0]
+  const failures = (await Promise.allSettled(steps))
+    .filter((step) => step.status === 'rejected')
+    .map(({ reason }) => reason)
   if (failures.length === 0) return
   throw failures.find((failure) => !(failure instanceof GivenUp) || failure.ending.kind === 'refused') ?? failures[0]
 }

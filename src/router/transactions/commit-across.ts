@@ -1,6 +1,6 @@
 /** Commits a transaction whose keys lie in several shards: one attempt after the other, until one is not in anybody's way. */
 import type { Key } from '../../../shard-map/index.ts'
-import { extended, LIMITS, present } from '../../base/index.ts'
+import { LIMITS, present } from '../../base/index.ts'
 import type { KvOperationResult } from '../../machine/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { unlessLate } from '../route.ts'
@@ -94,7 +94,7 @@ async function withRevisions(
   return results.map((result, position) => {
     if (result.kind === 'get' || result.kind === 'condition-failed' || result.revision > 0) return result
     const { key } = present(transaction.operations[position], 'an operation')
-    return lastOf.get(key) === position ? extended(result, { revision: revisions.get(key) ?? 0 }) : result
+    return lastOf.get(key) === position ? { ...result, revision: revisions.get(key) ?? 0 } : result
   })
 }
 

@@ -17,7 +17,7 @@ const NOT_HEARD: Finished = { kind: 'finished', isHeld: false, written: [] }
 export async function finishPart(
   context: RoutingContext,
   { start, end }: KeySpan,
-  decided: KvPartName & { readonly isCommitted: boolean },
+  { id, part, number, isCommitted }: KvPartName & { readonly isCommitted: boolean },
 ): Promise<readonly Finished[]> {
   const finished: Finished[] = []
   let from: Key | undefined = start
@@ -30,7 +30,7 @@ export async function finishPart(
           kind: 'write',
           shard,
           rangeEpoch,
-          command: encodeKvCommand({ kind: 'finish', rangeEpoch, ...decided }),
+          command: encodeKvCommand({ kind: 'finish', rangeEpoch, id, part, number, isCommitted }),
         }) as const,
       // What is not held any more cannot be finished twice.
       isRead: true,

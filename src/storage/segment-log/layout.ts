@@ -149,7 +149,7 @@ export function sealBatch(
   offsets: readonly number[],
   groups: readonly number[],
 ): void {
-  assert(stamp.records === offsets.length, `${stamp.records} records, ${offsets.length} in the directory`)
+  if (stamp.records !== offsets.length) assert(false, `${stamp.records} records, ${offsets.length} in the directory`)
   putStamp(view, 0, BATCH_MAGIC, stamp)
   view.setUint32(4, crc32(bytes.subarray(8, BATCH_HEADER_BYTES), logId), true)
 

@@ -145,7 +145,7 @@ export function encodeRun(
   for (let i = from; i < to; i++) {
     const entry = entries[i] as Entry
     const data = entry.data
-    assert(data.length <= ENTRY_LENGTH_MASK, `an entry of ${data.length} bytes does not fit a record`)
+    if (data.length > ENTRY_LENGTH_MASK) assert(false, `an entry of ${data.length} bytes does not fit a record`)
     view.setUint32(cursor, (data.length | (typeCode(entry.type) << ENTRY_LENGTH_BITS)) >>> 0, true)
     bytes.set(data, cursor + ENTRY_HEADER_BYTES)
     cursor += ENTRY_HEADER_BYTES + data.length

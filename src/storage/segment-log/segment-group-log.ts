@@ -391,6 +391,6 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
   }
 
   #checkAttached(): void {
-    assert(!this.#detached, `group ${this.group}: the log of replica ${this.replica} was destroyed`)
+    if (this.#detached) assert(false, `group ${this.group}: the log of replica ${this.replica} was destroyed`)
   }
 }

@@ -1,4 +1,4 @@
-import { assert, present } from '../../base/index.ts'
+import { assert } from '../../base/index.ts'
 import type { File, FileSystem } from '../file-system.ts'
 import { SEGMENT_HEADER_BYTES, segmentFileName } from './layout.ts'
 
@@ -61,7 +61,9 @@ export class Segments {
   }
 
   get(sequence: number): Segment {
-    return present(this.#segments.get(sequence), `segment ${sequence}`)
+    const segment = this.#segments.get(sequence)
+    if (segment === undefined) assert(false, `segment ${sequence} is missing`)
+    return segment
   }
 
   /** Takes up the next segment. Its file is created by the first `appendHandle`. */
@@ -82,7 +84,7 @@ export class Segments {
   release(sequence: number, bytes: number): void {
     const segment = this.get(sequence)
     segment.liveBytes -= bytes
-    assert(segment.liveBytes >= 0, `segment ${sequence} has ${segment.liveBytes} live bytes`)
+    if (segment.liveBytes < 0) assert(false, `segment ${sequence} has ${segment.liveBytes} live bytes`)
   }
 
   /** The handle for appending to the newest segment; creates the file, and makes its name durable, where needed. */

@@ -33,6 +33,8 @@ const SPACE = 0x20
 const CR = 0x0d
 const LF = 0x0a
 const ZERO = 0x30
+/** Its `then` is a microtask without the async resource that `queueMicrotask` makes. */
+const SETTLED = Promise.resolve()
 
 export class ClientSocket extends NodeTransport {
   #isOurs = false
@@ -46,6 +48,7 @@ export class ClientSocket extends NodeTransport {
   /** What of the page has not left. */
   #start = 0
   #end = 0
+  readonly #flushLater = (): void => this.#flush()
 
   override async connect(server: ClientServer, options: SocketOptions): Promise<void> {
     const { opened } = options
@@ -103,7 +106,7 @@ export class ClientSocket extends NodeTransport {
       this.#start = 0
       this.#end = 0
     }
-    if (this.#start === this.#end) queueMicrotask(() => this.#flush())
+    if (this.#start === this.#end) void SETTLED.then(this.#flushLater)
     const page = this.#page
     let end = this.#end + page.write(`PUB ${subject} ${payload.length}\r\n`, this.#end)
     page.set(payload, end)
@@ -119,6 +122,10 @@ export class ClientSocket extends NodeTransport {
     const bytes = this.#page.subarray(this.#start, this.#end)
     this.#start = this.#end
     if (!this.done) this.socket.write(bytes)
+    // The system has taken everything, so the page is free again: a new one would cost a page fault for every 4 KiB.
+    if (this.done || this.socket.writableLength > 0) return
+    this.#start = 0
+    this.#end = 0
   }
 
   #next(): Promise<IteratorResult<Uint8Array>> {

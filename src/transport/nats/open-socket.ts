@@ -71,13 +71,13 @@ export async function openSocket(
 
 /**
  * Node takes 64 KiB of memory for each read and gives most of it back at once, which costs the allocator more than a copy. Here all reads share one
- * buffer, and what came is copied into memory of its size.
+ * buffer, and what came is copied out of it.
  */
 function connectPlain({ host, port }: BrokerServer, random: Random | undefined): Socket {
   const onread = {
     buffer: READ_BUFFER,
     callback: (count: number, buffer: Uint8Array): boolean => {
-      const bytes = Buffer.allocUnsafeSlow(count)
+      const bytes = Buffer.allocUnsafe(count)
       bytes.set(buffer.subarray(0, count))
       socket.emit('data', bytes)
       return true
