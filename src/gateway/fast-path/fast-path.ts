@@ -8,7 +8,6 @@ import { Server as TlsServer } from 'node:tls'
 import { assert } from '../../base/index.ts'
 import { type ConnectionHost, FastConnection } from './fast-connection.ts'
 import { ResponseHeads } from './response-head.ts'
-import { withSharedReads } from './shared-reads.ts'
 
 export class FastPath {
   readonly #server: Server
@@ -31,11 +30,8 @@ export class FastPath {
       },
       forget: (connection) => this.#connections.delete(connection),
     }
-    Object.assign(server, { pauseOnConnect: !isTls })
     server.removeAllListeners(event)
-    server.on(event, (socket: Socket) =>
-      this.#connections.add(new FastConnection(isTls ? socket : withSharedReads(socket), host)),
-    )
+    server.on(event, (socket: Socket) => this.#connections.add(new FastConnection(socket, host)))
   }
 
   /** Closes the connections that are between requests, here and in Node's server. */
