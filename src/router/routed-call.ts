@@ -222,7 +222,7 @@ export class RoutedCall implements CallAccount {
       this.#context.refresher.refresh(0, () => {})
       this.#lost({
         code: 'TIMEOUT',
-        message: `store ${store} took the write and did not answer; it may have been applied`,
+        message: `store ${store} was sent the write and did not answer; it may have been applied`,
         outcome: 'unknown',
         retryable: false,
         shard: shard.id,

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { after, before, test } from 'node:test'
+import { after, afterEach, before, test } from 'node:test'
 import { FORMAT_READ } from '../../src/base/index.ts'
 import { ANY_BROKER, startBrokerProcess } from '../../tools/dev/cluster/broker-process.ts'
 import { http } from '../../tools/dev/cluster/http.ts'
-import { type Exit, ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
+import { type Exit, killAll, ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePorts } from '../../tools/dev/cluster/ports.ts'
 import { STORE_ENVIRONMENT } from '../../tools/store-environment.ts'
@@ -24,6 +24,8 @@ let directory: string
 before(() => {
   directory = mkdtempSync(path.join(tmpdir(), 'flotilla-demo-'))
 })
+// A demo that a failed test leaves behind would keep this process from ending.
+afterEach(killAll)
 after(() => rmSync(directory, { recursive: true, force: true }))
 
 function demo(port: number, dir = directory, more: readonly string[] = [], env = ENVIRONMENT): ManagedProcess {
@@ -97,6 +99,8 @@ test('the life of a demo', async () => {
   )
   await poll('writes without s2', START_MS_MAX, async () => (await put(port, 'without', 's2')) === 204)
   assert.equal(await get(port + 2, 'greeting'), '200 hello')
+  // Each shard elects by itself: until this one has, a write may still be sent to s2, and its outcome is unknown.
+  await poll('writes of that key without s2', START_MS_MAX, async () => (await put(port, 'brief', 'plain')) === 204)
   const brief = await http(`127.0.0.1:${port}`, { method: 'PUT', path: '/kv/brief?ttl=60', body: 'x' })
   assert.equal(brief.status, 204, brief.body.toString('utf8'))
 

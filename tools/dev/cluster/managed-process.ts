@@ -15,7 +15,8 @@ export interface Exit {
 
 const running = new Set<ManagedProcess>()
 
-function killAll(): void {
+/** Kills every process that was started here and still runs. */
+export function killAll(): void {
   for (const child of running) child.killGroup()
 }
 
