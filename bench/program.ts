@@ -13,6 +13,7 @@ import {
   type RunFlags,
   runCommand,
   TARGETS,
+  TRANSACTIONS_FORM,
   UsageError,
   WORKLOADS,
   whole,
@@ -138,7 +139,11 @@ function addRun(program: Command, action: (flags: RunFlags) => Promise<void>): v
     .description('load a cluster that is already running')
     .option('-t, --target <name>', `what to load: ${TARGETS.join(', ')}`, 'flotilla-http')
     .option('-e, --endpoints <list>', `comma-separated (default: ${endpoints})`)
-    .option('-w, --workload <name>', `what to do: ${WORKLOADS.join(', ')}`, 'put')
+    .option(
+      '-w, --workload <name>',
+      `what to do: ${WORKLOADS.join(', ')}, or transactions: ${TRANSACTIONS_FORM}`,
+      'put',
+    )
     .option('--read-ratio <share>', 'share of gets in a mix, 0 to 1', '0.5')
     .option('-c, --connections <n>', 'operations in flight; over HTTP each has a connection of its own', '64')
     .option('-r, --rate <n>', 'operations per second of an open loop (default: closed loop, as fast as answers come)')

@@ -212,7 +212,9 @@ async function runIn(running: RunningSystem, data: DataSet, options: ComparisonO
   for (const workload of warm) {
     const place = workload.transaction?.place
     const lanes = place === undefined ? RUN_IN_LANES : workload.lanes
-    runIns.set(`${workload.access} ${place}`, { ...workload, lanes, readRatio: 0.5 })
+    const kind = `${workload.access} ${place}`
+    // The first of its kind: those on a hot key come last, and are too few a second to warm anything.
+    if (!runIns.has(kind)) runIns.set(kind, { ...workload, lanes, readRatio: 0.5 })
   }
   const times = { warmUpMs: 0, durationMs: options.runInMs }
   for (const workload of runIns.values())

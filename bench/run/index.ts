@@ -18,6 +18,7 @@ export {
   parseRunFlags,
   type RunFlags,
   TARGETS,
+  TRANSACTIONS_FORM,
   UsageError,
   WORKLOADS,
   whole,

@@ -4,16 +4,24 @@ import type { Measurement } from './measure.ts'
 import type { RunOptions } from './run-options.ts'
 
 export function describeRun(options: RunOptions): string[] {
-  const what =
-    options.readRatio === 0 ? 'put' : options.readRatio === 1 ? 'get' : `mix with ${percent(options.readRatio)} gets`
   const loop =
     options.ratePerSecond === undefined ? 'closed loop' : `open loop at ${options.ratePerSecond} operations/s`
   return [
     line('target', `${options.target} at ${options.endpoints.join(', ')}`),
-    line('load', `${what}, ${options.valueBytes} B values, ${options.keyCount} keys, ${options.distribution}`),
+    line(
+      'load',
+      `${workloadText(options)}, ${options.valueBytes} B values, ${options.keyCount} keys, ${options.distribution}`,
+    ),
     line('', `${options.lanes} in flight, ${loop}`),
     line('', `${seconds(options.durationMs)} after ${seconds(options.warmUpMs)} of warm-up, seed ${options.seed}`),
   ]
+}
+
+function workloadText({ transaction, readRatio }: RunOptions): string {
+  if (transaction === undefined)
+    return readRatio === 0 ? 'put' : readRatio === 1 ? 'get' : `mix with ${percent(readRatio)} gets`
+  const place = transaction.place === 'one-shard' ? 'in one shard' : 'over several shards'
+  return `transactions of ${transaction.keys} keys ${place}${transaction.isHot ? ', one key in all of them' : ''}`
 }
 
 export function describeMeasurement(measurement: Measurement): string[] {
@@ -27,6 +35,7 @@ export function describeMeasurement(measurement: Measurement): string[] {
   ]
   if (load.putLatency.count > 0) lines.push(line('put latency', latencyText(load.putLatency)))
   if (load.getLatency.count > 0) lines.push(line('get latency', latencyText(load.getLatency)))
+  if (load.conflicts > 0) lines.push(line('conflicts', `${load.conflicts} attempts had to begin anew`))
   if (load.absent > 0) lines.push(line('absent', `${load.absent} gets found no value`))
   if (load.unstarted > 0)
     lines.push(line('unstarted', `${load.unstarted} operations were due and never found a free lane`))

@@ -4,16 +4,19 @@ import { type Clock, unreachable } from '../../src/base/index.ts'
 import {
   EtcdLeader,
   etcdDialect,
+  etcdTransactions,
   FlotillaLeaders,
   flotillaDialect,
+  flotillaTransactions,
   type HttpEndpoint,
   HttpTarget,
+  HttpTransactionTarget,
 } from '../http/index.ts'
-import type { Target } from '../load/index.ts'
+import { hasEnoughKeys, type Target } from '../load/index.ts'
 import { FlotillaNativeTarget, JetStreamTarget } from '../targets/index.ts'
-import { createDataSet, measure, preload } from './measure.ts'
+import { createDataSet, measure, measureTransactions, preload } from './measure.ts'
 import { describeMeasurement, describeRun } from './report.ts'
-import { parseHttpEndpoint, type RunOptions } from './run-options.ts'
+import { parseHttpEndpoint, type RunOptions, UsageError } from './run-options.ts'
 
 const JETSTREAM_REPLICAS = 3
 
@@ -25,6 +28,9 @@ export async function runCommand(
   print: (line: string) => void,
 ): Promise<number> {
   const data = createDataSet(options.keyCount, options.keyPrefix, options.keyLayout, options.valueBytes, runId)
+  const { transaction, lanes } = options
+  if (transaction !== undefined && !hasEnoughKeys(data.keys, transaction, lanes))
+    throw new UsageError(`--keys ${options.keyCount} is too few for ${lanes} such transactions at a time`)
   const target = createTarget(options)
   for (const line of describeRun(options)) print(line)
   if (options.preload) {
@@ -32,7 +38,11 @@ export async function runCommand(
     const failures = loaded.errorCount === 0 ? '' : `, ${loaded.errorCount} failed: ${JSON.stringify(loaded.errors)}`
     print(`${'preloaded'.padEnd(12)} ${loaded.operations} keys in ${loaded.seconds.toFixed(1)} s${failures}`)
   }
-  const measurement = await measure(target, data, options, { pids: [], metricsUrls: metricsUrls(options) }, clock)
+  const servers = { pids: [], metricsUrls: metricsUrls(options) }
+  const measurement =
+    transaction === undefined
+      ? await measure(target, data, options, servers, clock)
+      : await measureTransactions(createTransactionTarget(options), data, { ...options, transaction }, servers, clock)
   for (const line of describeMeasurement(measurement)) print(line)
   if (options.jsonFile !== undefined) {
     const { token: _secret, ...shown } = options
@@ -66,6 +76,11 @@ function createTarget(options: RunOptions): Target {
     default:
       return unreachable(options.target)
   }
+}
+
+function createTransactionTarget({ target, endpoints }: RunOptions): HttpTransactionTarget {
+  const dialect = target === 'etcd-http' ? etcdTransactions : flotillaTransactions
+  return new HttpTransactionTarget(dialect, endpoints.map(parseHttpEndpoint))
 }
 
 function metricsUrls(options: RunOptions): string[] {

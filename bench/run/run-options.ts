@@ -11,6 +11,7 @@ import {
   KEY_PREFIX_PATTERN,
   type KeyDistribution,
   type KeyLayout,
+  type TransactionShape,
   VALUE_BYTES_MIN,
 } from '../load/index.ts'
 
@@ -18,6 +19,9 @@ export const TARGETS = ['flotilla-http', 'flotilla-native', 'etcd-http', 'jetstr
 export type TargetName = (typeof TARGETS)[number]
 
 export const WORKLOADS = ['put', 'get', 'mix'] as const
+/** As `compare` names them: the number of keys, whether they lie in several shards, whether one is common to all. */
+const TRANSACTIONS = /^txn-([1-9]\d{0,2})(-shards)?(-hot)?$/
+export const TRANSACTIONS_FORM = 'txn-KEYS[-shards][-hot]'
 
 export const DEFAULT_ENDPOINTS: Readonly<Record<TargetName, string>> = {
   'flotilla-http': '127.0.0.1:8080,127.0.0.1:8081,127.0.0.1:8082',
@@ -53,6 +57,8 @@ export interface RunOptions {
   readonly target: TargetName
   readonly endpoints: readonly string[]
   readonly readRatio: number
+  /** Instead of single puts and gets. */
+  readonly transaction: TransactionShape | undefined
   readonly lanes: number
   readonly ratePerSecond: number | undefined
   readonly durationMs: number
@@ -83,7 +89,8 @@ const DURATION_MS_MAX = 24 * 3_600_000
 /** Throws UsageError with one sentence that names the flag. */
 export function parseRunFlags(flags: RunFlags): RunOptions {
   const target = oneOf('--target', flags.target, TARGETS)
-  const workload = oneOf('--workload', flags.workload, WORKLOADS)
+  const transaction = transactionOf(flags, target)
+  const workload = transaction === undefined ? workloadOf(flags.workload) : 'put'
   const ratio = decimal('--read-ratio', flags.readRatio, 0, 1)
   const readRatio = workload === 'put' ? 0 : workload === 'get' ? 1 : ratio
   if (!KEY_PREFIX_PATTERN.test(flags.keyPrefix)) {
@@ -97,6 +104,7 @@ export function parseRunFlags(flags: RunFlags): RunOptions {
     target,
     endpoints: (flags.endpoints ?? DEFAULT_ENDPOINTS[target]).split(',').map((endpoint) => endpoint.trim()),
     readRatio,
+    transaction,
     lanes: whole('--connections', flags.connections, 1, LANES_MAX),
     ratePerSecond: flags.rate === undefined ? undefined : decimal('--rate', flags.rate, 0.1, RATE_MAX),
     durationMs: durationMs('--duration', flags.duration, 1),
@@ -110,9 +118,31 @@ export function parseRunFlags(flags: RunFlags): RunOptions {
     timeoutMs: durationMs('--timeout', flags.timeout, 1),
     token: flags.token,
     leaders: flags.leaders,
-    preload: flags.preload && readRatio > 0,
+    preload: flags.preload && (readRatio > 0 || transaction !== undefined),
     jsonFile: flags.json,
   }
+}
+
+function workloadOf(text: string): (typeof WORKLOADS)[number] {
+  const workload = WORKLOADS.find((name) => name === text)
+  if (workload !== undefined) return workload
+  throw new UsageError(`--workload ${text} is not one of ${WORKLOADS.join(', ')}, ${TRANSACTIONS_FORM}`)
+}
+
+/** Undefined for other workloads. Flags that a load of transactions would not obey are refused. */
+function transactionOf(flags: RunFlags, target: TargetName): TransactionShape | undefined {
+  const [, keys, shards, hot] = TRANSACTIONS.exec(flags.workload) ?? []
+  if (keys === undefined) return undefined
+  const obstacles: readonly (readonly [boolean, string])[] = [
+    [target !== 'flotilla-http' && target !== 'etcd-http', `--target ${target}`],
+    [flags.rate !== undefined, '--rate'],
+    [flags.leaders, '--leaders'],
+    [flags.token !== undefined, '--token'],
+    [flags.distribution !== 'uniform', `--distribution ${flags.distribution}`],
+  ]
+  const [, obstacle] = obstacles.find(([isThere]) => isThere) ?? []
+  if (obstacle !== undefined) throw new UsageError(`--workload ${flags.workload} does not work with ${obstacle}`)
+  return { keys: Number(keys), place: shards === undefined ? 'one-shard' : 'several-shards', isHot: hot !== undefined }
 }
 
 /** `host:port`, `http://host:port` or `[::1]:port`. */

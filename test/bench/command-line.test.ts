@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { ChildProcesses, EtcdSystem, JetStreamSystem } from '../../bench/systems/index.ts'
+import { startStore } from '../server/running-store.ts'
 import { program } from '../support/places.ts'
 import { forgetfulFlotilla, likeEtcd, likeFlotilla, startFakeServer } from './fake-servers.ts'
 
@@ -87,6 +88,17 @@ test('the same load on an etcd-like server, open loop', async () => {
   assert.match(ended.stdout, /open loop at 100 operations\/s/)
   assert.match(ended.stdout, /every value read was right/)
   await server.close()
+})
+
+test('a load of transactions on a real store, and too few keys for it', async (t) => {
+  const { base } = await startStore(t)
+  const words = ['run', '-e', base, '-w', 'txn-3', '-c', '4', '-d', '500ms', '--warm-up', '0s']
+  const ended = await bench(...words, '-k', '1000')
+  assert.equal(ended.code, 0, ended.stdout + ended.stderr)
+  assert.match(ended.stdout, /transactions of 3 keys in one shard.*errors +none.*every value read was right/s)
+  const refused = await bench(...words, '-k', '5')
+  assert.deepEqual([refused.code, refused.stdout], [2, ''])
+  assert.match(refused.stderr, /^error: --keys 5 is too few for 4 such transactions/)
 })
 
 test('a server that acknowledges writes and forgets them is found out: exit code 1', async () => {

@@ -183,17 +183,20 @@ test('transactions are measured on systems that know them, after a run-in of the
   const transaction = { keys: 2, place: 'several-shards', isHot: false } as const
   const samples = await runFakes(clock, {
     systems: [system('flotilla'), system('jetstream')],
-    workloads: [{ name: 'txn', title: '', access: 'http', lanes: 4, readRatio: 0, transaction }],
+    workloads: [
+      { name: 'txn', title: '', access: 'http', lanes: 4, readRatio: 0, transaction },
+      { name: 'hot', title: '', access: 'http', lanes: 1, readRatio: 0, transaction: { ...transaction, isHot: true } },
+    ],
     rounds: 1,
     runInMs: 1000,
   })
   assert.deepEqual(
     samples.map((sample) => sample.system),
-    ['flotilla'],
+    ['flotilla', 'flotilla'],
   )
   assert.ok((samples[0]?.measurement.load.operations ?? 0) > 0)
   assert.equal(samples[0]?.measurement.load.violationCount, 0)
-  assert.deepEqual(opened, ['4 lanes', 'pause', 'pause', '4 lanes', 'pause'])
+  assert.deepEqual(opened, ['4 lanes', 'pause', 'pause', '4 lanes', 'pause', '1 lanes', 'pause'])
 })
 
 /** On the keys of `fake`, where nobody else writes, so that every commit succeeds. */

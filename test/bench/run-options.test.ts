@@ -86,3 +86,14 @@ test('endpoints are host and port', () => {
     assert.throws(() => parseHttpEndpoint(text), UsageError, text)
   }
 })
+
+test('transactions are named as in a comparison, and refuse flags that they would not obey', () => {
+  const of = (workload: string, more: Partial<RunFlags> = {}) => parseRunFlags({ ...DEFAULTS, workload, ...more })
+  assert.deepEqual(of('txn-2').transaction, { keys: 2, place: 'one-shard', isHot: false })
+  assert.deepEqual(of('txn-10-shards-hot').transaction, { keys: 10, place: 'several-shards', isHot: true })
+  assert.deepEqual([of('txn-2').preload, of('put').transaction], [true, undefined])
+  assert.throws(() => of('txn-0'), /--workload txn-0 is not one of .*txn-KEYS/)
+  for (const [flag, text] of Object.entries({ target: 'jetstream', rate: '5', token: 't', distribution: 'zipfian' }))
+    assert.throws(() => of('txn-2', { [flag]: text }), new RegExp(`txn-2 does not work with --${flag}`))
+  assert.throws(() => of('txn-2', { leaders: true }), /does not work with --leaders/)
+})
