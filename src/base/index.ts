@@ -12,6 +12,7 @@ export {
   utf8Encode,
 } from './bytes.ts'
 export { abortSignalOf, Cancellation, type CancelSignal } from './cancellation.ts'
+export { ChurningMap } from './churning-map.ts'
 export { type Clock, type Random, type Timer, untilBeat } from './clock.ts'
 export {
   type ClusterTime,
@@ -52,6 +53,7 @@ export { shorten } from './shorten.ts'
 export {
   escapeKey,
   isSideRow,
+  isStagedRow,
   kindOfSideRow,
   ownerOfRow,
   SIDE_ROW_DECISION,

@@ -19,6 +19,11 @@ export function isSideRow(row: string): boolean {
   return row.charCodeAt(0) === SIDE_ROWS_UNIT
 }
 
+/** What a prepared transaction will write: such a row is usually deleted milliseconds after it was put. */
+export function isStagedRow(row: string): boolean {
+  return isSideRow(row) && kindOfSideRow(row) === SIDE_ROW_STAGED
+}
+
 export function escapeKey(key: string): string {
   return key.includes('\0') ? key.replaceAll('\0', '\0\u00ff') : key
 }

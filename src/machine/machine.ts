@@ -93,6 +93,8 @@ export interface StateMachine<Result = unknown> {
   skipAhead?(): void
   /** The machine's own small state, as stored with the applied index. A shard that is split gives each part a copy of it. */
   save(): Uint8Array
+  /** What `save` would return now, to be encoded at any later time. Absent where saving is cheap or rare. */
+  saveLater?(): () => Uint8Array
   /** The shard takes in its neighbour, whose machine saved this. Absent where shards of this kind are never merged. */
   absorb?(saved: Uint8Array): void
 }

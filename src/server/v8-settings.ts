@@ -18,9 +18,14 @@ const LOOK_MS = 10_000
 const HELPERS_FROM_PROCESSORS = 4
 /** A request passes through hundreds of small functions. Twice the usual room for those that a compiled one takes in saves one in twenty microseconds. */
 const INLINING = ['--max-inlined-bytecode-size-cumulative=2000', '--min-inlining-frequency=0.05']
+/**
+ * V8 allocates straight into old memory where it has once seen most objects of a kind survive, which a slow moment is enough for. What such an object points to then
+ * survives too, long after the request has ended, so the guess confirms itself: under transactions twice as much became old.
+ */
+const NO_PRETENURING = '--no-allocation-site-pretenuring'
 
 export function suitV8ToStore(clock: Clock): void {
-  for (const flag of INLINING) setFlagsFromString(flag)
+  for (const flag of [...INLINING, NO_PRETENURING]) setFlagsFromString(flag)
   if (availableParallelism() < HELPERS_FROM_PROCESSORS) setFlagsFromString('--no-parallel-scavenge')
   let isRoomy = false
   const look = (): void => {

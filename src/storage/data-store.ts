@@ -56,6 +56,12 @@ export interface DamagedGroup {
 /** The reason of a group whose replica had ended for damage in another process. */
 export const DAMAGED_BEFORE = 'it was found damaged before this start'
 
+/**
+ * A group's state record, or a function that encodes it when it is needed: a busy group sets hundreds between two flushes, and only the last is written.
+ * Invariant: the function returns the record as of the call of `setState`, whenever and however often it is called.
+ */
+export type GroupState = Uint8Array | (() => Uint8Array)
+
 export interface KeyRange {
   /** Inclusive. */
   readonly start: DataKey
@@ -139,7 +145,7 @@ export interface DataStore {
    * Replaces the group's state record; covers every write of the group made before this call and none made after. Writes that no
    * state record covers yet are visible, but a flush leaves them out.
    */
-  setState(group: GroupId, state: Uint8Array): void
+  setState(group: GroupId, state: GroupState): void
   /**
    * The same for a group whose replica has ended for damage. That it did is kept outside the engine as well, which may lose more: the group is among `damaged()` at every start from then on,
    * until it is installed or destroyed.

@@ -9,6 +9,7 @@ export {
   type DataStore,
   DataStoreError,
   type DataStoreErrorCode,
+  type GroupState,
   type KeyRange,
   type LossListener,
   type PinnedData,

@@ -12,6 +12,7 @@ import {
   type DataKey,
   type DataStore,
   DataStoreError,
+  type GroupState,
   type KeyRange,
   type LossListener,
   type PinnedData,
@@ -39,7 +40,6 @@ import { type GroupId, UNKNOWN_GROUP } from './log-store.ts'
 import { Losses } from './losses.ts'
 import { Overlay } from './overlay.ts'
 import { estimateOverlay, estimateSize } from './overlay-estimate.ts'
-import type { OverlayGeneration } from './overlay-generation.ts'
 import { captureOverlay, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
 import { RangeCompactor } from './range-compactor.ts'
@@ -75,12 +75,12 @@ export interface OverlayDataStoreParts {
 export class OverlayDataStore implements DataStore {
   readonly #parts: OverlayDataStoreParts
   readonly #kv: SealedKvStore
-  readonly #overlay = new Overlay()
+  readonly #overlay = new Overlay((row) => this.#lacks(row))
   readonly #readCache = new ReadCache()
   readonly #sideRows: SideRowFilter
   readonly #survey: SizeSurvey
   readonly #compactor: RangeCompactor
-  readonly #states: Map<GroupId, Uint8Array>
+  readonly #states: Map<GroupId, GroupState>
   readonly #durableStates: Map<GroupId, Uint8Array>
   readonly #chains: Map<GroupId, Chain>
   readonly #damaged: Map<GroupId, DamagedGroup>
@@ -125,7 +125,7 @@ export class OverlayDataStore implements DataStore {
     if (this.#sideRows.isBegun) return this.#sideRows.lacks(row)
     // What is being installed would be seen in part.
     if (this.#busy.size === 0 && this.#failure === undefined)
-      this.#track(this.#sideRows.fill(this.#overlay.frozen?.entries.keys() ?? []))
+      this.#track(this.#sideRows.fill(this.#overlay.frozen?.keys() ?? []))
     return false
   }
 
@@ -206,7 +206,7 @@ export class OverlayDataStore implements DataStore {
     this.#overlay.delete(group, key)
   }
 
-  setState(group: GroupId, state: Uint8Array): void {
+  setState(group: GroupId, state: GroupState): void {
     this.#refuseBusy(group)
     if (this.#damaged.has(group)) assert(false, `group ${group} is damaged and must be installed or destroyed first`)
     this.#overlay.setState(group, state)
@@ -223,7 +223,8 @@ export class OverlayDataStore implements DataStore {
   }
 
   state(group: GroupId): Uint8Array | undefined {
-    return this.#states.get(group)
+    const state = this.#states.get(group)
+    return state && encoded(state)
   }
 
   durableState(group: GroupId): Uint8Array | undefined {
@@ -283,28 +284,33 @@ export class OverlayDataStore implements DataStore {
 
   async #runFlush(): Promise<void> {
     const frozen = this.#overlay.freeze()
+    const states = [...frozen.states].map(([group, state]) => [group, encoded(state)] as const)
     const passesOn = this.#passesOn
     this.#passesOn = false
     try {
       this.#parts.notes.keep()
       if (passesOn) await this.#kv.settle()
       const batch = this.#kv.batch()
-      await this.#fill(batch, frozen)
+      for (const part of frozen.parts()) await this.#fill(batch, part)
+      for (const [group, state] of states) {
+        batch.put(stateKey(group), state)
+        this.#chainOf(group).add(batch)
+      }
       await batch.write()
     } catch (error) {
       // The engine failed to make writes durable: nothing may be acknowledged any more, and nothing is retried.
       throw this.#fail(error, 'flush')
     }
-    for (const [group, state] of frozen.states) this.#durableStates.set(group, state)
-    this.#readCache.invalidate(frozen.entries.keys())
+    for (const [group, state] of states) this.#durableStates.set(group, state)
+    this.#readCache.invalidate(frozen.keys())
     this.#overlay.thaw()
     this.#flushing = undefined
   }
 
-  async #fill(batch: EngineBatch, frozen: OverlayGeneration): Promise<void> {
+  async #fill(batch: EngineBatch, writes: ReadonlyMap<DataKey, Uint8Array | null>): Promise<void> {
     let ops = 0
     let bytes = 0
-    for (const [key, value] of frozen.entries) {
+    for (const [key, value] of writes) {
       if (value !== null) {
         if (isSideRow(key)) this.#sideRows.add(key)
         batch.put(engineKey(key), value)
@@ -317,10 +323,6 @@ export class OverlayDataStore implements DataStore {
       ops = 0
       bytes = 0
       await this.#parts.pause()
-    }
-    for (const [group, state] of frozen.states) {
-      batch.put(stateKey(group), state)
-      this.#chainOf(group).add(batch)
     }
   }
 
@@ -495,4 +497,8 @@ export class OverlayDataStore implements DataStore {
     this.#parts.onFatal(this.#failure)
     return this.#failure
   }
+}
+
+function encoded(state: GroupState): Uint8Array {
+  return typeof state === 'function' ? state() : state
 }

@@ -27,9 +27,9 @@ export function estimateOverlay(overlay: Overlay, range: KeyRange): { bytes: num
   let overlayBytes = 0
   let overlayKeys = 0
   for (const generation of overlay.generations()) {
-    const keys = generation.keys.estimateCount(range.start, range.end)
+    const keys = generation.order.estimateCount(range.start, range.end)
     overlayKeys += keys
-    if (generation.entries.size > 0) overlayBytes += (generation.dataBytes * keys) / generation.entries.size
+    if (generation.size > 0) overlayBytes += (generation.dataBytes * keys) / generation.size
   }
   return { bytes: overlayBytes, keys: overlayKeys }
 }

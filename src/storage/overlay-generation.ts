@@ -1,45 +1,81 @@
 /**
- * One generation of the overlay: the writes between two flushes, as a Map from key to value (null: deleted), with the state records set meanwhile.
+ * One generation of the overlay: the writes between two flushes, from key to value (null: deleted), with the state records set meanwhile.
  * It knows nothing of flushes or engines. `overlay.ts` owns the active one and the one being flushed.
+ *
+ * Staged rows of transactions are kept apart, and in no order: nearly all are gone again within milliseconds, and among the others they would make every lookup slower.
  */
-import { belongsTo } from './data-keys.ts'
-import type { DataKey, KeyRange } from './data-store.ts'
+import { ChurningMap, isStagedRow } from '../base/index.ts'
+import { ALL_DUE_ROWS, belongsTo, USER_KEYS_END } from './data-keys.ts'
+import type { DataKey, GroupState, KeyRange } from './data-store.ts'
 import type { GroupId } from './log-store.ts'
 import { OverlayKeys } from './overlay-keys.ts'
 
 /** What a Map entry, its key and its Buffer object weigh besides their bytes (measured about 180 bytes on Node 20, 64-bit). */
 const ENTRY_OVERHEAD_BYTES = 180
+/** What a state record is taken to weigh that is not encoded yet. */
+const DEFERRED_STATE_BYTES = 320
 
 export class OverlayGeneration {
-  readonly entries = new Map<DataKey, Uint8Array | null>()
-  readonly states = new Map<GroupId, Uint8Array>()
-  readonly keys: OverlayKeys
+  readonly states = new Map<GroupId, GroupState>()
+  readonly #entries = new Map<DataKey, Uint8Array | null>()
+  readonly #staged = new ChurningMap<DataKey, Uint8Array | null>()
+  /** Of `#entries`. */
+  readonly order: OverlayKeys
   #bytes = 0
 
   constructor(eagerKeys: boolean) {
-    this.keys = new OverlayKeys(eagerKeys)
+    this.order = new OverlayKeys(eagerKeys)
   }
 
   get bytes(): number {
     return this.#bytes
   }
 
+  /** Keys of which it knows something. */
+  get size(): number {
+    return this.#entries.size + this.#staged.size
+  }
+
   /** Bytes of keys and values alone, roughly (state records are counted in). */
   get dataBytes(): number {
-    return this.#bytes - ENTRY_OVERHEAD_BYTES * (this.entries.size + this.states.size)
+    return this.#bytes - ENTRY_OVERHEAD_BYTES * (this.size + this.states.size)
+  }
+
+  /** The value, null for a delete; undefined when this generation knows nothing of the key. */
+  get(key: DataKey): Uint8Array | null | undefined {
+    return isStagedRow(key) ? this.#staged.get(key) : this.#entries.get(key)
+  }
+
+  /** All that it knows, in parts. Invariant: nothing is written meanwhile. */
+  parts(): readonly ReadonlyMap<DataKey, Uint8Array | null>[] {
+    return [this.#entries, this.#staged.current]
+  }
+
+  /** A copy, in no order. */
+  keys(): DataKey[] {
+    return [...this.#entries.keys(), ...this.#staged.current.keys()]
+  }
+
+  /** The keys that may lie in the range, as sorted runs. They may name what was forgotten, and are valid until the next write. */
+  runs({ start, end = USER_KEYS_END }: KeyRange): readonly (readonly DataKey[])[] {
+    const hasSideRows = end > USER_KEYS_END && start < ALL_DUE_ROWS.start
+    return hasSideRows ? [...this.order.runs(), [...this.#staged.current.keys()].sort()] : this.order.runs()
   }
 
   /** Records a write and answers what this generation knew before: undefined for nothing. */
   write(key: DataKey, value: Uint8Array | null): Uint8Array | null | undefined {
-    const previous = this.entries.get(key)
-    this.entries.set(key, value)
-    const length = value === null ? 0 : value.length
-    if (previous === undefined) {
-      this.keys.add(key)
-      this.#bytes += ENTRY_OVERHEAD_BYTES + key.length + length
+    let previous: Uint8Array | null | undefined
+    if (isStagedRow(key)) {
+      previous = this.#staged.get(key)
+      this.#staged.set(key, value)
     } else {
-      this.#bytes += length - (previous === null ? 0 : previous.length)
+      previous = this.#entries.get(key)
+      this.#entries.set(key, value)
+      if (previous === undefined) this.order.add(key)
     }
+    const length = value === null ? 0 : value.length
+    if (previous === undefined) this.#bytes += ENTRY_OVERHEAD_BYTES + key.length + length
+    else this.#bytes += length - (previous === null ? 0 : previous.length)
     return previous
   }
 
@@ -50,26 +86,31 @@ export class OverlayGeneration {
   }
 
   forget(key: DataKey): void {
-    const value = this.entries.get(key)
+    const value = this.get(key)
     if (value === undefined) return
-    this.entries.delete(key)
+    if (isStagedRow(key)) this.#staged.delete(key)
+    else this.#entries.delete(key)
     this.#bytes -= ENTRY_OVERHEAD_BYTES + key.length + (value === null ? 0 : value.length)
   }
 
   forgetRange(range: KeyRange): void {
-    for (const key of this.entries.keys()) if (belongsTo(key, range)) this.forget(key)
+    for (const key of this.keys()) if (belongsTo(key, range)) this.forget(key)
   }
 
-  setState(group: GroupId, state: Uint8Array): void {
-    this.forgetState(group)
+  setState(group: GroupId, state: GroupState): void {
+    const before = this.states.get(group)
     this.states.set(group, state)
-    this.#bytes += ENTRY_OVERHEAD_BYTES + state.length
+    this.#bytes += weigh(state) - (before === undefined ? 0 : weigh(before))
   }
 
   forgetState(group: GroupId): void {
     const state = this.states.get(group)
     if (state === undefined) return
     this.states.delete(group)
-    this.#bytes -= ENTRY_OVERHEAD_BYTES + state.length
+    this.#bytes -= weigh(state)
   }
+}
+
+function weigh(state: GroupState): number {
+  return ENTRY_OVERHEAD_BYTES + (typeof state === 'function' ? DEFERRED_STATE_BYTES : state.length)
 }

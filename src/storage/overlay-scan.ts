@@ -62,7 +62,7 @@ export function captureOverlay(overlay: Overlay, options: ScanOptions): OverlayS
     cursor.position += options.reverse ? -1 : 1
     // Cursors of the newer generation come first, so the first to offer a key has its current value; later offers are older.
     if (key === last) continue
-    const value = cursor.generation.entries.get(key)
+    const value = cursor.generation.get(key)
     // The generation forgot this key: an older one may still know it.
     if (value === undefined) continue
     last = key
@@ -82,7 +82,7 @@ function openCursors(
 ): RunCursor[] {
   const cursors: RunCursor[] = []
   for (const generation of generations) {
-    for (const run of generation.keys.runs()) {
+    for (const run of generation.runs({ start, end })) {
       const from = lowerBound(run, start)
       const to = lowerBound(run, end)
       if (from >= to) continue

@@ -5,9 +5,9 @@
  * Invariant: a frozen generation holds, for each group, exactly the writes up to the state record frozen with it. Writes that no state record covers
  * yet are therefore taken out at the moment of freezing and stay active: a log of what they replaced makes that exact.
  */
-import { assert, shorten } from '../base/index.ts'
+import { assert, isStagedRow, shorten } from '../base/index.ts'
 import { belongsTo } from './data-keys.ts'
-import type { DataKey, KeyRange } from './data-store.ts'
+import type { DataKey, GroupState, KeyRange } from './data-store.ts'
 import type { GroupId } from './log-store.ts'
 import { OverlayGeneration } from './overlay-generation.ts'
 
@@ -35,6 +35,13 @@ export class Overlay {
   #uncoveredKeys: DataKey[] = []
   #uncoveredPrevious: (Uint8Array | null | undefined)[] = []
 
+  readonly #engineLacks: (row: DataKey) => boolean
+
+  /** `engineLacks`: whether it is certain that the engine does not have this side row. */
+  constructor(engineLacks: (row: DataKey) => boolean) {
+    this.#engineLacks = engineLacks
+  }
+
   get bytes(): number {
     return this.#active.bytes + (this.#frozen?.bytes ?? 0)
   }
@@ -56,14 +63,14 @@ export class Overlay {
   /** What the engine does not have yet: the value, null for a delete; undefined when there is nothing. */
   pending(key: DataKey): Uint8Array | null | undefined {
     this.#asked++
-    const value = this.#active.entries.get(key)
-    return value === undefined && this.#frozen !== undefined ? this.#frozen.entries.get(key) : value
+    const value = this.#active.get(key)
+    return value === undefined && this.#frozen !== undefined ? this.#frozen.get(key) : value
   }
 
   /** What the engine has of a key of which nothing is pending; undefined when only the engine can know. */
   flushed(key: DataKey): Uint8Array | null | undefined {
     for (const generation of this.#flushed) {
-      const value = generation.entries.get(key)
+      const value = generation.get(key)
       if (value !== undefined) return value
     }
     return undefined
@@ -84,9 +91,24 @@ export class Overlay {
     this.#uncoveredPrevious.push(previous)
   }
 
-  setState(group: GroupId, state: Uint8Array): void {
-    this.#active.setState(group, ownable(state))
+  setState(group: GroupId, state: GroupState): void {
+    this.#active.setState(group, typeof state === 'function' ? state : ownable(state))
+    this.#forgetFinished(group)
     this.#keepUncovered((_, owner) => owner !== group)
+  }
+
+  /**
+   * A staged row that was deleted before any flush took it needs no tombstone. Only when the delete is covered: until then a flush would write the row as it was,
+   * and the tombstone must follow.
+   */
+  #forgetFinished(group: GroupId): void {
+    const keys = this.#uncoveredKeys
+    for (let i = 0; i < keys.length; i++) {
+      const key = keys[i] as DataKey
+      if (this.#uncoveredPrevious[i] === undefined || this.#uncoveredGroups[i] !== group || !isStagedRow(key)) continue
+      const hidesNothing = this.#frozen?.get(key) === undefined && this.#engineLacks(key)
+      if (hidesNothing && this.#active.get(key) === null) this.#active.forget(key)
+    }
   }
 
   /** Starts a new active generation and hands out the old one, without uncovered writes, to be flushed. Until `thaw` it stays readable. */
@@ -94,13 +116,13 @@ export class Overlay {
     assert(this.#frozen === undefined, 'one generation is flushed at a time')
     this.#isFrozenStale = false
     const frozen = this.#active
-    const active = new OverlayGeneration(frozen.keys.asked)
+    const active = new OverlayGeneration(frozen.order.asked)
     const keys = this.#uncoveredKeys
     for (let i = keys.length - 1; i >= 0; i--) {
       const key = keys[i] as DataKey
-      const value = frozen.entries.get(key)
+      const value = frozen.get(key)
       // Newest first, so the first time a key is met is its current value; its older uncovered writes only matter for going back.
-      if (value !== undefined && !active.entries.has(key)) active.write(key, value)
+      if (value !== undefined && active.get(key) === undefined) active.write(key, value)
       frozen.restore(key, this.#uncoveredPrevious[i])
       this.#uncoveredPrevious[i] = undefined
     }
@@ -113,7 +135,7 @@ export class Overlay {
   thaw(): void {
     const frozen = this.#frozen
     this.#frozen = undefined
-    const isWorthIt = this.#asked * READ_OF_WRITTEN >= (frozen?.entries.size ?? 0)
+    const isWorthIt = this.#asked * READ_OF_WRITTEN >= (frozen?.size ?? 0)
     this.#asked = 0
     if (!isWorthIt) this.#flushed = []
     if (frozen === undefined || this.#isFrozenStale || !isWorthIt) return

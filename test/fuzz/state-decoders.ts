@@ -29,7 +29,6 @@ import {
   unpack,
 } from '../../src/machine/index.ts'
 import { decodeDecision, encodeDecision } from '../../src/machine/kv/decision.ts'
-import { LockTable } from '../../src/machine/kv/lock-table.ts'
 import type { KvHold } from '../../src/machine/kv/lock-types.ts'
 import { encodeState } from '../../src/machine/kv/machine-state.ts'
 import { decodeOutcome, encodeOutcome } from '../../src/machine/kv/outcome.ts'
@@ -274,7 +273,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
     ],
     decode: (bytes) =>
       KvMachine.restore(bytes, { start: '', end: undefined, epoch: { range: 1 } }) instanceof KvMachine,
-    seeds: [Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 5), LIMITED_HEAD, encodeState(5, 9_000, new LockTable([HOLD]))],
+    seeds: [Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 5), LIMITED_HEAD, encodeState(5, 9_000, [HOLD])],
   },
   {
     name: 'placement command',

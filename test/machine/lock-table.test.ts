@@ -4,8 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { ChurningMap } from '../../src/base/index.ts'
 import { ByteReader } from '../../src/machine/index.ts'
-import { encodeHold, encodeHolds, holdBytes, readHolds } from '../../src/machine/kv/lock-codec.ts'
+import { encodeHolds, holdBytes, readHolds } from '../../src/machine/kv/lock-codec.ts'
 import { cutHold, LockTable } from '../../src/machine/kv/lock-table.ts'
 import type { KvHold, LockMode } from '../../src/machine/kv/lock-types.ts'
 
@@ -69,7 +70,7 @@ test('whoever is in the way is found, for single keys and for ranges', () => {
 test('a table survives its bytes, and what is released is gone', () => {
   fc.assert(
     fc.property(holds, (all) => {
-      const bytes = encodeHolds(all.map(encodeHold))
+      const bytes = encodeHolds(all)
       assert.equal(
         bytes.length,
         all.reduce((sum, hold) => sum + holdBytes(hold), 2),
@@ -84,7 +85,7 @@ test('a table survives its bytes, and what is released is gone', () => {
         assert.equal(table.get(holder)?.holder.number, holder.number)
         table.release(holder)
         assert.equal(table.get(holder), undefined)
-        assert.equal(table.bytes, table.saved.length)
+        assert.equal(table.bytes, encodeHolds(table.holds).length)
         const left = all.slice(position + 1)
         for (const key of KEYS)
           assert.equal(
@@ -110,6 +111,28 @@ test('cut in two and joined again, a hold keeps out whom it kept out before, and
         for (const key of KEYS)
           assert.equal(other.against(key, mode) !== undefined, one.against(key, mode) !== undefined, `${mode} ${key}`)
       assert.equal([...other.holds].length, 1, 'what one part of an attempt holds stays one')
+    }),
+  )
+})
+
+test('the map of its indexes is a map, however often it has moved', () => {
+  const change = fc.tuple(fc.nat(50), fc.option(fc.nat(), { nil: undefined, freq: 2 }))
+  fc.assert(
+    fc.property(fc.array(change, { minLength: 400, maxLength: 400 }), (changes) => {
+      const map = new ChurningMap<number, number>()
+      const first = map.current
+      const model = new Map<number, number>()
+      for (const [key, value] of changes) {
+        for (const each of [map, model]) {
+          each.set(-1, key)
+          each.delete(-1)
+          if (value === undefined) each.delete(key)
+          else each.set(key, value)
+        }
+        assert.deepEqual([map.get(key), map.size], [model.get(key), model.size])
+      }
+      assert.deepEqual([...map.current], [...model])
+      assert.notEqual(map.current, first)
     }),
   )
 })

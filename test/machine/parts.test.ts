@@ -81,7 +81,10 @@ class Cluster {
       keepChanges: () => assert.fail('nobody watches'),
       forgetDue: () => {},
     }
-    return machine.apply(bytes, data)
+    const [saved, saveLater] = [machine.save(), machine.saveLater()]
+    const result = machine.apply(bytes, data)
+    assert.deepEqual(saveLater(), saved, 'a state that is encoded later is the one that was asked for')
+    return result
   }
 
   split(key: string): void {

@@ -236,7 +236,14 @@ export class KvMachine implements StateMachine<KvResult> {
   }
 
   save(): Uint8Array {
-    return encodeState(this.#writer.revision, this.#clockMs, this.#parts.locks)
+    return this.saveLater()()
+  }
+
+  saveLater(): () => Uint8Array {
+    const { revision } = this.#writer
+    const clockMs = this.#clockMs
+    const holds = this.#parts.locks?.holds
+    return () => encodeState(revision, clockMs, holds)
   }
 
   #covers(key: string): boolean {

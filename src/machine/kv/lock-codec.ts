@@ -33,18 +33,15 @@ export function holdBytes({ holder, keys, ranges }: KvHold): number {
   return bytes
 }
 
-/** Of holds as `encodeHold` has made them. */
-export function encodeHolds(holds: readonly Uint8Array[]): Uint8Array {
+export function encodeHolds(holds: readonly KvHold[]): Uint8Array {
   let bytes = TABLE_BYTES
-  for (const hold of holds) bytes += hold.length
+  for (const hold of holds) bytes += holdBytes(hold)
   const writer = new ByteWriter(bytes).u16(holds.length)
-  for (const hold of holds) writer.bytes(hold)
+  for (const hold of holds) writeHold(writer, hold)
   return writer.finish()
 }
 
-export function encodeHold(hold: KvHold): Uint8Array {
-  const { holder, keys, ranges } = hold
-  const writer = new ByteWriter(holdBytes(hold))
+function writeHold(writer: ByteWriter, { holder, keys, ranges }: KvHold): void {
   writeHolder(writer, holder).u32(keys.size)
   for (const [key, mode] of keys)
     writer
@@ -53,7 +50,6 @@ export function encodeHold(hold: KvHold): Uint8Array {
       .latin1(key)
   writer.u16(ranges.length)
   for (const range of ranges) writeSpan(writer, range)
-  return writer.finish()
 }
 
 /** Marks the reader as failed where there is no table; the same for what is below. */

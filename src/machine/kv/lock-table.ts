@@ -3,9 +3,9 @@
  * machine has no such table while nothing is held. `lock-codec.ts` has its bytes.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { present } from '../../base/index.ts'
+import { assert, ChurningMap, present } from '../../base/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
-import { encodeHold, encodeHolds, TABLE_BYTES } from './lock-codec.ts'
+import { holdBytes, TABLE_BYTES } from './lock-codec.ts'
 import type { KvHold, KvHolder, KvPartName, LockMode } from './lock-types.ts'
 
 /** Where somebody meets a lock, and whose it is. */
@@ -15,44 +15,38 @@ export interface Met {
 }
 
 export class LockTable {
-  /** Oldest first, each with its bytes: the table is saved whenever one comes or goes, and the others have not changed. */
-  readonly #holds = new Map<KvHold, Uint8Array>()
-  readonly #byAttempt = new Map<string, KvHold[]>()
-  readonly #byKey = new Map<Key, KvHold[]>()
+  /** Oldest first. */
+  readonly #holds: KvHold[] = []
+  readonly #byAttempt = new ChurningMap<string, KvHold[]>()
+  readonly #byKey = new ChurningMap<Key, KvHold[]>()
   /** Those that hold ranges, which few do: they are asked about every key. */
   readonly #ranged = new Set<KvHold>()
   /** Of the saved table. */
   #bytes = TABLE_BYTES
-  #saved: Uint8Array | undefined
 
   constructor(holds: Iterable<KvHold> = []) {
     for (const hold of holds) this.add(hold)
   }
 
   get isEmpty(): boolean {
-    return this.#holds.size === 0
+    return this.#holds.length === 0
   }
 
   get bytes(): number {
     return this.#bytes
   }
 
-  get holds(): Iterable<KvHold> {
-    return this.#holds.keys()
+  /** A copy, oldest first. A hold never changes. */
+  get holds(): readonly KvHold[] {
+    return this.#holds.slice()
   }
 
   /** Everybody who holds something, each with a place where that is. */
   get all(): readonly Met[] {
-    return [...this.#holds.keys()].map(({ holder, keys, ranges }) => {
+    return this.#holds.map(({ holder, keys, ranges }) => {
       const [key = ranges[0]?.start ?? ''] = keys.keys()
       return { key, holder }
     })
-  }
-
-  /** Its bytes. They are asked for in every turn in which the shard applies something, and made when the table has changed. */
-  get saved(): Uint8Array {
-    this.#saved ??= encodeHolds([...this.#holds.values()])
-    return this.#saved
   }
 
   /** What the same holder has already, because two shards have become one, is joined. */
@@ -61,10 +55,8 @@ export class LockTable {
     if (before !== undefined) this.#remove(before)
     const joined = before === undefined ? hold : join(before, hold)
     if (joined.ranges.length > 0) this.#ranged.add(joined)
-    const encoded = encodeHold(joined)
-    this.#holds.set(joined, encoded)
-    this.#bytes += encoded.length
-    this.#saved = undefined
+    this.#holds.push(joined)
+    this.#bytes += holdBytes(joined)
     enter(this.#byAttempt, joined.holder.id, joined)
     for (const key of joined.keys.keys()) enter(this.#byKey, key, joined)
   }
@@ -95,6 +87,12 @@ export class LockTable {
     return undefined
   }
 
+  /** False when certainly nobody holds any of these keys, by name or in a range. */
+  hasAny(named: readonly { readonly key: Key }[]): boolean {
+    for (const { key } of named) if (this.#byKey.get(key) !== undefined) return true
+    return this.#ranged.size > 0
+  }
+
   againstAny(keys: readonly Key[], mode: LockMode): Met | undefined {
     for (const key of keys) {
       const holder = this.against(key, mode)
@@ -106,7 +104,7 @@ export class LockTable {
   /** The same for all keys of a range, also those that do not exist: each place where somebody is in the way, ascending. */
   within(range: KeyRange, mode: LockMode, but?: string): readonly Met[] {
     const met: Met[] = []
-    for (const { holder, keys, ranges } of this.#holds.keys()) {
+    for (const { holder, keys, ranges } of this.#holds) {
       if (holder.id === but) continue
       for (const [key, held] of keys)
         if ((mode === 'write' || held === 'write') && contains(range, key)) met.push({ key, holder })
@@ -121,9 +119,10 @@ export class LockTable {
 
   #remove(hold: KvHold): void {
     if (hold.ranges.length > 0) this.#ranged.delete(hold)
-    this.#bytes -= present(this.#holds.get(hold), 'the bytes of a hold').length
-    this.#holds.delete(hold)
-    this.#saved = undefined
+    const place = this.#holds.indexOf(hold)
+    assert(place >= 0, 'a hold that is not in the table is removed')
+    this.#holds.splice(place, 1)
+    this.#bytes -= holdBytes(hold)
     leave(this.#byAttempt, hold.holder.id, hold)
     for (const key of hold.keys.keys()) leave(this.#byKey, key, hold)
   }
@@ -150,13 +149,13 @@ function contains({ start, end }: KeyRange, key: Key): boolean {
   return key >= start && (end === undefined || key < end)
 }
 
-function enter(index: Map<string, KvHold[]>, name: string, hold: KvHold): void {
+function enter(index: ChurningMap<string, KvHold[]>, name: string, hold: KvHold): void {
   const others = index.get(name)
   if (others === undefined) index.set(name, [hold])
   else others.push(hold)
 }
 
-function leave(index: Map<string, KvHold[]>, name: string, hold: KvHold): void {
+function leave(index: ChurningMap<string, KvHold[]>, name: string, hold: KvHold): void {
   const holds = present(index.get(name), 'a hold in its index')
   if (holds.length === 1) index.delete(name)
   else holds.splice(holds.indexOf(hold), 1)

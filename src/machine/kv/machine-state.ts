@@ -10,8 +10,7 @@
  */
 import { joinWords } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
-import { readHolds } from './lock-codec.ts'
-import type { LockTable } from './lock-table.ts'
+import { encodeHolds, readHolds } from './lock-codec.ts'
 import type { KvHold } from './lock-types.ts'
 
 const FORMAT = 1
@@ -26,14 +25,15 @@ export interface MachineState {
   readonly holds: readonly KvHold[]
 }
 
-export function encodeState(revision: number, clockMs: number, locks: LockTable | undefined): Uint8Array {
+export function encodeState(revision: number, clockMs: number, holds: readonly KvHold[] | undefined): Uint8Array {
+  const locks = holds && encodeHolds(holds)
   const hasClock = clockMs !== 0 || locks !== undefined
-  const saved = Buffer.allocUnsafe((hasClock ? BYTES_CLOCK : BYTES) + (locks?.saved.length ?? 0))
+  const saved = Buffer.allocUnsafe((hasClock ? BYTES_CLOCK : BYTES) + (locks?.length ?? 0))
   saved[0] = locks !== undefined ? FORMAT_LOCKS : hasClock ? FORMAT_CLOCK : FORMAT
   saved.writeUIntBE(Math.floor(revision / 0x1_0000_0000), 1, 3)
   saved.writeUInt32BE(revision >>> 0, 4)
   if (hasClock) saved.writeUIntBE(clockMs, BYTES, 6)
-  if (locks !== undefined) saved.set(locks.saved, BYTES_CLOCK)
+  if (locks !== undefined) saved.set(locks, BYTES_CLOCK)
   return saved
 }
 

@@ -15,9 +15,12 @@ export function modesOf({ checks, operations }: KvTransaction): ReadonlyMap<Key,
 
 /** Who keeps a transaction from relying on what it has read, or from writing; `but`: the attempt that it belongs to. */
 export function obstacleToTransaction(transaction: KvTransaction, locks: LockTable, but?: string): Met | undefined {
-  for (const [key, mode] of modesOf(transaction)) {
-    const holder = locks.against(key, mode, but)
-    if (holder !== undefined) return { key, holder }
+  // Seldom is any of its keys held at all.
+  if (locks.hasAny(transaction.checks) || locks.hasAny(transaction.operations)) {
+    for (const [key, mode] of modesOf(transaction)) {
+      const holder = locks.against(key, mode, but)
+      if (holder !== undefined) return { key, holder }
+    }
   }
   for (const range of transaction.ranges) {
     const [met] = locks.within(range, 'read', but)

@@ -74,7 +74,8 @@ function writeRevision(record: Uint8Array, revision: number): void {
 
 /** A copy with another revision. */
 export function withRevision(record: Uint8Array, revision: number): Uint8Array {
-  const copy = Buffer.from(record)
+  const copy = newRecord(record.length)
+  copy.set(record)
   writeRevision(copy, revision)
   return copy
 }

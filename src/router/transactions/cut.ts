@@ -80,13 +80,18 @@ function pieceOf(whole: KvTransaction, { checks, ranges, operations }: Growing):
 }
 
 function spanOf({ checks, ranges, operations }: KvTransaction): KeySpan {
-  const keys = [...checks, ...operations].map(({ key }) => key)
-  const spans = [...ranges, ...keys.map((key) => ({ start: key, end: `${key}\0` }))]
-  const [first] = spans
-  let { start, end } = present(first, 'a key of a piece')
-  for (const span of spans) {
-    if (span.start < start) start = span.start
-    if (end !== undefined && (span.end === undefined || span.end > end)) end = span.end
+  let first: Key | undefined
+  let last: Key | undefined
+  for (const named of [checks, operations]) {
+    for (const { key } of named) {
+      if (first === undefined || key < first) first = key
+      if (last === undefined || key > last) last = key
+    }
+  }
+  let { start, end } = first === undefined ? present(ranges[0], 'a key of a piece') : { start: first, end: `${last}\0` }
+  for (const range of ranges) {
+    if (range.start < start) start = range.start
+    if (end !== undefined && (range.end === undefined || range.end > end)) end = range.end
   }
   return { start, end }
 }

@@ -10,7 +10,7 @@ import {
   type ReplicaId,
   type Role,
 } from '../../raft/index.ts'
-import type { GroupLog } from '../../storage/index.ts'
+import type { GroupLog, GroupState } from '../../storage/index.ts'
 import type { ChangeBuffer } from '../changes/change-buffer.ts'
 import { ApplyQueue } from './apply-queue.ts'
 import type { Contention } from './contention.ts'
@@ -369,6 +369,16 @@ export class Replica {
 
   stateRecord(): Uint8Array {
     return encodeStateRecord(this.#appliedIndex, this.#appliedTerm, this.#descriptor, this.machine.save())
+  }
+
+  /** The same, for the data store to encode if it is still the latest at a flush. */
+  deferredStateRecord(): GroupState {
+    const save = this.machine.saveLater?.()
+    if (save === undefined) return this.stateRecord()
+    const index = this.#appliedIndex
+    const term = this.#appliedTerm
+    const descriptor = this.#descriptor
+    return () => encodeStateRecord(index, term, descriptor, save())
   }
 }
 

@@ -82,7 +82,7 @@ export class Applier {
     if (queue.isEmpty || queue.fetching || replica.installing || this.#data.overFull) return false
     if (!this.#step(replica)) return false
     // One state record covers all entries of this turn.
-    this.#data.setState(replica.group, replica.stateRecord())
+    this.#data.setState(replica.group, replica.deferredStateRecord())
     if (!queue.isEmpty) this.#wake(replica)
     return true
   }
@@ -243,7 +243,7 @@ export class Applier {
     this.#apply(replica, count)
     this.#view.fetched.clear()
     this.#view.found = []
-    this.#data.setState(replica.group, replica.stateRecord())
+    this.#data.setState(replica.group, replica.deferredStateRecord())
     this.#wake(replica)
   }
 

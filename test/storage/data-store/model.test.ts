@@ -5,12 +5,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { SIDE_ROW_STAGED, sideRowOf } from '../../../src/base/index.ts'
+import { belongsTo, sideRowsOf, USER_KEYS_END } from '../../../src/storage/data-keys.ts'
 import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../../../src/storage/index.ts'
 import { OverlayKeys } from '../../../src/storage/overlay-keys.ts'
 import { testClock } from './clock.ts'
 import { bytes, text } from './support.ts'
 
 const key = fc.string({ unit: fc.constantFrom('a', 'b', '\x00', '\xff'), maxLength: 3 })
+/** Few, so that each is put and deleted often, before, during and after flushes. */
+const STAGED_ROWS = ['a', 'b\x00'].map((owner) => sideRowOf(owner, SIDE_ROW_STAGED, 'id'))
+const row = fc.oneof(key, fc.constantFrom(...STAGED_ROWS))
 const end = fc.option(key, { nil: undefined })
 
 type Step =
@@ -25,8 +30,8 @@ type Step =
   | { readonly kind: 'crash' }
 
 const step: fc.Arbitrary<Step> = fc.oneof(
-  { weight: 8, arbitrary: fc.record({ kind: fc.constant('put'), key, size: fc.nat(20) }) },
-  { weight: 4, arbitrary: fc.record({ kind: fc.constant('delete'), key }) },
+  { weight: 12, arbitrary: fc.record({ kind: fc.constant('put'), key: row, size: fc.nat(20) }) },
+  { weight: 8, arbitrary: fc.record({ kind: fc.constant('delete'), key: row }) },
   { weight: 4, arbitrary: fc.record({ kind: fc.constant('state') }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('flush') }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('commit') }) },
@@ -44,7 +49,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
       }),
     }),
   },
-  { weight: 2, arbitrary: fc.record({ kind: fc.constant('get'), keys: fc.array(key, { maxLength: 5 }) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('get'), keys: fc.array(row, { maxLength: 5 }) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('destroy'), start: key, end }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('crash') }) },
 )
@@ -52,9 +57,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 const GROUP = 7
 
 function modelScan(model: ReadonlyMap<string, string>, options: ScanOptions): { items: string[]; more: boolean } {
-  const keys = [...model.keys()]
-    .filter((k) => k >= options.start && (options.end === undefined || k < options.end))
-    .sort()
+  const keys = [...model.keys()].filter((k) => k >= options.start && k < (options.end ?? USER_KEYS_END)).sort()
   if (options.reverse) keys.reverse()
   const items: string[] = []
   let size = 0
@@ -108,11 +111,14 @@ class Pair {
         this.store.delete(GROUP, step.key)
         this.model.delete(step.key)
         return
-      case 'state':
+      case 'state': {
         this.coveredState = String(this.#writes++)
-        this.store.setState(GROUP, bytes(this.coveredState))
+        const state = bytes(this.coveredState)
+        this.store.setState(GROUP, this.#writes % 2 === 0 ? state : () => state)
+        assert.deepEqual(this.store.state(GROUP), state)
         this.covered = new Map(this.model)
         return
+      }
       case 'flush':
         // A second one would queue behind the first; the model follows one at a time.
         if (this.freezing !== undefined || this.coveredState === this.durable.state) return
@@ -169,7 +175,7 @@ class Pair {
     await this.store.destroyGroup(GROUP, { start, end })
     this.holding = true
     // What the group wrote outside the range and nothing covered goes back to what was covered.
-    const inside = (k: string): boolean => k >= start && (end === undefined || k < end)
+    const inside = (k: string): boolean => belongsTo(k, { start, end })
     const left = [...this.covered].filter(([k]) => !inside(k))
     this.model.clear()
     for (const [k, value] of left) this.model.set(k, value)
@@ -209,11 +215,13 @@ test('every read agrees with a sorted map, across flushes, crashes and destructi
       }
       for (const current of steps) {
         await pair.apply(current)
-        const page = await pair.store.scan(everything)
-        assert.deepEqual(
-          page.items.map((item) => `${item.key}=${text(item.value)}`),
-          modelScan(pair.model, everything).items,
-        )
+        for (const options of [everything, { ...everything, ...sideRowsOf(everything) }]) {
+          const page = await pair.store.scan(options)
+          assert.deepEqual(
+            page.items.map((item) => `${item.key}=${text(item.value)}`),
+            modelScan(pair.model, options).items,
+          )
+        }
       }
       await pair.crash()
       const page = await pair.store.scan(everything)
@@ -253,4 +261,33 @@ test('the lazily sorted keys of the overlay are sorted, complete, and few runs',
     ),
     { numRuns: 50 },
   )
+})
+
+/** Plays the steps on one staged row, once the store knows that its engine has none. */
+async function afterSteps(...kinds: readonly ('put' | 'delete' | 'state' | 'flush' | 'commit')[]): Promise<Pair> {
+  const pair = new Pair()
+  await pair.open()
+  const [key = ''] = STAGED_ROWS
+  while (pair.store.peek(key) === undefined) await new Promise(setImmediate)
+  for (const kind of kinds) await pair.apply({ kind, key, size: 1 })
+  return pair
+}
+
+test('a staged row that comes and goes between two flushes leaves nothing in memory', async () => {
+  const [without, { store }] = [(await afterSteps()).store, await afterSteps('put', 'state', 'delete')]
+  for (const each of [without, store]) each.setState(GROUP, bytes('state'))
+  assert.equal(store.overlayBytes, without.overlayBytes)
+})
+
+test('a staged row that a flush has taken stays deleted', async () => {
+  const histories = [
+    ['put', 'state', 'delete', 'flush', 'commit', 'state'],
+    ['put', 'state', 'flush', 'put', 'delete', 'state', 'commit'],
+    ['put', 'state', 'flush', 'commit', 'put', 'delete', 'state'],
+  ] as const
+  for (const history of histories) {
+    const pair = await afterSteps(...history, 'flush', 'commit')
+    await pair.crash()
+    assert.deepEqual(await pair.store.getMany(STAGED_ROWS), [undefined, undefined], history.join())
+  }
 })

@@ -3,6 +3,14 @@ import type { Mutant } from './mutant.ts'
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
+    id: 'save the locks as they are at the flush',
+    area: 'transactions',
+    file: 'src/machine/kv/lock-table.ts',
+    before: 'return this.#holds.slice()',
+    after: 'return this.#holds',
+    breaks: 'a state record has the locks of its applied index',
+  },
+  {
     id: 'refuse without the log what has read a revision that is still to come here',
     area: 'transactions',
     file: 'src/machine/kv/comparison.ts',
