@@ -291,3 +291,13 @@ test('a staged row that a flush has taken stays deleted', async () => {
     assert.deepEqual(await pair.store.getMany(STAGED_ROWS), [undefined, undefined], history.join())
   }
 })
+
+test('so does one that a flush has taken and not looked at yet', async () => {
+  const [key = ''] = STAGED_ROWS
+  const pair = await afterSteps('put', 'state')
+  // In one turn: a flush goes through its rows in slices.
+  const steps = ['flush', 'put', 'delete', 'state'] as const
+  await Promise.all(steps.map((kind) => pair.apply({ kind, key, size: 1 })))
+  await pair.commit()
+  assert.deepEqual(await pair.store.getMany([key]), [undefined])
+})
