@@ -26,7 +26,7 @@ test('thousands of small entries take several turns, in order, each with its sta
     writes: { applied: () => undefined },
     raft: { applied() {} },
     appliedTo: (index: number) => applied.push(index),
-    stateRecord: () => new Uint8Array(0),
+    deferredStateRecord: () => new Uint8Array(0),
   } as unknown as Replica
   const data = { overFull: false, setState: () => states.push(applied.length) } as unknown as DataStore
   const clock = { nowMs: () => 0, wallMs: () => 0, after: () => ({ cancel() {} }), soon() {} }

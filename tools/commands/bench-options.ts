@@ -23,7 +23,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     options: [
       ['-t, --target <name>', 'what to load'],
       ['-e, --endpoints <list>', 'where it is'],
-      ['-w, --workload <name>', 'put, get or mix'],
+      ['-w, --workload <name>', 'put, get, mix or txn-KEYS[-shards][-hot]'],
       ['--read-ratio <share>', 'share of gets in a mix'],
       ['-c, --connections <n>', 'operations in flight'],
       ['-r, --rate <n>', 'operations per second of an open loop'],
