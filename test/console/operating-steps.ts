@@ -95,6 +95,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     // The browser notes every refusal, also long after it was shown, and these were wanted.
     const { complaints } = viewer()
     complaints.splice(0, complaints.length, ...complaints.filter((text) => !text.includes('400 (Bad Request)')))
+    forgive(viewer())
   })
 
   step('merges two neighbours', async ({ page }) => {
@@ -244,10 +245,11 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await page.getByRole('table', { name: 'Stores' }).getByRole('link', { name: 's3' }).waitFor()
     assert.equal(await page.getByRole('table', { name: 'Stores' }).getByRole('link', { name: 's4' }).count(), 0)
     await picture(viewer(), 'forgotten')
+    forgive(viewer())
   })
 }
 
-/** The page asks stores about replicas that may have moved away a moment ago, and the browser complains of the answer. */
+/** The page asks about replicas that may have moved away a moment ago, or a store that was just forgotten, and the browser complains of the answer. */
 function forgive({ complaints }: Viewer): void {
   complaints.splice(0, complaints.length, ...complaints.filter((text) => !text.includes('404 (Not Found)')))
 }

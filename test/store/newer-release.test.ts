@@ -121,8 +121,11 @@ test('a snapshot with a state of a newer release is refused by name, and its rec
       // Whoever leads meanwhile saves its state as a newer release might.
       for (const id of others) {
         const machine = cluster.replica(id, hit.id)?.machine as StateMachine
-        const { save } = machine
-        machine.save = () => Buffer.concat([Buffer.from([9]), save.call(machine).subarray(1)])
+        const { saveLater = assert.fail('a machine of a data shard') } = machine
+        machine.saveLater = () => {
+          const save = saveLater.call(machine)
+          return () => Buffer.concat([Buffer.from([9]), save().subarray(1)])
+        }
       }
       for (let i = 0; i < 300; i++) await cluster.client.put(`${hit.start}${i % 9}`, String(i))
       for (const id of others) {
@@ -144,7 +147,7 @@ test('a snapshot with a state of a newer release is refused by name, and its rec
       for (const id of others) {
         const machine: Partial<StateMachine> =
           cluster.replica(id, hit.id)?.machine ?? assert.fail(`no replica on ${id}`)
-        delete machine.save
+        delete machine.saveLater
       }
       await cluster.client.put(`${hit.start}a`, 'again')
       await poll(`${old} has caught up`, WAIT_MS, async () => {
