@@ -3,6 +3,7 @@
  * At the end the index is given back as it was found; who carries operators out begins them there. So a dry run and the real one are the same.
  */
 import type { ShardId, StoreId } from '../types.ts'
+import { Heat } from './heat.ts'
 import { replicaIdeals, replicaShares } from './ideals.ts'
 import { type IndexedStore, isAccepting } from './index-entries.ts'
 import {
@@ -40,6 +41,7 @@ export class Planning {
   readonly #orders: StoreOrder[] = []
   #shares: ReadonlyMap<IndexedStore, number> | undefined
   #targets: StoreOrder | undefined
+  #heat: Heat | undefined
 
   constructor(index: PlacementIndex, clock: PlanClock) {
     this.index = index
@@ -59,6 +61,12 @@ export class Planning {
   get shares(): ReadonlyMap<IndexedStore, number> {
     this.#shares ??= replicaShares(this.index)
     return this.#shares
+  }
+
+  /** The share of the load that each store should have, as of the first time that this round asks. */
+  get heat(): Heat {
+    this.#heat ??= new Heat(this.index)
+    return this.#heat
   }
 
   /** Stores that accept, the emptiest first by replicas and bytes together. */

@@ -30,7 +30,8 @@ export function planSplits(planning: Planning): void {
   }
 }
 
-export function splitPlan({ index, settings, nowMs }: Planning, entry: IndexedShard): Plan {
+export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
+  const { index, settings, nowMs } = planning
   const { shard, statistics } = entry
   const ops = opsPerSecond(statistics)
   const numbers = {
@@ -53,6 +54,11 @@ export function splitPlan({ index, settings, nowMs }: Planning, entry: IndexedSh
   }
   const middle = middleOfLoad(shard, statistics.keySamples, settings)
   if (!middle.ok) return { ...middle, numbers: { ...numbers, ...middle.numbers } }
+  const share = sparedShare(planning, entry)
+  if (share !== undefined) {
+    const message = `shard ${shard.id} is busy, but its store is not hot and it has only ${Math.round(share * 100)} % of a store's share of the requests: a split would spread nothing`
+    return refusePlan('nothing-to-do', message, { ...numbers, storeShare: share })
+  }
   const reason = `${ops} requests a second, and ${settings.split.opsPerSecond} are enough for a shard`
   return splitAt(
     index,
@@ -60,6 +66,14 @@ export function splitPlan({ index, settings, nowMs }: Planning, entry: IndexedSh
     { keys: [middle.key] },
     { scheduler: SCHEDULER, reason, numbers: { ...numbers, leftShare: middle.leftShare } },
   )
+}
+
+/** The shard's part of what its leader's store should serve, where that spares it a split by load. */
+function sparedShare(planning: Planning, { leader, ops }: IndexedShard): number | undefined {
+  const { sparedStoreShare } = planning.settings.split
+  if (sparedStoreShare === undefined || leader === undefined) return undefined
+  const share = ops / planning.heat.ideal(leader, 'ops')
+  return share <= sparedStoreShare && planning.heat.excess(leader, 'ops') <= 0 ? share : undefined
 }
 
 /** The operator that cuts a shard, refused when a key is not inside of it, or when the map is as large as stores can be told. */

@@ -86,6 +86,11 @@ export interface PlanSettings {
   readonly split: {
     readonly bytes: number
     readonly opsPerSecond: number
+    /**
+     * A busy shard stays whole while it has no more than this part of the requests that its leader's store should serve, and that store is not hot. Such
+     * shards are small enough to be spread evenly, and more of them would share fewer messages. Without it every busy shard is split.
+     */
+    readonly sparedStoreShare?: number
     /** A split by load is worth it only if the smaller side gets this share of the requests. */
     readonly sideShareMin: number
     /** After a split, rates and sizes are measured anew for so long. */

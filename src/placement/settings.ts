@@ -9,6 +9,8 @@ import type { ClusterConfig } from '../machine/index.ts'
 export interface PlacementDefaults {
   readonly splitBytes: number
   readonly splitOpsPerSecond: number
+  /** Somebody has set `splitOpsPerSecond`, be it to its default. */
+  readonly isSplitOpsSet?: boolean
   readonly mergeBytes: number
   /** What was split or merged is left in peace by merges for so long. */
   readonly mergeAfterSplitMs: number
@@ -47,6 +49,8 @@ const NAMES = {
 } as const satisfies Readonly<Record<string, keyof PlacementDefaults>>
 
 const SNAPSHOT_BYTES_PER_SECOND_MIN = 64 * 1024
+/** See `PlanSettings`. The eight shards of a new cluster of three stores have 0.375 each. */
+const SPARED_STORE_SHARE = 0.5
 
 /** Whether the driver itself goes by this setting: what it takes where nobody told it what else stores understand. */
 export function isDriverSetting(name: string): name is keyof typeof NAMES {
@@ -60,12 +64,18 @@ export function driverSettings(
   replicas: number,
   shardsMin: number,
 ): DriverSettings {
-  const values: { -readonly [Name in keyof PlacementDefaults]: number } = { ...defaults }
+  const values: Record<(typeof NAMES)[keyof typeof NAMES], number> = { ...defaults }
   for (const [name, place] of Object.entries(NAMES)) {
     const value = config.settings.get(name)
     if (typeof value === 'number' && Number.isFinite(value) && value >= 0) values[place] = value
   }
   const base = PLAN_SETTINGS_DEFAULT
+  // A rate that somebody has chosen holds for every shard.
+  const isRateChosen =
+    defaults.isSplitOpsSet === true ||
+    config.settings.has('placement.split.opsPerSecond') ||
+    values.splitOpsPerSecond !== base.split.opsPerSecond
+  const sparing = isRateChosen ? {} : { sparedStoreShare: SPARED_STORE_SHARE }
   return {
     downAfterMs: values.downAfterMs,
     // Whatever somebody sets, a snapshot comes to its end.
@@ -73,7 +83,7 @@ export function driverSettings(
     plan: {
       ...base,
       replicas,
-      split: { ...base.split, bytes: values.splitBytes, opsPerSecond: values.splitOpsPerSecond },
+      split: { ...base.split, ...sparing, bytes: values.splitBytes, opsPerSecond: values.splitOpsPerSecond },
       merge: {
         ...base.merge,
         bytes: values.mergeBytes,

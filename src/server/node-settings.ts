@@ -2,7 +2,7 @@ import { hostname } from 'node:os'
 import path from 'node:path'
 import { LIMITS } from '../base/index.ts'
 import type { Whereabouts } from '../protocol/index.ts'
-import type { Config } from './config/index.ts'
+import type { Config, SettingSource } from './config/index.ts'
 import type { NodeOptions } from './node.ts'
 
 /** What the configuration says to each part of a store, in the words of that part. Called by `startNode`; opens nothing. */
@@ -22,7 +22,10 @@ type Settings = Omit<
   | 'beginsWithNewestFormat'
 >
 
-export function nodeSettings({ store, cluster, gateway, storage, watch, placement, raft }: Config): Settings {
+export function nodeSettings(
+  { store, cluster, gateway, storage, watch, placement, raft }: Config,
+  sources: ReadonlyMap<string, SettingSource>,
+): Settings {
   return {
     id: store.id,
     clusterId: cluster.id,
@@ -39,6 +42,7 @@ export function nodeSettings({ store, cluster, gateway, storage, watch, placemen
     placement: {
       splitBytes: placement.split.bytes,
       splitOpsPerSecond: placement.split.opsPerSecond,
+      isSplitOpsSet: (sources.get('placement.split.opsPerSecond') ?? 'default') !== 'default',
       mergeBytes: placement.merge.bytes,
       mergeAfterSplitMs: placement.merge.afterSplit,
       downAfterMs: placement.downAfter,

@@ -43,7 +43,7 @@ export async function startNode(
   let node: Node | undefined
   let readiness: ReadinessEvents | undefined
   try {
-    const opened = await openNode({ ...nodeSettings(config), ...surroundingsOf(config, around) })
+    const opened = await openNode({ ...nodeSettings(config, sources), ...surroundingsOf(config, around) })
     node = opened
     await processEvents.keepHistory(config.storage.engine === 'memory' ? undefined : config.store.dir)
     readiness = new ReadinessEvents(events, systemClock, () => opened.notReady())

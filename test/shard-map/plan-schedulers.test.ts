@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PLAN_SETTINGS_DEFAULT, planRound } from '../../shard-map/index.ts'
+import { explainShard, PLAN_SETTINGS_DEFAULT, planRound } from '../../shard-map/index.ts'
 import { cluster, MiB, planned, round, settle, short, stores } from './plan-clusters.ts'
 
 type Statistics = ReturnType<typeof stores>[number]
@@ -190,6 +190,30 @@ test('splits are by size, then by load at the sampled middle; a single hot key i
   assert.match(reason(4), /90 % of the requests to shard 4 are for one key, .* no split divides them/)
   assert.match(reason(5), /no keys of shard 5 have been sampled/)
   assert.match(reason(6), /just been split/)
+})
+
+test('busy shards that are spread evenly can be spared, but not one of a hot store or one that is much of a store’s share', () => {
+  const split = { ...PLAN_SETTINGS_DEFAULT.split, sparedStoreShare: 0.5 }
+  const busy = (leaders: string, rates: Readonly<Record<number, number>> = {}) =>
+    [...leaders].map((leader, i) => ({
+      on: { 1: 's1 s2 s3', 2: 's2 s3 s1' }[leader] ?? 's3 s1 s2',
+      statistics: {
+        readsPerSecond: rates[i] ?? 3000,
+        keySamples: [1, 2].map((n) => ({ key: `k000${i}${n}`, hits: 50 })),
+      },
+    }))
+  const cut = (model: ReturnType<typeof cluster>) =>
+    planned(model, 'split')
+      .map(({ shard }) => shard)
+      .sort()
+  assert.equal(cut(cluster(stores(3), busy('11122233'))).length, 8)
+  const even = cluster(stores(3), busy('11122233'), { split })
+  assert.deepEqual(cut(even), [])
+  const told = explainShard(even.index, 2, { nowMs: 10_000_000, round: 0 })
+  assert.match(told?.find(({ scheduler }) => scheduler === 'split')?.reason ?? '', /only 38 % of a store's share/)
+  assert.deepEqual(cut(cluster(stores(3), busy('11112233'), { split })), [2, 3, 4, 5])
+  assert.deepEqual(cut(cluster(stores(3), busy('11122233', { 7: 5000 }), { split })), [9])
+  assert.equal(cut(cluster(stores(6), busy('11122233'), { split })).length, 8, 'new stores want smaller parts')
 })
 
 test('merges take small cold neighbours that are old enough, and stop at the least number of shards', () => {

@@ -241,10 +241,14 @@ const placement = z.strictObject({
       default: PLAN_SETTINGS_DEFAULT.split.bytes,
       dynamic: true,
     }),
-    opsPerSecond: setting(whole(1, 10_000_000), 'a shard busier than this is split', {
-      default: PLAN_SETTINGS_DEFAULT.split.opsPerSecond,
-      dynamic: true,
-    }),
+    opsPerSecond: setting(
+      whole(1, 10_000_000),
+      'a shard busier than this is split; while nobody has set it, only where that helps to spread the load over the stores',
+      {
+        default: PLAN_SETTINGS_DEFAULT.split.opsPerSecond,
+        dynamic: true,
+      },
+    ),
   }),
   merge: z.strictObject({
     bytes: setting(

@@ -1,0 +1,24 @@
+/** A rate for splits that somebody has set holds for every shard; only the default spares those that are spread evenly. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { driverSettings, PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
+import { loadConfig } from '../../src/server/config/index.ts'
+import { nodeSettings } from '../../src/server/node-settings.ts'
+
+const RATE = 'placement.split.opsPerSecond'
+
+function spares(flags: Record<string, string>, live: Record<string, number> = {}, knowsSources = true): boolean {
+  const loaded = loadConfig({ env: {}, flags })
+  assert.ok(loaded.ok)
+  const { placement = PLACEMENT_DEFAULTS } = nodeSettings(loaded.config, knowsSources ? loaded.sources : new Map())
+  const config = { version: 1, settings: new Map(Object.entries(live)) }
+  return driverSettings(config, placement, 3, 8).plan.split.sparedStoreShare !== undefined
+}
+
+test('only a rate that nobody has set spares busy shards', () => {
+  assert.equal(spares({}), true)
+  assert.equal(spares({ 'placement.split.bytes': '1GiB' }, { 'placement.downAfter': 60_000 }), true)
+  assert.equal(spares({ [RATE]: '2000' }), false)
+  assert.equal(spares({}, { [RATE]: 2000 }), false)
+  assert.equal(spares({ [RATE]: '500' }, {}, false), false, 'a program that gives a configuration without its sources')
+})
