@@ -53,6 +53,22 @@ test('those that wait go by rank, and one that has found a leader takes nobodyâ€
   assert.ok([first, second, retrying].every((each) => pace.take(each, 0)))
 })
 
+test('a store helps others from the far end of their queues', () => {
+  const pace = new CampaignPace<Candidate>()
+  begun(pace, false)
+  const waiting = [0, 0, 1, 1, Infinity, Infinity].map((rank) => {
+    const each = candidate()
+    assert.equal(pace.take(each, rank), false)
+    return each
+  })
+  const resumed: number[] = []
+  pace.begin(false, (each) => resumed.push(waiting.indexOf(each)))
+  assert.deepEqual(
+    resumed.filter((place) => place >= 0),
+    [0, 1, 3, 2, 4, 5],
+  )
+})
+
 test('only so many elections are under way, and those that never end make room', () => {
   const pace = new CampaignPace<Candidate>()
   let underWay = 0

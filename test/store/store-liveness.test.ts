@@ -81,6 +81,23 @@ test('the groups of a store that dies elect other leaders, and its own replicas 
   })
 })
 
+test('groups rest while a store is dead, although nobody has a request for it, and one member of each is first to replace it', async () => {
+  await TestCluster.with({ shards: 6, placement: { schedulers: [] } }, async (cluster) => {
+    await untilAllRest(cluster)
+    const driver = await cluster.leaderStore(PLACEMENT_SHARD)
+    const [dead = '', ...others] = [...['s1', 's2', 's3'].filter((store) => store !== driver), driver]
+    const led = [...cluster.store(dead).replicas.values()].filter(({ isLeader }) => isLeader)
+    assert(led.length > 0, 'it leads something')
+    for (const { group } of led)
+      assert.deepEqual(others.map((store) => cluster.replica(store, group)?.rank).sort(), [0, 1])
+    cluster.crash(dead)
+    await poll('other leaders', WAIT_MS, () =>
+      led.every(({ group }) => others.some((store) => cluster.replica(store, group)?.isLeader)),
+    )
+    await untilAllRest(cluster)
+  })
+})
+
 test('a leader that steps down on a store that lives is replaced: it frees those who promised it support', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: [] } }, async (cluster) => {
     await untilAllRest(cluster)

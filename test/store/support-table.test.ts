@@ -53,7 +53,8 @@ test('a store that rests is woken for what has run out, given or received, and f
   for (let passedMs = 0; passedMs < 5 * SUPPORT_MS; passedMs += 50) {
     const [isLapsed, isExpired] = [one.table.restMs() === 0, other.table.restMs() === 0]
     const [lapsed, expired] = [one.table.takeLapsed(), other.table.takeExpired()]
-    assert.deepEqual([isLapsed, isExpired], [lapsed.length > 0, expired.length > 0], `after ${passedMs} ms`)
+    const isDue = expired.length + other.table.takeOverdue().length > 0
+    assert.deepEqual([isLapsed, isExpired], [lapsed.length > 0, isDue], `after ${passedMs} ms`)
     received += lapsed.length
     given += expired.length
     one.pass(50)
@@ -144,4 +145,36 @@ test('a store that was slow lately gets more patience, one in time gets none', (
     renew(one, other)
   }
   assert.equal(other.table.patienceMs('one'), 0)
+})
+
+/** `one` has asked, talked for 200 ms more, and been silent until its next question is overdue. */
+function overdue(): readonly [Hands, Hands] {
+  const [one, other] = [new Hands(1), new Hands(2)]
+  renew(one, other)
+  other.pass(200)
+  other.table.heard('one')
+  assert.deepEqual(other.table.takeOverdue(), [])
+  other.pass(150)
+  assert.deepEqual([other.table.takeOverdue(), other.table.takeOverdue()], [['one'], []])
+  return [one, other]
+}
+
+test('a store that the broker does not know is supported for as long as it was promised, and no longer', () => {
+  const [, other] = overdue()
+  assert.equal(other.table.gone('one'), true)
+  other.table.heard('one')
+  other.pass(SUPPORT_MS - 350 - 1)
+  assert.deepEqual(other.table.takeExpired(), [], 'it may live, and read by its lease')
+  other.pass(1)
+  assert.deepEqual(other.table.takeExpired(), ['one'])
+})
+
+test('what the broker said of a store counts for nothing once that has asked again', () => {
+  const [one, other] = overdue()
+  renew(one, other)
+  other.pass(200)
+  other.table.heard('one')
+  assert.equal(other.table.gone('one'), false)
+  other.pass(SUPPORT_MS - 1)
+  assert.deepEqual(other.table.takeExpired(), [])
 })

@@ -28,7 +28,7 @@ export interface LivenessOptions {
   readonly clock: Clock
   readonly passed: PassedTime
   readonly random: Random
-  readonly transport: Pick<Transport, 'send' | 'isAbsent' | 'joinFramesTo'>
+  readonly transport: Pick<Transport, 'send' | 'isAbsent' | 'isTaken' | 'joinFramesTo'>
   readonly replicas: ReadonlyMap<number, Replica>
   readonly electionMs: number
   readonly tickMs: number
@@ -50,8 +50,6 @@ const PEERS_LAST_MS = 1_000
 const SAME_PEERS_LAST_MS = 10_000
 /** Groups in one message: some 60 KB. */
 const GROUPS_MAX = 2_000
-/** So many replicas campaign in one tick when the store of their leaders is gone. */
-const CAMPAIGNS_PER_TICK = 100
 /** Between the campaigns of two members of a group: an election is over by then. */
 const TICKS_PER_RANK = 2
 /** Whom it concerned has heard it by then, or has given no support for long. */
@@ -74,6 +72,8 @@ export class StoreLiveness {
   readonly #watches = new Map<StoreId, WatchedGroup[]>()
   /** Replicas that may have promised something to somebody that nobody knows, and until when, by group. */
   readonly #bound = new Map<number, number>()
+  /** Stores of which the broker knew no process, and that have been silent since. */
+  readonly #gone = new Set<StoreId>()
   #restartedUntilMs = Number.NEGATIVE_INFINITY
   #askedMs = Number.NEGATIVE_INFINITY
   /** Something has ended since the last question: the next tick says so, whenever the last one was. */
@@ -148,11 +148,29 @@ export class StoreLiveness {
 
   /** Before the replicas of the store are ticked. */
   tick(nowMs: number): void {
-    for (const store of this.#table.takeExpired())
-      this.#release(({ pledge }) => pledge?.store === store, this.#table.patienceMs(store))
+    for (const store of this.#table.takeOverdue()) void this.#lookFor(store)
+    this.#expire()
     for (const store of this.#table.takeLapsed()) this.#unwatchAll(store)
     this.#forget(nowMs)
     if ((this.#hasNews || nowMs - this.#askedMs >= ASK_EVERY_MS) && !this.#options.isStuck()) this.#ask(nowMs)
+  }
+
+  /** A store that has died deserves no patience, and the broker can tell it from one that is late. */
+  async #lookFor(store: StoreId): Promise<void> {
+    if ((await this.#options.transport.isTaken(store)) === false && this.#table.gone(store)) this.#gone.add(store)
+  }
+
+  #expire(): void {
+    for (const store of this.#table.takeExpired())
+      this.#release(({ pledge }) => pledge?.store === store, this.#gone.has(store) ? 0 : this.#table.patienceMs(store))
+  }
+
+  /** Another member asks this replica for its vote, before the core hears of it. */
+  askedToVote(replica: Replica, member: ReplicaId): void {
+    // That member does not follow this leader any more, and heartbeats will find out why.
+    this.unwatch(replica, member)
+    // Support for a dead store ends everywhere at about the same time. Waiting for the next tick would make the first candidate ask in vain.
+    if (replica.pledge !== undefined) this.#expire()
   }
 
   /** What former lives may have promised has run out. */
@@ -170,11 +188,9 @@ export class StoreLiveness {
   }
 
   #release(isConcerned: (replica: Replica) => boolean, patienceMs = 0): void {
-    let released = 0
     const laterTicks = Math.ceil(patienceMs / this.#options.tickMs)
     for (const replica of this.#options.replicas.values())
-      if (replica.raft.isPledged && isConcerned(replica))
-        this.#releaseOne(replica, laterTicks + Math.floor(released++ / CAMPAIGNS_PER_TICK))
+      if (replica.raft.isPledged && isConcerned(replica)) this.#releaseOne(replica, laterTicks)
   }
 
   #releaseOne(replica: Replica, laterTicks: number): void {
@@ -242,10 +258,12 @@ export class StoreLiveness {
 
   /** Something else has come from this store. */
   heard(store: StoreId): void {
+    this.#gone.delete(store)
     this.#table.heard(store)
   }
 
   receive(from: StoreId, bytes: Uint8Array): void {
+    this.#gone.delete(from)
     const item = decodeSupportItem(bytes)
     if (item?.kind === 'watch') this.#watch(from, item.groups)
     else if (item?.kind === 'watching') this.#watching(from, item.series, item.groups)
@@ -321,7 +339,9 @@ export class StoreLiveness {
 
   /** Groups do not wait for a store that is gone: its return wakes them, as a message of its replicas does. */
   #isAway(store: StoreId): boolean {
-    return this.#table.seriesOf(store) === undefined && this.#options.transport.isAbsent(store)
+    return (
+      this.#table.seriesOf(store) === undefined && (this.#gone.has(store) || this.#options.transport.isAbsent(store))
+    )
   }
 
   /** After the replicas were ticked: what `rests` found to be asked leaves, together for each store. */

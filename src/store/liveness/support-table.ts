@@ -30,12 +30,19 @@ const UNKNOWN_PACE_MS = 360
 /** A slow moment is half forgotten after half a minute of questions. */
 const FADING = 0.995
 const PATIENCE_MS_MAX = 1_000
+/** Without a question for so long, it is worth finding out whether the store's process has ended. */
+const OVERDUE_MS = 320
 
 interface Given {
   readonly life: number
   readonly series: number
   askedMs: number
+  /** What the store was promised, and may rely on. */
+  promisedMs: number
+  /** Invariant: never before `promisedMs`. */
   untilMs: number
+  /** Since its last question: `overdue` once it was named so, `gone` when the broker knows no process of that store. */
+  silence: 'none' | 'overdue' | 'gone'
   /** Another process of that store asks, so this one is gone, or will be. */
   isReplaced: boolean
 }
@@ -118,7 +125,15 @@ export class SupportTable {
     const untilMs = nowMs + forMs
     const given = this.#given.get(store)
     if (given === undefined)
-      this.#given.set(store, { life, series: ++this.#series, askedMs: nowMs, untilMs, isReplaced: false })
+      this.#given.set(store, {
+        life,
+        series: ++this.#series,
+        askedMs: nowMs,
+        promisedMs: untilMs,
+        untilMs,
+        silence: 'none',
+        isReplaced: false,
+      })
     else if (given.life !== life) {
       given.isReplaced = true
       return undefined
@@ -126,7 +141,9 @@ export class SupportTable {
       const slowestMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) * FADING
       this.#pace.set(store, Math.max(slowestMs, nowMs - given.askedMs))
       given.askedMs = nowMs
+      given.promisedMs = untilMs
       given.untilMs = untilMs
+      given.silence = 'none'
     }
     return { life, id, series: given?.series ?? this.#series }
   }
@@ -134,9 +151,33 @@ export class SupportTable {
   /** Something else came from a store: it lives. Support lasts longer then, which never hurts, but not for ever: a store whose disk stands still talks and does not ask. */
   heard(store: StoreId): void {
     const given = this.#given.get(store)
-    if (given === undefined || given.isReplaced) return
+    if (given === undefined || given.isReplaced || given.silence === 'gone') return
     const nowMs = this.#clock.nowMs()
     given.untilMs = Math.max(given.untilMs, Math.min(nowMs + SUPPORT_MS, given.askedMs + STRETCHED_MS))
+  }
+
+  /** Names the stores whose next question is late, once for each question. */
+  takeOverdue(): StoreId[] {
+    const nowMs = this.#clock.nowMs()
+    const overdue: StoreId[] = []
+    for (const [store, given] of this.#given) {
+      if (given.silence !== 'none' || nowMs - given.askedMs < OVERDUE_MS) continue
+      given.silence = 'overdue'
+      overdue.push(store)
+    }
+    return overdue
+  }
+
+  /**
+   * The broker knows no process of a store that was overdue. Support ends with the promise then, and no sooner: the process may live and have lost only its connection.
+   * False when the store has asked again meanwhile, or its support has ended.
+   */
+  gone(store: StoreId): boolean {
+    const given = this.#given.get(store)
+    if (given?.silence !== 'overdue') return false
+    given.silence = 'gone'
+    given.untilMs = given.promisedMs
+    return true
   }
 
   /**
@@ -153,11 +194,12 @@ export class SupportTable {
     return this.#given.get(store)?.series
   }
 
-  /** Milliseconds until `takeExpired` or `takeLapsed` may name somebody; none where they would now. */
+  /** Milliseconds until `takeOverdue`, `takeExpired` or `takeLapsed` may name somebody; none where they would now. */
   restMs(): number {
     let restMs = Number.POSITIVE_INFINITY
     const nowMs = this.#clock.nowMs()
-    for (const { untilMs } of this.#given.values()) restMs = Math.min(restMs, untilMs - nowMs)
+    for (const { askedMs, untilMs, silence } of this.#given.values())
+      restMs = Math.min(restMs, untilMs - nowMs, silence === 'none' ? askedMs + OVERDUE_MS - nowMs : restMs)
     const passedMs = this.#passed.nowMs()
     for (const { askedMs } of this.#received.values()) restMs = Math.min(restMs, askedMs + LAPSED_MS - passedMs)
     return Math.max(0, restMs)

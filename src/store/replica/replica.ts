@@ -245,10 +245,12 @@ export class Replica {
     return this.isTicking && this.raft.role !== 'follower' && this.watchers.size === 0
   }
 
-  /** Its place in the order in which the voters campaign. Another one goes first in each group, so that votes are not split and leaders are spread. */
+  /** Its place in the order in which the voters campaign. Another one goes first in each group, so that votes are not split and leaders are spread. Nobody waits for the leader that is to be replaced. */
   get rank(): number {
     const { voters } = this.#membership
-    return (voters.indexOf(this.id) + this.group) % Math.max(1, voters.length)
+    const placeOf = (id: ReplicaId): number => (voters.indexOf(id) + this.group) % Math.max(1, voters.length)
+    const own = placeOf(this.id)
+    return voters.includes(this.leader) && placeOf(this.leader) < own ? own - 1 : own
   }
 
   /** False for a replica that a first message created and that has no shard yet: it covers no key and must not be asked. */

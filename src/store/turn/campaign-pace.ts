@@ -3,7 +3,8 @@
  * all began together, the stores would be silent for longer than others support them, lose what they have won, and begin again. So there are fewer while ticks come late, and more while they come in time.
  *
  * The others wait here without ticks: looking at thousands of them in every tick would itself make ticks late. They go by rank, which differs between the members of a group, so
- * that stores work on different groups instead of splitting the votes of the same ones.
+ * that stores work on different groups instead of splitting the votes of the same ones. A store that has done its own helps the others from the far end of their queues: from the near end it
+ * would catch up with them, and then stand against them in every group.
  */
 const PER_TICK_MIN = 8
 const PER_TICK_MAX = 256
@@ -45,8 +46,10 @@ export class CampaignPace<Candidate extends Campaigner> {
       if (!candidate.isSeekingSupport || this.#tick - since > UNDER_WAY_TICKS) this.#underWay.delete(candidate)
     this.#left = Math.min(this.#perTick, UNDER_WAY_MAX - this.#underWay.size)
     this.#admitted.clear()
-    for (const queue of this.#waiting) {
-      for (const candidate of queue) {
+    for (const [rank, queue] of this.#waiting.entries()) {
+      if (this.#left === 0) return
+      // The last queue has those that try again, which take turns.
+      for (const candidate of rank === 0 || rank === RANKS - 1 ? queue : [...queue].reverse()) {
         if (this.#left === 0) return
         queue.delete(candidate)
         resume(candidate)

@@ -352,8 +352,7 @@ export class Loop {
   }
 
   #step(replica: Replica, message: Message): void {
-    // It does not follow this leader any more, and heartbeats will find out why.
-    if (message.type === 'PreVote' || message.type === 'RequestVote') this.liveness.unwatch(replica, message.from)
+    if (message.type === 'PreVote' || message.type === 'RequestVote') this.liveness.askedToVote(replica, message.from)
     try {
       replica.raft.step(message)
     } catch (error) {

@@ -61,6 +61,14 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     breaks: 'support ends first for the one that relies on it',
   },
   {
+    id: 'end a promise because the broker knows no such store',
+    area: AREA,
+    file: 'src/store/liveness/support-table.ts',
+    before: 'given.untilMs = given.promisedMs',
+    after: 'given.untilMs = 0',
+    breaks: 'a store without a connection may live, and answer reads by its lease',
+  },
+  {
     id: 'rely on support through an interruption',
     area: AREA,
     file: 'src/store/liveness/support-table.ts',

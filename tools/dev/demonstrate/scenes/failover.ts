@@ -10,6 +10,7 @@ const TRY_EVERY_MS = 20
 const GIVE_UP_MS = 30_000
 const REST_MS = 3_000
 const CALM_MS = 20_000
+const MEDIAN_MS = 500
 const WORST_MS = 1_000
 
 export const failover: Scene = {
@@ -27,9 +28,12 @@ export const failover: Scene = {
     stage.say(`meanwhile: ${quantilesText(load.latencies.take())}`)
     const outages: number[] = []
     for (let kill = 0; kill < KILLS; kill++) {
-      const store = `s${(kill % 3) + 1}`
       // Asked before: the store that is killed may be the placement driver.
-      const keys = (await stage.dataShards()).map(({ start = '' }) => (start === '' ? '!' : start))
+      const shards = await stage.dataShards()
+      // The death of a store that leads nothing would stop no write.
+      const leading = [...new Set(shards.flatMap(({ leader }) => leader ?? []))].sort()
+      const store = leading[kill % leading.length] ?? 's1'
+      const keys = shards.map(({ start = '' }) => (start === '' ? '!' : start))
       await stage.cluster.kill9(store)
       outages.push(await untilWritable(stage, keys))
       await stage.cluster.restart(store)
@@ -41,8 +45,8 @@ export const failover: Scene = {
     const worst = outages[KILLS - 1] ?? 0
     stage.say(`one by one: ${outages.map(seconds).join(', ')}`)
     stage.claim(
-      worst <= WORST_MS,
-      `every shard took writes again after ${seconds(median)} (median of ${KILLS} kills) and ${seconds(worst)} at worst (wanted: at most ${seconds(WORST_MS)})`,
+      median <= MEDIAN_MS && worst <= WORST_MS,
+      `every shard took writes again after ${seconds(median)} (median of ${KILLS} kills) and ${seconds(worst)} at worst (wanted: at most ${seconds(MEDIAN_MS)} and ${seconds(WORST_MS)})`,
     )
   },
 }
