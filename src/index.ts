@@ -19,6 +19,7 @@ export type {
   TransactOptions,
   Tx,
   TxnCondition,
+  TxnOptions,
   TxnRequest,
   TxnResult,
   WatchEvent,

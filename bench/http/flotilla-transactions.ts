@@ -1,4 +1,4 @@
-/** Transactions in Flotilla's words: `POST /batch` with gets, and `POST /txn` with conditions on revisions and puts. */
+/** Transactions in Flotilla's words: `POST /batch` with gets, and `POST /txn` with conditions on revisions and puts, as `transact` sends them. */
 import type { FoundKey } from '../load/index.ts'
 import { readProblem } from './problem.ts'
 import type { Failure, TransactionDialect } from './transaction-dialect.ts'
@@ -14,7 +14,9 @@ export const flotillaTransactions: TransactionDialect = {
       (key, i) => `{"op":"put","key":"${key}","value":"${values[i]?.toString('base64')}","encoding":"base64"}`,
     )
     const body = `{"if":[${conditions.join(',')}],"then":[${puts.join(',')}]}`
-    request.text(`POST /txn HTTP/1.1\r\nHost: ${host}\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
+    request.text(
+      `POST /txn HTTP/1.1\r\nHost: ${host}\r\nFlotilla-Revisions: false\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+    )
   },
   readFound(status, body) {
     if (status !== 200) return { code: readProblem(status, body).code, outcome: 'none' }

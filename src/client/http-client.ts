@@ -36,6 +36,7 @@ import type {
   TouchOptions,
   TransactOptions,
   Tx,
+  TxnOptions,
   TxnRequest,
   TxnResult,
   WatchEvent,
@@ -177,13 +178,16 @@ export class HttpClient implements Client {
     )
   }
 
-  async txn(request: TxnRequest, options: RepeatableOptions = {}): Promise<TxnResult> {
+  async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
     const begun = this.#begin('txn', options)
     const parsed = toTxn(request)
     const idempotencyKey = begun.idempotencyKey ?? (isRepeatable(parsed) ? this.#newKey?.() : undefined)
     const body = utf8Encode(JSON.stringify(toJsonTxn(parsed)))
     const isWrite = [...parsed.whenTrue, ...parsed.whenFalse].some(({ kind }) => kind !== 'get')
-    const headers = { 'content-type': 'application/json' }
+    const headers = {
+      'content-type': 'application/json',
+      ...(options.revisions === false ? { 'flotilla-revisions': 'false' } : {}),
+    }
     const answer = await this.#fetch('POST', '/txn', extended(begun, { idempotencyKey }), body, headers, isWrite)
     expectOk(answer)
     const { succeeded, results } = documentOf(answer) as { succeeded: boolean; results: JsonResult[] }

@@ -22,6 +22,7 @@ export type {
   TransactOptions,
   Tx,
   TxnCondition,
+  TxnOptions,
   TxnRequest,
   TxnResult,
   WatchEvent,

@@ -70,6 +70,7 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
       /^[\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?$/.test(value),
     calls: ['put', 'touch', 'del', 'batch', 'txn'],
   },
+  revisions: { ...FLAG, calls: ['txn'] },
   attempts: {
     is: 'a whole number from 1 on',
     accepts: (value) => isCount(value) && value !== 0,

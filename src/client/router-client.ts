@@ -30,6 +30,7 @@ import type {
   TouchOptions,
   TransactOptions,
   Tx,
+  TxnOptions,
   TxnRequest,
   TxnResult,
   WatchEvent,
@@ -145,13 +146,13 @@ export class RouterClient implements Client {
     return answers.map(fromAnswer)
   }
 
-  async txn(request: TxnRequest, options: RepeatableOptions = {}): Promise<TxnResult> {
+  async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
     this.#check()
     const call = toCallOptions('txn', options)
     const parsed = toTxn(request)
     const { idempotencyKey = isRepeatable(parsed) ? this.#newKey?.() : undefined } = options
     const { succeeded, results } = await this.#traced('txn', options, (trace) =>
-      this.#router.txn(parsed, { ...call, ...trace, idempotencyKey }),
+      this.#router.txn(parsed, { ...call, ...trace, idempotencyKey, revisions: options.revisions }),
     )
     return { succeeded, results: results.map(fromResult) }
   }

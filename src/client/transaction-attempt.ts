@@ -114,7 +114,8 @@ export class Attempt implements Tx {
     const conditions: TxnCondition[] = []
     for (const [name, { revision }] of this.#seen) conditions.push({ key: latin1ToBytes(name), revision })
     for (const range of this.#ranges) if (range.hasSeen) conditions.push(range.condition)
-    return (await this.#client.txn({ if: conditions, then: writes }, this.#options())).succeeded
+    const options = { ...this.#options(), revisions: false }
+    return (await this.#client.txn({ if: conditions, then: writes }, options)).succeeded
   }
 
   #check(): void {

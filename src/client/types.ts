@@ -206,6 +206,11 @@ export interface TxnResult {
   readonly results: readonly Extract<BatchResult, { readonly ok: true }>[]
 }
 
+export interface TxnOptions extends RepeatableOptions {
+  /** `false`: over several shards the answer comes a round earlier, and writes in other shards than the first key's have revision 0. */
+  readonly revisions?: boolean
+}
+
 export interface TransactOptions extends RequestOptions {
   /** How often the function runs at most; 10 when absent. `timeout` is for all attempts together. */
   readonly attempts?: number
@@ -247,8 +252,8 @@ export interface Client extends AsyncDisposable {
    * Rejects with TRANSACTION_CONFLICT when others were faster each time, and with whatever `run` throws: then nothing is written. The keys must lie in one shard.
    */
   transact<T>(run: (tx: Tx) => Promise<T>, options?: TransactOptions): Promise<T>
-  /** Does the operations of `then` if all conditions hold, and otherwise those of `else`: all of it at one moment, and all or nothing. The keys must lie in one shard. */
-  txn(request: TxnRequest, options?: RepeatableOptions): Promise<TxnResult>
+  /** Does the operations of `then` if all conditions hold, and otherwise those of `else`: all of it at one moment, and all or nothing. */
+  txn(request: TxnRequest, options?: TxnOptions): Promise<TxnResult>
   /**
    * Takes the lock with this name, which is a key of its own. Rejects with PRECONDITION_FAILED when somebody else has it for longer than `wait`. The options `signal` and `timeout` concern
    * the waiting.

@@ -21,6 +21,13 @@ export function parseTimeoutMs(value: string): number {
   return milliseconds
 }
 
+/** `Flotilla-Revisions`; throws INVALID_ARGUMENT for anything but its two values. */
+export function parseRevisions(value: string | undefined): boolean {
+  if (value === undefined || value === 'true') return true
+  if (value === 'false') return false
+  throw invalidArgument('Flotilla-Revisions is true or false')
+}
+
 /**
  * Which of `offers` an Accept header likes best (RFC 9110 section 12.5.1); the first one when it likes several equally or none at all,
  * because an answer of another type helps more than a refusal.

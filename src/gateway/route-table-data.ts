@@ -53,6 +53,13 @@ const idempotencyKey: ParameterDefinition = {
     'A name for this request: sent again with the same one within ten minutes, it happens once and is answered like the first time',
   schema: z.string().min(1).max(LIMITS.idempotencyKeyCharsMax),
 }
+const revisions: ParameterDefinition = {
+  in: 'header',
+  name: 'Flotilla-Revisions',
+  description:
+    '`false`: a transaction over several shards is answered as soon as it is decided, and writes in other shards than that of its first key have revision 0',
+  schema: z.enum(['true', 'false']),
+}
 const keyReused: ResponseDefinition = {
   status: 422,
   description: 'The idempotency key belongs to another request',
@@ -235,7 +242,7 @@ export function transactionRoutes(): RouteDefinition[] {
       checksKeys: true,
       operationId: 'runTransaction',
       summary: 'If, then, else in one step: conditions, reads and writes are of one moment',
-      parameters: [idempotencyKey, timeout],
+      parameters: [idempotencyKey, revisions, timeout],
       body: {
         description:
           'At most 1000 keys and 100 ranges that are compared, 1000 operations in each list, and 4 MiB of keys and values',

@@ -8,13 +8,13 @@ import type { RoutingContext } from './routing-context.ts'
 import { contains } from './scatter.ts'
 import { commitAcross } from './transactions/commit-across.ts'
 import { rememberedResults } from './transactions/remembered.ts'
-import type { AdminRouter, CallOptions, CommitAnswer, CommitRequest } from './types.ts'
+import type { AdminRouter, CommitAnswer, CommitRequest, WriteCallOptions } from './types.ts'
 import { sendWholeWrite, wholeResults } from './whole-write.ts'
 import { requestOf, severalShards } from './write-shapes.ts'
 
 export interface Commit {
   readonly request: CommitRequest
-  readonly options: CallOptions
+  readonly options: WriteCallOptions
   readonly repetition: Repetition | undefined
 }
 
@@ -35,6 +35,7 @@ export async function commit(context: RoutingContext, admin: AdminRouter, work: 
     options,
     deadlineMs,
     repetition,
+    wantsRevisions: options.revisions !== false,
     places: request.operations.map((_, position) => position),
     remembered: async () =>
       repetition && (await rememberedResults(context, home, repetition, until(context, options, deadlineMs))),

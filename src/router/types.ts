@@ -63,6 +63,11 @@ export interface WriteCallOptions extends CallOptions {
    * is unknown is then repeated here, until the deadline. The same key on another request rejects with IDEMPOTENCY_KEY_REUSED.
    */
   readonly idempotencyKey?: string | undefined
+  /**
+   * False: a transaction over several shards is answered as soon as it is decided, one round earlier, and its writes in other shards than the first key's have revision 0.
+   * Whoever wants those keys meanwhile waits for their locks, as always. For `commit` and `txn`.
+   */
+  readonly revisions?: boolean | undefined
 }
 
 /** Where an answer came from, for response headers and curious people. */

@@ -66,7 +66,12 @@ function commit({ commits, random, newValue }: DrawContext, planned: PlannedComm
     async perform(router, timeoutMs) {
       const halfMs = Math.floor(timeoutMs / 2)
       request = await planned.read(router, halfMs)
-      return router.commit(request, { timeoutMs: halfMs, idempotencyKey: name })
+      // About half of them are answered while their locks are still held.
+      return router.commit(request, {
+        timeoutMs: halfMs,
+        idempotencyKey: name,
+        revisions: planned.text.length % 2 === 0,
+      })
     },
     ended(recorder, span, end) {
       if (request === undefined) return

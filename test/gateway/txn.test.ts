@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { decode, encode } from '@msgpack/msgpack'
 import fc from 'fast-check'
 import { type Client, HttpClient, RouterClient } from '../../src/client/index.ts'
+import type { WriteCallOptions } from '../../src/router/index.ts'
 import { newClientWorld } from '../../src/server/system.ts'
 import { TestCluster } from '../store/cluster.ts'
 import { FakeRouter } from './fake-router.ts'
@@ -113,6 +114,32 @@ test('what cannot be understood is refused as a whole', async (t) => {
   assert.equal(failed.index, 1)
   checkProblem(await post(h, { then: [put, { ...put, key: 'z' }] }), 422, 'CROSS_SHARD')
   assert.equal(h.router.records.size, 0)
+})
+
+test('only `transact`, and who says so, does without revisions', async (t) => {
+  const h = await startHarness(t)
+  const wanted: unknown[] = []
+  const commit = h.router.commit.bind(h.router)
+  h.router.commit = (request, options) => {
+    wanted.push((options as WriteCallOptions).revisions !== false)
+    return commit(request, options)
+  }
+  const then = [{ op: 'put', key: 'a', value: 'x' }] as const
+  const overHttp = new HttpClient(`http://${h.gateway.address}`, { world: newClientWorld() })
+  for (const client of [overHttp, clientOf(h.router)]) {
+    await client.txn({ then })
+    await client.txn({ then }, { revisions: false })
+    await client.transact(async (tx) => tx.put('a', 'y'))
+    await client.close()
+    assert.deepEqual(wanted.splice(0), [true, false, false])
+  }
+  const unclear = await h.ask('/txn', {
+    method: 'POST',
+    body: JSON.stringify({ then }),
+    headers: { 'flotilla-revisions': 'no' },
+  })
+  assert.match(String(checkProblem(unclear, 400, 'INVALID_ARGUMENT').detail), /true or false/)
+  assert.deepEqual(wanted, [])
 })
 
 test('who is overtaken each time hears of a conflict, and nothing of his is written', async (t) => {

@@ -100,6 +100,33 @@ test('a transaction writes in all shards if what it has read is still so, and no
   })
 })
 
+test('without revisions a transaction is answered before its parts are finished, and nobody reads what was there before', async () => {
+  await TestCluster.with(OPTIONS, async (cluster) => {
+    const { router, client } = cluster
+    for (let round = 1; round <= 10; round++) {
+      const value = String(round)
+      const { results } = await router.commit(writing(...KEYS.map((key) => put(key, value))), { revisions: false })
+      const found = await Promise.all(KEYS.map((key) => read(cluster, key)))
+      assert.deepEqual(
+        found.map((each) => each.value),
+        [value, value, value, value],
+      )
+      assert.deepEqual(
+        results.map((result) => result.kind === 'put' && result.revision),
+        [found[0]?.check.revision, 0, 0, 0],
+      )
+    }
+    const then = KEYS.map((key) => ({ op: 'put', key, value: 'last' }) as const)
+    const early = await client.txn({ then }, { revisions: false })
+    assert.deepEqual(
+      early.results.map(({ revision }) => revision === 0),
+      [false, true, true, true],
+    )
+    await settled(cluster)
+    assert.deepEqual(await values(cluster, KEYS), ['last', 'last', 'last', 'last'])
+  })
+})
+
 test('what several shards hold can be read as of one moment', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     const checks = await Promise.all(KEYS.map(async (key) => (await read(cluster, key)).check))

@@ -9,6 +9,7 @@ import { refusal } from '../failures.ts'
 import { idempotencyKeyOf } from '../idempotency.ts'
 import { BATCH_BODY_BYTES_MAX } from '../limits.ts'
 import { authorizeOperations, operationsField, resultOf } from '../operations.ts'
+import { parseRevisions } from '../request-headers.ts'
 import { boundField, keyField, valueBytes } from '../values.ts'
 import { isEmptyRange, rangeBetween } from './range.ts'
 
@@ -26,6 +27,7 @@ const CONDITIONS_MAX = LIMITS.transactionChecksMax + LIMITS.transactionRangesMax
 
 export async function runTransaction(exchange: Exchange): Promise<void> {
   const idempotencyKey = idempotencyKeyOf(exchange)
+  const revisions = parseRevisions(exchange.requestHeader('flotilla-revisions'))
   refuseConditions(exchange, 'a transaction')
   const requestType = documentTypeOf(exchange.requestHeader('content-type'))
   const answerType = answerTypeOf(exchange.requestHeader('accept'), requestType)
@@ -35,6 +37,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
   exchange.mayHaveWritten = [...request.whenTrue, ...request.whenFalse].some(({ kind }) => kind !== 'get')
   const answer = await exchange.services.router.txn(request, {
     idempotencyKey,
+    revisions,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     signal: exchange.signal,

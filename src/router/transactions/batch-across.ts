@@ -48,6 +48,7 @@ export async function batchAcross(
         options,
         deadlineMs,
         repetition,
+        wantsRevisions: true,
         places,
         remembered,
       })

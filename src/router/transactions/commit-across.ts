@@ -20,6 +20,8 @@ const PAUSE_MS_MAX = 320
 const MISTIMED_MAX = 3
 
 export interface Across extends Shared {
+  /** Whether the answer waits until all parts are finished, which is when their writes get revisions. */
+  readonly wantsRevisions: boolean
   /** What an earlier request with the same idempotency key did; undefined where none did anything. */
   readonly remembered: () => Promise<readonly KvOperationResult[] | undefined>
 }
@@ -46,7 +48,10 @@ export async function commitAcross(context: RoutingContext, across: Across): Pro
     if (ending.kind === 'refused' && outdated === undefined) precedent.release()
     switch (ending.kind) {
       case 'committed':
-        return { results: await withRevisions(context, across, ending), isRemembered: false }
+        return {
+          results: across.wantsRevisions ? await withRevisions(context, across, ending) : ending.results,
+          isRemembered: false,
+        }
       case 'remembered':
         return { results: ending.results, isRemembered: true }
       case 'refused': {

@@ -56,6 +56,7 @@ export class NativeTarget implements Target {
     try {
       const { succeeded } = await this.#client.txn(request, {
         timeout: this.#timeout,
+        revisions: false,
         ...(name === undefined ? {} : { idempotencyKey: name }),
       })
       return succeeded ? 'committed' : 'aborted'
