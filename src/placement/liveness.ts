@@ -1,6 +1,7 @@
 import type { Shard, ShardId, StoreId } from '../../shard-map/index.ts'
 import { type DiskFigures, LIMITS } from '../base/index.ts'
 import type { Load, ShardDescription, ShardFigures, StoreHeartbeat } from '../protocol/index.ts'
+import { LeaderNews } from './leader-news.ts'
 import { SlowDisks } from './slow-disks.ts'
 
 /**
@@ -10,7 +11,6 @@ import { SlowDisks } from './slow-disks.ts'
 export const SUSPECT_AFTER_MS = 3_000
 /** A replica that goes before it is replaced costs its shard a voter, so that needs more proof than a copy that may turn out to be needless. */
 const LOST_AFTER_MS_MIN = 30_000
-const TELL_AGAIN_MS = 10_000
 /** A shard serves nobody while it is stopped for a merge; an operator that ended a moment ago may have released it, and its leader not have said so yet. */
 const STOPPED_MS_MAX = 10_000
 /** A driver that looks after the stores twice a second and has not for so long stood still; one that is only slow must still see that others are gone. */
@@ -49,11 +49,9 @@ export class Liveness {
   #changed = new Set<ShardId>()
   readonly #troubled = new Set<ShardId>()
   readonly #stopped = new Map<ShardId, { readonly into: ShardId; readonly sinceMs: number }>()
-  /** Grows when a shard has another leader. */
-  #leadersRevision = 0
   /** Grows with whatever is heard of a shard. */
   #ledRevision = 0
-  readonly #told = new Map<StoreId, { readonly revision: number; readonly ms: number }>()
+  readonly #news = new LeaderNews(this.#led)
   /** Nobody can have been silent for longer than somebody listened. */
   #sinceMs = 0
   #listenedMs = 0
@@ -123,9 +121,15 @@ export class Liveness {
       replicas: heartbeat.replicas,
       bytes: heartbeat.bytes,
       uptimeSeconds: heartbeat.uptimeSeconds,
-      load: sumLoads([...this.#led.values()].filter((led) => led.leader === id).map((led) => led.load)),
+      load: this.#loadOf(heartbeat, before),
     })
     return true
+  }
+
+  /** Added up only when the store has told of its shards: there may be thousands. */
+  #loadOf({ info, full, led, noLongerLed }: StoreHeartbeat, before: StorePicture | undefined): Load {
+    if (before !== undefined && !full && led.length + noLongerLed.length === 0) return before.load
+    return sumLoads([...this.#led.values()].filter(({ leader }) => leader === info.id).map(({ load }) => load))
   }
 
   #heardStopped(shard: ShardId, into: ShardId | undefined, nowMs: number): void {
@@ -168,7 +172,7 @@ export class Liveness {
   forgetAll(nowMs: number): void {
     this.#stores.clear()
     this.#led.clear()
-    this.#told.clear()
+    this.#news.forgetAll()
     this.#changed = new Set()
     this.#troubled.clear()
     this.#stopped.clear()
@@ -229,7 +233,7 @@ export class Liveness {
   }
 
   #put(shard: ShardId, led: LedPicture): void {
-    if (this.#led.get(shard)?.leader !== led.leader) this.#leadersRevision++
+    if (this.#led.get(shard)?.leader !== led.leader) this.#news.changed(shard)
     this.#ledRevision++
     this.#led.set(shard, led)
   }
@@ -283,13 +287,9 @@ export class Liveness {
     return silentMs >= SUSPECT_AFTER_MS ? 'suspect' : 'up'
   }
 
-  /** What a store is told of leaders with the answer to its heartbeat: everything when something has changed or it knows nothing yet, and now and then in case an answer was lost. Else nothing. */
+  /** What a store is told of leaders with the answer to its heartbeat. */
   leadersFor({ info, full }: StoreHeartbeat, nowMs: number): Record<ShardId, StoreId> {
-    const told = this.#told.get(info.id)
-    if (!full && told !== undefined && told.revision === this.#leadersRevision && nowMs - told.ms < TELL_AGAIN_MS)
-      return {}
-    this.#told.set(info.id, { revision: this.#leadersRevision, ms: nowMs })
-    return this.leaders()
+    return this.#news.take(info.id, full, nowMs)
   }
 
   leaders(): Record<ShardId, StoreId> {

@@ -17,10 +17,11 @@ export interface MeteredParts {
 
 export function readMetrics({ node, events, rpcLog, inflight }: MeteredParts): PartReading {
   const replicas = [...node.store.replicas.values()]
+  const totals = totalsOf(replicas)
   return {
     ...readGroups(replicas),
-    ...readRaft(node, replicas),
-    ...readStorage(node, replicas),
+    ...readRaft(node, totals),
+    ...readStorage(node, totals),
     ...readTransport(node),
     ...readPlacement(node),
     ...readRouter(node),
@@ -30,7 +31,7 @@ export function readMetrics({ node, events, rpcLog, inflight }: MeteredParts): P
     flotilla_reads_total: node.store.loop.stats.readsServed,
     flotilla_ready: node.notReady().length === 0 ? 1 : 0,
     flotilla_replicas: replicas.length,
-    flotilla_leaders: count(replicas, (replica) => replica.isLeader),
+    flotilla_leaders: totals.roles.leader,
     flotilla_uptime_seconds: node.store.uptimeSeconds,
     flotilla_loop_turns_total: node.store.loop.stats.turns,
     flotilla_loop_busy_seconds_total: node.store.loop.stats.busyMs / 1000,
@@ -97,7 +98,7 @@ function readGroups(replicas: readonly Replica[]) {
   }
 }
 
-function readRaft({ store, log }: Node, replicas: readonly Replica[]) {
+function readRaft({ store, log }: Node, totals: Totals) {
   const { stats } = store.loop
   return {
     raft_log_entries_total: log.stats().entriesAppended,
@@ -109,17 +110,17 @@ function readRaft({ store, log }: Node, replicas: readonly Replica[]) {
     raft_proposals_total: stats.writesProposed,
     raft_replicas: ROLES.map((role) => ({
       labels: [role],
-      value: count(replicas, (replica) => roleOf(replica) === role),
+      value: totals.roles[role],
     })),
-    raft_leaderless_replicas: count(replicas, (replica) => replica.leader === 0),
-    raft_commit_lag_entries: sum(replicas, (replica) => replica.raft.commitIndex - replica.appliedIndex),
-    raft_apply_queue_entries: sum(replicas, (replica) => replica.queue.length),
-    raft_writes_waiting: sum(replicas, (replica) => replica.writes.size),
-    raft_reads_waiting: sum(replicas, (replica) => replica.reads.size),
+    raft_leaderless_replicas: totals.leaderless,
+    raft_commit_lag_entries: totals.unapplied,
+    raft_apply_queue_entries: totals.queued,
+    raft_writes_waiting: totals.writes,
+    raft_reads_waiting: totals.reads,
   }
 }
 
-function readStorage({ store, log, data }: Node, replicas: readonly Replica[]) {
+function readStorage({ store, log, data }: Node, totals: Totals) {
   const stats = log.stats()
   const disk = store.disk.figures
   return {
@@ -131,7 +132,7 @@ function readStorage({ store, log, data }: Node, replicas: readonly Replica[]) {
     storage_overlay_bytes: data.overlayBytes,
     storage_flush_duration_seconds: [{ labels: [], histogram: store.loop.stats.flushSeconds }],
     // NaN is what nobody knows: 0 would be an alarm.
-    storage_data_bytes: store.isSized ? sum(replicas, (replica) => replica.bytes) : Number.NaN,
+    storage_data_bytes: store.isSized ? totals.bytes : Number.NaN,
     storage_disk_capacity_bytes: disk?.capacityBytes ?? Number.NaN,
     storage_disk_available_bytes: disk?.availableBytes ?? Number.NaN,
     storage_disk_reserve_bytes: disk?.reserveBytes ?? Number.NaN,
@@ -199,10 +200,20 @@ function roleOf(replica: Replica): (typeof ROLES)[number] {
   return replica.membership.learners.includes(replica.id) ? 'learner' : 'follower'
 }
 
-function count(replicas: readonly Replica[], holds: (replica: Replica) => boolean): number {
-  return replicas.filter(holds).length
-}
+type Totals = ReturnType<typeof totalsOf>
 
-function sum(replicas: readonly Replica[], value: (replica: Replica) => number): number {
-  return replicas.reduce((total, replica) => total + value(replica), 0)
+/** In one pass: with thousands of replicas, each pass finds none of them in the processor's cache. */
+function totalsOf(replicas: readonly Replica[]) {
+  const roles = { follower: 0, candidate: 0, leader: 0, learner: 0 }
+  const totals = { roles, leaderless: 0, unapplied: 0, queued: 0, writes: 0, reads: 0, bytes: 0 }
+  for (const replica of replicas) {
+    roles[roleOf(replica)]++
+    if (replica.leader === 0) totals.leaderless++
+    totals.unapplied += replica.raft.commitIndex - replica.appliedIndex
+    totals.queued += replica.queue.length
+    totals.writes += replica.writes.size
+    totals.reads += replica.reads.size
+    totals.bytes += replica.bytes
+  }
+  return totals
 }

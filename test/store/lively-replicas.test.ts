@@ -66,6 +66,12 @@ test('a replica is looked after while anything can be new in it, and for a while
 })
 
 test('now and then a round is for all replicas', () => {
-  const whole = Array.from({ length: 100 }, (_, round) => round).filter(isWholeRound)
+  const whole = Array.from({ length: 100 }, (_, round) => round).filter((round) => isWholeRound(round, 8))
   assert.ok(whole.length >= 5 && whole.length <= 20, `${whole}`)
+})
+
+test('whole rounds cost a store with thousands of replicas no more than one with a thousand, but they do come', () => {
+  const rounds = Array.from({ length: 1_000 }, (_, round) => round)
+  const wholeOf = (replicas: number): number => rounds.filter((round) => isWholeRound(round, replicas)).length
+  assert.deepEqual([0, 1_000, 5_000, 1_000_000].map(wholeOf), [100, 100, 20, 10])
 })

@@ -57,7 +57,7 @@ export class GarbageCollection {
     if (!isBootstrapped(map)) return
     this.#round++
     const { table, lively } = this.#options
-    const isWhole = map !== this.#lookedAt || isWholeRound(this.#round)
+    const isWhole = map !== this.#lookedAt || isWholeRound(this.#round, table.replicas.size)
     this.#lookedAt = map
     const looked = isWhole ? table.replicas.values() : new Set([...this.#suspects, ...lively.all])
     this.#suspects = []

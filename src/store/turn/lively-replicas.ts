@@ -7,6 +7,9 @@ import type { Replica } from '../replica/replica.ts'
 /** Seconds after which even who comes round every five has seen it. */
 const KEPT_ROUNDS = 10
 const WHOLE_ROUNDS = 10
+/** For each so many replicas, whole rounds are that much further apart. */
+const WHOLE_REPLICAS = 1_000
+const WHOLE_ROUNDS_MAX = 100
 
 export class LivelyReplicas {
   /** For how many rounds each stays. */
@@ -32,9 +35,10 @@ export class LivelyReplicas {
   }
 }
 
-/** Whether the round of this number is one for all replicas. */
-export function isWholeRound(round: number): boolean {
-  return round % WHOLE_ROUNDS === 0
+/** Whether the round of this number is one for all replicas, of which the store has so many. */
+export function isWholeRound(round: number, replicas: number): boolean {
+  const thousands = Math.max(1, Math.ceil(replicas / WHOLE_REPLICAS))
+  return round % Math.min(WHOLE_ROUNDS_MAX, thousands * WHOLE_ROUNDS) === 0
 }
 
 /** Time passes for it, its figures still change, or a member of its group is away. */

@@ -154,7 +154,7 @@ export class HeartbeatSender {
     const { replicas } = store
     const led: StoreHeartbeat['led'][number][] = []
     const noLongerLed: number[] = []
-    const isWhole = this.#full || isWholeRound(this.#sequence)
+    const isWhole = this.#full || isWholeRound(this.#sequence, replicas.size)
     const looked = (isWhole ? [...replicas.values()] : this.#whereNewsMayBe()).filter(
       ({ group }) => group !== PLACEMENT_SHARD,
     )

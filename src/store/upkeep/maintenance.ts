@@ -108,8 +108,11 @@ export class Maintenance {
       this.#round++
       let sampled = 0
       let isUnsized = false
-      const { lively } = this.#store.loop
-      for (const replica of isWholeRound(this.#round) ? this.#store.replicas.values() : lively.all) {
+      const {
+        replicas,
+        loop: { lively },
+      } = this.#store
+      for (const replica of isWholeRound(this.#round, replicas.size) ? replicas.values() : lively.all) {
         replica.load.roll(nowMs - this.#lastRollMs, this.#sampling.requestsPerSecond)
         if (replica.load.sampler !== undefined) sampled++
         isUnsized ||= !replica.isSized && canBeSized(replica)

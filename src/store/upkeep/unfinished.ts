@@ -38,7 +38,9 @@ export class Unfinished {
     if (formats.inUse < FORMAT_LOCKS || nowMs - this.#lookedMs < LOOK_MS) return
     this.#lookedMs = nowMs
     const since = new Map<string, number>()
-    const looked = isWholeRound(this.#round++) ? replicas.values() : new Set([...this.#locked, ...loop.lively.all])
+    const looked = isWholeRound(this.#round++, replicas.size)
+      ? replicas.values()
+      : new Set([...this.#locked, ...loop.lively.all])
     this.#locked = []
     for (const replica of looked) {
       const { isLeader, isRetired, machine } = replica
