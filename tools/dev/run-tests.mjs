@@ -1,7 +1,7 @@
 /**
  * Runs the tests: `node tools/dev/run-tests.mjs [FILTER...]`. Every file under `test/` that ends in `.test.ts`, as `tsconfig.test.json` compiles it: compiling
  * in each process would take longer than most tests. Files of a folder share processes (`groupFiles`), one after another, because loading the modules costs more than most tests do;
- * a file that cannot have neighbours says `// Runs in a process of its own: ` and why. Those under `test/process/` and `test/chaos/` start whole clusters, never share, and run after the others, two at a
+ * a file that cannot have neighbours says `// Runs in a process of its own: ` and why. Those under `test/process/` and `test/chaos/` start whole clusters, never share, and run after the others, three at a
  * time. What tests draw by chance comes from one seed (`test/support/seed.ts`). A filter is a part of a path. The last line printed is `N passed, N failed, N skipped`; the exit code is 0
  * only when something ran and nothing failed.
  */
@@ -15,7 +15,7 @@ const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..')
 const PROCESS_TESTS = ['process', 'chaos'].map((folder) => path.join('test', folder) + path.sep)
 /** More than the processors of a small machine: many tests wait for a clock. */
 const UNIT_CONCURRENCY = 5
-const CLUSTER_CONCURRENCY = 2
+const CLUSTER_CONCURRENCY = 3
 /** A process that takes longer hangs, most often on something that a failed test left open. */
 const PROCESS_MS_MAX = 600_000
 const FILES_PER_PROCESS_MAX = 10
