@@ -7,7 +7,7 @@ import { decodeCursor, encodeCursor } from '../../src/gateway/cursor.ts'
 import { decodeDocument, encodeMsgpack } from '../../src/gateway/document.ts'
 import { base64Decode, base64UrlDecode, percentDecode } from '../../src/gateway/percent.ts'
 import { Query } from '../../src/gateway/query.ts'
-import { parseTimeoutMs, preferredType } from '../../src/gateway/request-headers.ts'
+import { parseRevisions, parseTimeoutMs, preferredType } from '../../src/gateway/request-headers.ts'
 import { parseBatch } from '../../src/gateway/routes/batch.ts'
 import { parseTransaction } from '../../src/gateway/routes/txn.ts'
 import { parseTarget } from '../../src/gateway/target.ts'
@@ -139,6 +139,13 @@ export const TEXT_DECODERS: readonly Decoder[] = [
       return parseTimeoutMs(text) > 0
     },
     seeds: ['5000', '60000'].map(bytesOf),
+    allows: isRefusal,
+  },
+  {
+    name: 'Flotilla-Revisions',
+    covers: ['src/gateway/request-headers.ts#parseRevisions'],
+    decode: (bytes) => String(parseRevisions(textOf(bytes))) === textOf(bytes),
+    seeds: ['true', 'false'].map(bytesOf),
     allows: isRefusal,
   },
   {
