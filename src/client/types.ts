@@ -207,7 +207,7 @@ export interface TxnResult {
 }
 
 export interface TxnOptions extends RepeatableOptions {
-  /** `false`: over several shards the answer comes a round earlier, and writes in other shards than the first key's have revision 0. */
+  /** `false`: over several shards the answer comes a round earlier, and writes in other shards than the first key's may have revision 0. */
   readonly revisions?: boolean
 }
 

@@ -57,7 +57,7 @@ const revisions: ParameterDefinition = {
   in: 'header',
   name: 'Flotilla-Revisions',
   description:
-    '`false`: a transaction over several shards is answered as soon as it is decided, and writes in other shards than that of its first key have revision 0',
+    '`false`: a transaction over several shards is answered as soon as it is decided, and writes in other shards than that of its first key may have revision 0',
   schema: z.enum(['true', 'false']),
 }
 const keyReused: ResponseDefinition = {

@@ -64,7 +64,7 @@ export interface WriteCallOptions extends CallOptions {
    */
   readonly idempotencyKey?: string | undefined
   /**
-   * False: a transaction over several shards is answered as soon as it is decided, one round earlier, and its writes in other shards than the first key's have revision 0.
+   * False: a transaction over several shards is answered as soon as it is decided, one round earlier, and its writes in other shards than the first key's may have revision 0.
    * Whoever wants those keys meanwhile waits for their locks, as always. For `commit` and `txn`.
    */
   readonly revisions?: boolean | undefined

@@ -127,6 +127,21 @@ test('without revisions a transaction is answered before its parts are finished,
   })
 })
 
+test('the winner of a contested key is answered when its parts are finished, whether it wants revisions or not', async () => {
+  await TestCluster.with(OPTIONS, async (cluster) => {
+    const { router } = cluster
+    const { operations } = writing(put('a', '1'), put('x', '1'))
+    await router.commit(writing(...operations), {})
+    const commit = (check: KvCheck) => router.commit({ checks: [check], ranges: [], operations }, { revisions: false })
+    const { check } = await read(cluster, 'a')
+    assert.deepEqual((await commit(check)).results[1], { kind: 'put', revision: 0 })
+    await settled(cluster)
+    assert.equal((await failure(commit(check))).code, 'TRANSACTION_CONFLICT')
+    const { results } = await commit((await read(cluster, 'a')).check)
+    assert.deepEqual(results[1], { kind: 'put', revision: (await read(cluster, 'x')).check.revision })
+  })
+})
+
 test('what several shards hold can be read as of one moment', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     const checks = await Promise.all(KEYS.map(async (key) => (await read(cluster, key)).check))

@@ -47,11 +47,11 @@ export async function commitAcross(context: RoutingContext, across: Across): Pro
     noteContended(context, across, ending)
     if (ending.kind === 'refused' && outdated === undefined) precedent.release()
     switch (ending.kind) {
-      case 'committed':
-        return {
-          results: across.wantsRevisions ? await withRevisions(context, across, ending) : ending.results,
-          isRemembered: false,
-        }
+      case 'committed': {
+        // Answered at once, the winner of a contested key would be back for it before the losers, again and again.
+        const waits = across.wantsRevisions || precedent.isContested
+        return { results: waits ? await withRevisions(context, across, ending) : ending.results, isRemembered: false }
+      }
       case 'remembered':
         return { results: ending.results, isRemembered: true }
       case 'refused': {

@@ -24,6 +24,11 @@ export class Precedent {
     this.#context = context
   }
 
+  /** Whether the transaction writes a key that many want. */
+  get isContested(): boolean {
+    return this.#held !== undefined
+  }
+
   /** How the transaction ends because of a key that was written meanwhile; undefined where it may go on. */
   async ask(
     { checks, operations }: KvTransaction,
