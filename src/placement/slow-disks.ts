@@ -6,6 +6,9 @@ import type { StoreId } from '../../shard-map/index.ts'
 
 /** Of each new figure in what is remembered: a snapshot or a compaction that keeps a disk busy for two seconds changes nothing. */
 const SHARE_OF_NEWS = 0.1
+/** No figure counts for more than this, or so many times what is remembered: a store that starts, or stands still for a moment, reports a second or more once. */
+const NEWS_MS_MAX = 100
+const NEWS_TIMES_MAX = 3
 const SLOW_MS = 30
 const SLOW_TIMES_OTHERS = 5
 /** Below either of these it is as the others again. */
@@ -20,8 +23,9 @@ export class SlowDisks {
 
   /** `syncMs`: what a write of the log has taken lately. */
   heard(store: StoreId, syncMs: number, nowMs: number): void {
-    const before = this.#disks.get(store)?.typicalMs ?? syncMs
-    const typicalMs = before + SHARE_OF_NEWS * (syncMs - before)
+    const before = this.#disks.get(store)?.typicalMs ?? Math.min(syncMs, FAST_MS)
+    const newsMs = Math.min(syncMs, Math.max(NEWS_MS_MAX, NEWS_TIMES_MAX * before))
+    const typicalMs = before + SHARE_OF_NEWS * (newsMs - before)
     this.#disks.set(store, { typicalMs, heardMs: nowMs })
     const othersMs = this.#othersMs(store, nowMs)
     if (typicalMs >= SLOW_MS && typicalMs >= SLOW_TIMES_OTHERS * othersMs) this.#slow.add(store)

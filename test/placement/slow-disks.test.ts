@@ -35,3 +35,20 @@ test('where most disks are busy nobody is slow, and nobody is compared with a st
   hear(alone, 60, { s1: 500 })
   assert.equal(alone.slowSyncMs('s1'), undefined)
 })
+
+test('a few very slow writes make no slow disk, be they the first that are heard of, and many do where all disks are slow', () => {
+  for (const calmSeconds of [0, 20]) {
+    const disks = new SlowDisks()
+    const second = (ms: number, othersMs: number): void => {
+      for (const other of ['s1', 's3']) disks.heard(other, othersMs, 0)
+      disks.heard('s2', ms, 0)
+    }
+    for (let i = 0; i < calmSeconds; i++) second(1, 1)
+    for (const ms of [1_500, 900, 1]) {
+      second(ms, 1)
+      assert.equal(disks.slowSyncMs('s2'), undefined)
+    }
+    for (let i = 0; i < 60; i++) second(2_000, 150)
+    assert.ok((disks.slowSyncMs('s2') ?? 0) > 1_000)
+  }
+})
