@@ -24,15 +24,11 @@ export function consoleOutput(stream: LineStream = process.stderr): EventOutput 
 
 /** One JSON object a line, as `pino` writes them: `time`, `level` as a number, `msg` is the type. */
 export function jsonOutput(stream: LineStream = process.stderr): EventOutput {
-  // Thousands of elections bring events by the hundred, and each write to stderr is a system call. A program's own stream gets a line at a time.
-  const gathered: string[] = []
-  const sink = stream === process.stderr ? { write: (line: string) => void gathered.push(line) } : stream
-  const lines = pino({ level: 'trace', base: null, timestamp: false }, sink)
+  const lines = pino({ level: 'trace', base: null, timestamp: false }, stream)
   return {
     name: 'json',
     write(events): void {
       for (const { level, type, ts, ...rest } of events) lines[level]({ time: ts, ...rest }, type)
-      if (gathered.length > 0) stream.write(gathered.splice(0).join(''))
     },
   }
 }
