@@ -23,6 +23,13 @@ async function put(cluster: TestCluster, count: number): Promise<void> {
   for (let i = 0; i < count; i++) await cluster.client.put(`key-${i % 7}`, `value ${i}`)
 }
 
+/** Writes are answered without the last follower, and a store acts on what it has when it is asked. */
+function appliedByAll(cluster: TestCluster, shard: number, index: number): Promise<unknown> {
+  return poll('all have applied it', WAIT_MS, () =>
+    ['s1', 's2', 's3'].every((id) => (cluster.replica(id, shard)?.appliedIndex ?? 0) >= index),
+  )
+}
+
 test('compaction leaves the log of each replica empty behind what followers have, and nobody loses anything', async () => {
   await TestCluster.with({ stores: 3, placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
@@ -30,6 +37,7 @@ test('compaction leaves the log of each replica empty behind what followers have
     await put(cluster, 60)
     const { raft } = await cluster.leader(shard)
     const { commitIndex } = raft
+    await appliedByAll(cluster, shard, commitIndex)
     await finish(cluster, { what: 'compact', shard, dryRun: false })
     for (const id of ['s1', 's2', 's3']) {
       const replica = cluster.replica(id, shard)
@@ -50,9 +58,7 @@ test('a snapshot makes durable what is applied, on the stores of one shard or on
     const shard = await onlyShard(cluster)
     await put(cluster, 20)
     const { commitIndex } = (await cluster.leader(shard)).raft
-    await poll('all have applied it', WAIT_MS, () =>
-      ['s1', 's2', 's3'].every((id) => (cluster.replica(id, shard)?.appliedIndex ?? 0) >= commitIndex),
-    )
+    await appliedByAll(cluster, shard, commitIndex)
     await finish(cluster, { what: 'snapshot', shard, dryRun: false })
     for (const id of ['s1', 's2', 's3']) {
       assert.ok((cluster.replica(id, shard)?.log.flushed.index ?? 0) >= commitIndex, id)

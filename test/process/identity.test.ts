@@ -181,8 +181,8 @@ test('what an older copy of a directory holds takes no part, and is made anew fr
       return groups.every((id) => told.some(({ group }) => group === id))
     })
     await load.succeed(50)
-    await poll('s1 has new ones', 120_000, () => isReady(cluster.address('s1')))
-    // And they stay, whatever the directory was once.
+    await poll('s1 has deleted them', 120_000, () => isReady(cluster.address('s1')))
+    // What comes in their place stays, whatever the directory was once.
     await cluster.kill9('s1')
     await cluster.restart('s1')
     assert.deepEqual(cluster.logged('s1', 'corruption_detected'), [])

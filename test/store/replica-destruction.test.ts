@@ -23,6 +23,8 @@ interface Scene {
   readonly destruction: ReplicaDestruction
   /** Deletions take until this is called. */
   readonly finishDeleting: () => void
+  /** The log is durable only when this is called. */
+  readonly finishWriting: () => void
   readonly deleted: string[]
   readonly table: ReplicaTable
 }
@@ -33,6 +35,10 @@ function scene(replicas: readonly Replica[], isSlow = false): Scene {
   const finished = new Promise<void>((resolve) => {
     finishDeleting = resolve
   })
+  const unwritten: (() => void)[] = []
+  const finishWriting = (): void => {
+    for (const written of unwritten.splice(0)) written()
+  }
   const table = tableOf(replicas)
   const destruction = new ReplicaDestruction({
     clock: { soon: (run: () => void) => queueMicrotask(run) },
@@ -47,9 +53,9 @@ function scene(replicas: readonly Replica[], isSlow = false): Scene {
     log: { destroy: () => {} },
     table,
     gone: () => {},
-    writeSoon: () => {},
+    writeSoon: (written = () => {}) => unwritten.push(written),
   } as unknown as ConstructorParameters<typeof ReplicaDestruction>[0])
-  return { destruction, deleted, table, finishDeleting }
+  return { destruction, deleted, table, finishDeleting, finishWriting }
 }
 
 /** Whether keys of the range are being deleted, so that nobody may have them: asked for a group that is not concerned otherwise. */
@@ -98,4 +104,16 @@ test('a snapshot is put in place only when nothing is being deleted under it any
   finishDeleting()
   await displacing
   assert.deepEqual(deleted, ['5: b to m'])
+})
+
+test('a replica counts as damaged until its log is durably gone, and a shutdown does not wait for that', async () => {
+  const { destruction, deleted, table, finishWriting } = scene([])
+  table.markDamaged(6, 'a torn record')
+  const tombstone = { replica: 76, membership: 2, mergedInto: undefined }
+  destruction.destroyDamaged(6, replicaOf(6, 'd', 'f').shard, tombstone, true)
+  await destruction.settled()
+  assert.deepEqual(deleted, ['6: d to f'])
+  assert(table.damaged.has(6) && table.isBeingDeleted(6))
+  finishWriting()
+  assert(!table.damaged.has(6) && !table.isBeingDeleted(6))
 })

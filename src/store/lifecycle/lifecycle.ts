@@ -42,7 +42,7 @@ export class Lifecycle {
     const wake = (replica: Replica): void => store.loop.wake(replica)
     this.#table = table
     this.damage = new DamageControl(common)
-    this.destruction = new ReplicaDestruction({ ...common, writeSoon: () => store.loop.writeSoon() })
+    this.destruction = new ReplicaDestruction({ ...common, writeSoon: (written) => store.loop.writeSoon(written) })
     const isStopping = (): boolean => store.state !== 'running' && store.state !== 'starting'
     this.creation = new ReplicaCreation({ ...common, wake, isStopping, liveness: store.loop.liveness })
     const { creation, destruction } = this

@@ -22,8 +22,8 @@ export interface DestructionOptions {
   readonly table: ReplicaTable
   /** The replica has ended: all that waits for it must end, too. */
   readonly gone: (replica: Replica, reason: string) => void
-  /** The log has something to write. */
-  readonly writeSoon: () => void
+  /** The log has something to write. `written` is called when that is durable, and never where the store ends before. */
+  readonly writeSoon: (written?: () => void) => void
 }
 
 const NO_KEYS: KeyRange = { start: '', end: '' }
@@ -83,15 +83,23 @@ export class ReplicaDestruction {
     })
   }
 
-  /** What is left of a replica that does not run because it was damaged. After that, another may begin. */
+  /**
+   * What is left of a replica that does not run because it was damaged. After that, another may begin. It counts as damaged until its log is durably
+   * gone, too: otherwise a store that has said that it is ready would find the same damage again after a crash.
+   */
   destroyDamaged(group: ShardId, shard: Shard | undefined, tombstone: Tombstone, hasLog: boolean): void {
+    const { events, log, table, writeSoon } = this.#options
     const range = shard === undefined ? NO_KEYS : dataRange(shard)
     this.#run(group, range, async () => {
       await this.#delete(group, range, tombstone)
-      if (hasLog) this.#options.log.destroy(group)
-      const { replica } = tombstone
-      this.#options.events.emit({ type: 'replica_removed', group, data: { replica, reason: 'it was damaged' } })
-      this.#options.table.forgetDamage(group)
+      if (hasLog) log.destroy(group)
+      // Not awaited: a shutdown waits for deletions, and a log that has failed never answers.
+      const unwritten = table.claim('deletion', group, NO_KEYS)
+      writeSoon(() => {
+        events.emit({ type: 'replica_removed', group, data: { replica: tombstone.replica, reason: 'it was damaged' } })
+        table.forgetDamage(group)
+        table.release(unwritten)
+      })
     })
   }
 
