@@ -231,3 +231,40 @@ test('a store that comes back has its share of leaders at once, however many tha
   })
   assert.equal(world.failure?.message, undefined)
 })
+
+function terms(world: World): string[] {
+  return world.stores.flatMap(({ id, node }) =>
+    [...(node?.store.replicas.values() ?? [])].map(({ group, raft }) => `${id}: group ${group} in term ${raft.term}`),
+  )
+}
+
+/** As when the machine of them all is stopped. They go on one after the other, and in another order for each `turn`. */
+function standStill(world: World, ms: number, turn: number): void {
+  for (const [position, { process }] of world.stores.entries())
+    process?.pause((ms + ((position + turn) % 3) * 40) * 1_000)
+}
+
+test('stores that have all stood still keep their leaders', async () => {
+  for (const seed of [1, 2, 3]) {
+    await play(seed, async (world) => {
+      await world.sleep(10_000)
+      const before = terms(world)
+      for (const [turn, ms] of [450, 700, 1_500, 2_500, 20_000, 900].entries()) {
+        standStill(world, ms, turn)
+        await world.sleep(ms + 5_030)
+        assert.deepEqual(terms(world), before, `seed ${seed}, after ${ms} ms`)
+      }
+    })
+  }
+})
+
+test('a store that died while the others stood still is replaced all the same', async () => {
+  await play(1, async (world) => {
+    await world.sleep(10_000)
+    const dead = world.stores.find((store) => leads(store).length > 0) ?? assert.fail('nobody leads')
+    crash(world, dead)
+    standStill(world, 2_000, 0)
+    await world.sleep(2_000 + 2_500)
+    assert.deepEqual(world.stores.flatMap(leads).sort(), [1, 2, 3])
+  })
+})

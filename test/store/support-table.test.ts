@@ -178,3 +178,31 @@ test('what the broker said of a store counts for nothing once that has asked aga
   other.pass(SUPPORT_MS - 1)
   assert.deepEqual(other.table.takeExpired(), [])
 })
+
+test('a store that stood still gives the others time to be heard, once, and has no lease by that', () => {
+  const [one, other] = [new Hands(1), new Hands(2)]
+  const series = renew(one, other) as number
+  const standStill = (): readonly string[] => {
+    for (const hands of [one, other]) {
+      hands.pass(5_000)
+      hands.table.stoodStill()
+    }
+    assert.equal(one.table.isSupportedBy('other', series), false)
+    return [...other.table.takeExpired(), ...one.table.takeLapsed()]
+  }
+  assert.deepEqual(standStill(), [])
+  assert.equal(renew(one, other), series)
+  assert.deepEqual(standStill(), [])
+  assert.deepEqual(standStill(), ['one', 'other'], 'neither was heard in between')
+})
+
+test('a store that the broker does not know gains nothing where its supporter stood still', () => {
+  for (const isKnownBefore of [true, false]) {
+    const [, other] = overdue()
+    if (isKnownBefore) other.table.gone('one')
+    other.pass(5_000)
+    other.table.stoodStill()
+    other.table.gone('one')
+    assert.deepEqual(other.table.takeExpired(), ['one'])
+  }
+})

@@ -76,6 +76,8 @@ export class StoreLiveness {
   readonly #gone = new Set<StoreId>()
   #restartedUntilMs = Number.NEGATIVE_INFINITY
   #askedMs = Number.NEGATIVE_INFINITY
+  /** When it last looked for support that has run out. */
+  #lookedMs = Number.POSITIVE_INFINITY
   /** Something has ended since the last question: the next tick says so, whenever the last one was. */
   #hasNews = false
   /** Stores that share a group with this one. */
@@ -161,6 +163,11 @@ export class StoreLiveness {
   }
 
   #expire(): void {
+    const { clock, tickMs } = this.#options
+    const nowMs = clock.nowMs()
+    // Even a store that rests has a tick for each of its questions.
+    if (nowMs - this.#lookedMs > ASK_EVERY_MS + 2 * tickMs) this.#table.stoodStill()
+    this.#lookedMs = nowMs
     for (const store of this.#table.takeExpired())
       this.#release(({ pledge }) => pledge?.store === store, this.#gone.has(store) ? 0 : this.#table.patienceMs(store))
   }

@@ -8,7 +8,7 @@ import type { SupportAnswer, SupportAsk } from '../../protocol/index.ts'
  * that relies on it before it ends for the one that gave it, whatever the network does. For the same reason a machine's sleep is time that has passed for the first (`PassedTime`),
  * and none for the second.
  *
- * A **series** is support without interruption. The supporting store begins a new one where a promise ran out, and when its process is new; what was agreed on under an older series
+ * A **series** is support without interruption. The supporting store begins a new one where it has withdrawn a promise that ran out, and when its process is new; what was agreed on under an older series
  * holds no more.
  */
 
@@ -30,6 +30,8 @@ const UNKNOWN_PACE_MS = 360
 /** A slow moment is half forgotten after half a minute of questions. */
 const FADING = 0.995
 const PATIENCE_MS_MAX = 1_000
+/** A slower one earns no more patience, and would only be remembered for longer. */
+const PACE_MS_MAX = CALM_PACE_MS + PATIENCE_MS_MAX / 2
 /** Without a question for so long, it is worth finding out whether the store's process has ended. */
 const OVERDUE_MS = 320
 
@@ -45,6 +47,8 @@ interface Given {
   silence: 'none' | 'overdue' | 'gone'
   /** Another process of that store asks, so this one is gone, or will be. */
   isReplaced: boolean
+  /** Since its last question it was given more time, because this store stood still. */
+  isExcused: boolean
 }
 
 interface Received {
@@ -52,6 +56,9 @@ interface Received {
   /** The ask that was answered last. */
   id: number
   askedMs: number
+  /** When heartbeats are taken up again. */
+  lapsesMs: number
+  isExcused: boolean
 }
 
 interface Asked {
@@ -93,7 +100,7 @@ export class SupportTable {
     const asked = this.#asks.find((each) => each.id === id)
     const known = this.#received.get(store)
     if (life !== this.#life || asked === undefined || (known !== undefined && known.id >= id)) return false
-    this.#received.set(store, { series, id, askedMs: asked.ms })
+    this.#received.set(store, { series, id, askedMs: asked.ms, lapsesMs: asked.ms + LAPSED_MS, isExcused: false })
     return true
   }
 
@@ -112,7 +119,7 @@ export class SupportTable {
   /** Forgets, and names, the stores that have given no answer for long. */
   takeLapsed(): StoreId[] {
     const nowMs = this.#passed.nowMs()
-    return takeFrom(this.#received, ({ askedMs }) => nowMs - askedMs >= LAPSED_MS)
+    return takeFrom(this.#received, ({ lapsesMs }) => nowMs >= lapsesMs)
   }
 
   // ---- what it gives -------------------------------------------------------------------------------------------------
@@ -133,17 +140,19 @@ export class SupportTable {
         untilMs,
         silence: 'none',
         isReplaced: false,
+        isExcused: false,
       })
     else if (given.life !== life) {
       given.isReplaced = true
       return undefined
     } else {
       const slowestMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) * FADING
-      this.#pace.set(store, Math.max(slowestMs, nowMs - given.askedMs))
+      this.#pace.set(store, Math.max(slowestMs, Math.min(PACE_MS_MAX, nowMs - given.askedMs)))
       given.askedMs = nowMs
       given.promisedMs = untilMs
       given.untilMs = untilMs
       given.silence = 'none'
+      given.isExcused = false
     }
     return { life, id, series: given?.series ?? this.#series }
   }
@@ -154,6 +163,24 @@ export class SupportTable {
     if (given === undefined || given.isReplaced || given.silence === 'gone') return
     const nowMs = this.#clock.nowMs()
     given.untilMs = Math.max(given.untilMs, Math.min(nowMs + SUPPORT_MS, given.askedMs + STRETCHED_MS))
+  }
+
+  /**
+   * This store stood still, so the silence of the others may be its own: what they sent is still to be read, or their machine stood still with it. Each gets time to be
+   * heard, but only once until it is, so that a store which is always late still finds out who is gone. Leases are not touched.
+   */
+  stoodStill(): void {
+    const untilMs = this.#clock.nowMs() + SUPPORT_MS
+    for (const given of this.#given.values()) {
+      if (given.isExcused || given.isReplaced || given.silence === 'gone') continue
+      given.isExcused = true
+      given.untilMs = Math.max(given.untilMs, untilMs)
+    }
+    const lapsesMs = this.#passed.nowMs() + LAPSED_MS
+    for (const received of this.#received.values()) {
+      if (!received.isExcused) received.lapsesMs = lapsesMs
+      received.isExcused = true
+    }
   }
 
   /** Names the stores whose next question is late, once for each question. */
@@ -201,7 +228,7 @@ export class SupportTable {
     for (const { askedMs, untilMs, silence } of this.#given.values())
       restMs = Math.min(restMs, untilMs - nowMs, silence === 'none' ? askedMs + OVERDUE_MS - nowMs : restMs)
     const passedMs = this.#passed.nowMs()
-    for (const { askedMs } of this.#received.values()) restMs = Math.min(restMs, askedMs + LAPSED_MS - passedMs)
+    for (const { lapsesMs } of this.#received.values()) restMs = Math.min(restMs, lapsesMs - passedMs)
     return Math.max(0, restMs)
   }
 
