@@ -249,7 +249,7 @@ test('stores that have all stood still keep their leaders', async () => {
     await play(seed, async (world) => {
       await world.sleep(10_000)
       const before = terms(world)
-      for (const [turn, ms] of [450, 700, 1_500, 2_500, 20_000, 900].entries()) {
+      for (const [turn, ms] of [450, 700, 1_500, 4_000, 20_000, 900].entries()) {
         standStill(world, ms, turn)
         await world.sleep(ms + 5_030)
         assert.deepEqual(terms(world), before, `seed ${seed}, after ${ms} ms`)
