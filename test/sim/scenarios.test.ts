@@ -268,3 +268,21 @@ test('a store that died while the others stood still is replaced all the same', 
     assert.deepEqual(world.stores.flatMap(leads).sort(), [1, 2, 3])
   })
 })
+
+test('a follower that was away for long hears that its leader has stepped down meanwhile', async () => {
+  for (const how of ['pause', 'sleep'] as const) {
+    await play(1, async (world) => {
+      await world.sleep(10_000)
+      const leader = world.stores.find((store) => leads(store).includes(2)) ?? assert.fail('nobody leads')
+      const [away, dead] = world.stores.filter((store) => store !== leader) as [SimulatedStore, SimulatedStore]
+      away.process?.[how](20_000_000)
+      crash(world, dead)
+      world.network.cut(leader.id, away.id)
+      await world.sleep(19_900)
+      assert.deepEqual(leads(leader), [])
+      world.network.heal()
+      await world.sleep(5_000)
+      assert.deepEqual(world.stores.flatMap(leads).sort(), [1, 2, 3], how)
+    })
+  }
+})

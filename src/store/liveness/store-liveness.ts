@@ -11,6 +11,7 @@ import {
 import type { ReplicaId } from '../../raft/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { Replica } from '../replica/replica.ts'
+import { Endings } from './endings.ts'
 import { FORGOTTEN_MS, SUPPORT_MS, SupportTable } from './support-table.ts'
 
 /**
@@ -19,7 +20,7 @@ import { FORGOTTEN_MS, SUPPORT_MS, SupportTable } from './support-table.ts'
  * (`rests`), and a leader that a quorum supports answers reads without asking anybody (`leasedReadIndex`).
  *
  * When support ends, the store that gave it wakes the replicas that it concerns, and they elect. A leader that steps down, and a member that goes, say so (`ended`): their store
- * lives on, so nobody would notice. What is to be said is repeated until it is answered.
+ * lives on, so nobody would notice. What is to be said is repeated until it is answered (`endings.ts`).
  *
  * Called by the loop: in each tick, and with what arrives in the lane `control`.
  */
@@ -52,23 +53,14 @@ const SAME_PEERS_LAST_MS = 10_000
 const GROUPS_MAX = 2_000
 /** Between the campaigns of two members of a group: an election is over by then. */
 const TICKS_PER_RANK = 2
-/** Whom it concerned has heard it by then, or has given no support for long. */
-const ENDED_KEPT_MS = 10_000
 const NOBODY: readonly ReplicaId[] = []
 const FRAMES: SupportItem = { kind: 'frames', inOneMessage: 2 }
-
-interface Unheard {
-  readonly ended: Ended[]
-  /** The first question that said it. */
-  firstId: number | undefined
-  sinceMs: number
-}
 
 export class StoreLiveness {
   readonly #options: LivenessOptions
   readonly #table: SupportTable
   readonly #answers = new Map<StoreId, SupportAnswer>()
-  readonly #unheard = new Map<StoreId, Unheard>()
+  readonly #endings = new Endings()
   readonly #watches = new Map<StoreId, WatchedGroup[]>()
   /** Replicas that may have promised something to somebody that nobody knows, and until when, by group. */
   readonly #bound = new Map<number, number>()
@@ -129,14 +121,7 @@ export class StoreLiveness {
   }
 
   #say(store: StoreId, ended: Ended): void {
-    const known = this.#unheard.get(store)
-    if (known === undefined)
-      this.#unheard.set(store, { ended: [ended], firstId: undefined, sinceMs: this.#options.clock.nowMs() })
-    else {
-      known.ended.push(ended)
-      known.firstId = undefined
-      known.sinceMs = this.#options.clock.nowMs()
-    }
+    this.#endings.add(store, ended, this.#options.clock.nowMs())
     this.#hasNews = true
   }
 
@@ -234,17 +219,17 @@ export class StoreLiveness {
     this.#hasNews = false
     const arePeersOld = this.#havePeersChanged || this.#options.replicas.size !== this.#groups
     if (nowMs - this.#peersMs >= (arePeersOld ? PEERS_LAST_MS : SAME_PEERS_LAST_MS)) this.#findPeers(nowMs)
-    const asked = this.#unheard.size === 0 ? this.#peers : new Set([...this.#peers, ...this.#unheard.keys()])
+    for (const store of this.#answers.keys()) this.#endings.renewing(store, nowMs)
+    const told = this.#endings.due(nowMs)
+    const asked = told.length === 0 ? this.#peers : new Set([...this.#peers, ...told])
     if (asked.size === 0) return
     const ask = this.#table.ask()
     for (const peer of asked) {
-      const unheard = this.#unheard.get(peer)
-      if (unheard !== undefined) unheard.firstId ??= ask.id
-      this.#send(peer, { kind: 'exchange', ask, answer: this.#answers.get(peer), ended: unheard?.ended ?? [] })
+      const ended = told.includes(peer) ? this.#endings.tell(peer, ask.id) : []
+      this.#send(peer, { kind: 'exchange', ask, answer: this.#answers.get(peer), ended })
       // Again each time, because its process may be another one.
       this.#send(peer, FRAMES)
       this.#answers.delete(peer)
-      if (unheard !== undefined && nowMs - unheard.sinceMs >= ENDED_KEPT_MS) this.#unheard.delete(peer)
     }
   }
 
@@ -295,8 +280,7 @@ export class StoreLiveness {
     if (!this.#table.answered(from, answer)) return
     if (series === undefined) this.#returned(from)
     else if (series !== answer.series) this.#unwatchAll(from)
-    const unheard = this.#unheard.get(from)
-    if (unheard?.firstId !== undefined && answer.id >= unheard.firstId) this.#unheard.delete(from)
+    this.#endings.answered(from, answer.id)
   }
 
   #ended(from: StoreId, { group, replica: other, term }: Ended): void {
