@@ -49,6 +49,14 @@ export function wordConformance(name: string, start: StartTarget): void {
       for (const client of clients) client.close()
     })
 
+    test('says 503 where nobody receives', async () => {
+      const said = await converse(`${QUIET_HEADERS}SUB n2.r.* 7\r\nPUB n2.q n2.r.1 1\r\nx\r\n`)
+      const plain = 'HMSG n2.r.1 7 16 16\r\nNATS/1.0 503\r\n\r\n\r\n'
+      // As newer releases of nats-server say it.
+      const named = 'HMSG n2.r.1 7 36 36\r\nNATS/1.0 503\r\nNats-Subject: n2.q\r\n\r\n\r\n'
+      assert.equal(said, said.includes('Nats-Subject') ? named : plain)
+    })
+
     const dialogues: readonly [what: string, script: string, said: string][] = [
       [
         'acknowledges unless told not to',
@@ -109,11 +117,6 @@ export function wordConformance(name: string, start: StartTarget): void {
         'HMSG h1 1 back 12 13\r\nNATS/1.0\r\n\r\nx\r\n',
       ],
       ['turns an empty header into none', `${QUIET_HEADERS}SUB h2 1\r\nHPUB h2 0 1\r\nz\r\n`, 'MSG h2 1 1\r\nz\r\n'],
-      [
-        'says 503 where nobody receives',
-        `${QUIET_HEADERS}SUB n2.r.* 7\r\nPUB n2.q n2.r.1 1\r\nx\r\n`,
-        'HMSG n2.r.1 7 16 16\r\nNATS/1.0 503\r\n\r\n\r\n',
-      ],
       ['says no 503 where the client does not listen', `${QUIET_HEADERS}PUB n3.q n3.r.1 1\r\nx\r\n`, ''],
       ['says no 503 unless asked to', `${QUIET}SUB n4.r.* 7\r\nPUB n4.q n4.r.1 1\r\nx\r\n`, ''],
       ['says no 503 without a reply subject', `${QUIET_HEADERS}SUB n5.> 7\r\nUNSUB 7\r\nPUB n5.q 1\r\nx\r\n`, ''],
