@@ -59,6 +59,7 @@ export {
 export { planBoundaries } from './plan/boundaries.ts'
 export { type HandRequest, planByHand } from './plan/by-hand.ts'
 export { explainShard, explainStore } from './plan/explain.ts'
+export { HotSpells } from './plan/hot-spells.ts'
 export type { Hold, IndexedShard } from './plan/index-entries.ts'
 export { type Amounts, type Dimension, type IndexedStore, isAccepting, isLost } from './plan/index-entries.ts'
 export { healthyStore, indexOfMap, type KnownStatistics } from './plan/index-of-map.ts'

@@ -54,11 +54,17 @@ export class LoadBalance {
     this.#heat = new Heat(planning.index)
   }
 
-  /** As many as one round helps. */
+  /** As many as one round helps; those that have to wait come last. */
   hottest(dimension: HeatDimension): readonly IndexedStore[] {
+    const lasted = (store: IndexedStore): number => Number(this.#planning.hasHeatLasted(store))
     return [...this.#planning.index.stores()]
       .filter((store) => isAccepting(store) && this.isHot(store, dimension))
-      .sort((a, b) => this.#heat.excess(b, dimension) - this.#heat.excess(a, dimension) || (a.id < b.id ? -1 : 1))
+      .sort(
+        (a, b) =>
+          lasted(b) - lasted(a) ||
+          this.#heat.excess(b, dimension) - this.#heat.excess(a, dimension) ||
+          (a.id < b.id ? -1 : 1),
+      )
       .slice(0, STORES_MAX)
   }
 
@@ -77,6 +83,12 @@ export class LoadBalance {
       hotLinePerSecond: heat.line(store, dimension),
     }
     if (excess <= 0) return refusePlan('nothing-to-do', `store ${store.id} is below its hot line`, numbers)
+    if (!planning.hasHeatLasted(store))
+      return refusePlan(
+        'too-soon',
+        `store ${store.id} has been hot for a moment only, or is cooling by itself`,
+        numbers,
+      )
     const shards = this.#weigh(store, dimension, excess)
     let refusal: PlanRefusal | undefined
     // Leaders first, then replicas; each first to stores that stay cool, so that nothing is handed on, then to any that is clearly cooler than this one.

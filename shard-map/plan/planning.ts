@@ -4,6 +4,7 @@
  */
 import type { ShardId, StoreId } from '../types.ts'
 import { Heat } from './heat.ts'
+import type { HotSpells } from './hot-spells.ts'
 import { replicaIdeals, replicaShares } from './ideals.ts'
 import { type IndexedStore, isAccepting } from './index-entries.ts'
 import {
@@ -28,12 +29,15 @@ export interface PlanClock {
   readonly nowMs: number
   /** Counts rounds. It decides where searches begin, so that in time every shard is looked at. */
   readonly round: number
+  /** How long stores have been hot. Without it the statistics are taken to be steady. */
+  readonly hotSpells?: Pick<HotSpells, 'hasLasted'>
 }
 
 export class Planning {
   readonly index: PlacementIndex
   readonly nowMs: number
   readonly round: number
+  readonly #hotSpells: PlanClock['hotSpells']
   readonly #operators: PlannedOperator[] = []
   readonly #decisions: Decision[] = []
   readonly #planned = new Map<SchedulerName, number>()
@@ -47,6 +51,7 @@ export class Planning {
     this.index = index
     this.nowMs = clock.nowMs
     this.round = clock.round
+    this.#hotSpells = clock.hotSpells
   }
 
   get decisionCount(): number {
@@ -67,6 +72,11 @@ export class Planning {
   get heat(): Heat {
     this.#heat ??= new Heat(this.index)
     return this.#heat
+  }
+
+  /** Whether a store that is hot has been so for long enough to act on it. */
+  hasHeatLasted(store: IndexedStore): boolean {
+    return this.#hotSpells?.hasLasted(store.id) ?? true
   }
 
   /** Stores that accept, the emptiest first by replicas and bytes together. */

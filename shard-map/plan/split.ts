@@ -73,7 +73,8 @@ function sparedShare(planning: Planning, { leader, ops }: IndexedShard): number 
   const { sparedStoreShare } = planning.settings.split
   if (sparedStoreShare === undefined || leader === undefined) return undefined
   const share = ops / planning.heat.ideal(leader, 'ops')
-  return share <= sparedStoreShare && planning.heat.excess(leader, 'ops') <= 0 ? share : undefined
+  const isHot = planning.heat.excess(leader, 'ops') > 0 && planning.hasHeatLasted(leader)
+  return share <= sparedStoreShare && !isHot ? share : undefined
 }
 
 /** The operator that cuts a shard, refused when a key is not inside of it, or when the map is as large as stores can be told. */

@@ -2,9 +2,10 @@ import {
   type Decision,
   explainShard,
   explainStore,
+  HotSpells,
   type PlacementIndex,
   type PlannedOperator,
-  type PlanRound,
+  type PlanOptions,
   planRound,
   SCHEDULERS,
   type SchedulerName,
@@ -30,6 +31,7 @@ export class Scheduling {
   /** The last decision not to act, by scheduler and subject. */
   readonly #refusals = new Map<string, DatedDecision>()
   readonly #lastRunMs = new Map<SchedulerName, number>()
+  readonly #hotSpells = new HotSpells()
   readonly #decided: (decisions: readonly Decision[]) => void
   #round = 0
 
@@ -42,6 +44,7 @@ export class Scheduling {
     this.#acts.length = 0
     this.#refusals.clear()
     this.#lastRunMs.clear()
+    this.#hotSpells.forgetAll()
   }
 
   lastRunMs(scheduler: SchedulerName): number | undefined {
@@ -50,7 +53,8 @@ export class Scheduling {
 
   /** One round of all schedulers that are not paused. `wallMs` is the clock of everything that was noted. */
   run(index: PlacementIndex, wallMs: number, paused: ReadonlySet<SchedulerName>): readonly PlannedOperator[] {
-    const { operators, decisions } = this.#plan(index, wallMs, paused)
+    this.#hotSpells.look(index, wallMs)
+    const { operators, decisions } = planRound(index, this.#options(++this.#round, wallMs, paused))
     this.#decided(decisions)
     for (const scheduler of SCHEDULERS) if (!paused.has(scheduler)) this.#lastRunMs.set(scheduler, wallMs)
     for (const decision of decisions) this.#remember({ ...decision, atMs: wallMs })
@@ -59,7 +63,7 @@ export class Scheduling {
 
   /** What `run` would plan now. */
   preview(index: PlacementIndex, wallMs: number, paused: ReadonlySet<SchedulerName>): readonly PlannedOperator[] {
-    return planRound(index, { nowMs: wallMs, round: this.#round + 1, paused }).operators
+    return planRound(index, this.#options(this.#round + 1, wallMs, paused)).operators
   }
 
   /** The newest first, then what would be decided now. Undefined when there is no such shard. */
@@ -69,7 +73,7 @@ export class Scheduling {
     wallMs: number,
     paused: ReadonlySet<SchedulerName>,
   ): readonly DatedDecision[] | undefined {
-    const now = explainShard(index, shard, { nowMs: wallMs, round: this.#round, paused })
+    const now = explainShard(index, shard, this.#options(this.#round, wallMs, paused))
     return now === undefined ? undefined : this.#explained((decision) => decision.shard === shard, now, wallMs)
   }
 
@@ -79,12 +83,12 @@ export class Scheduling {
     wallMs: number,
     paused: ReadonlySet<SchedulerName>,
   ): readonly DatedDecision[] | undefined {
-    const now = explainStore(index, store, { nowMs: wallMs, round: this.#round, paused })
+    const now = explainStore(index, store, this.#options(this.#round, wallMs, paused))
     return now === undefined ? undefined : this.#explained((decision) => decision.store === store, now, wallMs)
   }
 
-  #plan(index: PlacementIndex, wallMs: number, paused: ReadonlySet<SchedulerName>): PlanRound {
-    return planRound(index, { nowMs: wallMs, round: ++this.#round, paused })
+  #options(round: number, wallMs: number, paused: ReadonlySet<SchedulerName>): PlanOptions {
+    return { nowMs: wallMs, round, paused, hotSpells: this.#hotSpells }
   }
 
   #explained(

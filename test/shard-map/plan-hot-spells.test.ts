@@ -1,0 +1,87 @@
+/** What planners make of rates that are smoothed, and reported by one store earlier than by the others. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { explainStore, HotSpells, PLAN_SETTINGS_DEFAULT, planRound } from '../../shard-map/index.ts'
+import type { ModelCluster } from '../../tools/dev/sim-placement/model.ts'
+import { cluster, stores } from './plan-clusters.ts'
+
+const SECONDS = 120
+/** Requests a second that come to each shard of a store. */
+type Demand = (store: string, second: number) => number
+
+/** As a new cluster is: s1 and s2 lead three shards, s3 two. */
+function newCluster(): ModelCluster {
+  const ons = ['s1 s2 s3', 's2 s3 s1', 's3 s1 s2']
+  const split = { ...PLAN_SETTINGS_DEFAULT.split, sparedStoreShare: 0.5 }
+  return cluster(
+    stores(3),
+    Array.from({ length: 8 }, (_, i) => ({ on: ons[i % 3] as string })),
+    { split },
+  )
+}
+
+/** What a store's meter shows after `seconds`. */
+function smoothed(demand: Demand, store: string, seconds: number): number {
+  let rate = 0
+  for (let second = 0; second < seconds; second++) rate += (demand(store, second) - rate) / 5
+  return Math.round(rate)
+}
+
+/** Puts the rates of this second into the model; the figures of `early` are a second ahead of the others'. */
+function report(model: ModelCluster, demand: Demand, second: number, early: string): void {
+  for (const { shard, statistics } of [...model.shards.values()]) {
+    const leader = statistics.leader ?? ''
+    const readsPerSecond = smoothed(demand, leader, second + (leader === early ? 1 : 0))
+    const keySamples = ['a', 'b', 'c', 'd'].map((end) => ({ key: shard.start + end, hits: 64 }))
+    model.put(shard, { ...statistics, readsPerSecond, keySamples })
+  }
+}
+
+/** The second in which each scheduler first wants to act. */
+function firstPlans(demand: Demand, early: string, hotSpells?: HotSpells): Record<string, number> {
+  const model = newCluster()
+  const first: Record<string, number> = {}
+  for (let second = 0; second < SECONDS; second++) {
+    const nowMs = second * 1_000
+    report(model, demand, second, early)
+    hotSpells?.look(model.index, nowMs)
+    const { operators } = planRound(model.index, { nowMs, round: second, ...(hotSpells && { hotSpells }) })
+    for (const { scheduler } of operators) first[scheduler] ??= second
+  }
+  return first
+}
+
+const bursts: Demand = (_, second) => (second % 40 >= 10 && second % 40 < 25 ? 6_000 : 0)
+
+test('even load that comes and goes moves no leader, whichever store reports first', () => {
+  assert.ok('balance-load' in firstPlans(bursts, 's1'), 'each moment by itself shows a hot store')
+  for (const early of ['s1', 's2', 's3']) {
+    assert.equal(firstPlans(bursts, early, new HotSpells())['balance-load'], undefined, early)
+  }
+})
+
+test('a store that stays hot hands a leader on five seconds later', () => {
+  const onOne: Demand = (store, second) => (store === 's1' && second >= 10 ? 1_000 : 0)
+  assert.equal(firstPlans(onOne, 's2')['balance-load'], 11)
+  assert.equal(firstPlans(onOne, 's2', new HotSpells())['balance-load'], 16)
+})
+
+test('a store that was hot for a moment is left alone while its rates fade', () => {
+  const moment: Demand = (store, second) => (store === 's1' && second === 10 ? 9_000 : 0)
+  assert.deepEqual(firstPlans(moment, 's2', new HotSpells()), {})
+})
+
+test('a busy shard is not split because its store is hot for a moment', () => {
+  const moment: Demand = (store, second) => (store === 's1' && second === 60 ? 7_500 : 3_000)
+  assert.equal(firstPlans(moment, 'none').split, 61)
+  assert.deepEqual(firstPlans(moment, 'none', new HotSpells()), {})
+})
+
+test('time in which nobody looked does not count, and explain says why a hot store waits', () => {
+  const model = newCluster()
+  report(model, (store) => (store === 's1' ? 1_000 : 0), 60, 'none')
+  const hotSpells = new HotSpells()
+  for (const nowMs of [0, 60_000]) hotSpells.look(model.index, nowMs)
+  const [decision] = explainStore(model.index, 's1', { nowMs: 60_000, round: 2, hotSpells }) ?? []
+  assert.equal(decision?.reason, 'store s1 has been hot for a moment only, or is cooling by itself')
+})
