@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { MUTANTS, Workshop } from '../../tools/dev/mutants/index.ts'
+import { compileCopy } from '../support/compiled-copy.ts'
 import { ROOT } from '../support/places.ts'
 
 const PLANTED = 'any revision satisfies a condition'
@@ -18,14 +19,10 @@ interface Run {
 }
 
 function run(directory: string, words: readonly string[]): Run {
-  const { status, stdout, stderr } = spawnSync(
-    process.execPath,
-    ['--import', 'tsx', 'tools/dev/sim/main.ts', ...words],
-    {
-      cwd: directory,
-      encoding: 'utf8',
-    },
-  )
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['tools/dev/sim/main.js', ...words], {
+    cwd: directory,
+    encoding: 'utf8',
+  })
   return { status, stdout, stderr }
 }
 
@@ -35,7 +32,8 @@ test('a failing seed prints seed, commit, what is wrong, the shortest trace and 
   const workshop = new Workshop(ROOT)
   try {
     await workshop.with(mutant, async () => {
-      const { status, stdout, stderr } = run(workshop.directory, WORDS)
+      const compiled = compileCopy(workshop.directory)
+      const { status, stdout, stderr } = run(compiled, WORDS)
       assert.equal(status, 1, stdout + stderr)
       assert.match(stderr, new RegExp(`^FAILURE of seed ${SEED} at \\d+\\.\\d+ virtual ms, commit \\S+$`, 'm'))
       const [, key] = /^key "(\S+)" is not linearizable: \d+ of its \d+ operations have no order/m.exec(stderr) ?? []
@@ -57,20 +55,11 @@ test('a failing seed prints seed, commit, what is wrong, the shortest trace and 
       }
       const replay = /^replay: npm run sim -- (.+)$/m.exec(stderr)?.[1]
       assert.equal(replay, WORDS.join(' '))
-      const again = run(workshop.directory, replay?.split(' ') ?? [])
+      const again = run(compiled, replay?.split(' ') ?? [])
       assert.equal(again.stderr, stderr, 'the replay is another run')
 
       // Among many seeds the same is printed.
-      const first = run(workshop.directory, [
-        '--from',
-        SEED,
-        '--count',
-        '2',
-        '--jobs',
-        '1',
-        '--first',
-        ...WORDS.slice(2),
-      ])
+      const first = run(compiled, ['--from', SEED, '--count', '2', '--jobs', '1', '--first', ...WORDS.slice(2)])
       assert.match(first.stdout, /^1 seeds, .* 1 failed$/m)
       assert(first.stderr.includes(stderr.trim()), first.stderr)
       assert.match(first.stdout, new RegExp(`^failed seeds: ${SEED}$`, 'm'))
@@ -92,8 +81,9 @@ test('a seed that does not end, or ends its process, has failed and is named, an
   const workshop = new Workshop(ROOT)
   try {
     await workshop.with({ ...places, after: `${places.before}  ${harm}` }, async () => {
+      const compiled = compileCopy(workshop.directory)
       const words = ['--from', '1', '--count', '3', '--jobs', '1', '--seed-seconds', '8', '--ticks', '20']
-      const { status, stdout, stderr } = run(workshop.directory, words)
+      const { status, stdout, stderr } = run(compiled, words)
       assert.equal(status, 1)
       assert.match(
         stderr,

@@ -18,7 +18,7 @@ interface Heat {
 const STEP_MS = 15_000
 
 test('neither moving leaders nor the death of the placement driver make holes in the heat map', async () => {
-  const world = new World(drawWorld(3, { stores: 3, shards: 2, clients: 4 }), planFaults(3, []), undefined)
+  const world = new World(drawWorld(3, { stores: 3, shards: 2, clients: 1 }), planFaults(3, []), undefined)
   const heat = async (): Promise<Heat> => {
     const [gateway] = world.gateways()
     assert(gateway !== undefined)

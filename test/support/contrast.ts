@@ -53,12 +53,13 @@ const COLLECT = `(() => {
       layers,
     })
   }
-  return seen
+  // Playwright takes many times as long to hand over thousands of objects.
+  return JSON.stringify(seen)
 })()`
 
 /** One sentence for each text that is too faint; empty where all can be read. Throws where the page shows no text at all. */
 export async function faintTexts(page: Page): Promise<string[]> {
-  const seen = (await page.evaluate(COLLECT)) as readonly SeenText[]
+  const seen = JSON.parse(await page.evaluate<string>(COLLECT)) as readonly SeenText[]
   if (seen.length === 0) throw new Error('there is no text on the page')
   return [...new Set(seen.flatMap(complaint))]
 }

@@ -1,12 +1,13 @@
-/** Stores of an earlier commit, started from its sources with the packages of this one. */
+/** Stores of an earlier commit, compiled from its sources, with the packages of this one. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { compileCopy } from './compiled-copy.ts'
 import { ROOT } from './places.ts'
 
 /** The command line: workshop files may lie elsewhere there. */
-const STARTER = path.join('tools', 'flotilla.ts')
+const STARTER = path.join('tools', 'flotilla.js')
 
 /** Why the commit cannot be had here; false where it can. */
 export function reasonToSkip(commit: string): string | false {
@@ -18,16 +19,18 @@ export function reasonToSkip(commit: string): string | false {
 
 export class EarlierBuild {
   readonly #directory = mkdtempSync(path.join(tmpdir(), 'flotilla-earlier-'))
+  readonly #starter: string
 
   constructor(commit: string) {
     const archive = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 28 })
     execFileSync('tar', ['-x', '-C', this.#directory], { input: archive })
     symlinkSync(path.join(ROOT, 'node_modules'), path.join(this.#directory, 'node_modules'))
+    this.#starter = path.join(compileCopy(this.#directory), STARTER)
   }
 
   /** Runs a store with a configuration file. */
   command(file: string): string[] {
-    return [process.execPath, '--import', 'tsx', path.join(this.#directory, STARTER), 'start', '-c', file]
+    return [process.execPath, this.#starter, 'start', '-c', file]
   }
 
   remove(): void {

@@ -3,6 +3,7 @@
  * somebody runs a single test file with `tsx`.
  */
 import path from 'node:path'
+import { pathToFileURL } from 'node:url'
 
 const IS_BUILT = import.meta.url.endsWith('.js')
 
@@ -15,6 +16,14 @@ export const ROOT = IS_BUILT ? path.dirname(MODULES) : MODULES
 export function program(module: string): readonly string[] {
   const file = path.join(MODULES, module)
   return IS_BUILT ? [`${file}.js`] : ['--import', 'tsx', `${file}.ts`]
+}
+
+/** The same for a program that is given as text, and imports modules of the repository as `'./src/index.ts'`. */
+export function inlineProgram(source: string): readonly string[] {
+  const placed = source.replaceAll(/'\.\/(\S+)\.ts'/g, (_, module: string) =>
+    JSON.stringify(pathToFileURL(path.join(MODULES, `${module}.${IS_BUILT ? 'js' : 'ts'}`))),
+  )
+  return [...(IS_BUILT ? [] : ['--import', 'tsx']), '--input-type=module', '-e', placed]
 }
 
 /** The command line, as words for Node. */

@@ -8,6 +8,7 @@ import { type Channel, RAFT, REQUEST } from '../../src/transport/channels.ts'
 import { openNatsTransport } from '../../src/transport/index.ts'
 import { Peers } from '../../src/transport/peers.ts'
 import { findNatsServer, NATS_SERVER_ABSENT, startNatsServer } from '../../tools/dev/cluster/nats-server.ts'
+import { inlineProgram } from '../support/places.ts'
 import { natsOptions } from './nats-fixture.ts'
 import { until } from './support.ts'
 
@@ -67,7 +68,7 @@ test('a store that pauses while twenty others send all they may keeps its connec
     const handlers = { onItems() {}, onRequest: (request) => request.reply(new Uint8Array(1)), onState: (state) => console.log(state) }
     await openNatsTransport(natsOptions('${server.url}', { address: 'paused', handlers }))
     console.log('ready')`
-  const paused = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', program])
+  const paused = spawn(process.execPath, inlineProgram(program))
   t.after(() => paused.kill('SIGKILL'))
   let said = ''
   paused.stdout.on('data', (text: Buffer) => {

@@ -13,6 +13,7 @@ import { openSocket } from '../../src/transport/nats/open-socket.ts'
 import { findNatsServer, NATS_SERVER_ABSENT, type NatsServer } from '../../tools/dev/cluster/nats-server.ts'
 import { greeting, MockBroker } from '../support/mock-broker.ts'
 import { startNatsCluster } from '../support/nats-cluster.ts'
+import { inlineProgram } from '../support/places.ts'
 import { VirtualClock } from './clocks.ts'
 import { natsOptions } from './nats-fixture.ts'
 import { until } from './support.ts'
@@ -75,7 +76,7 @@ test('a program that gave up on a silent broker ends', async (t) => {
   const program = `
     import { connect } from './src/index.ts'
     await connect('nats://${silent.address}').catch((error) => process.stdout.write(error.code + ' ' + error.message))`
-  const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', program])
+  const child = spawn(process.execPath, inlineProgram(program))
   t.after(() => child.kill('SIGKILL'))
   let output = ''
   child.stdout.on('data', (text: Buffer) => {

@@ -11,6 +11,7 @@ import { type BrokerOptions, startBroker } from '../../src/broker/index.ts'
 import { openNatsTransport, type Transport, TransportError } from '../../src/transport/index.ts'
 import { shownServers } from '../../src/transport/nats/nats-options.ts'
 import { findNatsServer, NATS_SERVER_ABSENT, startNatsServer } from '../../tools/dev/cluster/nats-server.ts'
+import { inlineProgram } from '../support/places.ts'
 import { natsOptions } from './nats-fixture.ts'
 import { ask, assertSameBytes, echo, LogText, pattern, until } from './support.ts'
 
@@ -115,7 +116,7 @@ describe('NATS transport', () => {
       const transport = await openNatsTransport(natsOptions('${probe.url}', { startWaitMsMax: 300 }))
       process.stdout.write(transport.state)
       await transport.close()`
-    const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', program])
+    const child = spawn(process.execPath, inlineProgram(program))
     let output = ''
     child.stdout.on('data', (text: Buffer) => {
       output += text.toString()
@@ -220,7 +221,7 @@ describe('NATS transport', () => {
       const transport = await openNatsTransport(natsOptions(broker.url, { handlers }))
       process.on('uncaughtException', (error) => { process.stdout.write(error.message); process.exit(3) })
       transport.send('a', 'raft', new Uint8Array(1))`
-    const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', program])
+    const child = spawn(process.execPath, inlineProgram(program))
     let output = ''
     child.stdout.on('data', (text: Buffer) => {
       output += text.toString()
