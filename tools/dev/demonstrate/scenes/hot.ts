@@ -12,6 +12,15 @@ interface Hot {
   readonly keys: readonly { readonly key: string; readonly shard: number; readonly readsPerSecond: number }[]
 }
 
+interface Explanation {
+  readonly decisions: readonly {
+    readonly action: string | null
+    readonly reason: string
+    /** Only the refusal to cut a shard with one hot key has this figure. */
+    readonly numbers: { readonly hottestKeyShare?: number }
+  }[]
+}
+
 export const hot: Scene = {
   name: 'hot',
   shows:
@@ -22,8 +31,8 @@ export const hot: Scene = {
     const load = stage.load(range, { clients: clients * 2, thinkMs: 2, writes: 20 })
     const startedMs = performance.now()
     const isSpread = async (): Promise<boolean> => {
-      const shards = await stage.cluster.dataShards()
-      return shards.length >= 2 && new Set(shards.map(({ leader }) => leader)).size >= 2
+      const leaders = (await stage.cluster.dataShards()).map(({ leader }) => leader)
+      return !leaders.includes(null) && new Set(leaders).size >= 2
     }
     await poll('the hot range is cut and spread', WAIT_MS, isSpread)
     const splits = (await stage.operators()).filter(({ kind }) => kind === 'split')
@@ -40,8 +49,8 @@ export const hot: Scene = {
       return keys.find((each) => each.key === 'hot/63' && each.readsPerSecond > SPLIT_OPS / 2)
     })
     const reason = await poll('the reason why it is not cut', WAIT_MS, async () => {
-      const { decisions } = await stage.admin<{ decisions: readonly { reason: string }[] }>(`explain?shard=${shard}`)
-      return decisions.find(({ reason: words }) => words.includes('no split divides a single key'))?.reason
+      const { decisions } = await stage.admin<Explanation>(`explain?shard=${shard}`)
+      return decisions.find(({ action, numbers }) => action === null && numbers.hottestKeyShare !== undefined)?.reason
     })
     stage.say(`then all of it went to ${key}; \`flotilla explain ${shard}\` says: ${reason}`)
     await delay(2_000)
