@@ -23,6 +23,19 @@ const INLINING = ['--max-inlined-bytecode-size-cumulative=2000', '--min-inlining
  * survives too, long after the request has ended, so the guess confirms itself: under transactions twice as much became old.
  */
 const NO_PRETENURING = '--no-allocation-site-pretenuring'
+/**
+ * V8's memory reducer shrinks the heap of a process that has gone quiet. No request is alive then, so it frees the hidden classes of requests and discards all
+ * optimised code that uses them: the next load meets a store that is cold for seconds. Node 20 can turn it off only on its command line (`--no-memory-reducer`).
+ */
+const CAN_STOP_REDUCER = Number.parseInt(process.versions.node, 10) >= 22
+/** V8's default. A large heap keeps it: there it has much to give back. */
+const REDUCER_COLLECTIONS = 2
+
+function heapFlags(isRoomy: boolean): string[] {
+  // 0 is V8's own judgement.
+  const growth = `--heap-growing-percent=${isRoomy ? ROOM_PERCENT : 0}`
+  return CAN_STOP_REDUCER ? [growth, `--memory-reducer-gc-count=${isRoomy ? 0 : REDUCER_COLLECTIONS}`] : [growth]
+}
 
 export function suitV8ToStore(clock: Clock): void {
   for (const flag of [...INLINING, NO_PRETENURING]) setFlagsFromString(flag)
@@ -31,8 +44,7 @@ export function suitV8ToStore(clock: Clock): void {
   const look = (): void => {
     const wasRoomy = isRoomy
     isRoomy = getHeapStatistics().used_heap_size <= ROOMY_BYTES_MAX
-    // 0 is V8's own judgement.
-    if (isRoomy !== wasRoomy) setFlagsFromString(`--heap-growing-percent=${isRoomy ? ROOM_PERCENT : 0}`)
+    if (isRoomy !== wasRoomy) for (const flag of heapFlags(isRoomy)) setFlagsFromString(flag)
     clock.after(LOOK_MS, look)
   }
   look()
