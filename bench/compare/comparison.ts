@@ -193,6 +193,8 @@ async function untilServing(
       // No connection yet.
       reason = String(error)
     }
+    // Once more, because it says which process has ended meanwhile, if any.
+    running.resume()
     if (options.clock.nowMs() > deadlineMs)
       throw new OperatingError(`a system does not serve ${RESUME_MS_MAX / 1000} s after a pause: ${reason}`)
     await new Promise<void>((resolve) => options.clock.after(RESUME_RETRY_MS, resolve))

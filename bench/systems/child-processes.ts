@@ -3,6 +3,7 @@
  * any reason. Knows no database. One instance per comparison, owned by its composition root.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { OperatingError } from '../operating-error.ts'
 
 const OUTPUT_KEPT_CHARS = 4000
 const STOP_GRACE_MS = 10_000
@@ -18,12 +19,18 @@ export interface Child {
   stop(): Promise<void>
 }
 
-/** How several children that serve together are paused and resumed. */
+/** How several children that serve together are paused and resumed. Resuming throws where one has ended: what the rest of them do would be misread. */
 export function pausing(children: readonly Child[]): { readonly pause: () => void; readonly resume: () => void } {
   const tell = (signal: 'SIGSTOP' | 'SIGCONT') => (): void => {
     for (const child of children) if (child.exited() === undefined) process.kill(child.pid, signal)
   }
-  return { pause: tell('SIGSTOP'), resume: tell('SIGCONT') }
+  const resume = (): void => {
+    tell('SIGCONT')()
+    const ended = children.find((child) => child.exited() !== undefined)
+    if (ended !== undefined)
+      throw new OperatingError(`${ended.name} has ended (${ended.exited()}); its last output:\n${ended.output()}`)
+  }
+  return { pause: tell('SIGSTOP'), resume }
 }
 
 export class ChildProcesses {
