@@ -44,13 +44,14 @@ export const hot: Scene = {
     )
     stage.say(`all the while: ${quantilesText(load.latencies.take())}`)
     load.aim(['hot/63'])
-    const { key, shard } = await poll('the hot key is known', WAIT_MS, async () => {
+    // The shard is looked up each time: it may be cut once more by samples from before.
+    const { key, shard, reason } = await poll('the hot key is known, and why it is not cut', WAIT_MS, async () => {
       const { keys } = await stage.admin<Hot>('hot')
-      return keys.find((each) => each.key === 'hot/63' && each.readsPerSecond > SPLIT_OPS / 2)
-    })
-    const reason = await poll('the reason why it is not cut', WAIT_MS, async () => {
-      const { decisions } = await stage.admin<Explanation>(`explain?shard=${shard}`)
-      return decisions.find(({ action, numbers }) => action === null && numbers.hottestKeyShare !== undefined)?.reason
+      const found = keys.find((each) => each.key === 'hot/63' && each.readsPerSecond > SPLIT_OPS / 2)
+      if (found === undefined) return undefined
+      const { decisions } = await stage.admin<Explanation>(`explain?shard=${found.shard}`)
+      const refusal = decisions.find(({ action, numbers }) => action === null && numbers.hottestKeyShare !== undefined)
+      return refusal === undefined ? undefined : { ...found, reason: refusal.reason }
     })
     stage.say(`then all of it went to ${key}; \`flotilla explain ${shard}\` says: ${reason}`)
     await delay(2_000)
