@@ -12,7 +12,6 @@ export {
   utf8Encode,
 } from './bytes.ts'
 export { abortSignalOf, Cancellation, type CancelSignal } from './cancellation.ts'
-export { ChurningMap } from './churning-map.ts'
 export { type Clock, type Random, type Timer, untilBeat } from './clock.ts'
 export {
   type ClusterTime,
@@ -41,6 +40,7 @@ export {
 export { FIGURE_NAMES, FIGURES, type FigureDefinition, type FigureName, type FigureUnit } from './figures.ts'
 export { fileFailure, fileFailureCode } from './file-failure.ts'
 export { Histogram, quantileOf, SECONDS_BOUNDS } from './histogram.ts'
+export { KeyMap } from './key-map.ts'
 export { LIMITS } from './limits.ts'
 export { type Logger, type LogLevel, silentLogger } from './log.ts'
 export { isCount } from './numbers.ts'

@@ -3,7 +3,7 @@
  * work on ranges (snapshots, destruction) in the order that survives crashes. It chooses no engine and recovers nothing: `open-data-store.ts`
  * does. The store's loop is its caller.
  */
-import { assert, type Clock, EMPTY_BYTES, extended, isSideRow } from '../base/index.ts'
+import { assert, type Clock, EMPTY_BYTES, extended, isSideRow, type KeyMap } from '../base/index.ts'
 import { Chain } from './chain.ts'
 import type { DamageNotes } from './damage-notes.ts'
 import { ALL_DUE_ROWS, dueOf, dueRowKey, USER_KEYS_END } from './data-keys.ts'
@@ -307,10 +307,13 @@ export class OverlayDataStore implements DataStore {
     this.#flushing = undefined
   }
 
-  async #fill(batch: EngineBatch, writes: ReadonlyMap<DataKey, Uint8Array | null>): Promise<void> {
+  async #fill(batch: EngineBatch, writes: KeyMap<Uint8Array | null>): Promise<void> {
     let ops = 0
     let bytes = 0
-    for (const [key, value] of writes) {
+    const { keys, values } = writes
+    for (let i = 0; i < keys.length; i++) {
+      const key = keys[i] as DataKey
+      const value = values[i] as Uint8Array | null
       if (value !== null) {
         if (isSideRow(key)) this.#sideRows.add(key)
         batch.put(engineKey(key), value)

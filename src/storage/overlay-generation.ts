@@ -4,21 +4,21 @@
  *
  * Staged rows of transactions are kept apart, and in no order: nearly all are gone again within milliseconds, and among the others they would make every lookup slower.
  */
-import { ChurningMap, isStagedRow } from '../base/index.ts'
+import { isStagedRow, KeyMap } from '../base/index.ts'
 import { ALL_DUE_ROWS, belongsTo, USER_KEYS_END } from './data-keys.ts'
 import type { DataKey, GroupState, KeyRange } from './data-store.ts'
 import type { GroupId } from './log-store.ts'
 import { OverlayKeys } from './overlay-keys.ts'
 
-/** What a Map entry, its key and its Buffer object weigh besides their bytes (measured about 180 bytes on Node 20, 64-bit). */
+/** What an entry, its key and its Buffer object weigh besides their bytes (measured about 180 bytes on Node 20, 64-bit). */
 const ENTRY_OVERHEAD_BYTES = 180
 /** What a state record is taken to weigh that is not encoded yet. */
 const DEFERRED_STATE_BYTES = 320
 
 export class OverlayGeneration {
   readonly states = new Map<GroupId, GroupState>()
-  readonly #entries = new Map<DataKey, Uint8Array | null>()
-  readonly #staged = new ChurningMap<DataKey, Uint8Array | null>()
+  readonly #entries = new KeyMap<Uint8Array | null>()
+  readonly #staged = new KeyMap<Uint8Array | null>()
   /** Of `#entries`. */
   readonly order: OverlayKeys
   #bytes = 0
@@ -47,32 +47,26 @@ export class OverlayGeneration {
   }
 
   /** All that it knows, in parts. Invariant: nothing is written meanwhile. */
-  parts(): readonly ReadonlyMap<DataKey, Uint8Array | null>[] {
-    return [this.#entries, this.#staged.current]
+  parts(): readonly KeyMap<Uint8Array | null>[] {
+    return [this.#entries, this.#staged]
   }
 
   /** A copy, in no order. */
   keys(): DataKey[] {
-    return [...this.#entries.keys(), ...this.#staged.current.keys()]
+    return this.#entries.keys.concat(this.#staged.keys)
   }
 
   /** The keys that may lie in the range, as sorted runs. They may name what was forgotten, and are valid until the next write. */
   runs({ start, end = USER_KEYS_END }: KeyRange): readonly (readonly DataKey[])[] {
     const hasSideRows = end > USER_KEYS_END && start < ALL_DUE_ROWS.start
-    return hasSideRows ? [...this.order.runs(), [...this.#staged.current.keys()].sort()] : this.order.runs()
+    return hasSideRows ? [...this.order.runs(), [...this.#staged.keys].sort()] : this.order.runs()
   }
 
   /** Records a write and answers what this generation knew before: undefined for nothing. */
   write(key: DataKey, value: Uint8Array | null): Uint8Array | null | undefined {
-    let previous: Uint8Array | null | undefined
-    if (isStagedRow(key)) {
-      previous = this.#staged.get(key)
-      this.#staged.set(key, value)
-    } else {
-      previous = this.#entries.get(key)
-      this.#entries.set(key, value)
-      if (previous === undefined) this.order.add(key)
-    }
+    const isStaged = isStagedRow(key)
+    const previous = (isStaged ? this.#staged : this.#entries).set(key, value)
+    if (previous === undefined && !isStaged) this.order.add(key)
     const length = value === null ? 0 : value.length
     if (previous === undefined) this.#bytes += ENTRY_OVERHEAD_BYTES + key.length + length
     else this.#bytes += length - (previous === null ? 0 : previous.length)
@@ -86,10 +80,8 @@ export class OverlayGeneration {
   }
 
   forget(key: DataKey): void {
-    const value = this.get(key)
+    const value = (isStagedRow(key) ? this.#staged : this.#entries).delete(key)
     if (value === undefined) return
-    if (isStagedRow(key)) this.#staged.delete(key)
-    else this.#entries.delete(key)
     this.#bytes -= ENTRY_OVERHEAD_BYTES + key.length + (value === null ? 0 : value.length)
   }
 

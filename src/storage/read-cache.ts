@@ -7,6 +7,7 @@
  *  2. `k` is written and flushed, so the overlay forgets it;
  *  3. the read returns. Its `version` is out of date, and nothing is cached.
  */
+import { KeyMap } from '../base/index.ts'
 import type { DataKey } from './data-store.ts'
 
 const BYTES_MAX = 16 * 1024 * 1024
@@ -21,7 +22,7 @@ const ENTRY_OVERHEAD_BYTES = 320
 const MISSED_FACTOR = 8
 
 export class ReadCache {
-  readonly #records = new Map<DataKey, Uint8Array>()
+  #records = new KeyMap<Uint8Array>()
   readonly #bytesMax: number
   #bytes = 0
   #missedBytes = 0
@@ -47,7 +48,7 @@ export class ReadCache {
     if (this.#bytes + bytes > this.#bytesMax) {
       this.#missedBytes += bytes
       if (this.#missedBytes > MISSED_FACTOR * this.#bytesMax) this.clear()
-    } else if (!this.#records.has(key)) {
+    } else if (this.#records.get(key) === undefined) {
       // A copy: a key that is a slice of a request would keep all of that in memory.
       this.#records.set(Buffer.from(key, 'latin1').toString('latin1'), record)
       this.#bytes += bytes
@@ -59,16 +60,14 @@ export class ReadCache {
     this.#version++
     if (this.#records.size === 0) return
     for (const key of keys) {
-      const record = this.#records.get(key)
-      if (record === undefined) continue
-      this.#records.delete(key)
-      this.#bytes -= weigh(key, record)
+      const record = this.#records.delete(key)
+      if (record !== undefined) this.#bytes -= weigh(key, record)
     }
   }
 
   clear(): void {
     this.#version++
-    this.#records.clear()
+    this.#records = new KeyMap()
     this.#bytes = 0
     this.#missedBytes = 0
   }

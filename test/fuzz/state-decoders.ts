@@ -16,7 +16,7 @@ import {
   storeFromPlain,
   storeToPlain,
 } from '../../shard-map/index.ts'
-import { AssertionFailure, bytesToLatin1, silentLogger } from '../../src/base/index.ts'
+import { AssertionFailure, bytesToLatin1, KeyMap, silentLogger } from '../../src/base/index.ts'
 import {
   commandRangeEpoch,
   decodeKvCommand,
@@ -29,7 +29,7 @@ import {
   unpack,
 } from '../../src/machine/index.ts'
 import { decodeDecision, encodeDecision } from '../../src/machine/kv/decision.ts'
-import type { KvHold } from '../../src/machine/kv/lock-types.ts'
+import { newHold } from '../../src/machine/kv/hold.ts'
 import { encodeState } from '../../src/machine/kv/machine-state.ts'
 import { decodeOutcome, encodeOutcome } from '../../src/machine/kv/outcome.ts'
 import { decodeStaged, encodeStaged } from '../../src/machine/kv/staged.ts'
@@ -158,17 +158,17 @@ function shardEntries(): Entry[] {
   return [4, 5].map((index) => ({ index, term: 3, type: index === 4 ? 'normal' : 'shard', data: BODY }))
 }
 
-const HOLD: KvHold = {
-  holder: { id: 'sixteen letters!', home: 'home', deadlineMs: 12_000, part: 1, number: 7 },
-  keys: new Map([
+const HOLD = newHold(
+  { id: 'sixteen letters!', home: 'home', deadlineMs: 12_000, part: 1, number: 7 },
+  new KeyMap([
     ['read', 'read'],
     ['written', 'write'],
   ]),
-  ranges: [
+  [
     { start: 'a', end: 'b' },
     { start: 'x', end: undefined },
   ],
-}
+)
 
 export const STATE_DECODERS: readonly Decoder[] = [
   {

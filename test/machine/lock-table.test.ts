@@ -4,11 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { ChurningMap } from '../../src/base/index.ts'
+import { KeyMap } from '../../src/base/index.ts'
 import { ByteReader } from '../../src/machine/index.ts'
+import { type KvHold, newHold } from '../../src/machine/kv/hold.ts'
 import { encodeHolds, holdBytes, readHolds } from '../../src/machine/kv/lock-codec.ts'
 import { cutHold, LockTable } from '../../src/machine/kv/lock-table.ts'
-import type { KvHold, LockMode } from '../../src/machine/kv/lock-types.ts'
+import type { LockMode } from '../../src/machine/kv/lock-types.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 const MODES: readonly LockMode[] = ['read', 'write']
@@ -27,11 +28,9 @@ const hold: fc.Arbitrary<KvHold> = fc
     ranges: fc.array(range, { maxLength: 2 }),
   })
   .filter(({ keys, ranges }) => keys.length + ranges.length > 0)
-  .map(({ id, part, number, keys, ranges }) => ({
-    holder: { id, home: 'home', deadlineMs: 10_000, part, number },
-    keys: new Map(keys),
-    ranges,
-  }))
+  .map(({ id, part, number, keys, ranges }) =>
+    newHold({ id, home: 'home', deadlineMs: 10_000, part, number }, new KeyMap(keys), ranges),
+  )
 /** What is held under one name is added once. */
 const holds = fc.uniqueArray(hold, { selector: ({ holder: { id, part, number } }) => `${id}${part}/${number}` })
 
@@ -41,7 +40,7 @@ const has = ({ start, end }: { start: string; end: string | undefined }, key: st
 /** Whether a hold keeps others from reading or writing the key. */
 function blocks({ keys, ranges }: KvHold, key: string, mode: LockMode): boolean {
   if (keys.get(key) === 'write') return true
-  return mode === 'write' && (keys.has(key) || ranges.some((range) => has(range, key)))
+  return mode === 'write' && (keys.get(key) === 'read' || ranges.some((range) => has(range, key)))
 }
 
 test('whoever is in the way is found, for single keys and for ranges', () => {
@@ -105,34 +104,12 @@ test('cut in two and joined again, a hold keeps out whom it kept out before, and
       const right = { start: cut, end: undefined }
       const parts = [left, right].map((side) => cutHold(hold, side))
       for (const [position, side] of [left, right].entries())
-        assert.ok([...(parts[position]?.keys.keys() ?? [])].every((key) => has(side, key)))
+        assert.ok((parts[position]?.keys.keys ?? []).every((key) => has(side, key)))
       const [one, other] = [new LockTable([hold]), new LockTable(parts.flatMap((part) => part ?? []))]
       for (const mode of MODES)
         for (const key of KEYS)
           assert.equal(other.against(key, mode) !== undefined, one.against(key, mode) !== undefined, `${mode} ${key}`)
       assert.equal([...other.holds].length, 1, 'what one part of an attempt holds stays one')
-    }),
-  )
-})
-
-test('the map of its indexes is a map, however often it has moved', () => {
-  const change = fc.tuple(fc.nat(50), fc.option(fc.nat(), { nil: undefined, freq: 2 }))
-  fc.assert(
-    fc.property(fc.array(change, { minLength: 400, maxLength: 400 }), (changes) => {
-      const map = new ChurningMap<number, number>()
-      const first = map.current
-      const model = new Map<number, number>()
-      for (const [key, value] of changes) {
-        for (const each of [map, model]) {
-          each.set(-1, key)
-          each.delete(-1)
-          if (value === undefined) each.delete(key)
-          else each.set(key, value)
-        }
-        assert.deepEqual([map.get(key), map.size], [model.get(key), model.size])
-      }
-      assert.deepEqual([...map.current], [...model])
-      assert.notEqual(map.current, first)
     }),
   )
 })

@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PassedTime, silentTracer } from '../../src/base/index.ts'
+import { KeyMap, PassedTime, silentTracer } from '../../src/base/index.ts'
 import { encodeRecord, type Met } from '../../src/machine/index.ts'
+import { newHold } from '../../src/machine/kv/hold.ts'
 import { LockTable } from '../../src/machine/kv/lock-table.ts'
 import type { LockMode } from '../../src/machine/kv/lock-types.ts'
 import type { Reply, Request } from '../../src/protocol/index.ts'
@@ -38,7 +39,7 @@ const SUCCESSOR = { id: 9, start: 'u', end: undefined, epoch: { membership: 1, r
 /** What a replica of range epoch 3 answers to a read that was routed by `rangeEpoch`. */
 async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about: Partial<World> = {}): Promise<Reply> {
   const { record = encodeRecord(4, VALUE), highMs, withLifetimes, consistency = 'linearizable', held } = about
-  const locks = held && new LockTable([{ holder: HOLDER, keys: new Map([['t', held]]), ranges: [] }])
+  const locks = held && new LockTable([newHold(HOLDER, new KeyMap([['t', held]]), [])])
   const replica = {
     group: 2,
     isLeader: about.isLeader ?? true,

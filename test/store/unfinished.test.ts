@@ -1,9 +1,10 @@
 /** What a store does about transactions that somebody has left unfinished, and which decisions about them may be forgotten. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_LOCKS } from '../../src/base/index.ts'
+import { FORMAT_LOCKS, KeyMap } from '../../src/base/index.ts'
 import { decisionRow, type Met } from '../../src/machine/index.ts'
 import { encodeDecision } from '../../src/machine/kv/decision.ts'
+import { newHold } from '../../src/machine/kv/hold.ts'
 import { LockTable } from '../../src/machine/kv/lock-table.ts'
 import type { CommittedPart } from '../../src/protocol/index.ts'
 import { LivelyReplicas } from '../../src/store/turn/lively-replicas.ts'
@@ -78,7 +79,7 @@ test('the decision to commit stays for as long as a part of the transaction is h
 test('a key that is held for a second is reported, by the leader alone', () => {
   const scene = new Scene()
   const holder = { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 }
-  scene.locks = new LockTable([{ holder, keys: new Map([['x', 'write']]), ranges: [] }])
+  scene.locks = new LockTable([newHold(holder, new KeyMap([['x', 'write']]), [])])
   const sweepAt = (nowMs: number): void => {
     scene.nowMs = nowMs
     scene.unfinished.sweep(nowMs)

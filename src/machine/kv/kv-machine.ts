@@ -14,7 +14,7 @@
  * Lifetimes: a record says when it is to go, and goes by `expire` alone, which names that moment. So a key that was written or touched since stays, and what is in the log decides, on all
  * replicas alike, whatever their clocks say. Until then it is there for everybody.
  */
-import { isSideRow, ownerOfRow, present, unreachable } from '../../base/index.ts'
+import { isSideRow, KeyMap, ownerOfRow, present, unreachable } from '../../base/index.ts'
 import type { MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import { brokenCheck, needRanges } from './checks.ts'
 import {
@@ -30,8 +30,8 @@ import {
 import { comparisonOf } from './comparison.ts'
 import { decisionRow } from './decision.ts'
 import { type DecodedCommand, DecodedCommands } from './decoded-commands.ts'
+import type { KvHold } from './hold.ts'
 import { cutHold, LockTable, type Met } from './lock-table.ts'
-import type { KvHold } from './lock-types.ts'
 import { encodeState, readState } from './machine-state.ts'
 import { deletable, obstacleToOperations, obstacleToTransaction } from './obstacles.ts'
 import { applyOnce, outcomeRowsOf, type Performer } from './once.ts'
@@ -376,8 +376,8 @@ function needTransaction(transaction: KvTransaction, needs: Needs): void {
 
 /** Each once. */
 function addEach(checks: readonly KvCheck[], keys: string[]): void {
-  if (checks.length === 1) keys.push((checks[0] as KvCheck).key)
-  else for (const key of new Set(checks.map((check) => check.key))) keys.push(key)
+  const seen = new KeyMap<true>()
+  for (const { key } of checks) if (seen.set(key, true) === undefined) keys.push(key)
 }
 
 /**

@@ -7,12 +7,12 @@
  *   attempt  16 id   2 length of its home key, home key   6 deadline
  *   span     1  has an end   2 length of start   2 length of end   start, end
  */
-import type { Key } from '../../../shard-map/index.ts'
-import { LIMITS } from '../../base/index.ts'
+import { KeyMap, LIMITS } from '../../base/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
 import type { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
-import { ATTEMPT_ID_CHARS, type KvAttempt, type KvHold, type KvHolder, type LockMode } from './lock-types.ts'
+import { type KvHold, newHold } from './hold.ts'
+import { ATTEMPT_ID_CHARS, type KvAttempt, type KvHolder, type LockMode } from './lock-types.ts'
 
 export const TABLE_BYTES = 2
 const ATTEMPT_BYTES = ATTEMPT_ID_CHARS + 2 + 6
@@ -28,7 +28,7 @@ const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 /** What a hold takes in the saved state. */
 export function holdBytes({ holder, keys, ranges }: KvHold): number {
   let bytes = holderBytes(holder) + HOLD_BYTES
-  for (const key of keys.keys()) bytes += KEY_BYTES + key.length
+  for (const key of keys.keys) bytes += KEY_BYTES + key.length
   for (const range of ranges) bytes += spanBytes(range)
   return bytes
 }
@@ -57,13 +57,13 @@ export function readHolds(reader: ByteReader): readonly KvHold[] {
   const count = reader.u16()
   const holds: KvHold[] = []
   for (let i = 0; i < count && !reader.failed; i++)
-    holds.push({ holder: readHolder(reader), keys: readKeys(reader), ranges: readRanges(reader) })
+    holds.push(newHold(readHolder(reader), readKeys(reader), readRanges(reader)))
   return holds
 }
 
-function readKeys(reader: ByteReader): ReadonlyMap<Key, LockMode> {
+function readKeys(reader: ByteReader): KeyMap<LockMode> {
   const count = reader.u32()
-  const keys = new Map<Key, LockMode>()
+  const keys = new KeyMap<LockMode>()
   for (let i = 0; i < count && !reader.failed; i++) {
     const mode = reader.u8()
     if (mode !== READ && mode !== WRITE) reader.fail()

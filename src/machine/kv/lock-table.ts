@@ -3,10 +3,11 @@
  * machine has no such table while nothing is held. `lock-codec.ts` has its bytes.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { assert, ChurningMap, present } from '../../base/index.ts'
+import { assert, KeyMap, present } from '../../base/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
+import { type KvHold, newHold } from './hold.ts'
 import { holdBytes, TABLE_BYTES } from './lock-codec.ts'
-import type { KvHold, KvHolder, KvPartName, LockMode } from './lock-types.ts'
+import type { KvHolder, KvPartName, LockMode } from './lock-types.ts'
 
 /** Where somebody meets a lock, and whose it is. */
 export interface Met {
@@ -17,8 +18,8 @@ export interface Met {
 export class LockTable {
   /** Oldest first. */
   readonly #holds: KvHold[] = []
-  readonly #byAttempt = new ChurningMap<string, KvHold[]>()
-  readonly #byKey = new ChurningMap<Key, KvHold[]>()
+  readonly #byAttempt = new KeyMap<KvHold[]>()
+  readonly #byKey = new KeyMap<KvHold[]>()
   /** Those that hold ranges, which few do: they are asked about every key. */
   readonly #ranged = new Set<KvHold>()
   /** Of the saved table. */
@@ -44,7 +45,7 @@ export class LockTable {
   /** Everybody who holds something, each with a place where that is. */
   get all(): readonly Met[] {
     return this.#holds.map(({ holder, keys, ranges }) => {
-      const [key = ranges[0]?.start ?? ''] = keys.keys()
+      const [key = ranges[0]?.start ?? ''] = keys.keys
       return { key, holder }
     })
   }
@@ -58,7 +59,7 @@ export class LockTable {
     this.#holds.push(joined)
     this.#bytes += holdBytes(joined)
     enter(this.#byAttempt, joined.holder.id, joined)
-    for (const key of joined.keys.keys()) enter(this.#byKey, key, joined)
+    for (const key of joined.keys.keys) enter(this.#byKey, key, joined)
   }
 
   /** What this part of the transaction holds, under whatever number. */
@@ -124,15 +125,15 @@ export class LockTable {
     this.#holds.splice(place, 1)
     this.#bytes -= holdBytes(hold)
     leave(this.#byAttempt, hold.holder.id, hold)
-    for (const key of hold.keys.keys()) leave(this.#byKey, key, hold)
+    for (const key of hold.keys.keys) leave(this.#byKey, key, hold)
   }
 }
 
 /** What is left of it in a shard with this range; undefined when that is nothing. */
 export function cutHold({ holder, keys, ranges }: KvHold, shard: KeyRange): KvHold | undefined {
-  const kept = new Map([...keys].filter(([key]) => contains(shard, key)))
+  const kept = new KeyMap([...keys].filter(([key]) => contains(shard, key)))
   const parts = ranges.flatMap((range) => cutRange(range, shard) ?? [])
-  return kept.size === 0 && parts.length === 0 ? undefined : { holder, keys: kept, ranges: parts }
+  return kept.size === 0 && parts.length === 0 ? undefined : newHold(holder, kept, parts)
 }
 
 function cutRange(range: KeyRange, shard: KeyRange): KeyRange | undefined {
@@ -142,20 +143,20 @@ function cutRange(range: KeyRange, shard: KeyRange): KeyRange | undefined {
 }
 
 function join(one: KvHold, other: KvHold): KvHold {
-  return { holder: one.holder, keys: new Map([...one.keys, ...other.keys]), ranges: [...one.ranges, ...other.ranges] }
+  return newHold(one.holder, new KeyMap([...one.keys, ...other.keys]), [...one.ranges, ...other.ranges])
 }
 
 function contains({ start, end }: KeyRange, key: Key): boolean {
   return key >= start && (end === undefined || key < end)
 }
 
-function enter(index: ChurningMap<string, KvHold[]>, name: string, hold: KvHold): void {
+function enter(index: KeyMap<KvHold[]>, name: string, hold: KvHold): void {
   const others = index.get(name)
   if (others === undefined) index.set(name, [hold])
   else others.push(hold)
 }
 
-function leave(index: ChurningMap<string, KvHold[]>, name: string, hold: KvHold): void {
+function leave(index: KeyMap<KvHold[]>, name: string, hold: KvHold): void {
   const holds = present(index.get(name), 'a hold in its index')
   if (holds.length === 1) index.delete(name)
   else holds.splice(holds.indexOf(hold), 1)

@@ -26,14 +26,6 @@ export interface KvHolder extends KvAttempt, KvPartName {}
 /** `read` keeps writers out, `write` everybody. */
 export type LockMode = 'read' | 'write'
 
-/** What one part of an attempt holds. All of it ends with one entry. */
-export interface KvHold {
-  readonly holder: KvHolder
-  readonly keys: ReadonlyMap<Key, LockMode>
-  /** Where nothing may be written: what was found there, and what was not, is to stay so. */
-  readonly ranges: readonly KeyRange[]
-}
-
 /** A part that was prepared, as the decision to commit names it. */
 export interface KvPreparedPart {
   readonly part: number

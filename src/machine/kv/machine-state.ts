@@ -10,8 +10,8 @@
  */
 import { joinWords } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
+import type { KvHold } from './hold.ts'
 import { encodeHolds, readHolds } from './lock-codec.ts'
-import type { KvHold } from './lock-types.ts'
 
 const FORMAT = 1
 const BYTES = 8

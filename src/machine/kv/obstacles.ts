@@ -1,13 +1,13 @@
 /** Which locks are in the way of what. Pure questions about a lock table, for the machine that is about to apply a command. */
-import type { Key } from '../../../shard-map/index.ts'
+import { KeyMap } from '../../base/index.ts'
 import type { FoundKey } from '../machine.ts'
 import type { LockTable, Met } from './lock-table.ts'
 import type { LockMode } from './lock-types.ts'
 import type { KvCommand, KvOperation, KvTransaction } from './types.ts'
 
 /** What a transaction does to each key that it names, found keys of ranges aside. */
-export function modesOf({ checks, operations }: KvTransaction): ReadonlyMap<Key, LockMode> {
-  const modes = new Map<Key, LockMode>()
+export function modesOf({ checks, operations }: KvTransaction): KeyMap<LockMode> {
+  const modes = new KeyMap<LockMode>()
   for (const { key } of checks) modes.set(key, 'read')
   for (const { key } of operations) modes.set(key, 'write')
   return modes

@@ -12,15 +12,16 @@ import { LIMITS } from '../../base/index.ts'
 import type { MachineData, Needs } from '../machine.ts'
 import { brokenCheck } from './checks.ts'
 import { decisionRow, decodeDecision, encodeDecision } from './decision.ts'
+import { type KvHold, newHold } from './hold.ts'
 import { holdBytes } from './lock-codec.ts'
 import { LockTable } from './lock-table.ts'
-import type { KvAttempt, KvHold, KvHolder, KvPartName } from './lock-types.ts'
+import type { KvAttempt, KvHolder, KvPartName } from './lock-types.ts'
 import { modesOf, obstacleToTransaction } from './obstacles.ts'
 import { isWelcome, KEPT_MS as OUTCOME_KEPT_MS } from './once.ts'
 import { decodeOutcome, encodeOutcome, outcomeRow } from './outcome.ts'
 import { currentRevision, withRevision } from './record.ts'
 import { forgetDue, type RecordWriter } from './record-writer.ts'
-import { decodeStaged, encodeStaged, type StagedWrite, stagedRow } from './staged.ts'
+import { decodeStaged, encodeStaged, type StagedWrite } from './staged.ts'
 import type { KvCheck, KvCommand, KvCommit, KvOperationResult, KvResult, KvTransaction } from './types.ts'
 
 /** Attempts last ten seconds. A router that names a deadline further away has a wrong idea of the time, and what is remembered for it would be kept for too long. */
@@ -61,8 +62,10 @@ export class Parts {
     this.#writer.nextRevision()
     this.locks ??= new LockTable()
     this.locks.add(hold)
-    for (const [key, written] of draft.records)
-      data.putBeside(stagedRow(key, holder), encodeStaged(stagedOf(written, before)))
+    for (const { key, row } of hold.written) {
+      const written = draft.records.get(key)
+      if (written !== undefined) data.putBeside(row, encodeStaged(stagedOf(written, before)))
+    }
     return { kind: 'prepared', number: holder.number, results }
   }
 
@@ -98,8 +101,7 @@ export class Parts {
     const hold = this.locks?.get(part)
     if (hold === undefined) return { kind: 'finished', isHeld: false, written: [] }
     const written: KvCheck[] = []
-    for (const key of writtenKeys(hold)) {
-      const row = stagedRow(key, part)
+    for (const { key, row } of hold.written) {
       const staged = data.get(row)
       if (staged === undefined) continue
       if (part.isCommitted) written.push({ key, revision: this.#write(key, staged, data) })
@@ -117,8 +119,8 @@ export class Parts {
       needs.isOfState = true
       return
     }
-    for (const key of writtenKeys(hold)) {
-      needs.keys.push(stagedRow(key, name))
+    for (const { key, row } of hold.written) {
+      needs.keys.push(row)
       needs.heads.push(key)
     }
   }
@@ -174,14 +176,7 @@ function untimely({ deadlineMs }: KvAttempt, clockMs: number): KvResult | undefi
 
 function holdOf(holder: KvHolder, transaction: KvTransaction): KvHold {
   const ranges = transaction.ranges.map(({ start, end }) => ({ start, end }))
-  return { holder, keys: modesOf(transaction), ranges }
-}
-
-/** In the order in which they get their revisions, on all replicas. */
-function writtenKeys({ keys }: KvHold): readonly Key[] {
-  const written: Key[] = []
-  for (const [key, mode] of keys) if (mode === 'write') written.push(key)
-  return written.length > 1 ? written.sort() : written
+  return newHold(holder, modesOf(transaction), ranges)
 }
 
 /** The revision is given when the transaction is finished. */

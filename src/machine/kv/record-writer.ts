@@ -1,7 +1,7 @@
 /**
  * Writes records as operations say it, and counts revisions. It decides nothing else: whether a command was routed by the shard as it is, and whether it may happen at all, is for those who call this.
  */
-import { assert, present, unreachable } from '../../base/index.ts'
+import { assert, KeyMap, present, unreachable } from '../../base/index.ts'
 import type { MachineData } from '../machine.ts'
 import { currentRevision, decodeRecord, encodeLimitedRecord, encodeRecord, recordDue } from './record.ts'
 import type { KvCondition, KvDue, KvOperation, KvOperationResult, KvResult } from './types.ts'
@@ -10,14 +10,14 @@ const ABSENT: KvOperationResult = { kind: 'get', found: false }
 const UNTOUCHED: KvOperationResult = { kind: 'touch', found: false, revision: 0 }
 
 /** The records as an atomic command sees and changes them before it is known whether it happens at all; of a deletion, the revision that it took. */
-type Staged = Map<string, Uint8Array | number>
+type Staged = KeyMap<Uint8Array | number>
 
 /** What operations would do. */
 interface Draft {
   readonly kind: 'draft'
   /** Of the last write. */
   readonly revision: number
-  readonly records: ReadonlyMap<string, Uint8Array | number>
+  readonly records: Staged
   readonly results: readonly KvOperationResult[]
   /** It happens: the lifetimes of what is replaced are over. */
   forgetDues(): void
@@ -59,7 +59,7 @@ export class RecordWriter {
   /** What all of them would leave, and nothing is written yet. */
   draft(operations: readonly KvOperation[], data: MachineData): Draft | (KvResult & { readonly kind: 'aborted' }) {
     const revisionBefore = this.revision
-    const records: Staged = new Map()
+    const records: Staged = new KeyMap()
     const view = new StagedData(records, data)
     const results: KvOperationResult[] = []
     for (let index = 0; index < operations.length; index++) {

@@ -13,6 +13,7 @@ import {
   COMMITTED_KEPT_MS,
   encodeKvCommand,
   type KvAttempt,
+  type KvCheck,
   type KvCommand,
   type KvCommit,
   type KvOperationResult,
@@ -45,7 +46,7 @@ export type Ending =
   | {
       readonly kind: 'committed'
       readonly results: readonly KvOperationResult[]
-      readonly written: Promise<ReadonlyMap<Key, number>>
+      readonly written: Promise<readonly KvCheck[]>
     }
   /** An earlier request with this idempotency key did it: results of all of its operations. */
   | { readonly kind: 'remembered'; readonly results: readonly KvOperationResult[] }
@@ -161,7 +162,7 @@ export class Attempt {
         errorValue('TIMEOUT', 'nobody could confirm in time that what was read is still so', { outcome: 'none' }),
       )
     if (!finished.isHeld) return again(ENDED)
-    return { kind: 'committed', results: [], written: Promise.resolve(new Map()) }
+    return { kind: 'committed', results: [], written: Promise.resolve([]) }
   }
 
   async #decide(home: Piece): Promise<Ending> {
@@ -211,18 +212,16 @@ export class Attempt {
   }
 
   /** Ends what is held, in whatever shards that is by now. Where it fails, the next request that meets the locks does it. `isHeld`: all of it was until now. */
-  async finish(
-    isCommitted: boolean,
-  ): Promise<{ readonly isHeld: boolean; readonly written: ReadonlyMap<Key, number> }> {
+  async finish(isCommitted: boolean): Promise<{ readonly isHeld: boolean; readonly written: readonly KvCheck[] }> {
     const parts = this.#prepared.map(({ name, piece, isHome }) =>
       finishPart(this.#context, piece.span, extended(name, { isCommitted: isCommitted && !isHome })),
     )
     let isHeld = true
-    const written = new Map<Key, number>()
+    const written: KvCheck[] = []
     for (const answers of await Promise.all(parts)) {
       for (const answer of answers) {
         isHeld &&= answer.isHeld
-        for (const { key, revision } of answer.written) written.set(key, revision)
+        written.push(...answer.written)
       }
     }
     return { isHeld, written }

@@ -1,5 +1,4 @@
 /** Commits a transaction whose keys lie in several shards: one attempt after the other, until one is not in anybody's way. */
-import type { Key } from '../../../shard-map/index.ts'
 import { LIMITS, present } from '../../base/index.ts'
 import type { KvOperationResult } from '../../machine/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
@@ -93,7 +92,8 @@ async function withRevisions(
   { results, written }: Ending & { readonly kind: 'committed' },
 ): Promise<readonly KvOperationResult[]> {
   // It has happened, and its caller need not wait for longer than he wants to.
-  const revisions = (await unlessLate(context, written, deadlineMs)) ?? new Map<Key, number>()
+  const heard = (await unlessLate(context, written, deadlineMs)) ?? []
+  const revisions = new Map(heard.map(({ key, revision }) => [key, revision]))
   // What lies ready for a key becomes one record, so of several writes only the last has a revision.
   const lastOf = new Map(transaction.operations.map(({ key }, position) => [key, position]))
   return results.map((result, position) => {

@@ -1,0 +1,155 @@
+/**
+ * A hash table for the keys of the database, where every write passes through. A `Map` costs too much there: it reads each key again when it grows and each key
+ * of a bucket when it looks one up, which are cache misses, and in Node 26 it also enters every key into V8's global string table. This one keeps the hashes in one
+ * typed array (open addressing, linear probing) and looks at a key only when its hash matches.
+ *
+ * Entries are in the order of insertion, except that a delete moves the last one into the gap. So the order never depends on hashes, and simulations repeat.
+ */
+
+/** Drawn for each process, so that clients cannot choose keys that collide. */
+const SEED = crypto.getRandomValues(new Int32Array(1))[0] as number
+/** Up to so many keys are compared one by one: most transactions have no more in a shard. */
+const UNHASHED_MAX = 4
+const SLOTS_MIN = 32
+const ABSENT = -1
+
+// A key is usually looked up in several tables in a row.
+let lastKey = ''
+let lastHash = computeHash(lastKey)
+
+export class KeyMap<Value> implements Iterable<[string, Value]> {
+  readonly #keys: string[] = []
+  readonly #values: Value[] = []
+  /** No copies: they change with the map. The value of a key is at the same position. */
+  readonly keys: readonly string[] = this.#keys
+  readonly values: readonly Value[] = this.#values
+  /** Two numbers a slot: the hash, and the entry's position plus one (0: empty). Invariant: a power of two of slots, at most half of them used. */
+  #slots: Int32Array | undefined
+
+  constructor(entries?: Iterable<readonly [string, Value]>) {
+    if (entries !== undefined) for (const [key, value] of entries) this.set(key, value)
+  }
+
+  get size(): number {
+    return this.#keys.length
+  }
+
+  *[Symbol.iterator](): Iterator<[string, Value]> {
+    for (const [position, key] of this.#keys.entries()) yield [key, this.#values[position] as Value]
+  }
+
+  get(key: string): Value | undefined {
+    const slots = this.#slots
+    const position = slots === undefined ? this.#keys.indexOf(key) : positionAt(slots, this.#find(slots, key))
+    return position === ABSENT ? undefined : this.#values[position]
+  }
+
+  /** Returns the value that the key had. */
+  set(key: string, value: Value): Value | undefined {
+    const slots = this.#slots
+    const slot = slots === undefined ? 0 : this.#find(slots, key)
+    const position = slots === undefined ? this.#keys.indexOf(key) : positionAt(slots, slot)
+    if (position !== ABSENT) {
+      const previous = this.#values[position]
+      this.#values[position] = value
+      return previous
+    }
+    const size = this.#keys.push(key)
+    this.#values.push(value)
+    if (slots !== undefined) {
+      slots[slot] = hashOf(key)
+      slots[slot + 1] = size
+      if (4 * size > slots.length) this.#slots = doubled(slots)
+    } else if (size > UNHASHED_MAX) this.#slots = slotsOf(this.#keys)
+    return undefined
+  }
+
+  /** Returns the value that the key had. */
+  delete(key: string): Value | undefined {
+    const slots = this.#slots
+    const slot = slots === undefined ? 0 : this.#find(slots, key)
+    const position = slots === undefined ? this.#keys.indexOf(key) : positionAt(slots, slot)
+    if (position === ABSENT) return undefined
+    const previous = this.#values[position]
+    const last = this.#keys.length - 1
+    const moved = this.#keys[last] as string
+    if (slots !== undefined) {
+      if (position !== last) slots[this.#find(slots, moved) + 1] = position + 1
+      vacate(slots, slot)
+    }
+    this.#keys[position] = moved
+    this.#values[position] = this.#values[last] as Value
+    this.#keys.pop()
+    this.#values.pop()
+    return previous
+  }
+
+  /** The slot that has the key, or the empty one where it would go. */
+  #find(slots: Int32Array, key: string): number {
+    const hash = hashOf(key)
+    const mask = slots.length - 2
+    for (let slot = hash & mask; ; slot = (slot + 2) & mask) {
+      const position = positionAt(slots, slot)
+      if (position === ABSENT || (slots[slot] === hash && this.#keys[position] === key)) return slot
+    }
+  }
+}
+
+function positionAt(slots: Int32Array, slot: number): number {
+  return (slots[slot + 1] as number) - 1
+}
+
+function slotsOf(keys: readonly string[]): Int32Array {
+  const slots = new Int32Array(2 * SLOTS_MIN)
+  for (const [position, key] of keys.entries()) occupy(slots, hashOf(key), position)
+  return slots
+}
+
+function doubled(slots: Int32Array): Int32Array {
+  const larger = new Int32Array(2 * slots.length)
+  for (let slot = 0; slot < slots.length; slot += 2) {
+    const position = positionAt(slots, slot)
+    if (position !== ABSENT) occupy(larger, slots[slot] as number, position)
+  }
+  return larger
+}
+
+function occupy(slots: Int32Array, hash: number, position: number): void {
+  const mask = slots.length - 2
+  let slot = hash & mask
+  while (positionAt(slots, slot) !== ABSENT) slot = (slot + 2) & mask
+  slots[slot] = hash
+  slots[slot + 1] = position + 1
+}
+
+/** Empties a slot without a tombstone: later entries of the run move up where a search for them would otherwise end at the gap. */
+function vacate(slots: Int32Array, vacated: number): void {
+  const mask = slots.length - 2
+  let gap = vacated
+  for (let slot = (gap + 2) & mask; positionAt(slots, slot) !== ABSENT; slot = (slot + 2) & mask) {
+    const hash = slots[slot] as number
+    if (((slot - (hash & mask)) & mask) < ((slot - gap) & mask)) continue
+    slots[gap] = hash
+    slots[gap + 1] = slots[slot + 1] as number
+    gap = slot
+  }
+  slots[gap + 1] = 0
+}
+
+function hashOf(key: string): number {
+  if (key !== lastKey) {
+    lastKey = key
+    lastHash = computeHash(key)
+  }
+  return lastHash
+}
+
+/** 30 bits, which V8 holds without allocating. */
+function computeHash(key: string): number {
+  let hash = SEED
+  for (let i = 0; i < key.length; i++) {
+    hash = Math.imul(hash ^ key.charCodeAt(i), 0x7feb352d)
+    hash ^= hash >>> 15
+  }
+  return Math.imul(hash ^ key.length, 0x846ca68b) >>> 2
+}
