@@ -3,13 +3,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isSideRow, kindOfSideRow, SeededRandom, SIDE_ROW_STAGED } from '../../src/base/index.ts'
 import {
+  decodeKvCommand,
   encodeKvCommand,
   type KvCheck,
   type KvResult,
   type KvTransaction,
   type KvWrite,
 } from '../../src/machine/index.ts'
-import { FlotillaError } from '../../src/protocol/index.ts'
+import { errorValue, FlotillaError } from '../../src/protocol/index.ts'
 import { ShardRest } from '../../src/store/replica/shard-rest.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../store/cluster.ts'
@@ -141,6 +142,40 @@ test('the winner of a contested key is answered when its parts are finished, whe
     assert.deepEqual(results[1], { kind: 'put', revision: (await read(cluster, 'x')).check.revision })
   })
 })
+
+/** The next decision to commit is answered as if its answer had been lost, after the shard has taken it or without that. */
+function loseAnswerToDecision(cluster: TestCluster, isTaken: boolean): { count: number } {
+  const lost = { count: 0 }
+  const silence = { kind: 'error', error: errorValue('TIMEOUT', 'no answer', { outcome: 'unknown' }) } as const
+  for (const store of cluster.runningStores()) {
+    const submit = store.submit.bind(store)
+    store.submit = (call) => {
+      const { request } = call
+      const command = request.kind === 'write' ? decodeKvCommand(request.command) : undefined
+      const isLeader = request.kind === 'write' && store.replicas.get(request.shard)?.isLeader === true
+      if (lost.count > 0 || !isLeader || command?.kind !== 'decide' || command.commit === undefined) return submit(call)
+      lost.count++
+      if (isTaken) store.request(request, 5_000, () => call.answer(silence))
+      else call.answer(silence)
+    }
+  }
+  return lost
+}
+
+for (const isTaken of [true, false]) {
+  test(`a decision without an answer is asked about, and the transaction happens once and whole: ${isTaken ? 'it was taken' : 'it never arrived'}`, async () => {
+    await TestCluster.with(OPTIONS, async (cluster) => {
+      const { router } = cluster
+      await router.commit(writing(put('a', '1'), put('x', '1')), {})
+      const checks = await Promise.all(['a', 'x'].map(async (key) => (await read(cluster, key)).check))
+      const lost = loseAnswerToDecision(cluster, isTaken)
+      await router.commit({ checks, ranges: [], operations: [put('a', '2'), put('x', '2')] }, {})
+      assert.equal(lost.count, 1)
+      assert.deepEqual(await values(cluster, ['a', 'x']), ['2', '2'])
+      await settled(cluster)
+    })
+  })
+}
 
 test('what several shards hold can be read as of one moment', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
