@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
 import {
+  catchesInResults,
   evidenceOf,
   fails,
   formatVerdict,
@@ -148,4 +149,28 @@ test('the table says who caught what, and names survivors', () => {
   assert(table.includes(`| core | ${first.id} | ${first.breaks} | seed 3 | - |`), table)
   assert(table.includes('test/raft/x.test.ts |'))
   assert(table.includes(`- ${second.id}: `))
+  const read = catchesInResults(`| figure | value |\n\n${table}`)
+  assert.deepEqual(
+    [first, second, third].map(({ id }) => read.get(id)),
+    [
+      { simulation: 'seed 3', tests: undefined },
+      { simulation: undefined, tests: undefined },
+      { simulation: undefined, tests: 'test/raft/x.test.ts' },
+    ],
+  )
+})
+
+test('the table keeps rows of an earlier hunt apart, and counts the bugs that nobody has hunted', () => {
+  const mutants = MUTANTS.slice(0, 4)
+  const [first, second] = mutants
+  assert(first !== undefined && second !== undefined)
+  const caught = { simulation: undefined, tests: 'test/raft/x.test.ts' }
+  const earlier = new Map([first, second].map(({ id }) => [id, { simulation: 'seed 3', tests: undefined }]))
+  const table = resultsTable(mutants, new Map([[first.id, { id: first.id, ...caught }]]), earlier)
+  assert.match(
+    table,
+    /^1 of 1 planted .* Of the other 3 in the list, 1 have the row of an earlier hunt, and 2 have none\.\n/,
+  )
+  assert(table.includes(`| ${first.breaks} | - | test/raft/x.test.ts | last |`), table)
+  assert(table.includes(`| ${second.breaks} | seed 3 | - | earlier |`), table)
 })

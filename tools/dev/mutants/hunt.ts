@@ -48,6 +48,10 @@ export interface Costs {
 
 const SEED_SECONDS_MAX = 60
 const FILE_MS_MAX = 120_000
+/** What two or three seeds of the simulator take. */
+const QUICK_MS_MAX = 15_000
+/** Of a file that nobody has timed yet: more than most take. */
+const UNKNOWN_MS = 2_000
 const SIMULATOR = 'tools/dev/sim/main.ts'
 /** No test file has such a name. */
 const TIME_IS_OVER = 'time is over'
@@ -60,8 +64,8 @@ export async function huntWithBoth(scene: Scene, files: readonly string[], limit
 }
 
 /**
- * Asks who is likeliest first, and stops at the first who notices: test files that name the module with the bug, the simulator, the other test files. Within
- * each, the cheapest comes first.
+ * Asks who is likeliest first, and stops at the first who notices: test files that name the module with the bug, those that are not known to be slow, the
+ * simulator, the slow ones. Within each, the cheapest comes first.
  */
 export async function huntLikeliestFirst(
   scene: Scene,
@@ -73,11 +77,13 @@ export async function huntLikeliestFirst(
     readFileSync(path.join(scene.directory, file), 'utf8').includes(path.posix.basename(module))
   const ordered = byCost(files, scene.costs)
   const near = ordered.filter(isNear)
-  const early = await huntWithTests(scene, near, limits)
+  const quick = ordered.filter((file) => !near.includes(file) && costOf(file, scene.costs) <= QUICK_MS_MAX)
+  const first = [...near, ...quick]
+  const early = await huntWithTests(scene, first, limits)
   if (early !== undefined && early !== TIME_IS_OVER) return { simulation: undefined, tests: early }
   const simulation = await huntWithSimulation(scene, limits)
   if (simulation !== undefined) return { simulation, tests: undefined }
-  const others = ordered.filter((file) => !near.includes(file))
+  const others = ordered.filter((file) => !first.includes(file))
   const tests = await huntWithTests(scene, others, limits)
   return tests === TIME_IS_OVER ? { simulation, tests: undefined, isCutShort: true } : { simulation, tests }
 }
@@ -135,7 +141,8 @@ export async function fails(directory: string, file: string): Promise<{ isFailin
   let spentMs = 0
   let failures = 0
   while (failures < 2) {
-    const result = await runChild(['--import', 'tsx', '--test', file], directory, FILE_MS_MAX)
+    // A test that fails may leave a store open, which would keep its process alive until the limit.
+    const result = await runChild(['--import', 'tsx', '--test', '--test-force-exit', file], directory, FILE_MS_MAX)
     spentMs += result.spentMs
     if (result.kind === 'passed') return { isFailing: false, spentMs: result.spentMs }
     // Nothing uses up so much processor time by chance.
@@ -157,7 +164,11 @@ export function testFiles(directory: string, test: string): string[] {
 }
 
 function byCost(files: readonly string[], costs: Costs): string[] {
-  return [...files].sort((one, other) => (costs.get(one) ?? 0) - (costs.get(other) ?? 0))
+  return [...files].sort((one, other) => costOf(one, costs) - costOf(other, costs))
+}
+
+function costOf(file: string, costs: Costs): number {
+  return costs.get(file) ?? UNKNOWN_MS
 }
 
 /** The sentence of a failed simulation that says most. */

@@ -4,5 +4,5 @@ export { fails, type HuntLimits, huntAgain, huntWithTests, type Scene } from './
 export { evidenceOf, formatVerdict, KeptVerdicts, parseVerdicts, type Verdict } from './kept.ts'
 export { MUTANTS } from './list.ts'
 export { AREA_TESTS, type Area, type Mutant } from './mutant.ts'
-export { resultsTable, summary } from './report.ts'
+export { catchesInResults, resultsTable, summary } from './report.ts'
 export { placesOf, plant, Workshop } from './workshop.ts'

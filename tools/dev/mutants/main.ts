@@ -18,7 +18,7 @@ import {
 import { evidenceOf, KeptVerdicts, type Verdict } from './kept.ts'
 import { MUTANTS } from './list.ts'
 import { AREA_TESTS, type Mutant } from './mutant.ts'
-import { describeVerdict, resultsTable, summary } from './report.ts'
+import { catchesInResults, describeVerdict, resultsTable, summary } from './report.ts'
 import { SoundCopy } from './sound.ts'
 import { Workshop } from './workshop.ts'
 
@@ -29,11 +29,11 @@ const HELP = `Usage: npm run mutants -- [options]
   --seeds N         simulated seeds per bug, from 1 (24)
   --ticks T         how long faults go on in each, in ticks of 50 virtual ms (600)
   --budget S        seconds of processor time per bug for the simulator, four times as many for the tests (150)
-  --fast            ask who noticed last time, then tests of the very module, and stop at the first who notices
+  --fast            ask who noticed last time (here, or by test/sim/RESULTS.md), then quick tests, and stop at the first who notices
   --resume          skip bugs whose kept verdict stands: nothing that it rests on has changed
   --at-most N       hunt so many bugs and end; --resume goes on after them
   --keep FILE       append each verdict to this file (.artifacts/mutants.jsonl)
-  --results         write the table into test/sim/RESULTS.md, of all verdicts that stand
+  --results         write the table into test/sim/RESULTS.md, of all verdicts that stand; other rows stay, marked as earlier
 
 A run may be stopped (SIGSTOP) or ended at any time: what was judged is kept.
 Exit codes: 0 every bug was caught or is known to survive, 1 one was not, 2 usage.`
@@ -45,7 +45,7 @@ const EXIT_INTERRUPTED = 130
 const HEADING = '## Mutation proof'
 const COMMAND = 'npm run mutants -- --results'
 const FAST_MEANS =
-  'It stops at the first who notices, who noticed last time and tests of the very module first: an empty column says that nobody was asked there any more, not that nobody would have noticed.'
+  'It stops at the first who notices, who noticed last time and quick tests first: an empty column says that nobody was asked there any more, not that nobody would have noticed.'
 
 class UsageError extends Error {}
 
@@ -101,7 +101,8 @@ async function main(words: readonly string[]): Promise<number> {
     const left = values.resume ? chosen.filter((mutant) => !kept.stands(mutant, sources)) : [...chosen]
     console.log(`${chosen.length - left.length} of ${chosen.length} verdicts stand`)
     const queue = values['at-most'] === undefined ? left : left.slice(0, whole('at-most', values['at-most']))
-    const judge = () => judgeQueue(queue, { kept, sound, limits, isFast: values.fast })
+    const published = catchesInResults(readResults())
+    const judge = () => judgeQueue(queue, { kept, published, sound, limits, isFast: values.fast })
     await Promise.all(Array.from({ length: Math.min(whole('jobs', values.jobs), queue.length) }, judge))
     const standing = new Map<string, Verdict>()
     for (const mutant of MUTANTS) {
@@ -109,7 +110,7 @@ async function main(words: readonly string[]): Promise<number> {
       if (verdict !== undefined && kept.stands(mutant, sources)) standing.set(mutant.id, verdict)
     }
     console.log(summary(chosen, standing))
-    if (values.results) writeResults(resultsTable(MUTANTS, standing), values.fast)
+    if (values.results) writeResults(resultsTable(MUTANTS, standing, published), values.fast)
     return chosen.some((mutant) => isLost(mutant, standing.get(mutant.id))) ? 1 : 0
   } finally {
     sources.close()
@@ -118,13 +119,15 @@ async function main(words: readonly string[]): Promise<number> {
 
 interface Inquiry {
   readonly kept: KeptVerdicts
+  /** Hints where nothing is kept. */
+  readonly published: ReadonlyMap<string, Catches>
   readonly sound: SoundSources
   readonly limits: HuntLimits
   readonly isFast: boolean
 }
 
 /** Takes bugs from the queue until it is empty, in a copy of its own. */
-async function judgeQueue(queue: Mutant[], { kept, sound, limits, isFast }: Inquiry): Promise<void> {
+async function judgeQueue(queue: Mutant[], { kept, published, sound, limits, isFast }: Inquiry): Promise<void> {
   const workshop = new Workshop(ROOT)
   try {
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
@@ -132,7 +135,7 @@ async function judgeQueue(queue: Mutant[], { kept, sound, limits, isFast }: Inqu
       const { id, area } = mutant
       const scene = { directory, sound, costs: kept }
       const files = [...new Set(AREA_TESTS[area].flatMap((test) => testFiles(directory, test)))]
-      const known = kept.verdict(id)
+      const known = kept.verdict(id) ?? published.get(id)
       const catches = await workshop.with(mutant, async (): Promise<Catches> => {
         if (!isFast) return huntWithBoth(scene, files, limits)
         const again = known === undefined ? undefined : await huntAgain(scene, known, limits)
@@ -157,10 +160,15 @@ function isLost({ survives }: Mutant, verdict: Verdict | undefined): boolean {
   return survives === undefined && verdict?.simulation === undefined && verdict?.tests === undefined
 }
 
+function readResults(): string {
+  const file = path.join(ROOT, RESULTS)
+  return existsSync(file) ? readFileSync(file, 'utf8') : '# What the simulator found\n'
+}
+
 /** Replaces the section in the results, or adds it. */
 function writeResults(table: string, isFast: boolean): void {
   const file = path.join(ROOT, RESULTS)
-  const text = existsSync(file) ? readFileSync(file, 'utf8') : '# What the simulator found\n'
+  const text = readResults()
   const made = isFast ? `\`${COMMAND} --fast\`. ${FAST_MEANS}` : `\`${COMMAND}\`.`
   const section = `${HEADING}\n\nMade by ${made}\n\n${table}\n`
   const at = text.indexOf(HEADING)

@@ -1,7 +1,9 @@
 /** What a hunt found, as words and as the table of `test/sim/RESULTS.md`. */
-import type { Catch } from './hunt.ts'
+import type { Catch, Catches } from './hunt.ts'
 import type { Verdict } from './kept.ts'
 import type { Mutant } from './mutant.ts'
+
+const COLUMNS = ['area', 'planted bug', 'breaks', 'simulator', 'tests', 'hunt']
 
 export function describeVerdict(mutant: Mutant, { simulation, tests }: Verdict): string {
   const isCaught = simulation !== undefined || tests !== undefined
@@ -21,12 +23,20 @@ export function summary(mutants: readonly Mutant[], verdicts: ReadonlyMap<string
   )
 }
 
-/** The section of the results, without its heading. */
-export function resultsTable(mutants: readonly Mutant[], verdicts: ReadonlyMap<string, Verdict>): string {
+/** The section of the results, without its heading. `earlier`: the rows of the table before, which stay for bugs without a verdict that stands. */
+export function resultsTable(
+  mutants: readonly Mutant[],
+  verdicts: ReadonlyMap<string, Verdict>,
+  earlier: ReadonlyMap<string, Catches> = new Map(),
+): string {
+  const unjudged = mutants.filter(({ id }) => !verdicts.has(id))
+  const older = unjudged.filter(({ id }) => earlier.has(id)).length
+  const rest = ` Of the other ${unjudged.length} in the list, ${older} have the row of an earlier hunt, and ${unjudged.length - older} have none.`
   const rows = mutants.map((mutant) => {
-    const verdict = verdicts.get(mutant.id)
+    const verdict = verdicts.get(mutant.id) ?? earlier.get(mutant.id)
     if (verdict === undefined) return undefined
-    const cells = [mutant.area, mutant.id, mutant.breaks, seedOf(verdict.simulation), verdict.tests ?? '-']
+    const hunt = verdicts.has(mutant.id) ? 'last' : 'earlier'
+    const cells = [mutant.area, mutant.id, mutant.breaks, seedOf(verdict.simulation), verdict.tests ?? '-', hunt]
     return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`
   })
   const survivors = mutants.filter(({ id }) => {
@@ -34,16 +44,30 @@ export function resultsTable(mutants: readonly Mutant[], verdicts: ReadonlyMap<s
     return verdict !== undefined && verdict.simulation === undefined && verdict.tests === undefined
   })
   return [
-    `${summary(mutants, verdicts)}.`,
+    `${summary(mutants, verdicts)}.${unjudged.length === 0 ? '' : rest}`,
     '',
-    '| area | planted bug | breaks | simulator | tests |',
-    '|---|---|---|---|---|',
+    `| ${COLUMNS.join(' | ')} |`,
+    `|${'---|'.repeat(COLUMNS.length)}`,
     ...rows.filter((row) => row !== undefined),
     '',
     survivors.length === 0 ? 'Nobody survived.' : 'Survivors, and why:',
     '',
     ...survivors.map(({ id, survives }) => `- ${id}: ${survives ?? 'not known yet'}`),
   ].join('\n')
+}
+
+/** Who caught which bug, by the rows that `resultsTable` wrote. A fresh clone has no other record of that. */
+export function catchesInResults(text: string): ReadonlyMap<string, Catches> {
+  const caught = (cell: string | undefined): Catch => (cell === '-' ? undefined : cell)
+  const rows = text.split('\n').flatMap((line) => (line.startsWith('| ') ? [line.slice(2, -2).split(' | ')] : []))
+  return new Map(
+    rows
+      .filter((cells) => cells.length === COLUMNS.length)
+      .map(([, id = '', , simulation, tests]) => [
+        id.replaceAll('\\|', '|'),
+        { simulation: caught(simulation), tests: caught(tests) },
+      ]),
+  )
 }
 
 function seedOf(caught: Catch): string {
