@@ -23,12 +23,16 @@ export interface Draining {
   readonly connections: Pick<Server, 'closeIdleConnections' | 'closeAllConnections'>
   readonly clock: Clock
   readonly limits: GatewayLimits
+  /** Ends the streams. From then on, every answer must say that its connection ends. */
+  readonly sendClientsAway: () => void
 }
 
-/** Resolves when no connection is left, after `drainMsMax` at the latest. From before it begins, every answer must say that its connection ends. */
-export async function drain({ server, set, connections, clock, limits }: Draining): Promise<void> {
+/** Resolves when no connection is left, after `drainMsMax` at the latest. */
+export async function drain({ server, set, connections, clock, limits, sendClientsAway }: Draining): Promise<void> {
   await takeBacklog(server, clock)
   const ended = stopListening(server)
+  // Not earlier: a client that is sent away connects again at once, and the system resets a connection that it establishes just before the server stops listening.
+  sendClientsAway()
   const impatience = clock.after(limits.drainMsMax, () => connections.closeAllConnections())
   await Promise.race([ended, silence(set, clock, limits)])
   connections.closeIdleConnections()

@@ -143,11 +143,13 @@ class RunningGateway implements Gateway {
   }
 
   async #close(): Promise<void> {
-    this.#draining = true
     const { clock, events, limits } = this.#services
     events.emit({ type: 'gateway_draining', data: { inflight: this.#set.size } })
-    for (const end of [...this.#services.drains]) end()
-    await drain({ server: this.#server, set: this.#set, connections: this.#fastPath, clock, limits })
+    const sendClientsAway = (): void => {
+      this.#draining = true
+      for (const end of [...this.#services.drains]) end()
+    }
+    await drain({ server: this.#server, set: this.#set, connections: this.#fastPath, clock, limits, sendClientsAway })
     this.#set.stop()
     events.emit({ type: 'gateway_closed' })
   }

@@ -59,6 +59,31 @@ test('close takes no new connections, serves what comes on the open ones, and cl
   await closed
 })
 
+test('whoever is told that its connection ends finds nobody listening, so that it is refused and not reset', async (t) => {
+  // Every turn seems long, as on a busy machine: the gateway goes on listening for as many turns as it may.
+  let aheadMs = 0
+  const clock: Clock = {
+    ...realClock,
+    nowMs: () => realClock.nowMs() + aheadMs,
+    soon(run) {
+      aheadMs += 2
+      realClock.soon(run)
+    },
+  }
+  const h = await startHarness(t, { clock })
+  const kept = await h.connect()
+  const ask = (): Promise<string> =>
+    new Promise((resolve) => {
+      kept.once('data', (data) => resolve(data.toString('latin1')))
+      kept.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n')
+    })
+  await ask()
+  const closed = h.gateway.close()
+  while (!(await ask()).includes('\r\nConnection: close\r\n'));
+  await assert.rejects(h.ask('/livez'), { code: 'ECONNREFUSED' })
+  await closed
+})
+
 test('close does not wait longer than it may', async (t) => {
   const h = await startHarness(t, { limits: { drainMsMax: 100 } })
   h.router.before = () => new Promise(() => {})
