@@ -149,6 +149,7 @@ export class Store implements RequestContext {
       founders: options.placementShard.replicas.map(({ store }) => store),
       mergedInto: (shard) => this.mergedInto(shard),
       refresh: (replica) => this.loop.stale.ask(replica),
+      supportedMs: () => this.loop.liveness.answeredMs,
       checkQuorum: options.raft.checkQuorum,
     })
   }

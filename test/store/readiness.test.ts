@@ -178,7 +178,9 @@ const FOLLOWS = { leaderStore: 's2' as string | undefined, isLeader: false, asOf
 /** A store of three that holds one replica; nobody but the test answers it. */
 function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLLOWS> = {}) {
   const clock = virtualClock()
-  const transport = { state: 'open' as Transport['state'], request: () => {}, flush: () => {} }
+  const support = { answeredMs: Number.NEGATIVE_INFINITY }
+  const asked: string[] = []
+  const transport = { state: 'open' as Transport['state'], request: (to: string) => asked.push(to), flush: () => {} }
   const replica = { ...FOLLOWS, ...first }
   const seen = {
     get leaderStore() {
@@ -207,6 +209,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
     founders: ['s1', 's2', 's3'],
     mergedInto: () => undefined,
     refresh: () => {},
+    supportedMs: () => support.answeredMs,
     checkQuorum: true,
     ...given,
   })
@@ -219,7 +222,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
     }
     return readiness.reasons()
   }
-  return { readiness, replica, transport, pass }
+  return { readiness, replica, transport, pass, clock, support, asked }
 }
 
 const NEVER = Number.NEGATIVE_INFINITY
@@ -263,4 +266,17 @@ test('without the broker a store is not ready, unless it leads all the same; a m
   replica.isLeader = false
   transport.state = 'open'
   assert.deepEqual(pass(1, true), [])
+})
+
+test('the silence of a leader that is cut off counts from the last answer, not from when it steps down', () => {
+  const { replica, pass, clock, support, asked } = alone({}, { isLeader: true })
+  for (let second = 0; second < 10; second++) {
+    pass(1, false)
+    support.answeredMs = clock.nowMs()
+  }
+  assert.deepEqual(asked, [], 'a store that is supported need not ask who hears it')
+  assert.deepEqual(pass(3, false), [])
+  replica.isLeader = false
+  assert.deepEqual(pass(2, false), [], 'that it no longer leads is no reason by itself')
+  assert.deepEqual(pass(0.05, false), ['no other store has answered for 5 s'])
 })

@@ -78,6 +78,7 @@ export class StoreLiveness {
   /** When they were found, by the number of groups. */
   #groups = 0
   #havePeersChanged = false
+  #answeredMs = Number.NEGATIVE_INFINITY
 
   constructor(options: LivenessOptions) {
     this.#options = options
@@ -214,6 +215,11 @@ export class StoreLiveness {
 
   // ---- support between stores ----------------------------------------------------------------------------------------
 
+  /** When another store last answered a request for support. */
+  get answeredMs(): number {
+    return this.#answeredMs
+  }
+
   #ask(nowMs: number): void {
     this.#askedMs = nowMs
     this.#hasNews = false
@@ -278,6 +284,7 @@ export class StoreLiveness {
   #answered(from: StoreId, answer: SupportAnswer): void {
     const series = this.#table.seriesOf(from)
     if (!this.#table.answered(from, answer)) return
+    this.#answeredMs = this.#options.clock.nowMs()
     if (series === undefined) this.#returned(from)
     else if (series !== answer.series) this.#unwatchAll(from)
     this.#endings.answered(from, answer.id)

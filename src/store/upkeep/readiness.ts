@@ -32,6 +32,8 @@ export interface ReadinessOptions {
   readonly mergedInto: (shard: number) => number | undefined
   /** Lets the replica ask its leader what is committed; `Freshness` has the answer. */
   readonly refresh: (replica: Replica) => void
+  /** When another store last answered a request for support. */
+  readonly supportedMs: () => number
   /** Whether a leader that is heard by no quorum steps down. */
   readonly checkQuorum: boolean
 }
@@ -58,7 +60,7 @@ const NO_SHARD = 0
 export class Readiness {
   readonly #options: ReadinessOptions
   #timer: Timer | undefined
-  /** When another store was last known to hear this one. */
+  /** When another store last answered a heartbeat or a question. */
   #heardMs: number
   #disconnectedSinceMs: number | undefined
   #askedMs = Number.NEGATIVE_INFINITY
@@ -130,8 +132,7 @@ export class Readiness {
     const nowMs = clock.nowMs()
     if (transport.state === 'open') this.#disconnectedSinceMs = undefined
     else this.#disconnectedSinceMs ??= nowMs
-    if (this.#leads((voters) => voters > 1)) this.#heardMs = nowMs
-    else if (nowMs >= Math.max(this.#heardMs + ASK_AFTER_MS, this.#askedMs + LOOK_MS)) this.#askOthers(nowMs)
+    if (this.#silentMs(nowMs) >= ASK_AFTER_MS && nowMs >= this.#askedMs + LOOK_MS) this.#askOthers(nowMs)
     if (!this.#isCaughtUp) this.#catchUp(nowMs)
     const eagerMs = Math.min(LOOK_MS, EAGER_LOOK_MS + this.#awaitedLately * AWAITED_LOOK_MS)
     this.#timer = clock.after(this.#isCaughtUp ? untilBeat(clock, LOOK_MS) : eagerMs, () => this.#look())
@@ -186,20 +187,23 @@ export class Readiness {
   /** No store hears this one, and it leads no group that it can serve alone. It cannot tell whether the others go on without it or are down. */
   #whyCutOff(nowMs: number): string | undefined {
     const { transport } = this.#options
-    if (this.#others().length === 0 || this.#leads(() => true)) return undefined
+    if (this.#others().length === 0 || this.#leads()) return undefined
     const disconnectedMs = nowMs - (this.#disconnectedSinceMs ?? nowMs)
     if (transport.state !== 'open' && disconnectedMs > DISCONNECTED_MS_MAX)
       return `there has been no connection to the broker for ${Math.round(disconnectedMs / 1000)} s`
-    const silentMs = nowMs - this.#heardMs
+    const silentMs = this.#silentMs(nowMs)
     if (silentMs <= SILENCE_MS_MAX) return undefined
     return `no other store has answered for ${Math.round(silentMs / 1000)} s`
   }
 
-  #leads(holds: (voters: number) => boolean): boolean {
-    for (const { isLeader, membership } of this.#options.replicas.values()) {
-      const voters = membership.voters.length
-      if (isLeader && (voters === 1 || this.#options.checkQuorum) && holds(voters)) return true
-    }
+  /** Only answers count. That this store leads proves nothing about the last seconds: a leader that is cut off takes them to step down. */
+  #silentMs(nowMs: number): number {
+    return nowMs - Math.max(this.#heardMs, this.#options.supportedMs())
+  }
+
+  #leads(): boolean {
+    for (const { isLeader, membership } of this.#options.replicas.values())
+      if (isLeader && (membership.voters.length === 1 || this.#options.checkQuorum)) return true
     return false
   }
 
