@@ -147,6 +147,8 @@ test('a state of before there was a history of settings is taken', () => {
 test('the saved state brings back the machine, and the same history gives the same bytes', () => {
   const step: fc.Arbitrary<PlacementCommand> = fc.oneof(
     fc.record({ kind: fc.constant('allocate-ids' as const), count: fc.integer({ min: 1, max: 9 }) }),
+    fc.record({ kind: fc.constant('note-time' as const), ms: fc.nat() }),
+    fc.nat().map((untilMs): PlacementCommand => ({ kind: 'pause-scheduler', scheduler: 'merge', untilMs })),
     fc.record({
       kind: fc.constant('configure' as const),
       settings: fc.array(
@@ -174,6 +176,8 @@ test('the saved state brings back the machine, and the same history gives the sa
           assert.ok(restored instanceof PlacementMachine)
           restarted = restored
         }
+        // As a store does after each turn. The other machine saves only once, so it has no old bytes to give by mistake.
+        restarted.save()
         assert.deepEqual(run(restarted, command), run(steady, command))
       }
       assert.deepEqual(Buffer.from(restarted.save()), Buffer.from(steady.save()))

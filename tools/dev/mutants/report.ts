@@ -50,7 +50,7 @@ export function resultsTable(
     `|${'---|'.repeat(COLUMNS.length)}`,
     ...rows.filter((row) => row !== undefined),
     '',
-    survivors.length === 0 ? 'Nobody survived.' : 'Survivors, and why:',
+    survivors.length === 0 ? 'None survived the last hunt.' : 'Survivors of the last hunt, and why:',
     '',
     ...survivors.map(({ id, survives }) => `- ${id}: ${survives ?? 'not known yet'}`),
   ].join('\n')
