@@ -1,4 +1,7 @@
-/** However a store is started, Node writes its files on more threads than the usual four, of which a compaction holds one. Linux tells what a process really has. */
+/**
+ * What has to be settled before the program runs. However a store is started, Node writes its files on more threads than the usual four, of which a compaction holds one
+ * (Linux tells what a process really has), and V8 does not shrink its heap.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -23,6 +26,7 @@ const skip = process.platform === 'linux' ? false : 'only Linux tells of the thr
 async function startStore(
   t: TestContext,
   environment: Readonly<Record<string, string | undefined>>,
+  nodeFlags: readonly string[] = [],
 ): Promise<ManagedProcess> {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-threads-'))
   const address = `127.0.0.1:${await freePort()}`
@@ -34,7 +38,7 @@ async function startStore(
     'gateway.listen': address,
   }
   const words = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
-  const store = new ManagedProcess('s1', [process.execPath, PROGRAM, 'start', ...words], environment)
+  const store = new ManagedProcess('s1', [process.execPath, ...nodeFlags, PROGRAM, 'start', ...words], environment)
   t.after(async () => {
     await store.kill()
     rmSync(directory, { recursive: true, force: true })
@@ -63,3 +67,18 @@ test('a store has enough threads for its files, or says what it needs', { skip }
   assert.doesNotMatch(told.output(), WARNING)
   assert.equal(threadNames(told.pid).length - threadNames(bare.pid).length, THREADS - 4)
 })
+
+const onNode20 = { skip: isNamed ? 'from Node 22 on a store turns the memory reducer off while it runs' : false }
+
+test(
+  'on Node 20 the memory reducer of a store never looks at the heap, unless it is asked for',
+  onNode20,
+  async (t) => {
+    // Left to these flags it would look, and say so, while the program is still being loaded.
+    const eager = ['--trace-gc-verbose', '--gc-memory-reducer-start-delay-ms=1']
+    const asked = await startStore(t, {}, [...eager, '--memory-reducer'])
+    assert.ok(asked.lines.some((line) => line.includes('Memory reducer')))
+    const store = await startStore(t, {}, eager)
+    assert.ok(!store.lines.some((line) => line.includes('Memory reducer')))
+  },
+)

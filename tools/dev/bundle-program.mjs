@@ -44,9 +44,10 @@ await build({
   plugins: [places],
 })
 const entry = `#!/usr/bin/env node
+import './memory-reducer.js'
 const isProfiled = process.execArgv.some((word) => /^--(perf|prof|cpu-prof|heap-prof)/.test(word))
 await import(isProfiled ? './flotilla-modules.js' : './program/flotilla.js')
 `
 // The compiler writes only what has changed, so the last build's entry may still be there.
-if (readFileSync(ENTRY, 'utf8') !== entry) renameSync(ENTRY, MODULES)
+if (!readFileSync(ENTRY, 'utf8').includes('./program/flotilla.js')) renameSync(ENTRY, MODULES)
 writeFileSync(ENTRY, entry)
