@@ -233,3 +233,31 @@ test('a cut divides rates and samples as the load was divided', () => {
   assert.ok(meter.sampler?.parts(1).every(({ key }) => key < name(25)))
   assert.ok(right.sampler?.parts(1).every(({ key }) => key >= name(75)))
 })
+
+test('a busy shard does not look cold after its store has stalled, and does after a quiet spell as long', () => {
+  const coldMax = PLAN_SETTINGS_DEFAULT.merge.opsPerSecond
+  const busy = (): LoadMeter => {
+    const meter = new LoadMeter(new SeededRandom(1))
+    for (let second = 0; second < 60; second++) {
+      for (let i = 0; i < 500; i++) meter.read([name(i)])
+      meter.roll(1_000)
+    }
+    return meter
+  }
+  const stalled = busy()
+  assert.equal(stalled.rates.readsPerSecond, 500)
+  stalled.roll(20_000)
+  assert.equal(stalled.rates.readsPerSecond, 350)
+  const quiet = busy()
+  for (let second = 0; second < 20; second++) quiet.roll(1_000)
+  assert.ok(quiet.rates.readsPerSecond < coldMax)
+})
+
+test('a store that is late because it has much to do reports the rate that it serves', () => {
+  const meter = new LoadMeter(new SeededRandom(1))
+  for (let roll = 0; roll < 30; roll++) {
+    for (let i = 0; i < 1_500; i++) meter.read([name(i)])
+    meter.roll(3_000)
+  }
+  assert.equal(meter.rates.readsPerSecond, 500)
+})

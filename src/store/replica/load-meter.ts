@@ -9,6 +9,9 @@ import { KeySampler } from './key-sampler.ts'
  * for a busy shard, one more; `roll` is called by the store about once a second.
  */
 
+const SMOOTHING_MS = 5_000
+/** A roll comes later than this only when the process has stalled. That says little of the demand, and a busy shard must not look cold enough to be merged. */
+const WEIGHED_MS_MAX = 1_500
 const SAMPLED_FROM_LEAST = 10
 /** Requests a second that count as none. */
 const STILL = 0.01
@@ -75,7 +78,7 @@ export class LoadMeter {
   /** Folds what was counted in the last `elapsedMs` into the rates. The shard is sampled from so many requests a second on. */
   roll(elapsedMs: number, sampledFrom = SAMPLED_FROM_LEAST): void {
     if (elapsedMs <= 0 || this.isStill) return
-    const weight = Math.min(1, elapsedMs / 5000)
+    const weight = Math.min(elapsedMs, WEIGHED_MS_MAX) / SMOOTHING_MS
     const reads = (this.#reads * 1000) / elapsedMs
     const writes = (this.#writes * 1000) / elapsedMs
     this.#readsPerSecond += weight * (reads - this.#readsPerSecond)
