@@ -40,17 +40,21 @@ test('close takes no new connections, serves what comes on the open ones, and cl
   const late = await h.connect()
   late.setEncoding('latin1')
   while (h.router.calls.length === 0) await new Promise((resolve) => setTimeout(resolve, 5))
-  const closed = h.gateway.close()
-  // A few turns for the backlog; then nobody new comes in.
-  await new Promise((resolve) => setTimeout(resolve, 30))
-  await assert.rejects(h.ask('/livez'), { code: 'ECONNREFUSED' })
-  kept.write('P/1.1\r\nHost: x\r\n\r\n')
-  late.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n')
-  for (const socket of [kept, late]) {
-    const served: string = await new Promise((resolve) => socket.once('data', (data) => resolve(String(data))))
-    assert.match(served, /^HTTP\/1\.1 200 /)
-    assert.match(served, /\r\nConnection: close\r\n/)
+  const probe = await h.connect()
+  const send = (socket: typeof probe, text: string): Promise<string> => {
+    socket.write(text)
+    return new Promise((resolve) => socket.once('data', (data) => resolve(String(data))))
   }
+  const request = 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n'
+  const sentAway = /\r\nConnection: close\r\n/
+  const closed = h.gateway.close()
+  // The gateway first takes its backlog. Once it sends clients away, nobody new comes in.
+  for (let answer = ''; !sentAway.test(answer); ) answer = await send(probe, request)
+  for (const served of await Promise.all([send(kept, 'P/1.1\r\nHost: x\r\n\r\n'), send(late, request)])) {
+    assert.match(served, /^HTTP\/1\.1 200 /)
+    assert.match(served, sentAway)
+  }
+  await assert.rejects(h.ask('/livez'), { code: 'ECONNREFUSED' })
   await idleEnded
   release()
   const answer = await running
