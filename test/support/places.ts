@@ -26,5 +26,5 @@ export function inlineProgram(source: string): readonly string[] {
   return [...(IS_BUILT ? [] : ['--import', 'tsx']), '--input-type=module', '-e', placed]
 }
 
-/** The command line, as words for Node. */
-export const FLOTILLA = program('tools/flotilla')
+/** The command line, as words for Node. Compiled tests run the bundle that people run, which also starts faster than its modules. */
+export const FLOTILLA = IS_BUILT ? [path.join(ROOT, 'dist', 'tools', 'flotilla.js')] : program('tools/flotilla')
