@@ -25,7 +25,7 @@ const INLINING = ['--max-inlined-bytecode-size-cumulative=2000', '--min-inlining
 const NO_PRETENURING = '--no-allocation-site-pretenuring'
 /**
  * V8's memory reducer shrinks the heap of a process that has gone quiet. No request is alive then, so it frees the hidden classes of requests and discards all
- * optimised code that uses them: the next load meets a store that is cold for seconds. On Node 20 that has to happen before the program is loaded: `tools/memory-reducer.ts`.
+ * optimised code that uses them: the next load meets a store that is cold for seconds. Node 20 has no flag that stops it while the program runs; see `tools/memory-reducer.ts`.
  */
 const CAN_STOP_REDUCER = Number.parseInt(process.versions.node, 10) >= 22
 /** V8's default. A large heap keeps it: there it has much to give back. */
