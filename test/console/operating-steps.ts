@@ -61,7 +61,10 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
       const after = await holders(id)
       return after.includes(without) && !after.includes(follower)
     })
-    await page.getByRole('table', { name: 'Members' }).getByRole('link', { name: without }).waitFor()
+    const members = page.getByRole('table', { name: 'Members' })
+    await members.getByRole('link', { name: without }).waitFor()
+    // The page may still show the middle of the move, with a replica on every store; the next step's dialog would offer none.
+    await members.getByRole('link', { name: follower }).waitFor({ state: 'detached' })
     forgive(viewer())
   })
 
