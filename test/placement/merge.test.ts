@@ -14,6 +14,7 @@ import { ask, ended, type OperatorShown, onlyShard, start, votersOf } from './pe
 
 const KEYS = ['1one', '5five', 'alpha', 'delta', 'kilo', 'november', 'tango', 'zulu']
 const LONG_WAIT_MS = 60_000
+const BALLAST_BYTES = 64 * 1024
 
 /** Runs on a cluster with two shards, cut at "k", on the first three stores. */
 async function withTwo(
@@ -116,7 +117,10 @@ test('neighbours that stand together merge under load, asked for from either sid
 })
 
 test('neighbours on other stores with other leaders are brought together first', async () => {
-  await withTwo({ stores: 5 }, async (cluster, left, right) => {
+  await TestCluster.with({ stores: 5, placement: { schedulers: [] } }, async (cluster) => {
+    // The smaller shard moves. Without this value the load would decide which one that is, and anew with each heartbeat.
+    await cluster.client.put('ballast', new Uint8Array(BALLAST_BYTES))
+    const [{ id: left }, { id: right }] = await cut(cluster, await onlyShard(cluster))
     const load = cluster.load('apart', KEYS)
     for (const to of ['s4', 's5']) {
       const from = (await votersOf(cluster, right)).find((store) => store < 's4') as string
@@ -125,6 +129,10 @@ test('neighbours on other stores with other leaders are brought together first',
     }
     const leader = await start(cluster, { kind: 'transfer-leader', shard: right, store: 's5' })
     if (leader.id !== null) assert.equal((await ended(cluster, leader.id)).state, 'finished')
+    await poll('the placement driver knows the size of the left shard', WAIT_MS, async () => {
+      const { stores, leaders } = await cluster.router.admin.placementStatus()
+      return stores.some(({ id, bytes }) => id === leaders[left] && bytes >= BALLAST_BYTES)
+    })
     const preview = await ask(cluster, { what: 'start', request: { kind: 'merge', shard: left }, dryRun: true })
     const started = await start(cluster, { kind: 'merge', shard: left })
     assert.deepEqual(
@@ -137,6 +145,7 @@ test('neighbours on other stores with other leaders are brought together first',
     await load.succeed(100)
     await load.verify()
     await isOne(cluster, left, right)
+    assert.deepEqual(await votersOf(cluster, left), ['s1', 's2', 's3'], 'the larger shard has stayed')
   })
 })
 
