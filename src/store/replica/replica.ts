@@ -13,6 +13,7 @@ import {
 import type { GroupLog, GroupState } from '../../storage/index.ts'
 import type { ChangeBuffer } from '../changes/change-buffer.ts'
 import { ApplyQueue } from './apply-queue.ts'
+import { campaignRank } from './campaign-rank.ts'
 import type { Contention } from './contention.ts'
 import { FollowerReads } from './follower-reads.ts'
 import { Freshness } from './freshness.ts'
@@ -245,12 +246,9 @@ export class Replica {
     return this.isTicking && this.raft.role !== 'follower' && this.watchers.size === 0
   }
 
-  /** Its place in the order in which the voters campaign. Another one goes first in each group, so that votes are not split and leaders are spread. Nobody waits for the leader that is to be replaced. */
+  /** Its place in the order in which the voters campaign. */
   get rank(): number {
-    const { voters } = this.#membership
-    const placeOf = (id: ReplicaId): number => (voters.indexOf(id) + this.group) % Math.max(1, voters.length)
-    const own = placeOf(this.id)
-    return voters.includes(this.leader) && placeOf(this.leader) < own ? own - 1 : own
+    return campaignRank(this.group, this.#membership.voters, this.id, this.leader)
   }
 
   /** False for a replica that a first message created and that has no shard yet: it covers no key and must not be asked. */
