@@ -73,11 +73,16 @@ export function shardById(map: ShardMap, id: ShardId): Shard | undefined {
   return map.shards.find((shard) => shard.id === id)
 }
 
-/** An index over all shards, the placement shard included. It belongs to this version of the map only. */
+const INDEXES = new WeakMap<ShardMap, ReadonlyMap<ShardId, Shard>>()
+
+/** An index over all shards, the placement shard included. It belongs to this version of the map only, and is made once for it. */
 export function shardsById(map: ShardMap): ReadonlyMap<ShardId, Shard> {
+  const known = INDEXES.get(map)
+  if (known !== undefined) return known
   const index = new Map<ShardId, Shard>()
   if (map.placement !== undefined) index.set(PLACEMENT_SHARD, map.placement)
   for (const shard of map.shards) index.set(shard.id, shard)
+  INDEXES.set(map, index)
   return index
 }
 

@@ -61,15 +61,13 @@ export class GarbageCollection {
     this.#lookedAt = map
     const looked = isWhole ? table.replicas.values() : new Set([...this.#suspects, ...lively.all])
     this.#suspects = []
-    // Made only for somebody: of thousands of shards it is large.
-    let known: ReadonlyMap<number, Shard> | undefined
     for (const replica of looked) {
       if (replica.isRetired || replica.isLeader) continue
-      known ??= shardsById(map)
-      if (!this.#isSuspect(replica, known.get(replica.group))) continue
+      const mapped = shardsById(map).get(replica.group)
+      if (!this.#isSuspect(replica, mapped)) continue
       this.#suspects.push(replica)
       if (!this.#asking.has(replica.group) && this.#asking.size < ASKED_AT_ONCE)
-        this.#ask(replica, known.get(replica.group))
+        this.#ask(replica, mapped)
     }
   }
 

@@ -1,3 +1,4 @@
+import { PLACEMENT_SHARD, shardsById } from '../../../shard-map/index.ts'
 import type { Logger, RpcRecorder } from '../../base/index.ts'
 import {
   decodeRaftMessage,
@@ -94,7 +95,7 @@ export class Inbox {
     // A member of the bootstrap founds its replicas by itself when the map tells it to. Called before that, it would ask for a snapshot of what
     // needs none, and its group would have no quorum until that has failed.
     if (map.shards.length === 0) return undefined
-    const shard = map.shards.find(({ id }) => id === group)
+    const shard = group === PLACEMENT_SHARD ? undefined : shardsById(map).get(group)
     const expected = shard !== undefined && isFoundingShard(shard) && shard.replicas.some(({ id }) => id === message.to)
     return expected ? undefined : this.#options.creation.call(group, message)
   }

@@ -47,6 +47,8 @@ export interface CreationOptions {
 
 const FIRST_CAMPAIGNS = 4
 const FIRST_CAMPAIGN_INTERVAL_MS = 100
+/** A store that founds more leaves their elections to `CampaignPace`: begun all at once, they take longer than their time-outs and begin again. */
+const UNPACED_SHARDS_MAX = 256
 
 export class ReplicaCreation {
   readonly #options: CreationOptions
@@ -156,6 +158,7 @@ export class ReplicaCreation {
     if (records.length === 0) return
     events.emit({ type: 'replicas_creating', data: { mapVersion: map.version } })
     const replicas = await this.#initialise(records)
+    if (founded.length > UNPACED_SHARDS_MAX) return
     // The first named replica begins, so that leaders are spread from the start and nobody waits for a time-out.
     for (const shard of founded) {
       const replica = replicas.get(shard.id)
