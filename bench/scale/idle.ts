@@ -20,7 +20,8 @@ const STILL_MS = 10_000
 const SPREAD_MS_MAX = 600_000
 const IDLE_MS = 30_000
 const FAILOVER_MS_MAX = 60_000
-const POLL_MS = 50
+/** A scrape of 10,000 shards takes a store 20 ms, which its elections then lack. */
+const POLL_MS = 250
 
 interface Resting {
   readonly cores: number
