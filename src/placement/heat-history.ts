@@ -28,7 +28,7 @@ export interface HeatStep {
   readonly columns: readonly Readonly<Column>[]
 }
 
-/** The most that was heard of a shard during a step. */
+/** The most that was heard of a shard during a step. A shard without requests has none. */
 interface Peak {
   readonly range: number
   readonly load: Load
@@ -93,7 +93,8 @@ export class HeatHistory {
       const peak = this.#peaks.get(id)
       // What a shard did before it was split is not what its left part did.
       if (peak?.range === epoch.range && total(peak.load) >= total(picture.load)) continue
-      this.#peaks.set(id, { range: epoch.range, load: picture.load, samples: picture.samples })
+      if (total(picture.load) === 0) this.#peaks.delete(id)
+      else this.#peaks.set(id, { range: epoch.range, load: picture.load, samples: picture.samples })
     }
   }
 

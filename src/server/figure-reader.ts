@@ -1,6 +1,7 @@
 /** Makes figures of what the parts of a store count: rates, and how long things took, since it looked last. Counters begin at zero with the process, and so does this. */
 import { quantileOf, SECONDS_BOUNDS } from '../base/index.ts'
-import type { Figures, HistogramSample, PartReading } from '../observe/index.ts'
+import type { Figures, HistogramSample } from '../observe/index.ts'
+import type { StoreReading } from './read-metrics.ts'
 
 type Durations = { readonly p50: number | undefined; readonly p99: number | undefined }
 
@@ -15,7 +16,7 @@ export class FigureReader {
   #passedSeconds = 1
 
   /** `passedMs`: since it was called last. */
-  read(reading: PartReading, requests: Iterable<HistogramSample>, passedMs: number): Figures {
+  read(reading: StoreReading, requests: Iterable<HistogramSample>, passedMs: number): Figures {
     this.#passedSeconds = Math.max(1, passedMs) / 1000
     const syncs = this.#durations('sync', [...reading.storage_sync_duration_seconds])
     return {

@@ -15,11 +15,17 @@ export interface MeteredParts {
   readonly inflight: () => number
 }
 
-export function readMetrics({ node, events, rpcLog, inflight }: MeteredParts): PartReading {
-  const replicas = [...node.store.replicas.values()]
-  const totals = totalsOf(replicas)
+/** Without the series of single groups: to choose those, all groups are sorted. */
+export type StoreReading = Omit<PartReading, keyof ReturnType<typeof readGroups>>
+
+export function readMetrics(parts: MeteredParts): PartReading {
+  return { ...readGroups([...parts.node.store.replicas.values()]), ...readStore(parts) }
+}
+
+export function readStore({ node, events, rpcLog, inflight }: MeteredParts): StoreReading {
+  const { replicas } = node.store
+  const totals = totalsOf(replicas.values())
   return {
-    ...readGroups(replicas),
     ...readRaft(node, totals),
     ...readStorage(node, totals),
     ...readTransport(node),
@@ -30,7 +36,7 @@ export function readMetrics({ node, events, rpcLog, inflight }: MeteredParts): P
     flotilla_http_requests_in_progress: inflight(),
     flotilla_reads_total: node.store.loop.stats.readsServed,
     flotilla_ready: node.notReady().length === 0 ? 1 : 0,
-    flotilla_replicas: replicas.length,
+    flotilla_replicas: replicas.size,
     flotilla_leaders: totals.roles.leader,
     flotilla_uptime_seconds: node.store.uptimeSeconds,
     flotilla_loop_turns_total: node.store.loop.stats.turns,
@@ -203,7 +209,7 @@ function roleOf(replica: Replica): (typeof ROLES)[number] {
 type Totals = ReturnType<typeof totalsOf>
 
 /** In one pass: with thousands of replicas, each pass finds none of them in the processor's cache. */
-function totalsOf(replicas: readonly Replica[]) {
+function totalsOf(replicas: Iterable<Replica>) {
   const roles = { follower: 0, candidate: 0, leader: 0, learner: 0 }
   const totals = { roles, leaderless: 0, unapplied: 0, queued: 0, writes: 0, reads: 0, bytes: 0 }
   for (const replica of replicas) {

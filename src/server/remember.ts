@@ -1,6 +1,6 @@
 /** Opens what a store process remembers for people, in its data directory beside log and data: slow requests, and the history of its figures. Its events are kept already. */
 import type { EventsPort } from '../gateway/index.ts'
-import type { MetricsPage, PartReading } from '../observe/index.ts'
+import type { MetricsPage } from '../observe/index.ts'
 import type { Config } from './config/index.ts'
 import type { DynamicSettings } from './dynamic-settings.ts'
 import { EventFeeds } from './event-feeds.ts'
@@ -8,6 +8,7 @@ import { FigureReader } from './figure-reader.ts'
 import { KeptHistory } from './kept-history.ts'
 import type { Node } from './node.ts'
 import { ProcessWatch } from './process-watch.ts'
+import type { StoreReading } from './read-metrics.ts'
 import { SlowRequests } from './slow-requests.ts'
 import type { Surroundings } from './surroundings.ts'
 import { systemClock as clock } from './system.ts'
@@ -21,7 +22,7 @@ export async function remember(parts: {
   readonly node: Node
   readonly settings: DynamicSettings
   readonly metrics: MetricsPage
-  readonly read: () => PartReading
+  readonly read: () => StoreReading
   readonly history: EventsPort
 }): Promise<SlowRequests> {
   const { config, around, node, settings, metrics, read, history } = parts

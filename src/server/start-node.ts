@@ -1,5 +1,5 @@
 import { type Gateway, startGateway } from '../gateway/index.ts'
-import { createMetrics, type PartReading, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
+import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
 import { acceptsSetting, type Config, type SettingSource } from './config/index.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
@@ -11,7 +11,7 @@ import { LoopDelay } from './loop-delay.ts'
 import { natsConnection } from './nats-connection.ts'
 import { type Node, type NodeOptions, openNode } from './node.ts'
 import { nodeSettings, whereabouts } from './node-settings.ts'
-import { readMetrics } from './read-metrics.ts'
+import { readMetrics, readStore } from './read-metrics.ts'
 import { ReadinessEvents } from './readiness-events.ts'
 import { remember } from './remember.ts'
 import { makeBundle } from './support-bundle.ts'
@@ -110,11 +110,11 @@ async function openGateway(served: Served, faceSettings: ReturnType<typeof gatew
   const { logger, events, processEvents, rpcLog, tracing, recollection } = around
   const clock = systemClock
   let face: Gateway | undefined
-  const read = (): PartReading => readMetrics({ node, events, rpcLog, inflight: () => face?.inflight ?? 0 })
-  const metrics = createMetrics(read, new LoopDelay(clock))
+  const metered = { node, events, rpcLog, inflight: () => face?.inflight ?? 0 }
+  const metrics = createMetrics(() => readMetrics(metered), new LoopDelay(clock))
   const history = eventsPort(processEvents)
   settings.follow((now) => adjust(around, node, now))
-  const slow = await remember({ config, around, node, settings, metrics, read, history })
+  const slow = await remember({ config, around, node, settings, metrics, read: () => readStore(metered), history })
   const opened = await startGateway({
     ...faceSettings,
     router: node.router,

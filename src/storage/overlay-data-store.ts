@@ -301,7 +301,11 @@ export class OverlayDataStore implements DataStore {
       // The engine failed to make writes durable: nothing may be acknowledged any more, and nothing is retried.
       throw this.#fail(error, 'flush')
     }
-    for (const [group, state] of states) this.#durableStates.set(group, state)
+    for (const [group, state] of states) {
+      this.#durableStates.set(group, state)
+      // What would encode it again is needed no more.
+      if (this.#states.get(group) === frozen.states.get(group)) this.#states.set(group, state)
+    }
     this.#readCache.invalidate(frozen.keys())
     this.#overlay.thaw()
     this.#flushing = undefined

@@ -172,7 +172,7 @@ test('a replica without a log is born and called only with an id from after the 
     table,
     storeId: 's1',
     random: new SeededRandom(1),
-    liveness: { mayHavePledged: () => false },
+    liveness: { mayHavePledged: () => false, membershipChanged: () => {} },
     keeper: { recall: () => {} },
     raft: RAFT_SETTINGS_DEFAULT,
     createMachine,

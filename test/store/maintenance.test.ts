@@ -27,7 +27,7 @@ function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store
   const log = { collectGarbage: () => {} }
   const replica = {
     group: 7,
-    appliedIndex: 5,
+    changedIndex: 5,
     isInitialised: true,
     estimatedIndex: -1,
     bytes: 1,
@@ -153,4 +153,20 @@ test('it ends only when nobody reads the data any more', async () => {
   assert.equal(hasStopped, false)
   estimates[0]?.answer({ bytes: 0, keys: 0, isSettled: true })
   await stopping
+})
+
+test('a shard that is measured long after its last write becomes lively, so that a heartbeat tells its size', async () => {
+  const clock = new VirtualClock()
+  const estimates: Estimate[] = []
+  const { store, replica } = storeWith(clock, estimates)
+  const maintenance = new Maintenance(store, {} as SnapshotSender)
+  maintenance.start(() => {})
+  clock.advance(1_000)
+  assert.deepEqual(store.loop.lively.all, [])
+  estimates[0]?.answer({ bytes: 90, keys: 3, isSettled: true })
+  await settle()
+  assert.deepEqual(store.loop.lively.all, [replica])
+  clock.advance(30_000)
+  assert.equal(estimates.length, 1, 'nothing has changed since')
+  await maintenance.stop(true)
 })

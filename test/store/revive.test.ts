@@ -53,7 +53,7 @@ async function revive(stored: Stored): Promise<{ readonly replica: Replica | und
     table,
     storeId: own.store,
     random: new SeededRandom(1),
-    liveness: { mayHavePledged: () => false },
+    liveness: { mayHavePledged: () => false, membershipChanged: () => {} },
     keeper: { recall: () => {} },
     raft: RAFT_SETTINGS_DEFAULT,
     createMachine,

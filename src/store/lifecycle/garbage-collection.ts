@@ -66,8 +66,7 @@ export class GarbageCollection {
       const mapped = shardsById(map).get(replica.group)
       if (!this.#isSuspect(replica, mapped)) continue
       this.#suspects.push(replica)
-      if (!this.#asking.has(replica.group) && this.#asking.size < ASKED_AT_ONCE)
-        this.#ask(replica, mapped)
+      if (!this.#asking.has(replica.group) && this.#asking.size < ASKED_AT_ONCE) this.#ask(replica, mapped)
     }
   }
 

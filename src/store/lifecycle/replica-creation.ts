@@ -41,7 +41,7 @@ export interface CreationOptions {
   /** Another object takes this replica's place: all that waits for it must end. */
   readonly gone: (replica: Replica, reason: string) => void
   readonly isStopping: () => boolean
-  readonly liveness: Pick<StoreLiveness, 'mayHavePledged'>
+  readonly liveness: Pick<StoreLiveness, 'mayHavePledged' | 'membershipChanged'>
   readonly keeper: Pick<ChangeKeeper, 'recall'>
 }
 
@@ -306,6 +306,7 @@ export class ReplicaCreation {
     const mayHavePledged = this.#options.liveness.mayHavePledged(group)
     const replica = new Replica(group, record, groupLog, machine, raft, random, clock.nowMs(), events, mayHavePledged)
     table.add(replica)
+    this.#options.liveness.membershipChanged()
     this.#options.keeper.recall(replica)
     events.emit({ type: 'replica_created', group, index: record.appliedIndex, data: { replica: replica.id } })
     // A restarted replica may have committed entries to apply before anything else happens.

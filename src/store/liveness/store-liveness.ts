@@ -48,7 +48,7 @@ const ANSWER_WAITS_MS = ASK_EVERY_MS / 2
 /** There may be thousands of groups to look at, and a new one has heartbeats until then. */
 const PEERS_LAST_MS = 1_000
 /** While no group comes, goes or changes its members. */
-const SAME_PEERS_LAST_MS = 10_000
+const SAME_PEERS_LAST_MS = 100_000
 /** Groups in one message: some 60 KB. */
 const GROUPS_MAX = 2_000
 /** Between the campaigns of two members of a group: an election is over by then. */

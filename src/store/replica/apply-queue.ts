@@ -1,11 +1,13 @@
-import type { Entry } from '../../raft/index.ts'
-
 /**
  * Committed entries of one replica that wait to be applied, in order. `epoch` changes when the queue is cleared, so that what
  * a fetch for the old entries brings later is ignored.
  */
+import type { Entry } from '../../raft/index.ts'
+
+const NO_ENTRIES: readonly Entry[] = []
+
 export class ApplyQueue {
-  #entries: Entry[] = []
+  #entries = NO_ENTRIES
   #head = 0
   #committedMs = 0
   /** A fetch for the entries at the head is under way. */
@@ -14,7 +16,7 @@ export class ApplyQueue {
 
   push(entries: readonly Entry[], nowMs: number): void {
     if (this.#head === this.#entries.length) {
-      this.#entries = entries as Entry[]
+      this.#entries = entries
       this.#head = 0
     } else {
       this.#entries = this.#entries.slice(this.#head).concat(entries)
@@ -42,10 +44,14 @@ export class ApplyQueue {
 
   drop(count: number): void {
     this.#head += count
+    if (this.#head < this.#entries.length) return
+    // Entries point into the frames that brought them, which a shard that goes quiet would keep for ever.
+    this.#entries = NO_ENTRIES
+    this.#head = 0
   }
 
   clear(): void {
-    this.#entries = []
+    this.#entries = NO_ENTRIES
     this.#head = 0
     this.fetching = false
     this.epoch++

@@ -106,7 +106,7 @@ export class Replica {
   leaderlessSinceMs: number | undefined
   readonly freshness = new Freshness()
   readonly followerReads = new FollowerReads()
-  /** Bytes and keys of the shard as last estimated, and the applied index they hold for. Invariant: they count only if `isSized`. */
+  /** Bytes and keys of the shard as last estimated, and the `changedIndex` they hold for. Invariant: they count only if `isSized`. */
   bytes = 0
   keys = 0
   isSized: boolean
@@ -134,6 +134,9 @@ export class Replica {
   #descriptor: Uint8Array
   #appliedIndex: number
   #appliedTerm: number
+  /** The latest run of empty entries that were applied: those after the one index, up to the other. */
+  #emptyAfter = 0
+  #emptyUpTo = 0
   #merging: Merging | undefined
   #absorbed: readonly Absorbed[]
   #watched: Watched | undefined
@@ -221,6 +224,11 @@ export class Replica {
 
   get appliedIndex(): number {
     return this.#appliedIndex
+  }
+
+  /** The last applied entry that may have changed the data. The empty one that each new leader writes does not. */
+  get changedIndex(): number {
+    return this.#appliedIndex === this.#emptyUpTo ? this.#emptyAfter : this.#appliedIndex
   }
 
   get appliedTerm(): number {
@@ -329,6 +337,12 @@ export class Replica {
     if (index <= this.#appliedIndex) assert(false, `group ${this.group}: applied ${index} after ${this.#appliedIndex}`)
     this.#appliedIndex = index
     this.#appliedTerm = term
+  }
+
+  /** The entry that was applied last was empty. */
+  appliedNothing(): void {
+    if (this.#emptyUpTo !== this.#appliedIndex - 1) this.#emptyAfter = this.#appliedIndex - 1
+    this.#emptyUpTo = this.#appliedIndex
   }
 
   /** A new membership has been applied. */

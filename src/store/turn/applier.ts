@@ -267,6 +267,7 @@ export class Applier {
       return
     }
     if (entry.data.length === 0) {
+      replica.appliedNothing()
       replica.writes.applied(entry.index, entry.term, (call) => refuseLost(call, replica))
       return
     }

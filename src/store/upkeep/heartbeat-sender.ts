@@ -30,6 +30,11 @@ interface Host extends StoreContext {
   readonly readiness: Pick<Readiness, 'heard'>
 }
 
+interface Held {
+  readonly replicas: number
+  readonly bytes: number
+}
+
 export class HeartbeatSender {
   readonly #store: Host
   readonly #changed = new Set<number>()
@@ -43,6 +48,8 @@ export class HeartbeatSender {
   /** Of the log, as of the last heartbeat. */
   #syncs = { sum: 0, count: 0 }
   #full = true
+  /** Counted again only when something has happened to a replica. */
+  #held: Held = { replicas: 0, bytes: 0 }
   /** The leader of group 1 that the last refusal named. */
   #target: string | undefined
   /** The leader that our group-1 replica named and that refused or did not answer. */
@@ -174,16 +181,15 @@ export class HeartbeatSender {
     // What was merged away, or moved away altogether, is led by nobody here.
     for (const group of isWhole ? this.#reported.keys() : this.#changed)
       if (!replicas.has(group) && this.#reported.has(group)) noLongerLed.push(group)
-    let bytes = 0
-    for (const replica of replicas.values()) bytes += replica.bytes
+    if (isWhole || looked.length > 0 || replicas.size !== this.#held.replicas) this.#held = heldBy(replicas)
     const disk = store.disk.figures
     return {
       info: store.options.info,
       sequence: ++this.#sequence,
       full: this.#full,
       mapVersion: store.map.map.version,
-      replicas: store.replicas.size,
-      bytes,
+      replicas: this.#held.replicas,
+      bytes: this.#held.bytes,
       uptimeSeconds: store.uptimeSeconds,
       led,
       noLongerLed,
@@ -234,4 +240,10 @@ export class HeartbeatSender {
     const members = replicas.map((replica) => replica.store)
     return members[this.#nextFounder++ % Math.max(1, members.length)]
   }
+}
+
+function heldBy(replicas: ReadonlyMap<number, Replica>): Held {
+  let bytes = 0
+  for (const replica of replicas.values()) bytes += replica.bytes
+  return { replicas: replicas.size, bytes }
 }

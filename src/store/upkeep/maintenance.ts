@@ -50,6 +50,8 @@ export class Maintenance {
   #lastEstimateMs = Number.NEGATIVE_INFINITY
   #estimating: Promise<void> | undefined
   #isSized = false
+  /** Replicas whose size may be out of date. */
+  readonly #toSize = new Set<Replica>()
   #sweep: (nowMs: number) => void = () => {}
 
   constructor(store: StoreContext, sender: SnapshotSender) {
@@ -68,6 +70,7 @@ export class Maintenance {
     const nowMs = this.#store.options.clock.nowMs()
     this.#lastFlushMs = nowMs
     this.#lastRollMs = nowMs
+    for (const replica of this.#store.replicas.values()) this.#toSize.add(replica)
     this.#arm()
   }
 
@@ -115,6 +118,7 @@ export class Maintenance {
       for (const replica of isWholeRound(this.#round, replicas.size) ? replicas.values() : lively.all) {
         replica.load.roll(nowMs - this.#lastRollMs, this.#sampling.requestsPerSecond)
         if (replica.load.sampler !== undefined) sampled++
+        if (hasChanged(replica)) this.#toSize.add(replica)
         isUnsized ||= !replica.isSized && canBeSized(replica)
         // A part of them at a time, because there may be thousands.
         if ((replica.group + this.#round) % MEMBER_ROUNDS === 0) replica.members.observe(replica, this.#store.id, nowMs)
@@ -259,13 +263,13 @@ export class Maintenance {
   }
 
   async #estimate(): Promise<void> {
-    const changed = [...this.#store.replicas.values()].filter(
-      (replica) => canBeSized(replica) && replica.estimatedIndex !== replica.appliedIndex,
-    )
-    const due = dueForSizing(changed)
+    const { lively } = this.#store.loop
+    for (const replica of lively.all) this.#toSize.add(replica)
+    for (const replica of this.#toSize) if (replica.isRetired || !hasChanged(replica)) this.#toSize.delete(replica)
+    const due = dueForSizing([...this.#toSize])
     const itemsMax = Math.max(COUNTED_ITEMS_MIN, Math.floor(COUNTED_ITEMS / due.length))
     for (const replica of due) {
-      const { appliedIndex, shard } = replica
+      const { changedIndex, shard } = replica
       if (this.#stopped) return
       replica.sizedMs = this.#lastEstimateMs
       replica.unsizedBytes = 0
@@ -273,17 +277,19 @@ export class Maintenance {
       if (size === undefined) continue
       // A split meanwhile has made a better guess than this.
       if (replica.shard.end !== shard.end) continue
+      // Its turn may come long after its last write, and heartbeats look for news only among the lively ones.
+      if (replica.bytes !== size.bytes || replica.keys !== size.keys) lively.add(replica)
       replica.bytes = size.bytes
       replica.keys = size.keys
       replica.isSized = true
-      if (size.isSettled) replica.estimatedIndex = appliedIndex
+      if (size.isSettled) replica.estimatedIndex = changedIndex
     }
   }
 
   /** Undefined where the replica turns out to be damaged: this reads what perhaps nobody has read for long. */
   async #surveySize(replica: Replica, itemsMax: number): Promise<RangeSize | undefined> {
     try {
-      return await this.#store.options.data.surveySize(replica.shard, replica.appliedIndex, itemsMax)
+      return await this.#store.options.data.surveySize(replica.shard, replica.changedIndex, itemsMax)
     } catch (error) {
       if (damageIn(error) === undefined) throw error
       this.#store.loop.contain(replica, error)
@@ -295,4 +301,8 @@ export class Maintenance {
 /** What the placement driver keeps is no data of users, and what is still arriving says nothing of the shard. */
 function canBeSized({ group, isInitialised, installing }: Replica): boolean {
   return group !== PLACEMENT_SHARD && isInitialised && !installing
+}
+
+function hasChanged(replica: Replica): boolean {
+  return canBeSized(replica) && replica.estimatedIndex !== replica.changedIndex
 }
