@@ -182,6 +182,8 @@ function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number
       afterSplitMs: merge.afterSplitMs,
     })
   }
+  if (statistics.isTentative === true)
+    return refusePlan('too-soon', `the leader of shard ${shard.id} does not know its size and load yet`)
   if (!isSettled(entry) || shard.replicas.length !== settings.replicas) {
     return refusePlan('replica-unfit', `shard ${shard.id} does not have exactly ${settings.replicas} sound voters`)
   }

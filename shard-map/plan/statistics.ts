@@ -59,6 +59,8 @@ export interface ShardStatistics {
   readonly keySamples: readonly KeySample[]
   /** It was stopped to go into this shard, long enough ago that only an operator that still runs can be about it. */
   readonly stoppedFor?: ShardId | undefined
+  /** Its leader is new or has not measured it yet, so it may be far larger or busier than these figures say. */
+  readonly isTentative?: boolean | undefined
 }
 
 export const QUIET_SHARD: ShardStatistics = {

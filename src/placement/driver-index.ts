@@ -167,6 +167,7 @@ export class DriverIndex {
       lastMergeMs: change?.kind === 'merge' ? change.atMs : undefined,
       ...(this.#past.get(shard.id) ?? NO_PAST),
       keySamples: led?.samples ?? [],
+      isTentative: led?.isTentative,
       stoppedFor: liveness.stoppedFor(shard.id, nowMs),
     }
   }

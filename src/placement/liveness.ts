@@ -156,7 +156,8 @@ export class Liveness {
       this.#put(shard.id, { ...known, behind })
       return
     }
-    this.#put(shard.id, { leader, term, heardMs: nowMs, bytes, keys, load, silent: [], behind, samples, hotKeys })
+    const figures = { bytes, keys, load, silent: [], behind, samples, hotKeys, isTentative: true }
+    this.#put(shard.id, { leader, term, heardMs: nowMs, ...figures })
     this.#troubled.delete(shard.id)
   }
 

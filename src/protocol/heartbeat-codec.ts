@@ -7,7 +7,7 @@
  *   formats    [newest format it reads, format its directory is marked with, format it wants or null]
  *   time       [whether it is used] or [whether it is used, low, high]
  *   led        [shard, term, bytes, keys, readsPerSecond, writesPerSecond, [key, hits, ...], [key, readsPerSecond, writesPerSecond, ...],
- *               [silent store, silentMs, ...], [store far behind, ...], shard that it has stopped to go into or null]
+ *               [silent store, silentMs, ...], [store far behind, ...], shard that it has stopped to go into or null, whether size and load are tentative]
  *   answer     [resend, map or null, [shard id, leader, ...], config or null, snapshot bytes per second or null,
  *               [format to mark the directory with, obstacle or null], the cluster's time or null]
  *   config     [version, [[name, value], ...]]
@@ -39,19 +39,22 @@ export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] 
     heartbeat.replicas,
     heartbeat.bytes,
     heartbeat.uptimeSeconds,
-    heartbeat.led.map(({ shard, term, bytes, keys, load, samples, hotKeys, silent, behind, mergingInto }) => [
-      shardToPlain(shard),
-      term,
-      bytes,
-      keys,
-      load.readsPerSecond,
-      load.writesPerSecond,
-      samples.flatMap(({ key, hits }) => [key, hits]),
-      hotKeys.flatMap(({ key, readsPerSecond, writesPerSecond }) => [key, readsPerSecond, writesPerSecond]),
-      silent.flatMap(({ store, silentMs }) => [store, silentMs]),
-      behind,
-      mergingInto ?? null,
-    ]),
+    heartbeat.led.map(
+      ({ shard, term, bytes, keys, load, samples, hotKeys, silent, behind, mergingInto, isTentative }) => [
+        shardToPlain(shard),
+        term,
+        bytes,
+        keys,
+        load.readsPerSecond,
+        load.writesPerSecond,
+        samples.flatMap(({ key, hits }) => [key, hits]),
+        hotKeys.flatMap(({ key, readsPerSecond, writesPerSecond }) => [key, readsPerSecond, writesPerSecond]),
+        silent.flatMap(({ store, silentMs }) => [store, silentMs]),
+        behind,
+        mergingInto ?? null,
+        isTentative ?? null,
+      ],
+    ),
     heartbeat.noLongerLed,
     heartbeat.snapshots,
     heartbeat.capacityBytes,
@@ -118,6 +121,7 @@ export function readHeartbeat(fields: FieldReader): StoreHeartbeat | undefined {
           silent: optionalList(led, 2, (silent) => ({ store: silent.text(), silentMs: silent.measure() })),
           behind: optionalList(led, 1, (behind) => behind.text()),
           mergingInto: led.optional(() => led.count()),
+          isTentative: led.optional(() => led.flag()),
         }
       }),
     ),

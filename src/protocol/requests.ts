@@ -459,6 +459,8 @@ export interface ShardFigures {
   readonly hotKeys: readonly HotKey[]
   /** The shard has stopped to go into this one. */
   readonly mergingInto?: ShardId | undefined
+  /** Size or load may be far too low: the leader has not measured the shard yet, or has only begun to count its requests. */
+  readonly isTentative?: boolean | undefined
 }
 
 export interface LedShard extends ShardFigures {

@@ -247,6 +247,7 @@ test('a heartbeat of an older version says nothing of samples, health and room',
       silent: [],
       behind: [],
       mergingInto: undefined,
+      isTentative: undefined,
     },
   ])
   assert.deepEqual([heartbeat.snapshots, heartbeat.capacityBytes, heartbeat.availableBytes], [0, 0, 0])

@@ -216,6 +216,15 @@ test('busy shards that are spread evenly can be spared, but not one of a hot sto
   assert.equal(cut(cluster(stores(6), busy('11122233'), { split })).length, 8, 'new stores want smaller parts')
 })
 
+test('a shard whose leader does not know its size and load yet is not merged, on either side', () => {
+  const merge = { bytes: 20 * MiB, opsPerSecond: 100, afterSplitMs: 0, shardsMin: 1 }
+  const merges = (...tentative: boolean[]): number => {
+    const words = tentative.map((isTentative) => ({ on: 's1 s2 s3', statistics: { isTentative } }))
+    return planned(cluster(stores(3), words, { merge }), 'merge').length
+  }
+  assert.deepEqual([merges(false, false), merges(true, false), merges(false, true)], [1, 0, 0])
+})
+
 test('merges take small cold neighbours that are old enough, and stop at the least number of shards', () => {
   const small = { bytes: MiB }
   const merge = { bytes: 20 * MiB, opsPerSecond: 100, afterSplitMs: 3_600_000, shardsMin: 1 }

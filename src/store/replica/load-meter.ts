@@ -43,6 +43,8 @@ export class LoadMeter {
   #elsewherePerSecond = 0
   #writesPerSecond = 0
   #sampler: KeySampler | undefined
+  /** For how long the rates have yet to rise to the truth. */
+  #warmUpMs = 0
 
   constructor(random: Random) {
     this.#random = random
@@ -51,6 +53,15 @@ export class LoadMeter {
   /** Undefined while the shard is not busy enough to be sampled. */
   get sampler(): KeySampler | undefined {
     return this.#sampler
+  }
+
+  /** The replica has become leader. Until now it counted few of the shard's requests, or none. */
+  beginsToLead(): void {
+    this.#warmUpMs = SMOOTHING_MS
+  }
+
+  get isWarmingUp(): boolean {
+    return this.#warmUpMs > 0
   }
 
   /** `elsewhere`: reads that other stores answered and tell with this one. */
@@ -78,7 +89,9 @@ export class LoadMeter {
   /** Folds what was counted in the last `elapsedMs` into the rates. The shard is sampled from so many requests a second on. */
   roll(elapsedMs: number, sampledFrom = SAMPLED_FROM_LEAST): void {
     if (elapsedMs <= 0 || this.isStill) return
-    const weight = Math.min(elapsedMs, WEIGHED_MS_MAX) / SMOOTHING_MS
+    const weighedMs = Math.min(elapsedMs, WEIGHED_MS_MAX)
+    const weight = weighedMs / SMOOTHING_MS
+    if (this.isWarmingUp) this.#warmUpMs -= Math.ceil(weighedMs)
     const reads = (this.#reads * 1000) / elapsedMs
     const writes = (this.#writes * 1000) / elapsedMs
     this.#readsPerSecond += weight * (reads - this.#readsPerSecond)
@@ -96,6 +109,7 @@ export class LoadMeter {
   /** Nothing was asked for, for so long that nothing is left of what was before. */
   get isStill(): boolean {
     return (
+      !this.isWarmingUp &&
       this.#reads + this.#writes === 0 &&
       this.#readsPerSecond + this.#writesPerSecond < STILL &&
       this.#sampler === undefined

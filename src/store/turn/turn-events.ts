@@ -48,6 +48,7 @@ export function noteLeadership(replica: Replica, nowMs: number, events: EventSin
   replica.leader = leader
   replica.leaderlessSinceMs = leader === 0 ? (replica.leaderlessSinceMs ?? nowMs) : undefined
   const won = role === 'leader' && previousRole !== 'leader'
+  if (won) replica.load.beginsToLead()
   if (previousRole !== role) {
     const data = { from: previousRole, to: role }
     events.emit({ type: 'state_changed', group: replica.group, term, data })

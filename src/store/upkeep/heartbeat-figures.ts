@@ -22,6 +22,7 @@ export function figuresOf(replica: Replica): ShardFigures {
     samples: [],
     hotKeys: [],
     mergingInto: merging?.target.id,
+    isTentative: !replica.isSized || load.isWarmingUp,
   }
 }
 
@@ -44,9 +45,10 @@ export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardFi
 }
 
 /** Whether nothing can be news of a shard where nothing happens: most shards of a store with thousands. */
-export function isStill({ bytes, keys, load, members, merging }: Replica, known: ShardFigures): boolean {
+export function isStill({ bytes, keys, isSized, load, members, merging }: Replica, known: ShardFigures): boolean {
   return (
     load.isStill &&
+    known.isTentative === !isSized &&
     bytes === known.bytes &&
     keys === known.keys &&
     known.load.readsPerSecond + known.load.writesPerSecond === 0 &&
@@ -64,6 +66,7 @@ export function isNews(figures: ShardFigures, known: ShardFigures): boolean {
     samples.length > 0 ||
     known.samples.length > 0 ||
     figures.mergingInto !== known.mergingInto ||
+    figures.isTentative !== known.isTentative ||
     differs(bytes, known.bytes, 4096) ||
     differs(keys, known.keys, 16) ||
     differs(load.readsPerSecond, known.load.readsPerSecond, 4) ||

@@ -278,7 +278,7 @@ export class Maintenance {
       // A split meanwhile has made a better guess than this.
       if (replica.shard.end !== shard.end) continue
       // Its turn may come long after its last write, and heartbeats look for news only among the lively ones.
-      if (replica.bytes !== size.bytes || replica.keys !== size.keys) lively.add(replica)
+      if (!replica.isSized || replica.bytes !== size.bytes || replica.keys !== size.keys) lively.add(replica)
       replica.bytes = size.bytes
       replica.keys = size.keys
       replica.isSized = true
