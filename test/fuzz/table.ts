@@ -23,6 +23,7 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/protocol/decoded.ts#decoded': 'makes the result of a decoder',
   'src/machine/kv/command.ts#needsRecord': 'asks something of a decoded operation',
   'src/server/read-metrics.ts#readMetrics': 'reads counters of this process',
+  'src/server/read-metrics.ts#readStore': 'reads counters of this process',
   'src/server/read-metrics.ts#readGatewayMetrics': 'reads counters of this process',
   'src/server/figure-reader.ts#FigureReader': 'reads counters of this process',
   'src/testing/list-transactions.ts#readList': 'asks a cluster for a list',

@@ -219,7 +219,7 @@ test('busy shards that are spread evenly can be spared, but not one of a hot sto
 test('a shard whose leader does not know its size and load yet is not merged, on either side', () => {
   const merge = { bytes: 20 * MiB, opsPerSecond: 100, afterSplitMs: 0, shardsMin: 1 }
   const merges = (...tentative: boolean[]): number => {
-    const words = tentative.map((isTentative) => ({ on: 's1 s2 s3', statistics: { isTentative } }))
+    const words = tentative.map((isTentative) => ({ on: 's1 s2 s3', statistics: { bytes: MiB, isTentative } }))
     return planned(cluster(stores(3), words, { merge }), 'merge').length
   }
   assert.deepEqual([merges(false, false), merges(true, false), merges(false, true)], [1, 0, 0])

@@ -52,7 +52,7 @@ async function withStore(run: (scene: Scene) => Promise<void>): Promise<void> {
     loop: {
       wake: () => {},
       writeSoon: () => {},
-      liveness: { mayHavePledged: () => false },
+      liveness: { mayHavePledged: () => false, membershipChanged: () => {} },
       keeper: { recall: () => {} },
     },
     options: {
