@@ -34,4 +34,8 @@ const SECTIONS: readonly Section[] = [
 ]
 
 const root = document.getElementById('console')
-if (root !== null) new Frame(root, browserWorld, SECTIONS).start()
+if (root !== null) {
+  // The page holds a notice for the case that this module never runs.
+  root.replaceChildren()
+  new Frame(root, browserWorld, SECTIONS).start()
+}

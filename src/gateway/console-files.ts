@@ -69,7 +69,7 @@ ${preloads.join('\n')}
 <script type="module" src="console/main.js"></script>
 </head>
 <body>
-<div id="console"></div>
+<div id="console"><p class="starting">Loading the console. If this stays, one of its files did not arrive: reload the page.</p></div>
 <noscript>The console needs JavaScript. The same is shown by the command flotilla, and by /admin/status.</noscript>
 </body>
 </html>

@@ -10,6 +10,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
 import { type Deafness, NetworkNamespace, NO_NAMESPACES } from '../../tools/dev/cluster/network-namespace.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
+import { claimNetwork } from '../support/network-lock.ts'
 
 const WAIT_MS = 30_000
 /** Nothing may arrive for so long where nothing can; what was under way is let in first. */
@@ -31,6 +32,7 @@ createServer((person) => person.end(String(heard))).listen(4000, ownHost, () => 
 `
 
 test('a cable is pulled, deaf on either side, and whole again', async (context) => {
+  context.after(await claimNetwork())
   const [network] = NetworkNamespace.make(1)
   if (network === undefined) {
     context.skip(`SKIPPED: ${NO_NAMESPACES}`)

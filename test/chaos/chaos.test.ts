@@ -1,13 +1,16 @@
 /** The short form of `npm run chaos`: once with a fixed seed, once with that of the run, on real processes. What cannot be done here is printed as skipped. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { after, test } from 'node:test'
 import { FAULTS } from '../../tools/dev/chaos/faults.ts'
 import { runChaos } from '../../tools/dev/chaos/run.ts'
 import { BROKER_KINDS } from '../../tools/dev/cluster/broker-process.ts'
+import { claimNetwork } from '../support/network-lock.ts'
 import { TEST_SEED } from '../support/seed.ts'
 
 const SECONDS = 18
 const FIXED_SEED = 20
+
+after(await claimNetwork())
 
 for (const { kind, skip } of BROKER_KINDS) {
   // Each broker has its turn: the real one with the fixed seed, the embedded one with the run's.

@@ -16,7 +16,7 @@ export interface Story {
   viewer(): Viewer
   /** Declares a step that must not make the browser complain. */
   step(name: string, run: (viewer: Viewer) => Promise<void>): void
-  /** Follows a link of the console of s1. */
+  /** Follows a link of the console of s1, and waits until its view is drawn; its data may still be on their way. */
   visit(viewer: Viewer, route: string): Promise<void>
 }
 
@@ -63,6 +63,8 @@ export function consoleStory(options: Omit<ClusterOptions, 'broker'>): Story {
     },
     visit: async ({ page }, route) => {
       await page.goto(`http://${cluster.address('s1')}/console#/${route}`)
+      // The view before stays on the screen until the frame after the link has changed.
+      await page.evaluate('new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))')
     },
   }
 }

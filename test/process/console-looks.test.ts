@@ -94,8 +94,7 @@ describe('the looks of the console', { skip: CHROMIUM === undefined ? CHROMIUM_A
       await page.route('**/rpc-log?*', (route) => route.fulfill({ json: { calls } }))
       for (const route of PAGES) {
         await story.visit(viewer, route)
-        await page.locator('main .card, main .empty').first().waitFor()
-        await page.locator('main .loading').first().waitFor({ state: 'detached' })
+        await waitUntilShown(viewer, route)
         // The steps of operators are in sight only where somebody opened them.
         for (const id of route === 'operators' ? [60, 58] : []) {
           await page.getByRole('button', { name: `Steps of operator ${id}` }).click()
@@ -126,9 +125,21 @@ describe('the looks of the console', { skip: CHROMIUM === undefined ? CHROMIUM_A
         await page.keyboard.press('Escape')
         await dialog.waitFor({ state: 'detached' })
       }
+      // An open page goes on asking, and would take processor time from the next.
+      await page.context().close()
     })
   }
 })
+
+async function waitUntilShown({ page, complaints }: Viewer, route: string): Promise<void> {
+  try {
+    await page.locator('main .card, main .empty').first().waitFor()
+    await page.locator('main .loading').first().waitFor({ state: 'detached' })
+  } catch (cause) {
+    const text = await page.locator('body').textContent()
+    throw new Error(`#/${route} is not shown. The page: ${text}\nThe browser: ${complaints.join('\n')}`, { cause })
+  }
+}
 
 async function assertReadable(viewer: Viewer, where: string): Promise<void> {
   assert.deepEqual(await faintTexts(viewer.page), [], where)

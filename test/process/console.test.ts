@@ -40,6 +40,20 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     page.removeAllListeners('response')
   })
 
+  it('says what to do when one of its files does not arrive', async () => {
+    const viewer = await openViewer(story.browser())
+    const { page } = viewer
+    await page.route('**/console/parts/format.js', (route) => route.abort())
+    await visit(viewer, '')
+    await page.getByText('did not arrive: reload the page').waitFor()
+    assert.equal(await page.locator('main').count(), 0)
+    await page.unrouteAll()
+    await page.reload()
+    await page.getByText('every store answers').waitFor()
+    assert.equal(await page.getByText('did not arrive').count(), 0)
+    await page.context().close()
+  })
+
   step('shows the cluster at a glance', async ({ page }) => {
     await visit(story.viewer(), '')
     await page.getByText('Healthy: every store answers and every shard has a leader.').waitFor()

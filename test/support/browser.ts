@@ -7,6 +7,7 @@ import { spawnSync } from 'node:child_process'
 import { accessSync, constants, existsSync, mkdirSync, readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
+import { keepNetworkSteady } from './network-lock.ts'
 import { ROOT } from './places.ts'
 
 const PICTURES = path.join(ROOT, '.artifacts', 'console')
@@ -37,8 +38,15 @@ export interface ViewerOptions {
 
 export async function launchBrowser(binary: string): Promise<Browser> {
   mkdirSync(PICTURES, { recursive: true })
-  // Tests often run as root, where Chromium's sandbox does not; the pages are our own.
-  return chromium.launch({ executablePath: binary, args: ['--no-sandbox'] })
+  const release = await keepNetworkSteady()
+  try {
+    // Tests often run as root, where Chromium's sandbox does not; the pages are our own.
+    const browser = await chromium.launch({ executablePath: binary, args: ['--no-sandbox'] })
+    return browser.once('disconnected', release)
+  } catch (error) {
+    release()
+    throw error
+  }
 }
 
 export async function openViewer(browser: Browser, options: ViewerOptions = {}): Promise<Viewer> {

@@ -90,7 +90,8 @@ export class NetworkNamespace {
 
   remove(): void {
     if (!made.delete(this)) return
-    // The cables go with it.
+    // The kernel would remove the cables with the namespace, but at some later time.
+    for (const { hostLink } of [this.#broker, this.#operator]) ip('link', 'del', hostLink)
     ip('netns', 'del', this.name)
   }
 

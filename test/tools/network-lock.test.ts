@@ -1,0 +1,27 @@
+/** Browsers share the network with one another, and never with a test that changes it. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { test } from 'node:test'
+import { claimNetwork, keepNetworkSteady } from '../support/network-lock.ts'
+
+const skip = process.platform === 'linux' ? false : 'SKIPPED: network interfaces are changed on Linux only'
+
+test('browsers run together, and interfaces change only while none runs', { skip }, async (t) => {
+  const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-lock-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  const file = path.join(directory, 'lock')
+  const isFree = (mode: string): boolean => spawnSync('flock', [mode, '--nonblock', file, 'true']).status === 0
+
+  const browsers = await Promise.all([keepNetworkSteady(file), keepNetworkSteady(file)])
+  const whileBrowsing = [isFree('--shared'), isFree('--exclusive')]
+  const claimed = claimNetwork(file)
+  for (const release of browsers) release()
+  const release = await claimed
+  const whileChanging = [isFree('--shared'), isFree('--exclusive')]
+  release()
+  assert.deepEqual(whileBrowsing, [true, false])
+  assert.deepEqual(whileChanging, [false, false])
+})
