@@ -125,6 +125,19 @@ test('a shard that was cut keeps its place in the picture: what it had is spread
   ])
 })
 
+test('a shard that was cut and is unused since shows nothing of what it did before', () => {
+  const heat = new HeatHistory()
+  heat.note(WHOLE, new Map([[2, picture(100, 0)]]), STEP_MS, STEP_MS)
+  const parts = [shard(2, '', 'm', 2), shard(3, 'm', undefined, 2)]
+  const led = new Map([
+    [2, picture(0, 0)],
+    [3, picture(20, 0)],
+  ])
+  watch(heat, 1, parts, () => led)
+  heat.note(parts, led, 2 * STEP_MS, 2 * STEP_MS)
+  assert.deepEqual(heat.map(0).reads, [[0, 20]])
+})
+
 test('the next leader of group 1 goes on with what it has copied; a step that ended between the two is no hole, longer gaps are not known', () => {
   const led = new Map([[2, picture(10, 0)]])
   const [first, next] = [new HeatHistory(), new HeatHistory()]

@@ -38,6 +38,21 @@ for (const engine of engines) {
       assert.equal(await scanText(store), 'a1')
     })
 
+    test('a flushed state is not encoded again, and one that was set during the flush stays', async (t) => {
+      const store = await open(t)
+      let encodings = 0
+      store.setState(7, () => {
+        encodings++
+        return bytes('quiet')
+      })
+      store.setState(8, () => bytes('old'))
+      const flushing = store.flush()
+      store.setState(8, () => bytes('new'))
+      await flushing
+      assert.deepEqual([text(store.state(7)), encodings], ['quiet', 1])
+      assert.deepEqual([text(store.state(8)), text(store.durableState(8))], ['new', 'old'])
+    })
+
     test('reads are the same before, during and after a flush', async (t) => {
       const store = await open(t)
       store.put(7, 'a', bytes('1'))
