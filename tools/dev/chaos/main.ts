@@ -35,6 +35,9 @@ const program = new Command()
   )
   .exitOverride()
 
+// A reader that has seen enough is no reason to crash and leave the cluster's directories behind.
+process.stdout.on('error', () => {})
+
 try {
   program.parse()
   const failures = await runChaos(optionsOf(program.opts<Flags>()))

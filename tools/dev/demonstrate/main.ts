@@ -36,6 +36,9 @@ const program = new Command()
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
 const note = (line: string): void => void process.stderr.write(`  (${line})\n`)
 
+// A reader that has seen enough is no reason to crash and leave the cluster's directories behind.
+process.stdout.on('error', () => {})
+
 try {
   program.parse()
   process.exitCode = await main(program.args, program.opts<Flags>())
