@@ -133,9 +133,9 @@ export class Network {
     this.#subscriptions.set(subject, [...this.#listeners(subject), { wire, deliver }])
   }
 
-  /** Whether anybody listens, also who sleeps. */
+  /** Whether anybody listens, also who sleeps. The broker forgets the subscriptions of a connection that is lost. */
   hasListener(subject: string): boolean {
-    return this.#listeners(subject).length > 0
+    return this.#listeners(subject).some(({ wire }) => wire.isOpen)
   }
 
   /** The process has closed the connection, or is dead. */

@@ -6,6 +6,7 @@ import type { ShardMap } from '../../shard-map/index.ts'
 import type { Node } from '../server/index.ts'
 import type { Replica } from '../store/index.ts'
 import { AppliedChanges, ClusterChecks, type MapView, type Problem } from './check/index.ts'
+import { leasesOf, type RunningStore } from './lease-watch.ts'
 import { ReplicaWatch } from './replica-watch.ts'
 import { ResourceWatch } from './resource-watch.ts'
 import { StateWatch } from './state-watch.ts'
@@ -89,6 +90,11 @@ export class StoreWatch {
       if (map.version > 0) this.#judge(this.checks.observeMap(mapView(map)), undefined)
     }
     seen.resources.look(node)
+  }
+
+  /** After `look`: what happens on one store can make the lease of another one wrong. */
+  lookAtLeases(stores: readonly RunningStore[]): void {
+    for (const lease of leasesOf(stores)) this.#judge(this.checks.observeLease(lease), lease.group)
   }
 
   /** Everything is over and well: `nodes` are all that run. */

@@ -12,6 +12,7 @@ import { type DiskCopy, SimulatedDisk } from './disk.ts'
 import { FaultCounts } from './fault-counts.ts'
 import type { FaultPlan } from './fault-plan.ts'
 import { frameLines } from './frame-lines.ts'
+import type { RunningStore } from './lease-watch.ts'
 import { Network } from './network.ts'
 import { Recorder } from './recorder.ts'
 import { ShardChanger } from './shard-changer.ts'
@@ -404,8 +405,18 @@ export class World {
     if (store?.node === undefined || store.isLost || store.process?.isAlive !== true) return
     const { disk, id, node } = store
     // A log that cannot be read looks like one with holes, and looking for them would tell the store of damage that it has not met.
-    if (disk.errorsGiven > 0 || disk.isDamaged || disk.isSetBack) this.#watch.lookAway(id)
-    else this.#watch.look(id, node, () => disk.isWriting)
+    if (isSound(disk)) this.#watch.look(id, node, () => disk.isWriting)
+    else this.#watch.lookAway(id)
+    this.#watch.lookAtLeases(this.#running())
+  }
+
+  #running(): RunningStore[] {
+    const running: RunningStore[] = []
+    for (const { id, node, process, disk, isLost } of this.#stores) {
+      if (node === undefined || process?.isAlive !== true || isLost || !isSound(disk)) continue
+      running.push({ id, node, isPaused: process.pausedUntilUs > this.timeline.nowUs })
+    }
+    return running
   }
 
   #onStoreEvent(store: SimulatedStore, event: EventRecord): void {
@@ -438,6 +449,10 @@ export class World {
         this.fail(`format ${format} is used, and the directory of ${id} is marked with ${disk.format}`)
     }
   }
+}
+
+function isSound({ errorsGiven, isDamaged, isSetBack }: SimulatedDisk): boolean {
+  return errorsGiven === 0 && !isDamaged && !isSetBack
 }
 
 function errorText(error: unknown): string {

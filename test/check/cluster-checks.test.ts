@@ -46,9 +46,34 @@ const rests =
   (checks) =>
     checks.atRest(views.map(viewOf), { version: 1, shards: [shard(2, '', undefined)] })
 
+const leases =
+  (term: number, readIndex: number, ...free: readonly (readonly string[])[]): Script =>
+  (checks) =>
+    checks.observeLease({
+      group: 2,
+      store: 's1',
+      term,
+      readIndex,
+      electorates: free.map((stores) => ({ voters: 3, free: stores })),
+    })
+
 const resting = { ...committed, appliedIndex: 3 }
 
 const CASES: readonly Case[] = [
+  {
+    says: 'a lease is that of the latest leader, which knows all that is committed and has bound a majority',
+    wrong: [
+      [/term 2 has had a leader/, inTurn(observeAll({ store: 's2', role: 'leader', term: 2 }), leases(1, 3, []))],
+      [/read at 2, although 3 is committed/, inTurn(observeAll({ store: 's2', ...committed }), leases(1, 2, []))],
+      [/those on s2, s3 may elect/, leases(1, 3, ['s2', 's3'])],
+      // Each half of a joint membership counts.
+      [/those on s4, s5 may elect/, leases(1, 3, [], ['s4', 's5'])],
+    ],
+    right: [
+      inTurn(observeAll({ store: 's1', role: 'leader', ...committed }), leases(1, 3, ['s2'], ['s4'])),
+      inTurn(observeAll({ store: 's2', role: 'candidate', term: 2 }), leases(1, 0, ['s2'])),
+    ],
+  },
   {
     says: 'one leader per term and group',
     wrong: [

@@ -6,12 +6,13 @@ import { type AppliedEntry, AppliedOrder } from './applied-order.ts'
 import { CommittedLedger } from './committed-ledger.ts'
 import { checkLeaderCoverage, checkMapCoverage } from './coverage.ts'
 import { EpochOrder } from './epoch-order.ts'
+import { checkLease } from './leases.ts'
 import { LogMatching } from './log-matching.ts'
 import { OneLeader } from './one-leader.ts'
 import { ProgressOrder } from './progress-order.ts'
 import { type HighestUse, ResourceBounds } from './resource-bounds.ts'
 import { type SnapshotClaim, StateEquality } from './state-equality.ts'
-import type { MapView, Problem, ReplicaView, ResourceView } from './views.ts'
+import type { LeaseView, MapView, Problem, ReplicaView, ResourceView } from './views.ts'
 
 export class ClusterChecks {
   readonly #leaders = new OneLeader()
@@ -46,6 +47,11 @@ export class ClusterChecks {
 
   observeSnapshot(claim: SnapshotClaim): Problem {
     return this.#states.observeSnapshot(claim)
+  }
+
+  observeLease(lease: LeaseView): Problem {
+    const { group } = lease
+    return checkLease(lease, { ledTerm: this.#leaders.lastTerm(group), commitIndex: this.#ledger.highest(group) })
   }
 
   observeMap(map: MapView): Problem {

@@ -28,9 +28,11 @@ export type { SnapshotClaim } from './state-equality.ts'
 export { checkTransactions } from './transactions.ts'
 export type { HistoryFocus, Verdict } from './verdict.ts'
 export type {
+  Electorate,
   EntryView,
   EpochView,
   HardStateView,
+  LeaseView,
   MapView,
   Problem,
   RangeView,

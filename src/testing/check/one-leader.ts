@@ -7,9 +7,16 @@ import type { Problem, ReplicaView } from './views.ts'
 export class OneLeader {
   /** By group and term: the replica that led. */
   readonly #leaders = new Map<number, Map<number, number>>()
+  readonly #lastTerms = new Map<number, number>()
+
+  /** The highest term in which the group had a leader. */
+  lastTerm(group: number): number {
+    return this.#lastTerms.get(group) ?? 0
+  }
 
   observe({ group, role, term, replica, store }: ReplicaView): Problem {
     if (role !== 'leader') return undefined
+    this.#lastTerms.set(group, Math.max(this.lastTerm(group), term))
     let terms = this.#leaders.get(group)
     if (terms === undefined) {
       terms = new Map()

@@ -7,6 +7,7 @@
  *   of all replicas once a store has started. Skipping moments is allowed (less is seen), inventing them is not.
  * - `crashed` when a process ends in whatever way, before its successor is observed; `wiped` too when its disk was emptied.
  * - a `MapView` whenever the placement driver's machine has applied something, and of any store that adopted a newer map.
+ * - a `LeaseView` of every lease in the cluster after every event of any store, once its replicas were observed.
  * - `applied` for each entry that goes through a state machine, where the host can intercept that; the views alone find most of it too.
  */
 
@@ -57,6 +58,23 @@ export interface ReplicaView {
   readonly voters: readonly number[]
   /** Of data, machine state and descriptor at `appliedIndex`; undefined where nobody computed it, which is always allowed. */
   readonly stateHash: number | undefined
+}
+
+/** A leader that would now answer a read without asking anybody. */
+export interface LeaseView {
+  readonly group: number
+  readonly store: StoreName
+  readonly term: number
+  /** What it would have applied before it answers. */
+  readonly readIndex: number
+  /** One, or two while its membership is joint. */
+  readonly electorates: readonly Electorate[]
+}
+
+export interface Electorate {
+  readonly voters: number
+  /** The stores of those among them that no promise keeps from voting, or that have voted in a later term. */
+  readonly free: readonly StoreName[]
 }
 
 export interface ShardView extends RangeView {

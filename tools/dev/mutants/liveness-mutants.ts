@@ -77,6 +77,14 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     breaks: 'what was agreed on before an interruption holds no more',
   },
   {
+    id: 'go on with a series after an interruption',
+    area: AREA,
+    file: 'src/store/liveness/support-table.ts',
+    before: 'series: ++this.#series,',
+    after: 'series: this.#series,',
+    breaks: 'a leader finds out that its followers were free meanwhile',
+  },
+  {
     id: 'count no time for a machine that sleeps',
     area: AREA,
     file: 'src/base/passed-time.ts',

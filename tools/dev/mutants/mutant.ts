@@ -38,7 +38,7 @@ export type Area =
 export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   core: ['test/raft', 'test/store', 'test/cluster'],
   reads: ['test/raft', 'test/store', 'test/cluster'],
-  liveness: ['test/raft', 'test/store'],
+  liveness: ['test/sim/leases.test.ts', 'test/raft', 'test/store'],
   'segment log': ['test/storage/log', 'test/fuzz'],
   'data store': ['test/storage/data-store', 'test/fuzz'],
   machine: ['test/machine', 'test/store', 'test/fuzz'],
