@@ -7,7 +7,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Replica } from '../../src/store/index.ts'
 import { planFaults } from '../../src/testing/fault-plan.ts'
-import { CALM_NETWORK } from '../../src/testing/network.ts'
 import { playWorld } from '../../src/testing/play-world.ts'
 import type { SimulatedStore } from '../../src/testing/simulated-store.ts'
 import { World } from '../../src/testing/world.ts'
@@ -21,20 +20,24 @@ const DRIFT_PER_MILLION = 50_000
 /** Between two questions for support. Each seed begins its story at another moment of that. */
 const ASK_EVERY_MS = 200
 
-/** A cluster of three in which `leader` holds the lease of the one shard. */
+/** A cluster in which `leader` holds the lease of the one shard. */
 interface Stage {
   readonly world: World
   readonly leader: SimulatedStore
-  readonly followers: readonly [SimulatedStore, SimulatedStore]
+  readonly followers: readonly [SimulatedStore, SimulatedStore, ...SimulatedStore[]]
 }
 
-/** `play` answers whether it got into its situation. */
-function story(name: string, play: (stage: Stage) => Promise<boolean>): void {
+type Four = readonly [SimulatedStore, SimulatedStore, SimulatedStore, SimulatedStore]
+
+/** `play` answers whether it got into its situation. Each store has a replica. */
+function story(name: string, play: (stage: Stage) => Promise<boolean>, stores = 3): void {
   test(name, async () => {
     let reached = 0
     for (let seed = 1; seed <= SEEDS_MAX && reached < REACHED; seed++) {
       const plan = { ...planFaults(seed, []), driftPerMillionMax: DRIFT_PER_MILLION }
-      const world = new World(drawWorld(seed, { stores: 3, shards: 1, clients: 1 }), plan, undefined)
+      const drawn = drawWorld(seed, { stores, shards: 1, clients: 1 })
+      const cluster = { ...drawn.cluster, bootstrap: { ...drawn.cluster.bootstrap, replicas: stores } }
+      const world = new World({ ...drawn, cluster }, plan, undefined)
       await playWorld(world, async () => {
         for (const store of world.stores) store.start()
         await world.sleep(5_000 + world.random.below(ASK_EVERY_MS))
@@ -169,22 +172,29 @@ story('a new leader has no lease until it knows what its predecessor has committ
   return (await until(world, 3_000, () => followers.some(holdsLease))) && isSupportedEarly
 })
 
-story('a supporter that learns of a later term without a leader keeps its promise', async (stage) => {
-  const { world, leader, followers } = stage
-  const termOn = (store: SimulatedStore): number => replicaOn(store)?.raft.term ?? 0
-  const term = termOn(leader)
-  const polls = (store: SimulatedStore): boolean => replicaOn(store)?.raft.role === 'pre-candidate'
-  // One follower wins its poll and enters a new term. What it says to the other after its poll is held up, and arrives in any order.
-  separate(world, leader, ...followers)
-  await until(world, 1_500, () => followers.some(polls), 0.05)
-  const [candidate, supporter] = polls(followers[0]) ? followers : [followers[1], followers[0]]
-  await world.sleep(0.2)
-  world.network.faults = { ...CALM_NETWORK, reorderedPerMille: 1_000 }
-  world.network.clog(candidate.id, supporter.id, world.timeline.nowUs + 900_000)
-  // The other one asks for votes, too. The refusal will tell it of that term, when it supports the old leader again.
-  await until(world, 400, () => polls(supporter))
-  join(world, leader, supporter)
-  const isBound = await until(world, 1_000, () => termOn(supporter) > term && holdsLease(leader))
-  await world.sleep(2_000)
-  return isBound
-})
+story(
+  'a supporter that learns of a later term without a leader keeps its promise, and does not vote in that term',
+  async ({ world, leader, followers }) => {
+    const [candidate, witness, supporter, other] = followers as Four
+    const termOn = (store: SimulatedStore): number => replicaOn(store)?.raft.term ?? 0
+    const term = termOn(leader)
+    // Only the candidate can win a poll, and only the witness will hear it ask for votes in time.
+    separate(world, leader, ...followers)
+    separate(world, other, witness, supporter)
+    world.network.cut(supporter.id, candidate.id)
+    const toldUs = world.timeline.nowUs + 1_400_000
+    world.network.clog(supporter.id, witness.id, toldUs)
+    world.network.clog(candidate.id, supporter.id, toldUs + 50_000)
+    if (!(await until(world, 1_000, () => termOn(candidate) > term, 0.05))) return false
+    separate(world, candidate, other)
+    // The supporter polls, too, and supports the old leader again. The witness's refusal tells it of the later term; then comes the candidate's request.
+    await until(world, 400, () => replicaOn(supporter)?.raft.role === 'pre-candidate')
+    await world.sleep(1)
+    join(world, leader, supporter, other)
+    const isBound = await until(world, 1_000, () => termOn(supporter) > term && holdsLease(leader))
+    const isEarly = world.timeline.nowUs < toldUs + 50_000
+    await world.sleep(2_000)
+    return isBound && isEarly
+  },
+  5,
+)

@@ -87,6 +87,7 @@ test('a kept verdict stands until the bug, its place or who caught it changes; w
     assert.equal(kept.verdict(mutant.id)?.tests, caught.tests)
     assert(kept.stands(mutant, workshop))
     assert(!kept.stands({ ...mutant, after: `${mutant.after} ` }, workshop))
+    assert(!kept.stands({ ...mutant, area: 'leases' }, workshop), 'that test does not answer for this area')
     for (const [changed, remains] of [
       [mutant.file, false],
       [caught.tests, false],

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Catches, Costs } from './hunt.ts'
-import type { Mutant } from './mutant.ts'
+import { AREA_TESTS, type Mutant } from './mutant.ts'
 import type { Workshop } from './workshop.ts'
 
 export interface Verdict extends Catches {
@@ -49,7 +49,8 @@ export class KeptVerdicts implements Costs {
   /** Whether the verdict would be the same, as far as its evidence says. */
   stands(mutant: Mutant, workshop: Workshop): boolean {
     const verdict = this.#verdicts.get(mutant.id)
-    return verdict?.evidence !== undefined && verdict.evidence === evidenceOf(mutant, verdict, workshop)
+    if (verdict?.evidence === undefined || !countsFor(mutant, verdict)) return false
+    return verdict.evidence === evidenceOf(mutant, verdict, workshop)
   }
 
   get(file: string): number | undefined {
@@ -61,6 +62,11 @@ export class KeptVerdicts implements Costs {
     const line: FileCost = { file, ms: Math.round(ms) }
     appendFileSync(this.#file, `${JSON.stringify(line)}\n`)
   }
+}
+
+/** False where the test that noticed does not answer for the area that the bug has now. */
+export function countsFor({ area }: Mutant, { tests }: Catches): boolean {
+  return tests === undefined || AREA_TESTS[area].some((each) => tests === each || tests.startsWith(`${each}/`))
 }
 
 /** Names what a verdict rests on. The workshop must hold the sources without the bug. */

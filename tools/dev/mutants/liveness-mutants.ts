@@ -1,8 +1,6 @@
 /** Bugs planted in how stores support one another, and in what leaders do because of it. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
-const AREA = 'liveness'
-
 export const LIVENESS_MUTANTS: readonly Mutant[] = [
   {
     id: 'count a watching member that acknowledges nothing',
@@ -14,7 +12,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'vote in spite of a promise',
-    area: AREA,
+    area: 'leases',
     file: 'src/raft/step.ts',
     before: 'if (!core.isPledged || !isInLease(core, message)) handleVoteRequest(core, message)',
     after: 'handleVoteRequest(core, message)',
@@ -22,7 +20,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'let a later term end a promise',
-    area: AREA,
+    area: 'leases',
     file: 'src/raft/roles.ts',
     before: 'if (leader !== NO_REPLICA && term > core.pledgedTerm)',
     after: 'if (term > core.pledgedTerm)',
@@ -30,7 +28,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'rely on support after an election was handed over',
-    area: AREA,
+    area: 'leases',
     file: 'src/raft/support.ts',
     before: "core.role !== 'leader' || core.hasHandedOver ||",
     after: "core.role !== 'leader' ||",
@@ -38,7 +36,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'read before the term has a commit',
-    area: AREA,
+    area: 'leases',
     file: 'src/raft/support.ts',
     before: 'core.hasHandedOver || !hasCommittedInTerm(core)',
     after: 'core.hasHandedOver',
@@ -46,7 +44,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'rely on a minority',
-    area: AREA,
+    area: 'leases',
     file: 'src/raft/support.ts',
     before: 'isQuorumOf(voters, counts) && isQuorumOf(votersOutgoing, counts)',
     after: 'voters.some(counts)',
@@ -54,7 +52,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'rely on support for longer than it is given',
-    area: AREA,
+    area: 'leases',
     file: 'src/store/liveness/support-table.ts',
     before: '- received.askedMs < USABLE_MS',
     after: '- received.askedMs < SUPPORT_MS * 3',
@@ -62,15 +60,16 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'end a promise because the broker knows no such store',
-    area: AREA,
+    area: 'leases',
     file: 'src/store/liveness/support-table.ts',
     before: 'given.untilMs = given.promisedMs',
     after: 'given.untilMs = 0',
     breaks: 'a store without a connection may live, and answer reads by its lease',
   },
   {
+    // No simulation can notice it: a store also forgets its watchers when a series ends.
     id: 'rely on support through an interruption',
-    area: AREA,
+    area: 'liveness',
     file: 'src/store/liveness/support-table.ts',
     before: 'received === undefined || received.series !== series',
     after: 'received === undefined',
@@ -78,7 +77,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'go on with a series after an interruption',
-    area: AREA,
+    area: 'leases',
     file: 'src/store/liveness/support-table.ts',
     before: 'series: ++this.#series,',
     after: 'series: this.#series,',
@@ -86,7 +85,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'count no time for a machine that sleeps',
-    area: AREA,
+    area: 'leases',
     file: 'src/base/passed-time.ts',
     before: 'return nowMs + this.#sleptMs',
     after: 'return nowMs',
@@ -94,7 +93,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'forget promises with the process',
-    area: AREA,
+    area: 'leases',
     file: 'src/store/store.ts',
     before: 'if (!this.#isEmpty()) this.loop.liveness.restarted()',
     after: '',
@@ -102,7 +101,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'withdraw support before it has run out',
-    area: AREA,
+    area: 'leases',
     file: 'src/store/liveness/support-table.ts',
     before: 'untilMs }) => nowMs >= untilMs)',
     after: 'untilMs }) => nowMs >= untilMs - SUPPORT_MS / 2)',
@@ -110,7 +109,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'say nothing when a leader steps down',
-    area: AREA,
+    area: 'liveness',
     file: 'src/store/turn/loop.ts',
     before: 'this.liveness.leadershipLost(replica, replica.raft.term)\n',
     after: '',

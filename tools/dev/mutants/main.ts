@@ -15,7 +15,7 @@ import {
   type SoundSources,
   testFiles,
 } from './hunt.ts'
-import { evidenceOf, KeptVerdicts, type Verdict } from './kept.ts'
+import { countsFor, evidenceOf, KeptVerdicts, type Verdict } from './kept.ts'
 import { MUTANTS } from './list.ts'
 import { AREA_TESTS, type Mutant } from './mutant.ts'
 import { catchesInResults, describeVerdict, resultsTable, summary } from './report.ts'
@@ -135,7 +135,8 @@ async function judgeQueue(queue: Mutant[], { kept, published, sound, limits, isF
       const { id, area } = mutant
       const scene = { directory, sound, costs: kept }
       const files = [...new Set(AREA_TESTS[area].flatMap((test) => testFiles(directory, test)))]
-      const known = kept.verdict(id) ?? published.get(id)
+      const last = kept.verdict(id) ?? published.get(id)
+      const known = last !== undefined && countsFor(mutant, last) ? last : undefined
       const catches = await workshop.with(mutant, async (): Promise<Catches> => {
         if (!isFast) return huntWithBoth(scene, files, limits)
         const again = known === undefined ? undefined : await huntAgain(scene, known, limits)

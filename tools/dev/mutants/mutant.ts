@@ -20,6 +20,7 @@ export type Area =
   | 'core'
   | 'reads'
   | 'liveness'
+  | 'leases'
   | 'segment log'
   | 'data store'
   | 'machine'
@@ -38,7 +39,9 @@ export type Area =
 export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   core: ['test/raft', 'test/store', 'test/cluster'],
   reads: ['test/raft', 'test/store', 'test/cluster'],
-  liveness: ['test/sim/leases.test.ts', 'test/raft', 'test/store'],
+  liveness: ['test/raft', 'test/store'],
+  // What makes a lease safe has to show in a whole cluster, so unit tests do not count.
+  leases: ['test/sim/leases.test.ts'],
   'segment log': ['test/storage/log', 'test/fuzz'],
   'data store': ['test/storage/data-store', 'test/fuzz'],
   machine: ['test/machine', 'test/store', 'test/fuzz'],
