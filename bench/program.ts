@@ -18,7 +18,14 @@ import {
   WORKLOADS,
   whole,
 } from './run/index.ts'
-import { SCALE_PARTS, type ScaleOptions, scaleCommand } from './scale/index.ts'
+import {
+  GOAL_PARTS,
+  measureScale,
+  SCALE_DEFAULTS,
+  SCALE_PARTS,
+  type ScaleOptions,
+  scaleCommand,
+} from './scale/index.ts'
 
 export const NPM_COMMAND = 'npm run bench --'
 const EXIT_FAILED = 1
@@ -30,6 +37,7 @@ const COMPARED_VALUE_BYTES_MAX = 1024 * 1024
 const OVERLOAD_FACTOR_MAX = 100
 const CONNECTIONS_MAX = 10_000
 const SCALE_SHARDS_MAX = 65_536
+const KILLS_MAX = 1_000
 const SYSTEMS = ['flotilla', 'etcd', 'jetstream']
 
 const helpText = (command: string): string => `
@@ -45,7 +53,7 @@ Examples:
   ${command} compare                                Flotilla, etcd and JetStream side by side, about half an hour
   ${command} compare --rounds 1 --duration 2s       a quick look
   ${command} overload                               five times the peak for a minute, and what comes after
-  ${command} scale                                  what a thousand shards, a slow disk and idle shards cost
+  ${command} scale                                  what a thousand shards, a slow disk, idle shards and a killed store cost
 
 Exit codes: 0 ok, 1 failed or a wrong read, 2 usage, 130 interrupted.`
 
@@ -83,7 +91,10 @@ export async function runProgram(words: readonly string[], context: ProgramConte
   })
   addCompare(program, async (flags) => {
     const command = `${context.command} ${words.join(' ')}`
-    exitCode = await compareCommand(parseCompareFlags(flags, command), context.clock, context.print)
+    const options = parseCompareFlags(flags, command)
+    const rest = parseScaleFlags({ ...flags, ...SCALE_DEFAULTS, parts: GOAL_PARTS.join(',') })
+    const judgeRest = flags.allGoals === true ? () => measureScale(rest, context.clock, context.print) : undefined
+    exitCode = await compareCommand(options, context.clock, context.print, judgeRest)
   })
   addOverload(program, async (flags) => {
     exitCode = await overloadCommand(parseOverloadFlags(flags), context.clock, context.print)
@@ -203,6 +214,7 @@ interface CompareFlags extends ServersFlags {
   readonly runIn: string
   readonly systems?: string
   readonly workloads?: string
+  readonly allGoals?: boolean
 }
 
 function addCompare(program: Command, action: (flags: CompareFlags) => Promise<void>): void {
@@ -215,6 +227,7 @@ function addCompare(program: Command, action: (flags: CompareFlags) => Promise<v
     .option('--run-in <time>', 'mixed load before the first window, on each way to reach a system', '40s')
     .option('--systems <list>', `some of ${SYSTEMS.join(', ')} (default: all that are installed)`)
     .option('--workloads <list>', `some of ${WORKLOAD_WORDS.join(', ')}, which is all of transactions (default: all)`)
+    .option('--all-goals', `then also judge these parts of scale: ${GOAL_PARTS.join(', ')}`)
   addServersOptions(command).action(action)
 }
 
@@ -267,6 +280,7 @@ interface ScaleFlags extends ServersFlags {
   readonly shards: string
   readonly idleShards: string
   readonly syncDelay: string
+  readonly kills: string
   readonly endingKeys: string
   readonly endingSpread: string
   readonly rounds: string
@@ -278,17 +292,26 @@ function addScale(program: Command, action: (flags: ScaleFlags) => Promise<void>
   const command = program
     .command('scale')
     .description(
-      'start clusters on this machine and tell what many shards, a slow disk, idle shards and ending keys cost',
+      'start clusters on this machine and tell what many shards, a slow disk, idle shards, a killed store and ending keys cost',
     )
     .option('--parts <list>', `some of ${SCALE_PARTS.join(', ')} (default: all)`)
-    .option('--shards <n>', 'shards under load, beside a cluster with as many as it comes with', '1000')
-    .option('--idle-shards <n>', 'shards that nobody uses', '10000')
-    .option('--sync-delay <time>', 'how much longer one disk of three takes for each sync', '100ms')
-    .option('--ending-keys <n>', 'keys with a lifetime', '300000')
-    .option('--ending-spread <time>', 'from the end of the first of them to that of the last', '60s')
+    .option('--shards <n>', 'shards under load, beside a cluster with as many as it comes with', SCALE_DEFAULTS.shards)
+    .option('--idle-shards <n>', 'shards that nobody uses', SCALE_DEFAULTS.idleShards)
+    .option('--sync-delay <time>', 'how much longer one disk of three takes for each sync', SCALE_DEFAULTS.syncDelay)
+    .option('--kills <n>', 'how often a store is killed', SCALE_DEFAULTS.kills)
+    .option('--ending-keys <n>', 'keys with a lifetime', SCALE_DEFAULTS.endingKeys)
+    .option(
+      '--ending-spread <time>',
+      'from the end of the first of them to that of the last',
+      SCALE_DEFAULTS.endingSpread,
+    )
     .option('--rounds <n>', 'how often each load is measured on each cluster', '5')
     .option('-d, --duration <time>', 'each measured window', '3s')
-    .option('--run-in <time>', 'mixed load before the first window', '40s')
+    .option(
+      '--run-in <time>',
+      'mixed load before the first window; for failover, full load before the first kill',
+      '40s',
+    )
   addServersOptions(command).action(action)
 }
 
@@ -299,6 +322,7 @@ function parseScaleFlags(flags: ScaleFlags): ScaleOptions {
     shards: whole('--shards', flags.shards, 1, SCALE_SHARDS_MAX),
     idleShards: whole('--idle-shards', flags.idleShards, 1, SCALE_SHARDS_MAX),
     syncDelayMs: durationMs('--sync-delay', flags.syncDelay, 1),
+    kills: whole('--kills', flags.kills, 1, KILLS_MAX),
     endingKeys: whole('--ending-keys', flags.endingKeys, 1, COMPARED_KEYS_MAX),
     endingSpreadMs: durationMs('--ending-spread', flags.endingSpread, 1000),
     rounds: whole('--rounds', flags.rounds, 1, ROUNDS_MAX),

@@ -36,7 +36,16 @@ export interface CompareOptions {
   readonly command: string
 }
 
+/** What a further measurement found. */
+export interface Judged {
+  /** For the JSON file. */
+  readonly report: unknown
+  readonly exitCode: number
+}
+
 const TIMEOUT_MS = 10_000
+const NOT_JUDGED =
+  'The goals for many shards, a slow disk, idle shards and failover were not judged: --all-goals adds them.'
 const NOTES = [
   'Every system has three members on loopback and its data on the same disk, and runs alone: the others stand still meanwhile (SIGSTOP).',
   'Each round measures one system right after the other, and the order rotates.',
@@ -46,11 +55,12 @@ const NOTES = [
   'two minutes. Ratios are taken within each round; the median of them is judged.',
 ]
 
-/** Answers the exit code: 0, or 1 when Flotilla returned a wrong value or, with `enforce`, a bound was missed. */
+/** Answers the exit code: 0, or 1 when Flotilla returned a wrong value or, with `enforce`, a bound was missed. `judgeRest` measures the goals that need no peer. */
 export async function compareCommand(
   options: CompareOptions,
   clock: Clock,
   print: (line: string) => void,
+  judgeRest?: () => Promise<Judged>,
 ): Promise<number> {
   return await withServersAndData(options.directory, async (children, directory) => {
     const systems = installedSystems(children, options, print)
@@ -71,16 +81,21 @@ export async function compareCommand(
     })
     const judged = ratios(samples, RATIO_RULES)
     printTables(samples, judged, workloads, print)
-    if (options.jsonFile !== undefined) {
-      const rows = medianRows(
-        samples,
-        workloads.map((workload) => workload.name),
-      )
-      const report = { machine, versions, options, medians: rows, ratios: judged, samples }
-      writeFileSync(options.jsonFile, `${JSON.stringify(report, undefined, 2)}\n`)
-    }
-    return exitCode(samples, judged, options.enforce)
+    const names = workloads.map((workload) => workload.name)
+    const report = { machine, versions, options, medians: medianRows(samples, names), ratios: judged, samples }
+    // Before the rest, which may fail.
+    writeReport(options.jsonFile, report)
+    const code = exitCode(samples, judged, options.enforce)
+    print(judgeRest === undefined ? NOT_JUDGED : '')
+    if (judgeRest === undefined) return code
+    const rest = await judgeRest()
+    writeReport(options.jsonFile, { ...report, scale: rest.report })
+    return Math.max(code, rest.exitCode)
   })
+}
+
+function writeReport(file: string | undefined, report: object): void {
+  if (file !== undefined) writeFileSync(file, `${JSON.stringify(report, undefined, 2)}\n`)
 }
 
 function installedSystems(

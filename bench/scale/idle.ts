@@ -6,18 +6,16 @@ import { OperatingError } from '../operating-error.ts'
 import {
   type ChildProcesses,
   FlotillaSystem,
-  fetchText,
   type RunningFlotilla,
   residentBytes,
   ServerMeter,
 } from '../systems/index.ts'
 import type { IdleFigures } from './judge.ts'
+import { leadersStay, pause, sumOf } from './watching.ts'
 
 /** After a start code is compiled and garbage of the start is collected. */
 const SETTLE_MS = 45_000
-/** The placement driver hands leaders on until they are spread; it has finished when none has changed for so long. */
 const STILL_MS = 10_000
-const SPREAD_MS_MAX = 600_000
 const IDLE_MS = 30_000
 const FAILOVER_MS_MAX = 60_000
 /** A scrape of 10,000 shards takes a store 20 ms, which its elections then lack. */
@@ -72,7 +70,7 @@ async function restOf(system: FlotillaSystem, directory: string, clock: Clock): 
   const running = await system.start(directory)
   try {
     await pause(clock, SETTLE_MS)
-    await leadersStay(running, clock)
+    await leadersStay(running, STILL_MS, clock)
     const meter = new ServerMeter(running.pids, [])
     const sent = await sumOf(running, 'transport_frames_sent_total')
     const fromMs = clock.nowMs()
@@ -94,18 +92,6 @@ async function restOf(system: FlotillaSystem, directory: string, clock: Clock): 
   }
 }
 
-async function leadersStay(running: RunningFlotilla, clock: Clock): Promise<void> {
-  const untilMs = clock.nowMs() + SPREAD_MS_MAX
-  for (let before = -1; ; ) {
-    const changes = await sumOf(running, 'raft_leader_changes_total')
-    if (changes === before) return
-    if (clock.nowMs() > untilMs)
-      throw new OperatingError(`leaders still change ${SPREAD_MS_MAX / 60_000} minutes after the start`)
-    before = changes
-    await pause(clock, STILL_MS)
-  }
-}
-
 /** Kills the last store and waits until the others lead everything. */
 async function failover(running: RunningFlotilla, clock: Clock): Promise<number> {
   const groups = await sumOf(running, 'flotilla_leaders')
@@ -119,17 +105,4 @@ async function failover(running: RunningFlotilla, clock: Clock): Promise<number>
     await pause(clock, POLL_MS)
   }
   return clock.nowMs() - killedMs
-}
-
-async function sumOf({ metricsUrls }: { readonly metricsUrls: readonly string[] }, metric: string): Promise<number> {
-  const pages = await Promise.all(metricsUrls.map(fetchText))
-  return pages.reduce((sum, page) => {
-    const found = new RegExp(`^${metric}(?:\\{[^}]*\\})? (\\S+)`, 'm').exec(page?.body ?? '')
-    // A store that is too busy to answer now is asked again by its caller.
-    return sum + Number(found?.[1] ?? 0)
-  }, 0)
-}
-
-function pause(clock: Clock, ms: number): Promise<void> {
-  return new Promise((resolve) => clock.after(ms, resolve))
 }

@@ -1,10 +1,19 @@
-/** `bench scale`: Flotilla beside itself, with more shards or a worse disk. */
+/** `bench scale`: Flotilla beside itself, with more shards, a worse disk or a store less. */
 export {
   type EndingFigures,
   endingVerdicts,
+  type FailoverFigures,
+  failoverVerdicts,
   type IdleFigures,
   idleVerdicts,
   MANY_SHARDS_RULES,
   SLOW_DISK_RULES,
 } from './judge.ts'
-export { SCALE_PARTS, type ScaleOptions, scaleCommand } from './scale-command.ts'
+export {
+  GOAL_PARTS,
+  measureScale,
+  SCALE_DEFAULTS,
+  SCALE_PARTS,
+  type ScaleOptions,
+  scaleCommand,
+} from './scale-command.ts'

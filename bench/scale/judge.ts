@@ -1,4 +1,4 @@
-/** What clusters with many shards and with a slow disk should do, as goals on figures. Pure. */
+/** What clusters with many shards, a slow disk, a killed store or ending keys should do, as goals on figures. Pure. */
 import type { Bound, RatioRule } from '../compare/index.ts'
 
 const atLeast = (value: number): Bound => ({ kind: 'floor', value })
@@ -66,6 +66,34 @@ export function idleVerdicts(figures: IdleFigures): Verdict[] {
       FAILOVER_MS_MAX,
       `${seconds(failoverMs)} until every shard of a killed store has a leader (goal: ${seconds(FAILOVER_MS_MAX)})`,
     ),
+  ]
+}
+
+/** Of a cluster under full load, and then with one store after the other killed. */
+export interface FailoverFigures {
+  readonly loadedMs: number
+  /** Won in that time, while nobody asked for any. */
+  readonly elections: number
+  /** For each kill, until every shard had taken a write. */
+  readonly outagesMs: readonly number[]
+}
+
+const OUTAGE_MEDIAN_MS_MAX = 500
+const OUTAGE_MS_MAX = 1_000
+
+export function failoverVerdicts({ loadedMs, elections, outagesMs }: FailoverFigures): Verdict[] {
+  const sorted = [...outagesMs].sort((one, other) => one - other)
+  const outage = (ms = Number.NaN, which: string, maxMs: number): Verdict => ({
+    what: `${(ms / 1000).toFixed(2)} s until every shard takes writes again, ${which} of ${sorted.length} (goal: ${maxMs / 1000} s)`,
+    reached: ms <= maxMs,
+  })
+  return [
+    {
+      what: `${elections} elections that nobody asked for in ${loadedMs / 1000} s of full load (goal: none)`,
+      reached: loadedMs > 0 && elections === 0,
+    },
+    outage(sorted[Math.floor(sorted.length / 2)], 'the median', OUTAGE_MEDIAN_MS_MAX),
+    outage(sorted.at(-1), 'the worst', OUTAGE_MS_MAX),
   ]
 }
 

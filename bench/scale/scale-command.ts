@@ -2,20 +2,41 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '../../src/base/index.ts'
-import { type RatioRule, ratios, ratioTable, runComparison, WORKLOADS } from '../compare/index.ts'
+import { type Judged, type RatioRule, ratios, ratioTable, runComparison, WORKLOADS } from '../compare/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { type ChildProcesses, FlotillaSystem, type System, withServersAndData } from '../systems/index.ts'
+import { measureFailover } from './failover.ts'
 import { measureIdle } from './idle.ts'
-import { endingVerdicts, idleVerdicts, MANY_SHARDS_RULES, SLOW_DISK_RULES } from './judge.ts'
+import {
+  endingVerdicts,
+  failoverVerdicts,
+  idleVerdicts,
+  MANY_SHARDS_RULES,
+  SLOW_DISK_RULES,
+  type Verdict,
+} from './judge.ts'
 import { measureEndings } from './lifetimes.ts'
 
-export const SCALE_PARTS = ['many-shards', 'slow-disk', 'idle', 'lifetimes'] as const
+/** What `compare --all-goals` adds to a comparison. */
+export const GOAL_PARTS = ['many-shards', 'slow-disk', 'idle', 'failover'] as const
+export const SCALE_PARTS = [...GOAL_PARTS, 'lifetimes'] as const
+
+/** As typed on the command line. The goals are stated for these. */
+export const SCALE_DEFAULTS = {
+  shards: '1000',
+  idleShards: '10000',
+  syncDelay: '100ms',
+  kills: '10',
+  endingKeys: '300000',
+  endingSpread: '60s',
+} as const
 
 export interface ScaleOptions {
   readonly parts: readonly string[]
   readonly shards: number
   readonly idleShards: number
   readonly syncDelayMs: number
+  readonly kills: number
   readonly endingKeys: number
   readonly endingSpreadMs: number
   readonly rounds: number
@@ -39,12 +60,23 @@ interface Part {
   readonly isWrong: boolean
 }
 
-/** Answers the exit code: 0, or 1 when a read was wrong or, with `enforce`, a goal was missed. */
+/** Answers the exit code. */
 export async function scaleCommand(
   options: ScaleOptions,
   clock: Clock,
   print: (line: string) => void,
 ): Promise<number> {
+  const { report, exitCode } = await measureScale(options, clock, print)
+  if (options.jsonFile !== undefined) writeFileSync(options.jsonFile, `${JSON.stringify(report, undefined, 2)}\n`)
+  return exitCode
+}
+
+/** The exit code is 0, or 1 when a read was wrong or, with `enforce`, a goal was missed. */
+export async function measureScale(
+  options: ScaleOptions,
+  clock: Clock,
+  print: (line: string) => void,
+): Promise<Judged> {
   const parts = await withServersAndData(options.directory, async (children, parent) => {
     const missing = new FlotillaSystem(children).missing()
     if (missing !== undefined) throw new OperatingError(missing)
@@ -56,10 +88,9 @@ export async function scaleCommand(
     }
     return done
   })
-  if (options.jsonFile !== undefined)
-    writeFileSync(options.jsonFile, `${JSON.stringify({ options, parts }, undefined, 2)}\n`)
   const isMissed = parts.some(({ isReached }) => !isReached)
-  return parts.some(({ isWrong }) => isWrong) || (options.enforce && isMissed) ? 1 : 0
+  const hasFailed = parts.some(({ isWrong }) => isWrong) || (options.enforce && isMissed)
+  return { report: { options, parts }, exitCode: hasFailed ? 1 : 0 }
 }
 
 async function measurePart(
@@ -73,16 +104,17 @@ async function measurePart(
   if (part === 'idle') {
     print(`${options.idleShards} shards that nobody uses`)
     const figures = await measureIdle(children, options.directory, options.idleShards, clock)
-    const judged = idleVerdicts(figures)
-    for (const { what, reached } of judged) print(`  ${(reached ? 'yes' : 'not yet').padEnd(9)}${what}`)
-    return { part, figures, isReached: judged.every(({ reached }) => reached), isWrong: false }
+    return withVerdicts(part, figures, idleVerdicts(figures), print)
+  }
+  if (part === 'failover') {
+    print(`full load for ${options.runInMs / 1000} s, then a store is killed ${options.kills} times`)
+    const figures = await measureFailover(baseline, options, clock)
+    return withVerdicts(part, figures, failoverVerdicts(figures), print)
   }
   if (part === 'lifetimes') {
     print(`${options.endingKeys} keys with a lifetime end within ${options.endingSpreadMs / 1000} s`)
     const figures = await measureEndings(baseline, options, clock)
-    const judged = endingVerdicts(figures)
-    for (const { what, reached } of judged) print(`  ${(reached ? 'yes' : 'not yet').padEnd(9)}${what}`)
-    return { part, figures, isReached: judged.every(({ reached }) => reached), isWrong: false }
+    return withVerdicts(part, figures, endingVerdicts(figures), print)
   }
   if (part === 'slow-disk') {
     print(`one disk of three takes ${options.syncDelayMs} ms longer for each sync; the baseline has three equal ones`)
@@ -92,6 +124,11 @@ async function measurePart(
   print(`${options.shards} shards; the baseline has as many as a cluster comes with`)
   const harder = new FlotillaSystem(children, { shards: options.shards })
   return await besideBaseline(part, [harder, baseline], MANY_SHARDS_RULES, options, clock, print)
+}
+
+function withVerdicts(part: string, figures: unknown, judged: readonly Verdict[], print: (line: string) => void): Part {
+  for (const { what, reached } of judged) print(`  ${(reached ? 'yes' : 'not yet').padEnd(9)}${what}`)
+  return { part, figures, isReached: judged.every(({ reached }) => reached), isWrong: false }
 }
 
 async function besideBaseline(

@@ -17,6 +17,8 @@ export interface Child {
   exited(): string | undefined
   /** SIGTERM, and SIGKILL when that takes more than 10 s. Also of one that was paused. */
   stop(): Promise<void>
+  /** SIGKILL; resolves when it has ended. */
+  kill(): Promise<void>
 }
 
 /** How several children that serve together are paused and resumed. Resuming throws where one has ended: what the rest of them do would be misread. */
@@ -76,6 +78,10 @@ export class ChildProcesses {
           output: () => kept,
           exited: () => exit,
           stop: () => stopChild(child, ended),
+          kill: () => {
+            child.kill('SIGKILL')
+            return ended
+          },
         })
       })
     })

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { assert } from '../../src/base/index.ts'
+import { assert, present } from '../../src/base/index.ts'
 import {
   FlotillaLeaders,
   flotillaDialect,
@@ -36,7 +36,11 @@ export interface FlotillaShape {
 }
 
 export interface RunningFlotilla extends RunningSystem {
+  /** In the order of `stores` and `metricsUrls`. */
+  readonly storeIds: readonly string[]
   readonly stores: readonly Child[]
+  /** Starts a store again that has ended, and waits until the cluster is ready. */
+  restart(index: number): Promise<void>
 }
 
 export class FlotillaSystem implements System {
@@ -80,24 +84,35 @@ export class FlotillaSystem implements System {
     )
     await waitUntilReady([broker], () => isListening(brokerPort))
     const brokerUrl = `nats://127.0.0.1:${brokerPort}`
-    const stores: Child[] = []
-    for (const [i, store] of STORES.entries()) {
+    const startStore = (i: number): Promise<Child> => {
+      const store = present(STORES[i], 'a store of the cluster')
       const file = join(directory, `${store}.yaml`)
       const settings = { store, directory: join(directory, store), brokerUrl, gatewayPort: gatewayPorts[i] as number }
       writeFileSync(file, configuration({ ...settings, shards: this.#shape.shards }))
       const words = [...this.#nodeFlags(store), this.#tool, 'start', '-c', file]
-      stores.push(await this.#children.start(`store ${store}`, process.execPath, words, directory))
+      return this.#children.start(`store ${store}`, process.execPath, words, directory)
     }
+    const stores: Child[] = []
+    for (const i of STORES.keys()) stores.push(await startStore(i))
     const isReady = async (): Promise<boolean> => {
       const answers = await Promise.all(gatewayPorts.map((port) => fetchText(`http://127.0.0.1:${port}/readyz`)))
       return answers.every((answer) => answer?.status === 200)
     }
-    await waitUntilReady([broker, ...stores], isReady, READY_MS + READY_MS_PER_SHARD * (this.#shape.shards ?? 0))
+    const readyMs = READY_MS + READY_MS_PER_SHARD * (this.#shape.shards ?? 0)
+    await waitUntilReady([broker, ...stores], isReady, readyMs)
     const endpoints = gatewayPorts.map((port) => ({ host: '127.0.0.1', port }))
     return {
+      storeIds: STORES,
       stores,
-      ...pausing([broker, ...stores]),
-      pids: [broker, ...stores].map((child) => child.pid),
+      restart: async (i) => {
+        stores[i] = await startStore(i)
+        await waitUntilReady([broker, ...stores], isReady, readyMs)
+      },
+      pause: () => pausing([broker, ...stores]).pause(),
+      resume: () => pausing([broker, ...stores]).resume(),
+      get pids() {
+        return [broker, ...stores].map((child) => child.pid)
+      },
       metricsUrls: gatewayPorts.map((port) => `http://127.0.0.1:${port}/metrics`),
       target: (access) => {
         if (access === 'native') return new FlotillaNativeTarget({ url: brokerUrl, clients: NATIVE_CLIENTS })

@@ -5,7 +5,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { ChildProcesses, EtcdSystem, JetStreamSystem } from '../../bench/systems/index.ts'
+import { compareCommand } from '../../bench/compare/index.ts'
+import { systemClock } from '../../bench/system-clock.ts'
+import { ChildProcesses, EtcdSystem, FlotillaSystem, JetStreamSystem } from '../../bench/systems/index.ts'
 import { startStore } from '../server/running-store.ts'
 import { program } from '../support/places.ts'
 import { forgetfulFlotilla, likeEtcd, likeFlotilla, startFakeServer } from './fake-servers.ts'
@@ -114,6 +116,7 @@ const installed = new ChildProcesses()
 const missingPeers = [new EtcdSystem(installed), new JetStreamSystem(installed)]
   .map((system) => system.missing())
   .filter((reason) => reason !== undefined)
+const missingFlotilla = new FlotillaSystem(installed).missing()
 installed.close()
 
 test('a comparison starts, measures and removes its peers', { skip: missingPeers.join('; ') || false }, async () => {
@@ -144,6 +147,7 @@ test('a comparison starts, measures and removes its peers', { skip: missingPeers
   )
   assert.equal(ended.code, 0, ended.stderr + ended.stdout)
   assert.match(ended.stdout, /^skipping txn-10: 500 keys are too few for 64 transactions at a time \(--keys\)$/m)
+  assert.match(ended.stdout, /were not judged: --all-goals adds them/)
   const report = JSON.parse(readFileSync(file, 'utf8'))
   const measured = report.samples.map(
     (sample: { system: string; workload: string }) => `${sample.system} ${sample.workload}`,
@@ -161,6 +165,34 @@ test('a comparison starts, measures and removes its peers', { skip: missingPeers
     readdirSync(directory).filter((name) => name.startsWith('flotilla-bench-')),
     [],
   )
+})
+
+test('what is judged after a comparison is in its report and its exit code', {
+  skip: missingPeers.join('; ') || false,
+}, async () => {
+  const jsonFile = join(directory, 'all-goals.json')
+  const times = { rounds: 1, durationMs: 100, warmUpMs: 0, runInMs: 0 }
+  const chosen = { systems: ['etcd'], workloads: ['http-put-1'], keyCount: 10, valueBytes: 32 }
+  const options = { ...times, ...chosen, directory, jsonFile, enforce: true, command: 'compare' }
+  const lines: string[] = []
+  const rest = async () => ({ report: { parts: ['idle'] }, exitCode: 1 })
+  assert.equal(await compareCommand(options, systemClock, (line) => lines.push(line), rest), 1)
+  const { samples, scale } = JSON.parse(readFileSync(jsonFile, 'utf8'))
+  assert.deepEqual([samples.length, scale], [1, { parts: ['idle'] }])
+  assert.doesNotMatch(lines.join('\n'), /not judged/)
+})
+
+test('a failover is measured on real stores, one of which is killed and started again', {
+  skip: missingFlotilla ?? false,
+}, async () => {
+  const file = join(directory, 'failover.json')
+  const words = ['scale', '--parts', 'failover', '--kills', '1', '--run-in', '200ms', '--dir', directory]
+  const ended = await bench(...words, '--json', file)
+  assert.equal(ended.code, 0, ended.stderr + ended.stdout)
+  assert.match(ended.stdout, /s until every shard takes writes again, the worst of 1 /)
+  const [{ figures }] = JSON.parse(readFileSync(file, 'utf8')).parts
+  assert.equal(figures.outagesMs.length, 1)
+  assert.ok(figures.outagesMs[0] > 0 && figures.elections >= 0, JSON.stringify(figures))
 })
 
 test('an interrupted comparison ends its children and removes their data', {

@@ -10,6 +10,8 @@ import { WORKLOADS } from '../../bench/compare/index.ts'
 import {
   type EndingFigures,
   endingVerdicts,
+  type FailoverFigures,
+  failoverVerdicts,
   type IdleFigures,
   idleVerdicts,
   MANY_SHARDS_RULES,
@@ -37,6 +39,23 @@ test('idle shards that cost nearly nothing reach every goal, and each figure tha
     [{ bytesPerShard: 10_240 }, /^10\.0 KiB a shard/],
     [{ startMs: 6000 }, /^6\.0 s from the start/],
     [{ failoverMs: 4000 }, /^4\.0 s until every shard/],
+  ] as const) {
+    const what = missed(changes)
+    assert.equal(what.length, 1, what.join('; '))
+    assert.match(what[0] ?? '', named)
+  }
+})
+
+test('a quick failover without other elections reaches every goal, and what is too slow or too eager is named', () => {
+  const good: FailoverFigures = { loadedMs: 40_000, elections: 0, outagesMs: [1_000, 90, 500, 400, 600] }
+  const missed = (changes: Partial<FailoverFigures>): string[] =>
+    failoverVerdicts({ ...good, ...changes }).flatMap(({ what, reached }) => (reached ? [] : [what]))
+  assert.deepEqual(missed({}), [])
+  for (const [changes, named] of [
+    [{ elections: 1 }, /^1 elections that nobody asked for in 40 s/],
+    [{ loadedMs: 0 }, /^0 elections that nobody asked for in 0 s/],
+    [{ outagesMs: [1_000, 90, 510, 400, 600] }, /^0\.51 s .* the median of 5 /],
+    [{ outagesMs: [1_010, 90, 500, 400, 600] }, /^1\.01 s .* the worst of 5 /],
   ] as const) {
     const what = missed(changes)
     assert.equal(what.length, 1, what.join('; '))

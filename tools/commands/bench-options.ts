@@ -52,6 +52,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
       ['--run-in <time>', 'mixed load before the first window, on each way to reach a system'],
       ['--systems <list>', 'which of them'],
       ['--workloads <list>', 'which of them'],
+      ['--all-goals', 'then also judge many shards, a slow disk, idle shards and failover'],
       ...OF_SERVERS,
     ],
   },
@@ -70,12 +71,13 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
   {
     name: 'scale',
     description:
-      'start clusters on this machine and tell what many shards, a slow disk, idle shards and ending keys cost',
+      'start clusters on this machine and tell what many shards, a slow disk, idle shards, a killed store and ending keys cost',
     options: [
       ['--parts <list>', 'which of them'],
       ['--shards <n>', 'shards under load'],
       ['--idle-shards <n>', 'shards that nobody uses'],
       ['--sync-delay <time>', 'how much longer one disk takes for each sync'],
+      ['--kills <n>', 'how often a store is killed'],
       ['--ending-keys <n>', 'keys with a lifetime'],
       ['--ending-spread <time>', 'how far apart they end'],
       ['--rounds <n>', 'how often each load is measured'],

@@ -1,0 +1,123 @@
+/** Measures both sides of failure detection: that a full load alone brings no election, and how long shards take no writes when a store is killed. */
+import type { Clock } from '../../src/base/index.ts'
+import { OperatingError } from '../operating-error.ts'
+import { createDataSet, measure } from '../run/index.ts'
+import type { FlotillaSystem, RunningFlotilla } from '../systems/index.ts'
+import type { FailoverFigures } from './judge.ts'
+import { leadersStay, pause, valuesOf } from './watching.ts'
+
+export interface FailoverOptions {
+  readonly kills: number
+  /** For so long the cluster is under full load. */
+  readonly runInMs: number
+  readonly keyCount: number
+  readonly valueBytes: number
+  readonly directory: string
+}
+
+const FULL_LOAD = { lanes: 64, readRatio: 0, distribution: 'uniform', seed: 1, warmUpMs: 0, timeoutMs: 10_000 } as const
+/** Longer than a round of the placement driver. */
+const STILL_MS = 2_000
+const PAUSE_SPARE_MS = 600_000
+const TRY_EVERY_MS = 20
+const OUTAGE_MS_MAX = 30_000
+const ASK_MS = 10_000
+
+interface ListedShard {
+  /** Percent-encoded. The placement group has none. */
+  readonly start?: string
+  readonly leader: string | null
+}
+
+export async function measureFailover(
+  system: FlotillaSystem,
+  options: FailoverOptions,
+  clock: Clock,
+): Promise<FailoverFigures> {
+  const running = await system.start(options.directory)
+  try {
+    const elections = await electionsUnderLoad(running, options, clock)
+    const outagesMs: number[] = []
+    for (let kill = 0; kill < options.kills; kill++) outagesMs.push(await outage(running, kill, clock))
+    return { loadedMs: options.runInMs, elections, outagesMs }
+  } finally {
+    await running.stop()
+  }
+}
+
+/** The schedulers pause meanwhile, so that nobody asks for an election by a split or a transfer. */
+async function electionsUnderLoad(
+  running: RunningFlotilla,
+  { runInMs, keyCount, valueBytes }: FailoverOptions,
+  clock: Clock,
+): Promise<number> {
+  const { schedulers } = await ask<{ schedulers: { name: string }[] }>(running, '/admin/schedulers')
+  const seconds = Math.ceil((runInMs + PAUSE_SPARE_MS) / 1000)
+  for (const { name } of schedulers) await ask(running, `/admin/schedulers/${name}/pause`, { seconds })
+  await leadersStay(running, STILL_MS, clock)
+  const before = await electionsSoFar(running)
+  const target = running.target('http')
+  if (target === undefined) throw new OperatingError('this system has no HTTP')
+  const data = createDataSet(keyCount, 'bench', 'spread', valueBytes, 1)
+  if (runInMs > 0) await measure(target, data, { ...FULL_LOAD, durationMs: runInMs }, running, clock)
+  const elections = (await electionsSoFar(running)) - before
+  for (const { name } of schedulers) await ask(running, `/admin/schedulers/${name}/resume`, {})
+  return elections
+}
+
+async function electionsSoFar(running: RunningFlotilla): Promise<number> {
+  let sum = 0
+  for (const count of await valuesOf(running, 'raft_leader_elections_total')) {
+    if (count === undefined) throw new OperatingError('a store does not tell how many elections it has won')
+    sum += count
+  }
+  return sum
+}
+
+/** Kills a store that leads something, the next one each `turn`, and starts it again. Answers how long it took until every shard had taken a write. */
+async function outage(running: RunningFlotilla, turn: number, clock: Clock): Promise<number> {
+  await leadersStay(running, STILL_MS, clock)
+  const listed = await ask<{ shards: ListedShard[] }>(running, '/admin/shards?limit=1000')
+  const shards = listed.shards.filter(({ start }) => start !== undefined)
+  const leading = running.storeIds.filter((id) => shards.some(({ leader }) => leader === id))
+  const victim = running.storeIds.indexOf(leading[turn % leading.length] ?? '')
+  const store = running.stores[victim]
+  if (store === undefined) throw new OperatingError('no store leads a shard')
+  const gateway = running.metricsUrls[(victim + 1) % running.stores.length]
+  const killedMs = clock.nowMs()
+  await store.kill()
+  const urls = shards.map(({ start }) => new URL(`/kv/${start}-failover`, gateway))
+  const writtenMs = await Promise.all(urls.map((url) => firstWrite(url, clock)))
+  await running.restart(victim)
+  return Math.max(...writtenMs) - killedMs
+}
+
+/** When a put was acknowledged. One that went to the dead leader may wait for long, so the next one does not wait for it. */
+async function firstWrite(url: URL, clock: Clock): Promise<number> {
+  const deadlineMs = clock.nowMs() + OUTAGE_MS_MAX
+  const waiting = new AbortController()
+  let writtenMs: number | undefined
+  const put = async (): Promise<void> => {
+    const answer = await fetch(url, { method: 'PUT', body: 'back', signal: waiting.signal })
+    if (answer.ok) writtenMs ??= clock.nowMs()
+    await answer.arrayBuffer()
+  }
+  while (writtenMs === undefined && clock.nowMs() < deadlineMs) {
+    // Only the first success counts.
+    put().catch(() => {})
+    await pause(clock, TRY_EVERY_MS)
+  }
+  waiting.abort()
+  if (writtenMs === undefined)
+    throw new OperatingError(`${url.pathname} takes no write ${OUTAGE_MS_MAX / 1000} s after a store was killed`)
+  return writtenMs
+}
+
+/** A GET, or a POST of `body`. */
+async function ask<Answer>({ metricsUrls }: RunningFlotilla, path: string, body?: object): Promise<Answer> {
+  const post = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }
+  const signal = AbortSignal.timeout(ASK_MS)
+  const answer = await fetch(new URL(path, metricsUrls[0]), body === undefined ? { signal } : { ...post, signal })
+  if (!answer.ok) throw new OperatingError(`${path} answered ${answer.status}: ${await answer.text()}`)
+  return (await answer.json()) as Answer
+}
