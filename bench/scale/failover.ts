@@ -36,10 +36,10 @@ export async function measureFailover(
 ): Promise<FailoverFigures> {
   const running = await system.start(options.directory)
   try {
-    const elections = await electionsUnderLoad(running, options, clock)
+    const calm = await electionsUnderLoad(running, options, clock)
     const outagesMs: number[] = []
     for (let kill = 0; kill < options.kills; kill++) outagesMs.push(await outage(running, kill, clock))
-    return { loadedMs: options.runInMs, elections, outagesMs }
+    return { ...calm, outagesMs }
   } finally {
     await running.stop()
   }
@@ -50,7 +50,7 @@ async function electionsUnderLoad(
   running: RunningFlotilla,
   { runInMs, keyCount, valueBytes }: FailoverOptions,
   clock: Clock,
-): Promise<number> {
+): Promise<Pick<FailoverFigures, 'loadedMs' | 'elections'>> {
   const { schedulers } = await ask<{ schedulers: { name: string }[] }>(running, '/admin/schedulers')
   const seconds = Math.ceil((runInMs + PAUSE_SPARE_MS) / 1000)
   for (const { name } of schedulers) await ask(running, `/admin/schedulers/${name}/pause`, { seconds })
@@ -59,10 +59,12 @@ async function electionsUnderLoad(
   const target = running.target('http')
   if (target === undefined) throw new OperatingError('this system has no HTTP')
   const data = createDataSet(keyCount, 'bench', 'spread', valueBytes, 1)
-  if (runInMs > 0) await measure(target, data, { ...FULL_LOAD, durationMs: runInMs }, running, clock)
+  const shape = { ...FULL_LOAD, durationMs: runInMs }
+  const written = runInMs === 0 ? 0 : (await measure(target, data, shape, running, clock)).load.operations
   const elections = (await electionsSoFar(running)) - before
   for (const { name } of schedulers) await ask(running, `/admin/schedulers/${name}/resume`, {})
-  return elections
+  // Puts that were all refused were no load.
+  return { loadedMs: written > 0 ? runInMs : 0, elections }
 }
 
 async function electionsSoFar(running: RunningFlotilla): Promise<number> {
