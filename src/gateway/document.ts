@@ -76,17 +76,15 @@ export class Fields {
     }
     this.#value = value as Readonly<Record<string, unknown>>
     this.#where = where
-    if (known !== undefined) this.allowOnly(known, where)
+    if (known !== undefined) this.allowOnly(known)
   }
 
-  /** Throws INVALID_ARGUMENT when there are other fields than `known`. */
-  allowOnly(known: readonly string[], what: string): void {
+  /** Throws INVALID_ARGUMENT when there are other fields than `known`. `kind`: what has only those, where that depends on a field, for example `a put`. */
+  allowOnly(known: readonly string[], kind?: string): void {
     for (const name of Object.keys(this.#value)) {
       if (known.includes(name)) continue
-      throw invalidArgument(
-        `${this.#where} has a field that ${what} does not know`,
-        `Known fields: ${known.join(', ')}.`,
-      )
+      const field = kind === undefined ? 'an unknown field' : `a field that ${kind} does not take`
+      throw invalidArgument(`${this.#where} has ${field}`, `Known fields: ${known.join(', ')}.`)
     }
   }
 

@@ -51,7 +51,7 @@ function parseOperation(op: unknown, where: string, valueBytesMax: number): KvOp
   const fields = new Fields(op, where)
   const kind = fields.get('op')
   if (kind !== 'put' && kind !== 'touch' && kind !== 'delete' && kind !== 'get') {
-    fields.allowOnly(ALL_FIELDS, where)
+    fields.allowOnly(ALL_FIELDS)
     throw fields.refuse('op', 'put, touch, delete or get')
   }
   fields.allowOnly(FIELDS_OF[kind], `a ${kind}`)

@@ -85,10 +85,13 @@ test('what cannot be understood is refused as a whole', async (t) => {
   const condition = { key: 'a', exists: true }
   for (const [document, says] of [
     [{}, /then is a list/],
-    [{ then: [put], iff: [condition] }, /a field that/],
+    [{ then: [put], iff: [condition] }, /^the transaction has an unknown field$/],
     [{ then: [put], if: condition }, /if is a list/],
     [{ then: [put], if: [{ key: 'a' }] }, /if\[0\]: what is compared/],
-    [{ then: [put], if: [{ key: 'a', exists: true, revision: 1 }] }, /if\[0\] has a field/],
+    [
+      { then: [put], if: [{ key: 'a', exists: true, revision: 1 }] },
+      /^if\[0\] has a field that a condition on revision does not take$/,
+    ],
     [{ then: [put], if: [{ key: 'a', revision: -1 }] }, /revision/],
     [{ then: [put], if: [condition, { key: '', exists: true }] }, /if\[1\]: key/],
     [{ then: [put], if: [{ prefix: 'a', holds: [{ key: 'b', revision: 1 }] }] }, /holds\[0\]: key is in the range/],

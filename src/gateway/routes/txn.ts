@@ -75,7 +75,7 @@ function parseCondition(condition: unknown, where: string): TxnCondition {
   const fields = new Fields(condition, where)
   const target = TARGETS.find((name) => fields.get(name) !== undefined)
   if (target === undefined) {
-    fields.allowOnly(ALL_FIELDS, where)
+    fields.allowOnly(ALL_FIELDS)
     throw fields.refuse('what is compared', 'revision, exists, value, or what a range holds')
   }
   fields.allowOnly(FIELDS_OF[target], `a condition on ${target}`)
