@@ -27,6 +27,8 @@ const SLOWEST_SHOWN = Number(process.env.TEST_SLOWEST || 10)
 const COUNTER = pathToFileURL(path.join(ROOT, 'tools', 'dev', 'test-counts.mjs')).href
 const SEEDER = pathToFileURL(path.join(ROOT, 'dist-test', 'test', 'support', 'seed.js')).href
 const SEED = process.env.TEST_SEED || '605647'
+/** Tests reach only servers of their own. Extra certificate authorities would triple what Node needs to start, in each of their many processes. */
+const INHERITED = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
 
 /** @type {import('node:child_process').ChildProcess | undefined} */
 let running
@@ -102,7 +104,7 @@ async function runAll(programs, concurrency) {
     ...programs,
   ]
   try {
-    const env = { ...process.env, TEST_SEED: SEED, TEST_PROCESS_MS_MAX: String(PROCESS_MS_MAX) }
+    const env = { ...INHERITED, TEST_SEED: SEED, TEST_PROCESS_MS_MAX: String(PROCESS_MS_MAX) }
     running = spawn(process.execPath, words, { cwd: ROOT, stdio: 'inherit', env })
     const exitCode = await new Promise((resolve) => running?.once('close', resolve))
     const counts = readCounts(countsFile)
