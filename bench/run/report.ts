@@ -29,7 +29,7 @@ export function describeMeasurement(measurement: Measurement): string[] {
   const lines = [
     line(
       'throughput',
-      `${Math.round(load.operationsPerSecond)} operations/s (${load.operations} in ${load.seconds} s)`,
+      `${Math.round(load.operationsPerSecond)} operations/s (${load.operations} in ${Number(load.seconds.toFixed(1))} s)`,
     ),
     line('per second', load.perSecond.join(' ')),
   ]
