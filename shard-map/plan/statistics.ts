@@ -126,6 +126,7 @@ export interface PlanSettings {
   readonly limits: {
     /** Operators that bring a replica to a store or take one away, at the same time. */
     readonly operatorsPerStore: number
+    /** Leaders on their way to a store at the same time. A round of planning costs far more than a transfer, so it should start many. */
     readonly transfersPerStore: number
     readonly snapshotsPerStore: number
     /** New ones in one round, of each scheduler: more would only wait for each other and make the round long. */
@@ -154,7 +155,7 @@ export const PLAN_SETTINGS_DEFAULT: PlanSettings = {
   hot: { ratio: 0.3, opsPerSecondMin: 500 },
   limits: {
     operatorsPerStore: 4,
-    transfersPerStore: 4,
+    transfersPerStore: 32,
     snapshotsPerStore: 4,
     operatorsPerRound: 64,
     mapBytesMax: 14 * MiB,

@@ -133,7 +133,7 @@ export class Driver {
       learned,
       ended: (operator) => {
         if (operator.state === 'failed') this.#hold(operator)
-        else if (isLeaderBalance(operator)) this.#goOn()
+        else if (isOneOfManyTransfers(operator)) this.#goOn()
       },
     })
   }
@@ -203,7 +203,7 @@ export class Driver {
     this.#again = this.#context.options.clock.after(TRANSFERS_EVERY_MS, () => {
       this.#again = undefined
       const machine = this.#context.machine()
-      if (machine === undefined || [...machine.operators.running.values()].some(isLeaderBalance)) return
+      if (machine === undefined || [...machine.operators.running.values()].some(isOneOfManyTransfers)) return
       this.#roundAtMs = 0
       this.act(machine)
     })
@@ -350,6 +350,7 @@ export class Driver {
   }
 }
 
-function isLeaderBalance({ plan }: OperatorRecord): boolean {
-  return 'scheduler' in plan && plan.scheduler === 'balance-leaders'
+/** Balancing and draining go by counts, which are right as soon as a transfer has ended. Transfers for load have to wait for new measurements. */
+function isOneOfManyTransfers({ plan }: OperatorRecord): boolean {
+  return plan.kind === 'transfer-leader' && (plan.scheduler === 'balance-leaders' || plan.scheduler === 'drain')
 }

@@ -2,6 +2,7 @@
  * What must stay bounded in a simulated store, measured every now and then: a leak that a real cluster would take weeks to die of passes these bounds within
  * a minute of virtual time, because they are set for the load of a simulation and not for what production allows.
  */
+import { PLAN_SETTINGS_DEFAULT } from '../../shard-map/index.ts'
 import { LIMITS } from '../base/index.ts'
 import type { Node } from '../server/index.ts'
 import type { ResourceView } from './check/index.ts'
@@ -38,7 +39,9 @@ export class ResourceWatch {
     this.#observe('overlay bytes', node.data.overlayBytes, cluster.overlayBytes + OVERLAY_SLACK_BYTES)
     if (this.#looks++ % LOOKS_PER_MEASUREMENT !== 0) return
     const requestsMax = REQUESTS_OF_STORES + REQUESTS_PER_CLIENT * clients
-    this.#observe('requests without an answer', node.transport.stats().requestsPending, requestsMax)
+    // The placement driver asks for all leader transfers of a round at once.
+    const transfersMax = Math.min(cluster.bootstrap.shards, PLAN_SETTINGS_DEFAULT.limits.operatorsPerRound)
+    this.#observe('requests without an answer', node.transport.stats().requestsPending, requestsMax + transfersMax)
     this.#observe('log bytes', node.log.stats().bytes, LOG_BYTES_MAX)
     const entriesMax = Math.max(LOG_ENTRIES_MIN, LOG_ENTRIES_FACTOR * cluster.raft.compactEntries)
     for (const { log, queue, writes, reads } of node.store.replicas.values()) {

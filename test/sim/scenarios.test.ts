@@ -286,3 +286,22 @@ test('a follower that was away for long hears that its leader has stepped down m
     })
   }
 })
+
+test('a drained store gives hundreds of leaders away within a second of the first', async () => {
+  const world = new World(drawWorld(3, { stores: 3, shards: 600, clients: 1 }), planFaults(3, []), undefined)
+  await playWorld(world, async () => {
+    for (const store of world.stores) store.start()
+    await world.sleep(10_000)
+    // One that does not hold the placement driver, whose successor would first wait for the cluster to settle.
+    const drained = world.stores.find((store) => !leads(store).includes(PLACEMENT_SHARD))
+    assert(drained !== undefined)
+    const before = leads(drained).length
+    assert.ok(before >= 190, `${drained.id} leads ${before}`)
+    assert(askDriver(world, { what: 'drain', store: drained.id, dryRun: false }))
+    for (let left = 100; leads(drained).length === before && left > 0; left--) await world.sleep(50)
+    await world.sleep(1_000)
+    assert.equal(leads(drained).length, 0)
+    world.end()
+  })
+  assert.equal(world.failure?.message, undefined)
+})

@@ -159,8 +159,16 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     id: 'hand leaders back once a second',
     area: 'placement',
     file: 'src/placement/driver.ts',
-    before: 'else if (isLeaderBalance(operator)) this.#goOn()',
+    before: 'else if (isOneOfManyTransfers(operator)) this.#goOn()',
     after: '',
     breaks: 'a store that comes back has its share of leaders at once',
+  },
+  {
+    id: 'take leaders from a drained store once a second',
+    area: 'placement',
+    file: 'src/placement/driver.ts',
+    before: " || plan.scheduler === 'drain'",
+    after: '',
+    breaks: 'a store is drained within seconds, however many shards it leads',
   },
 ]
