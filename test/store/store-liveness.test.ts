@@ -37,6 +37,23 @@ test('groups where nothing happens send nothing, and know all that is committed'
   })
 })
 
+test('a group rests again after one of its members has moved to a store that shared nothing with the others', async () => {
+  await TestCluster.with({ stores: 4, shards: 1, placement: { schedulers: [] } }, async (cluster) => {
+    await untilAllRest(cluster)
+    const [shard] = cluster.store('s1').map.map.shards
+    assert(shard !== undefined)
+    const empty = cluster.runningStores().find(({ replicas }) => replicas.size === 0)
+    const leader = await cluster.leaderStore(shard.id)
+    const follower = shard.replicas.find(({ store }) => store !== leader)
+    assert(empty !== undefined && follower !== undefined)
+    // Stores look for their peers once more a second after their replicas were made, which would find the new one too.
+    await new Promise((resolve) => setTimeout(resolve, 1_500))
+    await cluster.move(shard.id, follower.store, empty.id)
+    await poll('the new member supports its leader', WAIT_MS, () => empty.replicas.get(shard.id)?.raft.isPledged)
+    await untilAllRest(cluster)
+  })
+})
+
 test('a leader that is supported answers reads without a message', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: [] } }, async (cluster) => {
     await cluster.client.put('key', 'value')
