@@ -110,12 +110,14 @@ export class Driver {
       tookOver: (shard, store) => liveness.tookOver(shard, store, clock.nowMs()),
       isSilent: (id, shard, silentMsMax) => {
         const map = machine()?.map
-        if (map === undefined || id === this.#self) return false
+        if (map === undefined) return false
         const nowMs = clock.nowMs()
-        if (liveness.silentMs(id, nowMs) >= silentMsMax) return true
+        // This store lives, but its replica may be lost like any other.
+        if (id !== this.#self && liveness.silentMs(id, nowMs) >= silentMsMax) return true
         const mapped = shardById(map, shard)
         return mapped !== undefined && liveness.downReplicas(mapped, nowMs, REPLICA_SILENT_MS_MAX).includes(id)
       },
+      isDamaged: (id, shard) => liveness.isDamaged(id, shard),
       downAfterMs: () => {
         const current = machine()
         return current === undefined ? Number.POSITIVE_INFINITY : this.settings(current).downAfterMs

@@ -37,6 +37,8 @@ export interface ExecutorContext extends StoreStepContext {
   readonly owner: (key: string) => Shard | undefined
   /** Whether nothing was heard of the store for so long, or the shard's leader has heard nothing of the replica there for long enough. */
   readonly isSilent: (store: StoreId, shard: ShardId, silentMsMax: number) => boolean
+  /** Whether the replica there is silent because it cannot run. */
+  readonly isDamaged: (store: StoreId, shard: ShardId) => boolean
   readonly downAfterMs: () => number
   /** Voters that each shard should have. */
   readonly replicas: () => number
@@ -150,7 +152,9 @@ export class OperatorExecutor {
     if (awaited === undefined) return undefined
     const silentMsMax = Math.min(awaited.silentMsMax, this.#context.downAfterMs())
     const lost = awaited.stores.find((store) => this.#context.isSilent(store, step.shard, silentMsMax))
-    return lost === undefined ? undefined : `store ${lost} has been silent for ${silentMsMax / 1000} s`
+    if (lost === undefined) return undefined
+    if (this.#context.isDamaged(lost, step.shard)) return `the replica on store ${lost} is damaged`
+    return `store ${lost} has been silent for ${silentMsMax / 1000} s`
   }
 
   #shardStep(operator: OperatorRecord, run: Run, step: Exclude<OperatorStep, MergeStep>): void {

@@ -194,11 +194,15 @@ export class Liveness {
     return this.#troubled
   }
 
+  /** Whether the store has said that its replica of the shard cannot run. */
+  isDamaged(store: StoreId, shard: ShardId): boolean {
+    return this.#stores.get(store)?.damaged.includes(shard) === true
+  }
+
   /** Stores whose replica of the shard should be replaced: it cannot run, or its leader has not heard it for `downAfterMs` although the store lives. */
   downReplicas(shard: Shard, nowMs: number, downAfterMs: number): readonly StoreId[] {
     const isDown = (store: StoreId): boolean =>
-      this.#stores.get(store)?.damaged.includes(shard.id) === true ||
-      this.#silentAliveMs(shard.id, store, nowMs) >= downAfterMs
+      this.isDamaged(store, shard.id) || this.#silentAliveMs(shard.id, store, nowMs) >= downAfterMs
     return shard.replicas.filter(({ store }) => isDown(store)).map(({ store }) => store)
   }
 

@@ -1,10 +1,11 @@
 /** Operators by hand, on whole clusters in memory: carried out, refused, cancelled, and gone on with by the next leader of group 1. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { HandRequest } from '../../shard-map/index.ts'
+import { type HandRequest, PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
-import { TestCluster } from '../store/cluster.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { TestCluster, WAIT_MS } from '../store/cluster.ts'
 import { ask, ended as endOf, onlyShard, start, votersOf as voters } from './people.ts'
 
 const refusal = (code: string) => (error: unknown) => {
@@ -172,6 +173,37 @@ test('nobody waits for a new replica on a store that has fallen silent, and its 
     })
   }
 })
+
+for (const driver of ['s4', 's2']) {
+  test(`nobody waits for a new replica that is damaged, on ${driver === 's4' ? 'the store of the placement driver' : 'another store'}`, async () => {
+    await TestCluster.with({ stores: 4, placement: { schedulers: [] } }, async (cluster) => {
+      const shard = await onlyShard(cluster)
+      await cluster.move(PLACEMENT_SHARD, await followerOfDriver(cluster), 's4')
+      await cluster.mapped(PLACEMENT_SHARD)
+      await poll(`${driver} leads group 1`, WAIT_MS, async () => {
+        const leader = await cluster.leader(PLACEMENT_SHARD)
+        const store = await cluster.leaderStore(PLACEMENT_SHARD)
+        if (store === driver) return true
+        leader.raft.transferLeader(cluster.replica(driver, PLACEMENT_SHARD)?.id ?? 0)
+        cluster.store(store).loop.wake(leader)
+        return false
+      })
+      // As after a start that has found a note of damage: no replica of the shard begins there.
+      const damaged = cluster.store('s4').damaged as Map<number, string>
+      damaged.set(shard, 'it was found damaged before this start')
+      const started = await start(cluster, { kind: 'move', shard, from: 's1', to: 's4' })
+      const ended = await endOf(cluster, started.id)
+      assert.deepEqual([ended.state, ended.error], ['failed', 'the replica on store s4 is damaged'])
+      const { replicas } = (await cluster.leader(shard)).shard
+      assert.deepEqual(replicas.map(({ store }) => store).sort(), ['s1', 's2', 's3'])
+    })
+  })
+}
+
+/** A founder other than `s2` that does not lead group 1. */
+async function followerOfDriver(cluster: TestCluster): Promise<string> {
+  return (await cluster.leaderStore(PLACEMENT_SHARD)) === 's1' ? 's3' : 's1'
+}
 
 test('nobody waits for a new leader on a store that has fallen silent', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
