@@ -114,11 +114,12 @@ test('LevelDB gives back the space of what was overwritten when a view has close
   }
   await rewrite(0)
   const view = store.pin({ start: '', end: undefined })
-  let held = 0
-  for (let round = 1; round <= 6; round++) held = await rewrite(round)
+  for (let round = 1; round <= 6; round++) await rewrite(round)
+  // LevelDB writes its tables in the background, so the last one may be incomplete for a moment.
+  const heldBytesMin = 6 * KEYS.length * 50_000
+  await poll('the view holds its space', 20_000, () => usedBytes(path.join(directory, 'level')) > heldBytesMin)
   assert.equal((await view.getMany(['k00']))[0]?.[0], 0)
   await view.close()
-  assert.ok(held > 6 * KEYS.length * 50_000, `the view holds ${held} bytes`)
   // LevelDB compacts in a thread of its own, when it gets round to it.
   let round = 7
   await poll('the space is free', 120_000, async () => (await rewrite(round++)) < 3 * KEYS.length * 50_000)
