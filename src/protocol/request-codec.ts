@@ -111,6 +111,7 @@ export function encodeVouched(request: Request, vouched: Voucher | undefined): U
     withLifetimes: request.kind === 'write' ? undefined : request.withLifetimes,
     precedence: request.kind === 'get' ? request.precedence : undefined,
     withPlace: request.kind === 'write' ? request.withPlace : undefined,
+    isDeferrable: request.kind === 'write' ? request.isDeferrable : undefined,
   }
   const added = extensionBytes(extensions)
   if (added === 0) return bytes
@@ -143,13 +144,15 @@ export function withTrace(request: Request, trace: TraceContext): Request {
 type Extensible = Request & { readonly kind: 'write' | 'get' | 'scan' }
 
 /** The request itself, which nobody else has yet. */
-function extend(request: Extensible, { trace, voucher, withLifetimes, precedence, withPlace }: Extensions): Request {
+function extend(request: Extensible, extensions: Extensions): Request {
+  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable } = extensions
   const open: { -readonly [name in keyof Extensions]: Extensions[name] } = request
   if (trace !== undefined) open.trace = trace
   if (voucher !== undefined) open.voucher = voucher
   if (withLifetimes !== undefined) open.withLifetimes = withLifetimes
   if (precedence !== undefined) open.precedence = precedence
   if (withPlace !== undefined) open.withPlace = withPlace
+  if (isDeferrable !== undefined) open.isDeferrable = isDeferrable
   return request
 }
 
@@ -281,9 +284,9 @@ export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   const request = decodeFields(reader, first - EXTENDED)
   if (!request.ok) return request
   const { value } = request
-  const { trace, withLifetimes, withPlace } = extensions
+  const { trace, withLifetimes, withPlace, isDeferrable } = extensions
   const voucher = isLinearizableRead(value) ? extensions.voucher : undefined
-  if (value.kind === 'write') extend(value, { trace, withPlace })
+  if (value.kind === 'write') extend(value, { trace, withPlace, isDeferrable })
   else if (value.kind === 'get')
     extend(value, { trace, voucher, withLifetimes, precedence: ofOneKey(value) ? extensions.precedence : undefined })
   else if (value.kind === 'scan') extend(value, { trace, voucher, withLifetimes })

@@ -14,6 +14,7 @@
  *   4   0  a get or scan wants to know how long keys have left
  *   5  14  precedence of a get: 6 name, 8 revision
  *   6   0  a range delete wants to know where what is left begins
+ *   7   0  a write may wait for the store's next one
  */
 import type { TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
@@ -31,6 +32,7 @@ const TAG_LIFETIMES = 4
 const TAG_PRECEDENCE = 5
 const PRECEDENCE_BYTES = 14
 const TAG_PLACE = 6
+const TAG_DEFERRABLE = 7
 const TAG_ESSENTIAL = 0x80
 
 export interface Extensions {
@@ -39,22 +41,25 @@ export interface Extensions {
   readonly withLifetimes?: WithLifetimes
   readonly precedence?: Precedence | undefined
   readonly withPlace?: true | undefined
+  readonly isDeferrable?: true | undefined
 }
 
 /** What `writeExtensions` will write; 0 when there is nothing to write. */
-export function extensionBytes({ trace, voucher, withLifetimes, precedence, withPlace }: Extensions): number {
+export function extensionBytes(extensions: Extensions): number {
+  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable } = extensions
   const bytes =
     (trace === undefined ? 0 : ITEM_HEADER_BYTES + TRACE_CONTEXT_BYTES) +
     (voucher === undefined ? 0 : ITEM_HEADER_BYTES + VOUCHER_BYTES) +
     (voucher?.unseen === undefined ? 0 : ITEM_HEADER_BYTES + UNSEEN_BYTES) +
     (withLifetimes === true ? ITEM_HEADER_BYTES : 0) +
     (precedence === undefined ? 0 : ITEM_HEADER_BYTES + PRECEDENCE_BYTES) +
-    (withPlace === true ? ITEM_HEADER_BYTES : 0)
+    (withPlace === true ? ITEM_HEADER_BYTES : 0) +
+    (isDeferrable === true ? ITEM_HEADER_BYTES : 0)
   return bytes === 0 ? 0 : LENGTH_BYTES + bytes
 }
 
 export function writeExtensions(writer: ByteWriter, extensions: Extensions): ByteWriter {
-  const { trace, voucher, withLifetimes, precedence, withPlace } = extensions
+  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable } = extensions
   writer.u16(extensionBytes(extensions) - LENGTH_BYTES)
   if (trace !== undefined) writeTraceContext(writer.u8(TAG_TRACE).u8(TRACE_CONTEXT_BYTES), trace)
   if (voucher !== undefined) writer.u8(TAG_VOUCHER).u8(VOUCHER_BYTES).u48(voucher.replica).u53(voucher.term)
@@ -63,6 +68,7 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions): Byt
   if (precedence !== undefined)
     writer.u8(TAG_PRECEDENCE).u8(PRECEDENCE_BYTES).u48(precedence.name).u53(precedence.revision)
   if (withPlace === true) writer.u8(TAG_PLACE).u8(0)
+  if (isDeferrable === true) writer.u8(TAG_DEFERRABLE).u8(0)
   return writer
 }
 
@@ -75,6 +81,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
   let withLifetimes: WithLifetimes
   let precedence: Precedence | undefined
   let withPlace: true | undefined
+  let isDeferrable: true | undefined
   while (items.remaining > 0) {
     const tag = items.u8()
     const bytes = items.bytes(items.u8())
@@ -86,10 +93,11 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     if (tag === TAG_LIFETIMES && bytes.length === 0) withLifetimes = true
     if (tag === TAG_PRECEDENCE && bytes.length === PRECEDENCE_BYTES) precedence = readPrecedence(new ByteReader(bytes))
     if (tag === TAG_PLACE && bytes.length === 0) withPlace = true
+    if (tag === TAG_DEFERRABLE && bytes.length === 0) isDeferrable = true
   }
   if (reader.failed || items.failed) return 'damaged extensions'
   if (voucher !== undefined && unseen !== undefined) voucher = { replica: voucher.replica, term: voucher.term, unseen }
-  return { trace, voucher, withLifetimes, precedence, withPlace }
+  return { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable }
 }
 
 function readVoucher(reader: ByteReader): Voucher | undefined {

@@ -169,6 +169,8 @@ export type Request =
       readonly trace?: TraceContext
       /** A range delete wants to know where what is left of the range begins, so that it does not delete again what is written before that place. */
       readonly withPlace?: true | undefined
+      /** Nobody waits for the answer, so the leader may keep it for some milliseconds and propose it with the store's next write. */
+      readonly isDeferrable?: true | undefined
     }
   | {
       readonly kind: 'get'

@@ -197,9 +197,12 @@ const voucher = fc.option(fc.record({ replica: u48, term: u53, unseen }, { requi
 const precedence = fc.option(fc.record({ name: u48, revision: u53 }), { nil: undefined })
 
 export const hotRequest: fc.Arbitrary<Request> = fc
-  .tuple(bareRequest, voucher, fc.boolean(), precedence)
-  .map(([bare, word, isAsked, wish]) => {
-    if (bare.kind === 'write') return isAsked ? { ...bare, withPlace: true } : bare
+  .tuple(bareRequest, voucher, fc.boolean(), precedence, fc.boolean())
+  .map(([bare, word, isAsked, wish, isDeferrable]) => {
+    if (bare.kind === 'write') {
+      const write = isAsked ? ({ ...bare, withPlace: true } as const) : bare
+      return isDeferrable ? { ...write, isDeferrable } : write
+    }
     const request = isAsked ? withLifetimes(bare, true) : bare
     if (!isLinearizableRead(request)) return request
     const vouched = word === undefined ? request : { ...request, voucher: word }

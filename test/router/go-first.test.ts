@@ -9,7 +9,7 @@ const NONE = { kind: 'none' } as const
 const WORKERS = 8
 const WINS = 60
 
-test('all of them count, and those that have to begin anew have prepared nothing', { timeout: 120_000 }, async () => {
+async function compete(revisions: boolean): Promise<void> {
   await TestCluster.with({ shards: 4, placement: { schedulers: [] } }, async (cluster) => {
     const { router } = cluster
     const entries = (): number => {
@@ -23,6 +23,7 @@ test('all of them count, and those that have to begin anew have prepared nothing
     const before = entries()
     let wins = 0
     let conflicts = 0
+    const written = new Map<number, Buffer>()
     const work = async (worker: number): Promise<void> => {
       while (wins < WINS) {
         const { found } = await router.get('a', { consistency: 'linearizable' })
@@ -30,8 +31,9 @@ test('all of them count, and those that have to begin anew have prepared nothing
         const operations = ['a', `x${worker}`].map((key) => ({ kind: 'put', key, value, condition: NONE }) as const)
         const checks = [{ key: 'a', revision: found?.revision ?? 0 }]
         try {
-          await router.commit({ checks, ranges: [], operations }, { timeoutMs: 30_000 })
+          await router.commit({ checks, ranges: [], operations }, { timeoutMs: 30_000, revisions })
           wins++
+          written.set(worker, value)
         } catch (error) {
           if (!(error instanceof FlotillaError) || error.code !== 'TRANSACTION_CONFLICT') throw error
           conflicts++
@@ -41,12 +43,21 @@ test('all of them count, and those that have to begin anew have prepared nothing
     await Promise.all(Array.from({ length: WORKERS }, (_, worker) => work(worker)))
     const { found } = await router.get('a', { consistency: 'linearizable' })
     assert.equal(Buffer.from(found?.value ?? '').toString(), String(wins))
+    for (const [worker, value] of written) {
+      const own = await router.get(`x${worker}`, { consistency: 'linearizable' })
+      assert.deepEqual(Buffer.from(own.found?.value ?? ''), value)
+    }
     assert.ok(conflicts > 0, 'nobody was in the way')
     // A part is prepared and finished, also where it comes to nothing.
     const parts = (entries() - before) / 2
     assert.ok(parts < 1.5 * wins, `${parts} parts for ${wins} transactions, and ${conflicts} conflicts`)
   })
-})
+}
+
+for (const revisions of [true, false]) {
+  const name = `all of them count, and those that have to begin anew have prepared nothing (revisions: ${revisions})`
+  test(name, { timeout: 120_000 }, () => compete(revisions))
+}
 
 test('a key counts as contended for ten seconds after the last conflict, and only so many do', () => {
   const keys = new ContendedKeys()

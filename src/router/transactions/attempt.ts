@@ -94,13 +94,16 @@ export class Attempt {
   readonly #shared: Shared
   readonly #attempt: KvAttempt
   readonly #prepared: Prepared[] = []
+  readonly #defersFinish: boolean
   #parts = 0
 
-  constructor(context: RoutingContext, shared: Shared) {
+  /** `defersFinish`: once it is committed, its parts may be finished with the next writes of their stores. */
+  constructor(context: RoutingContext, shared: Shared, defersFinish: boolean) {
     const { operations, checks, ranges } = shared.transaction
     const { random, time } = context
     this.#context = context
     this.#shared = shared
+    this.#defersFinish = defersFinish
     let id = ''
     while (id.length < ATTEMPT_ID_CHARS) id += fourChars(random.below(2 ** 32))
     const home = operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
@@ -213,8 +216,9 @@ export class Attempt {
 
   /** Ends what is held, in whatever shards that is by now. Where it fails, the next request that meets the locks does it. `isHeld`: all of it was until now. */
   async finish(isCommitted: boolean): Promise<{ readonly isHeld: boolean; readonly written: readonly KvCheck[] }> {
+    const isDeferrable = isCommitted && this.#defersFinish ? true : undefined
     const parts = this.#prepared.map(({ name, piece, isHome }) =>
-      finishPart(this.#context, piece.span, extended(name, { isCommitted: isCommitted && !isHome })),
+      finishPart(this.#context, piece.span, extended(name, { isCommitted: isCommitted && !isHome }), isDeferrable),
     )
     let isHeld = true
     const written: KvCheck[] = []

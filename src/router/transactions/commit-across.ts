@@ -42,13 +42,17 @@ export async function commitAcross(context: RoutingContext, across: Across): Pro
   for (let attempts = 1; ; attempts++) {
     if (attempts > 1) pieces = cutTransaction(across.transaction, context.view)
     const outdated = await precedent.ask(across.transaction, across.options, across.deadlineMs)
-    const ending = outdated ?? (await new Attempt(context, across).run(pieces, attempts > ORDERED_FROM))
+    const isOrdered = attempts > ORDERED_FROM
+    // An ordered attempt locks the home part too, and only its last step releases that.
+    const handsOver = !across.wantsRevisions && !isOrdered && precedent.endsWithDecision(pieces)
+    const ending = outdated ?? (await new Attempt(context, across, handsOver).run(pieces, isOrdered))
     noteContended(context, across, ending)
     if (ending.kind === 'refused' && outdated === undefined) precedent.release()
     switch (ending.kind) {
       case 'committed': {
         // Answered at once, the winner of a contested key would be back for it before the losers, again and again.
-        const waits = across.wantsRevisions || precedent.isContested
+        if (handsOver) await precedent.giveHeadStart(across.deadlineMs)
+        const waits = across.wantsRevisions || (precedent.isContested && !handsOver)
         return { results: waits ? await withRevisions(context, across, ending) : ending.results, isRemembered: false }
       }
       case 'remembered':

@@ -13,11 +13,12 @@ export type Finished = KvResult & { readonly kind: 'finished' }
 
 const NOT_HEARD: Finished = { kind: 'finished', isHeld: false, written: [] }
 
-/** What each of the shards has answered. */
+/** What each of the shards has answered. `isDeferrable`: nobody waits for it, so their leaders may propose it with their next write. */
 export async function finishPart(
   context: RoutingContext,
   { start, end }: KeySpan,
   { id, part, number, isCommitted }: KvPartName & { readonly isCommitted: boolean },
+  isDeferrable?: true,
 ): Promise<readonly Finished[]> {
   const finished: Finished[] = []
   let from: Key | undefined = start
@@ -31,6 +32,7 @@ export async function finishPart(
           shard,
           rangeEpoch,
           command: encodeKvCommand({ kind: 'finish', rangeEpoch, id, part, number, isCommitted }),
+          isDeferrable,
         }) as const,
       // What is not held any more cannot be finished twice.
       isRead: true,

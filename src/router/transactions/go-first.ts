@@ -9,16 +9,22 @@ import { route, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions } from '../types.ts'
 import type { Ending } from './attempt.ts'
+import type { Piece } from './cut.ts'
 
 /** A bit longer than a leader has anybody wait. */
 const PATIENCE_MS = 400
 const NAMES = 2 ** 32
+/** Of the time that a commit took. That is two rounds, so this is about as long as a message to another store and back. */
+const HEAD_START_SHARE = 1 / 4
+/** A leader keeps the turn no longer for the one whom it has told. */
+const HEAD_START_MS_MAX = 10
 
 export class Precedent {
   readonly #context: RoutingContext
   #name: number | undefined
   /** What it has asked for, and may have got. */
   #held: KvCheck | undefined
+  #answeredMs = 0
 
   constructor(context: RoutingContext) {
     this.#context = context
@@ -27,6 +33,25 @@ export class Precedent {
   /** Whether the transaction writes a key that many want. */
   get isContested(): boolean {
     return this.#held !== undefined
+  }
+
+  /** Whether it writes a key that many want, and all such keys lie in the shard that decides: then the next transaction need not wait until this one is finished. */
+  endsWithDecision(pieces: readonly Piece[]): boolean {
+    if (!this.isContested) return false
+    const { contended, clock } = this.#context
+    const nowMs = clock.nowMs()
+    return pieces.every(
+      ({ operations, transaction }) =>
+        operations[0] === 0 || !transaction.checks.some(({ key }) => contended.has(key, nowMs)),
+    )
+  }
+
+  /** The transaction is committed, and the leader has just told the next one. Resolves when that one is far enough ahead to be back for the key first. */
+  giveHeadStart(deadlineMs: number): Promise<void> {
+    const { clock } = this.#context
+    const nowMs = clock.nowMs()
+    const waitMs = Math.min((nowMs - this.#answeredMs) * HEAD_START_SHARE, HEAD_START_MS_MAX, deadlineMs - nowMs)
+    return new Promise((resolve) => clock.after(Math.max(0, waitMs), resolve))
   }
 
   /** How the transaction ends because of a key that was written meanwhile; undefined where it may go on. */
@@ -54,6 +79,8 @@ export class Precedent {
     } catch (error) {
       if (error instanceof FlotillaError) return undefined
       throw error
+    } finally {
+      this.#answeredMs = this.#context.clock.nowMs()
     }
   }
 

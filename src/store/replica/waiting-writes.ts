@@ -13,12 +13,14 @@ interface Proposed {
 
 export class WaitingWrites {
   #queued: Call[] = []
+  /** Not in the queue yet: see `DeferredWrites`. Made when the first one comes, because most replicas never have any. */
+  #deferred: Call[] | undefined
   #proposed: Proposed[] = []
   /** Position of the oldest proposed write; the array is cut now and then, not at each answer. */
   #head = 0
 
   get size(): number {
-    return this.#queued.length + this.#proposed.length - this.#head
+    return this.#queued.length + (this.#deferred?.length ?? 0) + this.#proposed.length - this.#head
   }
 
   get hasQueued(): boolean {
@@ -27,6 +29,18 @@ export class WaitingWrites {
 
   enqueue(call: Call): void {
     this.#queued.push(call)
+  }
+
+  defer(call: Call): void {
+    this.#deferred ??= []
+    this.#deferred.push(call)
+  }
+
+  /** The deferred writes go to the front of the queue. */
+  resume(): void {
+    if (this.#deferred === undefined) return
+    this.#queued = this.#deferred.concat(this.#queued)
+    this.#deferred = undefined
   }
 
   takeQueued(): Call[] {
@@ -65,11 +79,13 @@ export class WaitingWrites {
   /** Takes out every call for which `take` is true; `proposed` tells whether it may be in the log. */
   remove(take: (call: Call) => boolean): { readonly call: Call; readonly proposed: boolean }[] {
     const removed: { call: Call; proposed: boolean }[] = []
-    this.#queued = this.#queued.filter((call) => {
+    const stays = (call: Call): boolean => {
       if (!take(call)) return true
       removed.push({ call, proposed: false })
       return false
-    })
+    }
+    this.#deferred = this.#deferred?.filter(stays)
+    this.#queued = this.#queued.filter(stays)
     if (this.#head > 0) this.#proposed.splice(0, this.#head)
     this.#head = 0
     this.#proposed = this.#proposed.filter(({ call }) => {

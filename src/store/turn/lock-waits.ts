@@ -24,13 +24,16 @@ export class LockWaits {
   readonly #clock: Clock
   readonly #storeId: string
   readonly #resubmit: (replica: Replica, call: Call) => void
+  readonly #began: () => void
   #waiting: Waiting[] = []
   #timer: Timer | undefined
 
-  constructor(clock: Clock, storeId: string, resubmit: (replica: Replica, call: Call) => void) {
+  /** `began`: a request has begun to wait. */
+  constructor(clock: Clock, storeId: string, resubmit: (replica: Replica, call: Call) => void, began: () => void) {
     this.#clock = clock
     this.#storeId = storeId
     this.#resubmit = resubmit
+    this.#began = began
   }
 
   get isEmpty(): boolean {
@@ -40,6 +43,7 @@ export class LockWaits {
   wait(replica: Replica, call: Call, met: Met): void {
     this.#waiting.push({ replica, call, met, untilMs: this.#clock.nowMs() + PATIENCE_MS })
     this.#timer ??= this.#clock.after(PATIENCE_MS, this.#sweep)
+    this.#began()
   }
 
   /** The replica may have applied something. */

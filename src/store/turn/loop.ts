@@ -29,6 +29,7 @@ import { CampaignPace } from './campaign-pace.ts'
 import { ChangeKeeper } from './change-keeper.ts'
 import { ChangeQuestions } from './change-questions.ts'
 import { ConflictPacing } from './conflict-pacing.ts'
+import { DeferredWrites } from './deferred-writes.ts'
 import { Fetcher } from './fetcher.ts'
 import { LivelyReplicas } from './lively-replicas.ts'
 import { LockWaits } from './lock-waits.ts'
@@ -83,6 +84,7 @@ export class Loop {
   readonly locks: LockWaits
   readonly precedence: PrecedenceKeeper
   readonly conflicts: ConflictPacing
+  readonly #deferred: DeferredWrites
   readonly #clock: Clock
   readonly #log: LogStore
   readonly #transport: Transport
@@ -144,7 +146,8 @@ export class Loop {
       submitWrite: (replica, call) => this.submitWrite(replica, call),
     })
     const again = (replica: Replica, call: Call): void => this.#resubmit(replica, call)
-    this.locks = new LockWaits(options.clock, options.storeId, again)
+    this.#deferred = new DeferredWrites(options.clock, (replica) => this.#proposeSoon(replica))
+    this.locks = new LockWaits(options.clock, options.storeId, again, () => this.#deferred.release())
     this.precedence = new PrecedenceKeeper(options.clock, options.data, again)
     this.conflicts = new ConflictPacing(options.clock, options.data)
     this.#applier = new Applier(
@@ -228,6 +231,7 @@ export class Loop {
     this.#stopped = true
     this.#pulse.stop()
     this.#lateTimer?.cancel()
+    this.#deferred.stop()
     this.stale.close()
     this.keeper.stop()
   }
@@ -266,7 +270,19 @@ export class Loop {
   }
 
   submitWrite(replica: Replica, call: Call): void {
+    const { request } = call
+    // Requests and snapshots may wait for the locks that it ends.
+    const isAwaited = !this.locks.isEmpty || replica.rest !== undefined
+    if (request.kind === 'write' && request.isDeferrable === true && !isAwaited && !replica.writes.hasQueued) {
+      this.#deferred.add(replica, call)
+      return
+    }
+    this.#deferred.release()
     replica.writes.enqueue(call)
+    this.#proposeSoon(replica)
+  }
+
+  #proposeSoon(replica: Replica): void {
     if (!this.#syncing) this.wake(replica)
     else if (!replica.held) this.#hold(replica)
   }
@@ -398,6 +414,7 @@ export class Loop {
   }
 
   #process(replica: Replica): void {
+    if (replica.rest !== undefined) this.#deferred.release()
     if (replica.installing || this.#replicas.get(replica.group) !== replica) return
     // While a log write is under way new proposals gather for the next one: it could not begin earlier anyway, and one frame then
     // carries what would have been many.

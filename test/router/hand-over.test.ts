@@ -1,0 +1,117 @@
+/** When the winner of a key that many want is answered, and whether its last step may wait. Virtual time, before stores that answer after a millisecond. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { decodeKvCommand, type KvResult } from '../../src/machine/index.ts'
+import type { Reply, Request } from '../../src/protocol/index.ts'
+import type { WriteCallOptions } from '../../src/router/types.ts'
+import { answer, failure, makeRouter, TIMING } from './answering.ts'
+
+/** In the shard that decides, and in the other one. */
+const KEYS = ['a', 'x'] as const
+type Key = (typeof KEYS)[number]
+const PUT = { kind: 'put', revision: 2 } as const
+const FINISHED: KvResult = { kind: 'finished', isHeld: true, written: [] }
+
+class Scene {
+  /** Of each `finish`: whether it may be deferred. */
+  readonly finishes: boolean[] = []
+  /** The key that somebody else has written. */
+  overtaken: Key | undefined
+  /** So many decisions find somebody in the way. */
+  obstacles = 0
+  isFinishing = true
+  readonly #made = makeRouter((request) => this.#answer(request))
+  readonly clock = this.#made.clock
+
+  /** The router learns that others want the key. */
+  async lose(key: Key): Promise<void> {
+    this.overtaken = key
+    const { error } = await failure(this.clock, this.commit({}))
+    assert.equal(error.code, 'TRANSACTION_CONFLICT')
+    await this.pass(20)
+    assert.ok(!this.finishes.includes(true), 'what is given up is released at once')
+    this.overtaken = undefined
+    this.finishes.length = 0
+  }
+
+  commit(options: WriteCallOptions): Promise<unknown> {
+    const checks = KEYS.map((key) => ({ key, revision: 1 }))
+    const value = Uint8Array.of()
+    const operations = KEYS.map((key) => ({ kind: 'put', key, value, condition: { kind: 'none' } }) as const)
+    return this.#made.router.commit({ checks, ranges: [], operations }, { revisions: false, ...options })
+  }
+
+  /** Milliseconds from the first `finish` to the answer, while no `finish` is answered. A quarter of a millisecond is the finest that it tells. */
+  async answerDelay(options: WriteCallOptions = {}): Promise<number> {
+    this.isFinishing = false
+    let isAnswered = false
+    const committing = this.commit({ timeoutMs: 1_000, ...options }).finally(() => {
+      isAnswered = true
+    })
+    let decidedMs: number | undefined
+    while (!isAnswered) {
+      this.clock.advance(0.25)
+      await new Promise(setImmediate)
+      if (this.finishes.length > 0) decidedMs ??= this.clock.nowMs()
+    }
+    await committing
+    return this.clock.nowMs() - (decidedMs ?? Number.NaN)
+  }
+
+  pass(ms: number): Promise<void> {
+    return answer(this.clock, new Promise((resolve) => this.clock.after(ms, resolve)))
+  }
+
+  #answer(request: Request): Reply | undefined {
+    const epoch = this.#made.map.shards[0]?.epoch ?? assert.fail('no shard')
+    if (request.kind === 'get')
+      return { kind: 'get', values: [{ revision: 1, value: Uint8Array.of() }], timing: TIMING, epoch, stalenessMs: 0 }
+    assert.ok(request.kind === 'write', request.kind)
+    const said = (result: KvResult): Reply => ({ kind: 'write', result, timing: TIMING, epoch })
+    const { kind } = decodeKvCommand(request.command)
+    if (kind === 'finish') {
+      this.finishes.push(request.isDeferrable === true)
+      return this.isFinishing ? said(FINISHED) : undefined
+    }
+    assert.equal(request.isDeferrable, undefined)
+    if (this.overtaken === (kind === 'prepare' ? 'x' : 'a')) return said({ kind: 'conflict', index: 0 })
+    if (kind === 'prepare') return said({ kind: 'prepared', number: 2, results: [PUT] })
+    if (this.obstacles-- > 0) return said({ kind: 'locks-full' })
+    return said({ kind: 'decided', isCommitted: true, clockMs: 0, results: [PUT] })
+  }
+}
+
+test('the winner is answered a quarter of its commit after the decision, and its last step may be deferred', async () => {
+  const scene = new Scene()
+  await scene.lose('a')
+  assert.equal(await scene.answerDelay(), 0.5)
+  assert.deepEqual(scene.finishes, [true])
+})
+
+test('without contention the answer comes with the decision, and the last step is not deferred', async () => {
+  const scene = new Scene()
+  assert.equal(await scene.answerDelay(), 0)
+  assert.deepEqual(scene.finishes, [false])
+})
+
+test('the last step is waited for where the caller wants revisions, or a key that many want is locked until then', async () => {
+  const cases: readonly { lost: readonly Key[]; options: WriteCallOptions }[] = [
+    { lost: ['a'], options: { revisions: true } },
+    { lost: ['x'], options: {} },
+    { lost: ['a', 'x'], options: {} },
+  ]
+  for (const { lost, options } of cases) {
+    const scene = new Scene()
+    for (const key of lost) await scene.lose(key)
+    assert.ok((await scene.answerDelay(options)) > 900, `answered early after losing ${lost}`)
+    assert.deepEqual(scene.finishes, [false])
+  }
+})
+
+test('an attempt that has locked the key in the deciding shard too defers nothing', async () => {
+  const scene = new Scene()
+  await scene.lose('a')
+  scene.obstacles = 2
+  await answer(scene.clock, scene.commit({}))
+  assert.deepEqual(scene.finishes, [false, false, false, false])
+})

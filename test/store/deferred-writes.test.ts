@@ -1,0 +1,95 @@
+/** A write that nobody waits for stays out of the queue until the store has another one, somebody needs it, or its time is over. Virtual time. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Met } from '../../src/machine/index.ts'
+import { type Call, LocalCall } from '../../src/store/replica/call.ts'
+import type { Replica } from '../../src/store/replica/replica.ts'
+import { ShardRest } from '../../src/store/replica/shard-rest.ts'
+import { WaitingWrites } from '../../src/store/replica/waiting-writes.ts'
+import { VirtualClock } from '../transport/clocks.ts'
+import { bareLoop, hearingReplica } from './bare-loop.ts'
+
+const LOCK: Met = { key: 'x', holder: { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 } }
+
+function setUp() {
+  const clock = new VirtualClock()
+  const loop = bareLoop({ clock })
+  const replica = (): Replica => Object.assign(hearingReplica({}), { writes: new WaitingWrites() })
+  const call = (isDeferrable?: true): Call =>
+    new LocalCall(
+      { kind: 'write', shard: 7, rangeEpoch: 1, command: Uint8Array.of(), isDeferrable },
+      0,
+      5_000,
+      () => {},
+    )
+  const write = (to: Replica, isDeferrable?: true): Call => {
+    const made = call(isDeferrable)
+    loop.submitWrite(to, made)
+    return made
+  }
+  return { clock, loop, one: replica(), other: replica(), call, write }
+}
+
+/** The same calls, not equal ones. */
+function assertQueued({ writes }: Replica, calls: readonly Call[]): void {
+  assert.deepEqual(
+    writes.takeQueued().map((call) => calls.indexOf(call)),
+    calls.map((_, position) => position),
+  )
+}
+
+test('they go with the next write to any shard of the store, and before it', () => {
+  const { one, other, write } = setUp()
+  const deferred = [write(one, true), write(one, true)]
+  const elsewhere = write(other, true)
+  assert.deepEqual([one.writes.hasQueued, one.dirty, other.writes.hasQueued], [false, false, false])
+  assertQueued(one, [...deferred, write(one)])
+  assertQueued(other, [elsewhere])
+  assert.equal(other.dirty, true)
+})
+
+test('without another write they go 15 ms after the first of them, each time', () => {
+  const { clock, one, other, write } = setUp()
+  for (let round = 0; round < 2; round++) {
+    const first = write(one, true)
+    clock.advance(14)
+    const second = write(other, true)
+    assertQueued(one, [])
+    clock.advance(1)
+    assertQueued(one, [first])
+    assertQueued(other, [second])
+  }
+})
+
+test('where the shard has writes to propose anyway it is not deferred', () => {
+  const { one, write } = setUp()
+  assertQueued(one, [write(one), write(one, true)])
+})
+
+test('a request that meets a lock does not wait for the deferral, whichever came first', () => {
+  const { loop, one, call, write } = setUp()
+  const before = write(one, true)
+  loop.locks.wait(one, call(), LOCK)
+  assertQueued(one, [before])
+  assertQueued(one, [write(one, true)])
+})
+
+test('nor does a snapshot', () => {
+  const { clock, loop, one, write } = setUp()
+  const before = write(one, true)
+  one.rest = new ShardRest()
+  loop.wake(one)
+  clock.advance(1)
+  assertQueued(one, [before])
+  assertQueued(one, [write(one, true)])
+})
+
+test('a deferred write counts as waiting, and when it is taken out to be refused it is not proposed later', () => {
+  const { clock, one, write } = setUp()
+  const [refused, kept] = [write(one, true), write(one, true)]
+  assert.equal(one.writes.size, 2)
+  const [removed, ...more] = one.writes.remove((call) => call === refused)
+  assert.deepEqual([removed?.call === refused, removed?.proposed, more], [true, false, []])
+  clock.advance(15)
+  assertQueued(one, [kept])
+})
