@@ -128,20 +128,26 @@ test('without revisions a transaction is answered before its parts are finished,
   })
 })
 
-test('the winner of a contested key is answered when its parts are finished, whether it wants revisions or not', async () => {
-  await TestCluster.with(OPTIONS, async (cluster) => {
-    const { router } = cluster
-    const { operations } = writing(put('a', '1'), put('x', '1'))
-    await router.commit(writing(...operations), {})
-    const commit = (check: KvCheck) => router.commit({ checks: [check], ranges: [], operations }, { revisions: false })
-    const { check } = await read(cluster, 'a')
-    assert.deepEqual((await commit(check)).results[1], { kind: 'put', revision: 0 })
-    await settled(cluster)
-    assert.equal((await failure(commit(check))).code, 'TRANSACTION_CONFLICT')
-    const { results } = await commit((await read(cluster, 'a')).check)
-    assert.deepEqual(results[1], { kind: 'put', revision: (await read(cluster, 'x')).check.revision })
+for (const contested of ['a', 'x']) {
+  const isHome = contested === 'a'
+  test(`the winner of a contested key in ${isHome ? 'the deciding shard is answered before' : 'another shard is answered when'} its parts are finished`, async () => {
+    await TestCluster.with(OPTIONS, async (cluster) => {
+      const { router } = cluster
+      await router.commit(writing(put('a', '0'), put('x', '0')), {})
+      const commit = (check: KvCheck, value: string) =>
+        router.commit({ ...writing(put('a', value), put('x', value)), checks: [check] }, { revisions: false })
+      const { check } = await read(cluster, contested)
+      assert.deepEqual((await commit(check, '1')).results[1], { kind: 'put', revision: 0 })
+      await settled(cluster)
+      assert.equal((await failure(commit(check, '2'))).code, 'TRANSACTION_CONFLICT')
+      const { results } = await commit((await read(cluster, contested)).check, '3')
+      const written = await read(cluster, 'x')
+      assert.equal(written.value, '3')
+      assert.deepEqual(results[1], { kind: 'put', revision: isHome ? 0 : written.check.revision })
+      await settled(cluster)
+    })
   })
-})
+}
 
 /** The next decision to commit is answered as if its answer had been lost, after the shard has taken it or without that. */
 function loseAnswerToDecision(cluster: TestCluster, isTaken: boolean): { count: number } {
