@@ -59,31 +59,38 @@ function compiled(file) {
   return path.join('dist-test', file.replace(/\.ts$/, '.js'))
 }
 
-/** Writes modules that import several test files of one folder each, and returns them with the files that run alone. */
+/**
+ * Writes one module for each process, which imports its test files. The runner takes them in the order of their names, and these spread each folder over the whole run: some folders mostly
+ * wait and others only compute, so one after the other they would leave the processors idle.
+ */
 function groupFiles(list) {
   mkdirSync(path.join(ROOT, GROUPS), { recursive: true })
   process.once('exit', () => rmSync(path.join(ROOT, GROUPS), { recursive: true, force: true }))
-  const programs = []
   /** Test files by folder. */
   const folders = new Map()
-  for (const file of list) {
-    const folder = path.dirname(file)
-    if (NEEDS_OWN_PROCESS.test(readFileSync(path.join(ROOT, file), 'utf8'))) programs.push(compiled(file))
-    else folders.set(folder, [...(folders.get(folder) ?? []), file])
-  }
-  for (const [folder, members] of folders) {
-    const count = Math.ceil(members.length / FILES_PER_PROCESS_MAX)
-    for (let group = 0; group < count; group++) {
-      // Neighbours in the list often take equally long, so they are dealt out like cards.
-      const own = members.filter((_, position) => position % count === group)
-      const name = path.join(GROUPS, `${folder.split(path.sep).slice(1).join('-') || 'test'}-${group + 1}.js`)
-      const modules = [path.join('tools', 'dev', 'test-group.mjs'), ...own.map(compiled)]
+  for (const file of list) folders.set(path.dirname(file), [...(folders.get(path.dirname(file)) ?? []), file])
+  return [...folders].flatMap(([folder, members], rank) =>
+    processesOf(members).map(({ title, modules }, position, { length }) => {
+      const place = String(Math.floor((1000 * (position + rank / folders.size)) / length)).padStart(3, '0')
+      const name = path.join(GROUPS, `${[place, ...folder.split(path.sep).slice(1), title].join('-')}.js`)
       const lines = modules.map((module) => `import '${pathToFileURL(path.join(ROOT, module)).href}'\n`)
       writeFileSync(path.join(ROOT, name), lines.join(''))
-      programs.push(name)
-    }
-  }
-  return programs
+      return name
+    }),
+  )
+}
+
+/** Which of a folder's test files run together. */
+function processesOf(members) {
+  const alone = members.filter((file) => NEEDS_OWN_PROCESS.test(readFileSync(path.join(ROOT, file), 'utf8')))
+  const sharing = members.filter((file) => !alone.includes(file))
+  const count = Math.ceil(sharing.length / FILES_PER_PROCESS_MAX)
+  const groups = Array.from({ length: count }, (_, group) => {
+    // Neighbours in the list often take equally long, so they are dealt out like cards.
+    const own = sharing.filter((_, position) => position % count === group)
+    return { title: `group-${group + 1}`, modules: [path.join('tools', 'dev', 'test-group.mjs'), ...own.map(compiled)] }
+  })
+  return [...groups, ...alone.map((file) => ({ title: path.basename(file, '.test.ts'), modules: [compiled(file)] }))]
 }
 
 async function runAll(programs, concurrency) {
