@@ -16,7 +16,7 @@ const PATIENCE_MS = 400
 const NAMES = 2 ** 32
 /** Of the time that a commit took. That is two rounds, so this is about as long as a message to another store and back. */
 const HEAD_START_SHARE = 1 / 4
-/** A leader keeps the turn no longer for the one whom it has told. */
+/** The leader reserves the turn for the next transaction for this long (`RETURN_MS`). */
 const HEAD_START_MS_MAX = 10
 
 export class Precedent {
