@@ -1,6 +1,7 @@
 /** Snapshots of several shards, on real stores: one moment, whatever is written meanwhile and whatever becomes of the shards afterwards. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { LIMITS } from '../../src/base/index.ts'
 import { FlotillaError, type Reply, type ViewRequest } from '../../src/protocol/index.ts'
 import type { Snapshot } from '../../src/router/index.ts'
@@ -45,7 +46,11 @@ for (const isSpread of [true, false])
       const writing = (async () => {
         for (; !isOver; written++) {
           // In another order than that of the shards.
-          for (const key of ['k', 't', 'a']) await cluster.client.put(key, `${written + 1}`)
+          for (const [place, key] of ['k', 't', 'a'].entries()) {
+            // Without a pause now and then, the writer and the snapshots fall into step, and it is always met in the same place.
+            if (written % 6 === place) await sleep(5)
+            await cluster.client.put(key, `${written + 1}`)
+          }
         }
       })()
       const seen = new Set<string>()
