@@ -1,3 +1,5 @@
+import { removeAt } from './lists.ts'
+
 /**
  * Tells code that works for a caller that nobody waits any more. An `AbortSignal` is such a signal; `Cancellation` is one that costs next to nothing, for what every
  * request has: an `AbortController` makes an event, an error and its stack each time.
@@ -22,7 +24,7 @@ export class Cancellation implements CancelSignal {
 
   removeEventListener(_type: 'abort', listener: () => void): void {
     const place = this.#listeners.indexOf(listener)
-    if (place >= 0) this.#listeners.splice(place, 1)
+    if (place >= 0) removeAt(this.#listeners, place)
   }
 
   abort(): void {

@@ -42,6 +42,7 @@ export { fileFailure, fileFailureCode } from './file-failure.ts'
 export { Histogram, quantileOf, SECONDS_BOUNDS } from './histogram.ts'
 export { KeyMap } from './key-map.ts'
 export { LIMITS } from './limits.ts'
+export { appended, NONE, removeAt, shorten, sortBy } from './lists.ts'
 export { type Logger, type LogLevel, silentLogger } from './log.ts'
 export { isCount } from './numbers.ts'
 export { CLOCKS_APART_MAX, PassedTime } from './passed-time.ts'
@@ -49,7 +50,6 @@ export { RPC_KIND, type RpcKind, type RpcRecorder } from './rpc-recorder.ts'
 export { SeededRandom } from './seeded-random.ts'
 export { extended, joinWords, unboxed } from './shapes.ts'
 export { isForShells } from './shell-path.ts'
-export { shorten } from './shorten.ts'
 export {
   escapeKey,
   isSideRow,

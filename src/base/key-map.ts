@@ -5,6 +5,7 @@
  *
  * Entries are in the order of insertion, except that a delete moves the last one into the gap. So the order never depends on hashes, and simulations repeat.
  */
+import { appended } from './lists.ts'
 
 /** Drawn for each process, so that clients cannot choose keys that collide. */
 const SEED = crypto.getRandomValues(new Int32Array(1))[0] as number
@@ -18,16 +19,23 @@ let lastKey = ''
 let lastHash = computeHash(lastKey)
 
 export class KeyMap<Value> implements Iterable<[string, Value]> {
-  readonly #keys: string[] = []
-  readonly #values: Value[] = []
-  /** No copies: they change with the map. The value of a key is at the same position. */
-  readonly keys: readonly string[] = this.#keys
-  readonly values: readonly Value[] = this.#values
+  #keys: string[] = []
+  #values: Value[] = []
   /** Two numbers a slot: the hash, and the entry's position plus one (0: empty). Invariant: a power of two of slots, at most half of them used. */
   #slots: Int32Array | undefined
 
   constructor(entries?: Iterable<readonly [string, Value]>) {
     if (entries !== undefined) for (const [key, value] of entries) this.set(key, value)
+  }
+
+  /** No copy, and valid until the map changes. */
+  get keys(): readonly string[] {
+    return this.#keys
+  }
+
+  /** As `keys`; the value of a key is at the same position. */
+  get values(): readonly Value[] {
+    return this.#values
   }
 
   get size(): number {
@@ -54,8 +62,9 @@ export class KeyMap<Value> implements Iterable<[string, Value]> {
       this.#values[position] = value
       return previous
     }
-    const size = this.#keys.push(key)
-    this.#values.push(value)
+    this.#keys = appended(this.#keys, key)
+    this.#values = appended(this.#values, value)
+    const size = this.#keys.length
     if (slots !== undefined) {
       slots[slot] = hashOf(key)
       slots[slot + 1] = size

@@ -10,6 +10,9 @@ import type { BodySink } from './body.ts'
 /** Up to this size a body is written as text of one byte a character, in one piece with the head; bytes would be a second piece. */
 export const JOINED_BYTES_MAX = 12 * 1024
 
+/** A string has only ASCII, and at most `JOINED_BYTES_MAX` characters. */
+export type ResponseBody = Uint8Array | string
+
 export interface Carrier {
   readonly method: string
   /** The request target as it arrived. */
@@ -26,7 +29,7 @@ export interface Carrier {
   /** Hands the body to `sink`, possibly before this returns. */
   readBody(declaredBytes: number | undefined, sink: BodySink): void
   /** Sends a whole response. `headers` holds names and values in turn; `isLast` closes the connection behind it. */
-  send(status: number, headers: string[], body: Uint8Array | undefined, isLast: boolean): void
+  send(status: number, headers: string[], body: ResponseBody | undefined, isLast: boolean): void
   /** Begins a response of unknown length. */
   stream(status: number, headers: string[], isLast: boolean): ResponseStream
   /** Calls `run` when the client leaves before the response, and possibly after it. One listener. */

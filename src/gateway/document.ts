@@ -2,8 +2,9 @@
  * Structured request bodies: JSON, or MessagePack where the content type says so. Refuses what would cost more memory than its bytes
  * promise before building anything from it, and gives fields out one by one, so that what a caller did not ask for is never trusted.
  */
+import { isAscii } from 'node:buffer'
 import { decode, encode } from '@msgpack/msgpack'
-import { utf8Decode } from '../base/index.ts'
+import { bytesToLatin1, utf8Decode } from '../base/index.ts'
 import { checkJsonShape, checkMsgpackShape } from './document-shape.ts'
 import { invalidArgument } from './failures.ts'
 import { preferredType } from './request-headers.ts'
@@ -37,7 +38,7 @@ export function encodeMsgpack(value: unknown): Uint8Array {
 }
 
 function decodeJson(body: Uint8Array): unknown {
-  const text = utf8Decode(body)
+  const text = isAscii(body) ? bytesToLatin1(body) : utf8Decode(body)
   if (text === undefined) throw invalidArgument('the body is not valid UTF-8')
   checkJsonShape(text)
   try {

@@ -9,7 +9,7 @@ import { ERROR_TABLE, type ErrorValue, FlotillaError, internal } from '../protoc
 import type { CallAccount, CallWitness, Served } from '../router/index.ts'
 import type { Grant } from './access.ts'
 import { type BodySink, NO_BODY } from './body.ts'
-import type { Carrier, ResponseStream } from './carrier.ts'
+import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
 import { refusal } from './failures.ts'
 import { jsonText } from './json-text.ts'
 import type { LoadLimiter } from './load-limiter.ts'
@@ -255,7 +255,7 @@ export class Exchange implements BodySink, CallWitness {
     this.#send(status, undefined)
   }
 
-  sendBytes(status: number, contentType: string, body: Uint8Array, caching = NOT_STORED): void {
+  sendBytes(status: number, contentType: string, body: ResponseBody, caching = NOT_STORED): void {
     if (this.#isTagged) {
       this.#headers.push('Content-Encoding', 'identity')
       caching += ', no-transform'
@@ -265,7 +265,8 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   sendText(status: number, contentType: string, text: string): void {
-    this.sendBytes(status, contentType, Buffer.from(text))
+    const isOwnBytes = text.length <= JOINED_BYTES_MAX && Buffer.byteLength(text) === text.length
+    this.sendBytes(status, contentType, isOwnBytes ? text : Buffer.from(text))
   }
 
   sendJson(status: number, value: unknown): void {
@@ -374,7 +375,7 @@ export class Exchange implements BodySink, CallWitness {
     return this.#bodyIsComing && !this.carrier.isComplete && !this.carrier.socket.destroyed
   }
 
-  #send(status: number, body: Uint8Array | undefined): void {
+  #send(status: number, body: ResponseBody | undefined): void {
     if (this.phase === 'done') return
     const { carrier } = this
     // A client that was not told to continue may or may not send its body, so nobody knows where its next request begins.

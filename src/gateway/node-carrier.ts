@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { bytesToLatin1, type Clock } from '../base/index.ts'
 import { type BodySink, collectBody } from './body.ts'
-import { type Carrier, JOINED_BYTES_MAX, type ResponseStream } from './carrier.ts'
+import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
 import type { UnreadAnswers } from './unread-answers.ts'
 
 export class NodeCarrier implements Carrier {
@@ -41,13 +41,14 @@ export class NodeCarrier implements Carrier {
     collectBody(this.#incoming, declaredBytes, sink)
   }
 
-  send(status: number, headers: string[], body: Uint8Array | undefined, isLast: boolean): void {
+  send(status: number, headers: string[], body: ResponseBody | undefined, isLast: boolean): void {
     const outgoing = this.#writeHead(status, headers, isLast)
     if (body === undefined) {
       outgoing.end()
       return
     }
-    if (body.length > JOINED_BYTES_MAX) outgoing.end(body)
+    if (typeof body === 'string') outgoing.end(body, 'latin1')
+    else if (body.length > JOINED_BYTES_MAX) outgoing.end(body)
     else outgoing.end(bytesToLatin1(body), 'latin1')
     this.#unread.note(outgoing, this.socket)
   }

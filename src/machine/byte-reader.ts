@@ -5,6 +5,9 @@
  */
 import { EMPTY_BYTES, joinWords, latin1Slice } from '../base/index.ts'
 
+/** A `DataView` over the input would cost a call into the runtime for each number. */
+const FLOAT = new DataView(new ArrayBuffer(8))
+
 export class ByteReader {
   readonly #bytes: Uint8Array
   #position: number
@@ -91,8 +94,9 @@ export class ByteReader {
   duration(): number {
     const at = this.#take(8)
     if (at < 0) return 0
-    const bytes = this.#bytes
-    const value = new DataView(bytes.buffer, bytes.byteOffset + at, 8).getFloat64(0)
+    FLOAT.setUint32(0, this.#u32At(at))
+    FLOAT.setUint32(4, this.#u32At(at + 4))
+    const value = FLOAT.getFloat64(0)
     if (Number.isFinite(value) && value >= 0) return value
     this.fail()
     return 0
@@ -115,10 +119,18 @@ export class ByteReader {
     return this.bytes(this.remaining)
   }
 
-  /** Bytes as a string of code units 0 to 255: how keys are held. */
-  latin1(length: number): string {
+  /** Bytes as a string of code units 0 to 255: how keys are held. `likely`: returned where the bytes spell it, which saves making and later hashing a second string. */
+  latin1(length: number, likely?: string): string {
     const at = this.#take(length)
-    return at < 0 ? '' : latin1Slice.call(this.#bytes as Buffer, at, at + length)
+    if (at < 0) return ''
+    if (likely?.length === length && this.#spells(at, likely)) return likely
+    return latin1Slice.call(this.#bytes as Buffer, at, at + length)
+  }
+
+  #spells(at: number, text: string): boolean {
+    const bytes = this.#bytes
+    for (let i = 0; i < text.length; i++) if (bytes[at + i] !== text.charCodeAt(i)) return false
+    return true
   }
 
   #u32At(at: number): number {

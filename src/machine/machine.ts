@@ -18,6 +18,8 @@ export interface Needs {
   readonly ranges: NeededRange[]
   /** Set where it depends on the machine's state what the command reads: then what was appended counts only if everything before the command has been applied. */
   isOfState?: boolean
+  /** Set by the caller where somebody wants to know what a write replaces. A command that writes keys which it does not name then names them here. */
+  wantsPrevious?: boolean
 }
 
 export interface NeededRange extends KeyRange {

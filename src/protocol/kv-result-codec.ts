@@ -23,7 +23,7 @@
  *   finished      1  whether it was held, 4 number of records written, each: 8 revision, 2 length of key, key
  *   busy, locked  2  length of key, key, holder (`lock-codec.ts` in `src/machine/kv/`)
  */
-import { unreachable } from '../base/index.ts'
+import { appended, unreachable } from '../base/index.ts'
 import {
   type ByteReader,
   type ByteWriter,
@@ -260,17 +260,17 @@ export function readKvResult(reader: ByteReader): KvResult {
 
 function readResults(reader: ByteReader): readonly KvOperationResult[] {
   const count = reader.u16()
-  const results: KvOperationResult[] = []
-  for (let i = 0; i < count && !reader.failed; i++) results.push(readOperationResult(reader))
+  let results: KvOperationResult[] = []
+  for (let i = 0; i < count && !reader.failed; i++) results = appended(results, readOperationResult(reader))
   return results
 }
 
 function readWritten(reader: ByteReader): readonly KvCheck[] {
   const count = reader.u32()
-  const written: KvCheck[] = []
+  let written: KvCheck[] = []
   for (let i = 0; i < count && !reader.failed; i++) {
     const revision = reader.u53()
-    written.push({ key: reader.latin1(reader.u16()), revision })
+    written = appended(written, { key: reader.latin1(reader.u16()), revision })
   }
   return written
 }

@@ -22,7 +22,7 @@
  * Milliseconds are IEEE 754 doubles.
  */
 import { mapFromPlain, mapToPlain, shardToPlain } from '../../shard-map/index.ts'
-import { unreachable } from '../base/index.ts'
+import { appended, unreachable } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { type Decoded, decoded, undecodable } from './decoded.ts'
 import {
@@ -264,20 +264,19 @@ function readHot(kind: 'write' | 'get' | 'scan', reader: ByteReader): Reply {
 
 function readValues(reader: ByteReader): (Found | undefined)[] {
   const count = reader.u16()
-  const values: (Found | undefined)[] = []
-  for (let i = 0; i < count && !reader.failed; i++) {
-    const code = reader.u8()
-    if (code === ABSENT) {
-      values.push(undefined)
-      continue
-    }
-    const revision = reader.u53()
-    const value = reader.bytes(reader.u32())
-    if (code === FOUND) values.push({ value, revision })
-    else if (code === FOUND_LIMITED) values.push({ value, revision, expiresInSeconds: reader.u32() })
-    else reader.fail()
-  }
+  let values: (Found | undefined)[] = []
+  for (let i = 0; i < count && !reader.failed; i++) values = appended(values, readFound(reader))
   return values
+}
+
+function readFound(reader: ByteReader): Found | undefined {
+  const code = reader.u8()
+  if (code === ABSENT) return undefined
+  const revision = reader.u53()
+  const value = reader.bytes(reader.u32())
+  if (code === FOUND_LIMITED) return { value, revision, expiresInSeconds: reader.u32() }
+  if (code !== FOUND) reader.fail()
+  return { value, revision }
 }
 
 type ColdKind = Exclude<Reply['kind'], 'write' | 'get' | 'scan' | 'changes' | 'list' | 'view-items'>

@@ -25,7 +25,7 @@
  * harm; it may append fields to a list, which older stores do not read; it may add an extension, with a tag that says whether those who do not know it may go on
  * without. Nothing else: the fields of writes, gets and scans stay as they are, and their bytes are checked to the last one.
  */
-import { DISK_STATES, extended, LIMITS, type TraceContext, unreachable } from '../base/index.ts'
+import { appended, DISK_STATES, extended, LIMITS, type TraceContext, unreachable } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { type Decoded, decoded, undecodable } from './decoded.ts'
 import { FieldReader } from './field-reader.ts'
@@ -333,11 +333,11 @@ function readGet(reader: ByteReader): Request {
   const rangeEpoch = reader.u32()
   const consistency = readConsistency(reader)
   const count = reader.u16()
-  const keys: string[] = []
+  let keys: string[] = []
   for (let i = 0; i < count && !reader.failed; i++) {
     const length = reader.u16()
     if (length < 1 || length > LIMITS.keyBytesMax) reader.fail()
-    keys.push(reader.latin1(length))
+    keys = appended(keys, reader.latin1(length))
   }
   return { kind: 'get', shard, rangeEpoch, consistency, keys }
 }

@@ -134,7 +134,7 @@ export class RaftCore {
   sendAfterAppend(message: Message): void {
     const outbox = this.messagesAfterAppend
     if (this.options.batchAppends && message.type === 'AppendEntriesReply' && !message.rejected) {
-      const last = outbox[outbox.length - 1]
+      const last = outbox.at(-1)
       if (
         last?.type === 'AppendEntriesReply' &&
         !last.rejected &&

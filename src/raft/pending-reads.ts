@@ -31,7 +31,7 @@ export class PendingReads {
 
   /** The id a heartbeat has to carry for all that wait; 0 for none. */
   get newestPendingId(): number {
-    return this.#pending[this.#pending.length - 1]?.readId ?? 0
+    return this.#pending.at(-1)?.readId ?? 0
   }
 
   get isEmpty(): boolean {

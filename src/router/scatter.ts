@@ -1,7 +1,8 @@
 import type { Key, Shard } from '../../shard-map/index.ts'
-import { LIMITS, present } from '../base/index.ts'
+import { appended, present } from '../base/index.ts'
 import { type ErrorValue, FlotillaError, type Reply, type Request } from '../protocol/index.ts'
 import type { Repetition } from './repetition.ts'
+import { deadlineOf, until } from './route.ts'
 import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { CallOptions } from './types.ts'
@@ -34,90 +35,116 @@ export interface Part {
 
 export async function scatter<Item, Result>(context: RoutingContext, work: Scatter<Item, Result>): Promise<Result[]> {
   const results = new Array<Result>(work.items.length)
-  const deadlineMs = context.clock.nowMs() + (work.options.timeoutMs ?? LIMITS.requestTimeoutMsDefault)
+  const deadlineMs = deadlineOf(context, work.options)
   if (context.view.isEmpty) await context.refresher.whenKnown(work.options.timeoutMs)
-  await sendParts(
-    context,
-    work,
-    deadlineMs,
-    { positions: work.items.map((_, position) => position), repetition: work.repetition },
-    results,
-  )
+  const positions = work.items.map((_, position) => position)
+  await sendCut({ context, work, deadlineMs, results }, { positions, repetition: work.repetition })
   return results
 }
 
-function sendParts<Item, Result>(
-  context: RoutingContext,
-  work: Scatter<Item, Result>,
-  deadlineMs: number,
-  { positions, repetition }: Part,
-  results: Result[],
-): Promise<unknown> {
-  const parts = new Map<number, number[]>()
-  for (const position of positions) {
-    const shard = present(context.view.locate(work.keyOf(present(work.items[position], 'item'))), 'the shard of a key')
-    const part = parts.get(shard.id)
-    if (part === undefined) parts.set(shard.id, [position])
-    else part.push(position)
-  }
-  const sent: Promise<void>[] = []
-  for (const part of parts.values())
-    sent.push(sendPart(context, work, deadlineMs, { positions: part, repetition: repetition?.part() }, results))
-  return sent.length === 1 ? present(sent[0], 'the only part') : Promise.all(sent)
+/** One call of `scatter`. */
+interface Job<Item, Result> {
+  readonly context: RoutingContext
+  readonly work: Scatter<Item, Result>
+  /** All parts share it, however often they are cut anew and however long the map took to come. */
+  readonly deadlineMs: number
+  readonly results: Result[]
 }
 
-async function sendPart<Item, Result>(
-  context: RoutingContext,
-  work: Scatter<Item, Result>,
-  deadlineMs: number,
-  part: Part,
-  results: Result[],
-): Promise<void> {
-  const { positions } = part
-  const reply = await askPart(context, work, deadlineMs, part)
-  if (reply instanceof FlotillaError && reply.code === 'STALE_EPOCH') {
-    await sendParts(context, work, deadlineMs, part, results)
-    return
+/** Cuts the items by the map as it is now. */
+function sendCut<Item, Result>(job: Job<Item, Result>, { positions, repetition }: Part): Promise<void> {
+  const { context, work } = job
+  const byShard = new Map<number, number[]>()
+  for (const position of positions) {
+    const { id } = present(context.view.locate(work.keyOf(present(work.items[position], 'item'))), 'the shard of a key')
+    const before = byShard.get(id)
+    byShard.set(id, before === undefined ? [position] : appended(before, position))
   }
-  if (reply instanceof FlotillaError && reply.code === 'BATCH_TOO_LARGE' && work.isRead && positions.length > 1) {
-    // Nobody knew how large the values are. One after the other, so that the halves are not in memory twice.
-    const middle = Math.ceil(positions.length / 2)
-    await sendPart(context, work, deadlineMs, { ...part, positions: positions.slice(0, middle) }, results)
-    await sendPart(context, work, deadlineMs, { ...part, positions: positions.slice(middle) }, results)
-    return
+  let parts: Part[] = []
+  for (const own of byShard.values()) parts = appended(parts, { positions: own, repetition: repetition?.part() })
+  return sendParts(job, parts)
+}
+
+/** Resolves when all of them have their results. Only typed errors stand for a failed part; bugs go up. */
+function sendParts<Item, Result>(job: Job<Item, Result>, parts: readonly Part[]): Promise<void> {
+  const options = until(job.context, job.work.options, job.deadlineMs)
+  return new Promise((resolve, reject) => {
+    let open = parts.length
+    const ended = (): void => {
+      if (--open === 0) resolve()
+    }
+    if (open === 0) resolve()
+    for (const part of parts) {
+      const answered = (reply: Reply | FlotillaError): void => {
+        try {
+          const rest = take(job, part, reply)
+          if (rest === undefined) ended()
+          else rest.then(ended, reject)
+        } catch (error) {
+          reject(error)
+        }
+      }
+      new RoutedCall(job.context, new PartTarget(job, part), options, answered, answered).start()
+    }
+  })
+}
+
+/** Puts the part's results in their places; or sends its items again, and returns when that is done. */
+function take<Item, Result>(
+  job: Job<Item, Result>,
+  part: Part,
+  reply: Reply | FlotillaError,
+): Promise<void> | undefined {
+  const { work, results } = job
+  const { positions } = part
+  if (reply instanceof FlotillaError) {
+    if (reply.code === 'STALE_EPOCH') return sendCut(job, part)
+    if (reply.code === 'BATCH_TOO_LARGE' && work.isRead && positions.length > 1) return sendHalves(job, part)
   }
   const answer = reply instanceof FlotillaError ? reply : resultsOf(work, reply, part)
   for (let i = 0; i < positions.length; i++) {
     const result = answer instanceof FlotillaError ? work.failed(answer) : (answer[i] as Result)
     results[present(positions[i], 'position')] = result
   }
+  return undefined
 }
 
-/** The store's answer for the items at `positions`, or how asking for it failed. Only typed errors stand for a failed part; bugs go up. */
-function askPart<Item, Result>(
-  context: RoutingContext,
-  work: Scatter<Item, Result>,
-  deadlineMs: number,
-  part: Part,
-): Promise<Reply | FlotillaError> {
-  const { positions, repetition } = part
-  const items = positions.map((position) => present(work.items[position], 'item'))
-  const firstKey = work.keyOf(present(items[0], 'item'))
-  const target: CallTarget = {
-    shard: () => context.view.locate(firstKey),
-    request: (shard) =>
-      items.every((item) => contains(shard, work.keyOf(item)))
-        ? work.request(shard, items, part)
-        : cutDifferently(shard),
-    isRead: work.isRead,
-    anyReplica: work.anyReplica,
-    repetition,
+/** Nobody knew how large the values are. One after the other, so that the halves are not in memory twice. */
+async function sendHalves<Item, Result>(job: Job<Item, Result>, { positions, repetition }: Part): Promise<void> {
+  const middle = Math.ceil(positions.length / 2)
+  await sendParts(job, [{ positions: positions.slice(0, middle), repetition }])
+  await sendParts(job, [{ positions: positions.slice(middle), repetition }])
+}
+
+/** The shard of a part's first item, as long as that has all of them. */
+class PartTarget<Item, Result> implements CallTarget {
+  readonly isRead: boolean
+  readonly anyReplica: boolean
+  readonly repetition: Repetition | undefined
+  readonly #job: Job<Item, Result>
+  readonly #part: Part
+  readonly #items: readonly Item[]
+
+  constructor(job: Job<Item, Result>, part: Part) {
+    const { items, isRead, anyReplica } = job.work
+    this.isRead = isRead
+    this.anyReplica = anyReplica
+    this.repetition = part.repetition
+    this.#job = job
+    this.#part = part
+    this.#items = part.positions.map((position) => present(items[position], 'item'))
   }
-  // All parts share one deadline, however often they are cut anew and however long the map took to come.
-  const timeoutMs = Math.max(1, deadlineMs - context.clock.nowMs())
-  return new Promise((resolve) => {
-    new RoutedCall(context, target, { ...work.options, timeoutMs }, resolve, resolve).start()
-  })
+
+  shard(): Shard | undefined {
+    const { context, work } = this.#job
+    return context.view.locate(work.keyOf(present(this.#items[0], 'item')))
+  }
+
+  request(shard: Shard): Request | FlotillaError {
+    const { work } = this.#job
+    for (const item of this.#items) if (!contains(shard, work.keyOf(item))) return cutDifferently(shard)
+    return work.request(shard, this.#items, this.#part)
+  }
 }
 
 function resultsOf<Item, Result>(

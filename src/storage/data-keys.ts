@@ -43,8 +43,9 @@ export function dueOf(row: DataKey, value: Uint8Array): number | undefined {
   // Nearly all end here, and this is asked for every put.
   if (value[0] !== LIMITED_RECORD) return undefined
   if (value.length < LIMITED_RECORD_BYTES_MIN || row >= DUE_ROWS) return undefined
-  const high = ((value[RECORD_DUE_AT] as number) << 8) | (value[RECORD_DUE_AT + 1] as number)
-  return high * U32 + new DataView(value.buffer, value.byteOffset + RECORD_DUE_AT + 2, 4).getUint32(0)
+  let dueMs = 0
+  for (let at = RECORD_DUE_AT; at < LIMITED_RECORD_BYTES_MIN; at++) dueMs = dueMs * 256 + (value[at] as number)
+  return dueMs
 }
 
 export interface DueRow {

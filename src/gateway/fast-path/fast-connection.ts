@@ -7,7 +7,7 @@
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { bytesToLatin1, type Clock, EMPTY_BYTES, type Timer } from '../../base/index.ts'
-import { type Carrier, JOINED_BYTES_MAX } from '../carrier.ts'
+import { type Carrier, JOINED_BYTES_MAX, type ResponseBody } from '../carrier.ts'
 import type { GatewayLimits } from '../options.ts'
 import type { UnreadAnswers } from '../unread-answers.ts'
 import { FastRequest, type Responder } from './fast-request.ts'
@@ -72,7 +72,7 @@ export class FastConnection implements Responder {
     this.#whenClosed = run
   }
 
-  send(status: number, headers: string[], body: Uint8Array | undefined, isLast: boolean): void {
+  send(status: number, headers: string[], body: ResponseBody | undefined, isLast: boolean): void {
     const { socket } = this
     this.#whenClosed = undefined
     if (!socket.writable) return
@@ -81,12 +81,12 @@ export class FastConnection implements Responder {
       this.#sendAndWait(head, body ?? EMPTY_BYTES, isLast)
       return
     }
-    socket.write(body === undefined ? head : head + bytesToLatin1(body), 'latin1')
+    socket.write(body === undefined ? head : head + (typeof body === 'string' ? body : bytesToLatin1(body)), 'latin1')
     this.#sent(isLast)
   }
 
   /** For large responses, and clients that are behind with reading: the next request waits until this response has left, and until then it counts among the unread ones. */
-  #sendAndWait(head: string, body: Uint8Array, isLast: boolean): void {
+  #sendAndWait(head: string, body: ResponseBody, isLast: boolean): void {
     const { socket } = this
     const answer = Object.assign(new EventEmitter(), { writableLength: 0, destroyed: false })
     socket.cork()

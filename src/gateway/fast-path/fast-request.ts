@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net'
 import { AssertionFailure } from '../../base/index.ts'
 import type { BodySink } from '../body.ts'
-import type { Carrier } from '../carrier.ts'
+import type { Carrier, ResponseBody } from '../carrier.ts'
 import type { RequestHead } from './request-head.ts'
 
 export type Responder = Pick<Carrier, 'socket' | 'send' | 'whenClosed'>
@@ -51,7 +51,7 @@ export class FastRequest implements Carrier {
     if (sink.takeBytes(this.#head.section.bodyBytes)) sink.endBody(this.#bytes.subarray(this.#head.bytes))
   }
 
-  send(status: number, headers: string[], body: Uint8Array | undefined, isLast: boolean): void {
+  send(status: number, headers: string[], body: ResponseBody | undefined, isLast: boolean): void {
     this.#connection.send(status, headers, body, isLast || this.#head.section.isLast)
   }
 

@@ -21,9 +21,13 @@ export function brokenCheck({ checks, ranges }: Read, data: MachineData): number
     const { key, revision } = checks[index] as KvCheck
     if ((currentRevision(data.get(key)) ?? 0) !== revision) return index
   }
-  if (ranges.length !== 0 && data.found.length !== ranges.length) assert(false, `${data.found.length} ranges were read`)
+  return ranges.length === 0 ? undefined : brokenRange(ranges, checks.length, data)
+}
+
+function brokenRange(ranges: readonly KvRangeCheck[], firstIndex: number, data: MachineData): number | undefined {
+  if (data.found.length !== ranges.length) assert(false, `${data.found.length} ranges were read`)
   const broken = ranges.findIndex((range, position) => !isSame(range, present(data.found[position], 'a range')))
-  return broken < 0 ? undefined : checks.length + broken
+  return broken < 0 ? undefined : firstIndex + broken
 }
 
 function isSame({ found }: KvRangeCheck, now: MachineData['found'][number]): boolean {

@@ -19,7 +19,7 @@ export class DecodedCommands {
 
   /** Asked about for what it reads. */
   ahead(command: Uint8Array): DecodedCommand {
-    const last = this.#waiting[this.#waiting.length - 1]
+    const last = this.#waiting.at(-1)
     if (last?.command === command) return last.decoded
     const decoded = decodeKvCommand(command)
     this.#waiting.push({ command, decoded })

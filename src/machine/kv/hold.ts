@@ -1,23 +1,37 @@
 /** What one part of a transaction holds in a shard, from `prepare` to `finish`. `lock-table.ts` keeps holds, and `lock-codec.ts` has their bytes. */
 import type { Key } from '../../../shard-map/index.ts'
-import type { KeyMap } from '../../base/index.ts'
+import { appended, type KeyMap, sortBy } from '../../base/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
 import type { KvHolder, LockMode } from './lock-types.ts'
 import { stagedRow } from './staged.ts'
 
-/** All of it ends with one entry. It never changes. */
+/** All of it ends with one entry. What is saved of it never changes. */
 export interface KvHold {
   readonly holder: KvHolder
   readonly keys: KeyMap<LockMode>
   /** Where nothing may be written: what was found there, and what was not, is to stay so. */
   readonly ranges: readonly KeyRange[]
-  /** The keys that it writes, in the order in which they get their revisions on all replicas, each with the name of its staged row. Follows from the rest, and is not saved. */
-  readonly written: readonly { readonly key: Key; readonly row: string }[]
+  /** The keys that it writes, in the order in which they get their revisions on all replicas. Follows from the rest, and is not saved. */
+  readonly written: readonly WrittenKey[]
+}
+
+export interface WrittenKey {
+  readonly key: Key
+  /** The name of its staged row. */
+  readonly row: string
+  /** A copy of the staged record, with which `finish` need not read anything; see `parts.ts`. A hold that was restored, cut or joined has none. */
+  record: Uint8Array | undefined
 }
 
 export function newHold(holder: KvHolder, keys: KeyMap<LockMode>, ranges: readonly KeyRange[]): KvHold {
-  const modes = keys.values
-  const written = keys.keys.filter((_, i) => modes[i] === 'write')
-  if (written.length > 1) written.sort()
-  return { holder, keys, ranges, written: written.map((key) => ({ key, row: stagedRow(key, holder) })) }
+  let written: WrittenKey[] = []
+  for (let i = 0; i < keys.size; i++) {
+    const key = keys.keys[i] as Key
+    if (keys.values[i] === 'write') written = appended(written, { key, row: stagedRow(key, holder), record: undefined })
+  }
+  return { holder, keys, ranges, written: sortBy(written, keyOf) }
+}
+
+function keyOf({ key }: WrittenKey): Key {
+  return key
 }

@@ -376,6 +376,10 @@ function needTransaction(transaction: KvTransaction, needs: Needs): void {
 
 /** Each once. */
 function addEach(checks: readonly KvCheck[], keys: string[]): void {
+  if (checks.length === 1) {
+    keys.push((checks[0] as KvCheck).key)
+    return
+  }
   const seen = new KeyMap<true>()
   for (const { key } of checks) if (seen.set(key, true) === undefined) keys.push(key)
 }

@@ -3,7 +3,7 @@
  * machine has no such table while nothing is held. `lock-codec.ts` has its bytes.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { assert, KeyMap, present } from '../../base/index.ts'
+import { assert, KeyMap, present, removeAt } from '../../base/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
 import { type KvHold, newHold } from './hold.ts'
 import { holdBytes, TABLE_BYTES } from './lock-codec.ts'
@@ -64,11 +64,19 @@ export class LockTable {
 
   /** What this part of the transaction holds, under whatever number. */
   holdOf(id: string, part: number): KvHold | undefined {
-    return this.#byAttempt.get(id)?.find(({ holder }) => holder.part === part)
+    const holds = this.#byAttempt.get(id)
+    if (holds !== undefined) for (const hold of holds) if (hold.holder.part === part) return hold
+    return undefined
   }
 
   get({ id, part, number }: KvPartName): KvHold | undefined {
-    return this.#byAttempt.get(id)?.find(({ holder }) => holder.part === part && holder.number === number)
+    const holds = this.#byAttempt.get(id)
+    if (holds === undefined) return undefined
+    for (const hold of holds) {
+      const { holder } = hold
+      if (holder.part === part && holder.number === number) return hold
+    }
+    return undefined
   }
 
   /** Invariant: it is held. */
@@ -122,7 +130,7 @@ export class LockTable {
     if (hold.ranges.length > 0) this.#ranged.delete(hold)
     const place = this.#holds.indexOf(hold)
     assert(place >= 0, 'a hold that is not in the table is removed')
-    this.#holds.splice(place, 1)
+    removeAt(this.#holds, place)
     this.#bytes -= holdBytes(hold)
     leave(this.#byAttempt, hold.holder.id, hold)
     for (const key of hold.keys.keys) leave(this.#byKey, key, hold)
@@ -157,7 +165,8 @@ function enter(index: KeyMap<KvHold[]>, name: string, hold: KvHold): void {
 }
 
 function leave(index: KeyMap<KvHold[]>, name: string, hold: KvHold): void {
-  const holds = present(index.get(name), 'a hold in its index')
-  if (holds.length === 1) index.delete(name)
-  else holds.splice(holds.indexOf(hold), 1)
+  const holds = present(index.delete(name), 'a hold in its index')
+  if (holds.length === 1) return
+  removeAt(holds, holds.indexOf(hold))
+  index.set(name, holds)
 }

@@ -109,7 +109,7 @@ function conditionCode(condition: KvCondition): number {
 }
 
 /** The next operation, or what is wrong with it. `isLimited`: it may be about lifetimes. */
-export function readOperation(reader: ByteReader, isLimited: boolean): KvOperation | string {
+export function readOperation(reader: ByteReader, isLimited: boolean, likelyKey?: string): KvOperation | string {
   const code = reader.u8()
   const kind = code & 0x0f
   if (kind > GET && !isLimited) return `unknown kind ${code}`
@@ -124,7 +124,7 @@ export function readOperation(reader: ByteReader, isLimited: boolean): KvOperati
     return `a ttl of ${ttlSeconds} s`
   const condition = readCondition(reader, conditionCode)
   if (condition === undefined) return `unknown condition ${conditionCode}`
-  const key = reader.latin1(keyBytes)
+  const key = reader.latin1(keyBytes, likelyKey)
   const value = isPut ? reader.bytes(valueBytes) : undefined
   if (reader.failed) return 'cut short'
   if (value !== undefined)

@@ -8,7 +8,7 @@
  *  2. An aborted attempt is remembered until its deadline, and from then on `decide` does not commit any more, by the clock of the log that also deletes the row.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { LIMITS } from '../../base/index.ts'
+import { appended, LIMITS, NONE } from '../../base/index.ts'
 import type { MachineData, Needs } from '../machine.ts'
 import { brokenCheck } from './checks.ts'
 import { decisionRow, decodeDecision, encodeDecision } from './decision.ts'
@@ -19,13 +19,17 @@ import type { KvAttempt, KvHolder, KvPartName } from './lock-types.ts'
 import { modesOf, obstacleToTransaction } from './obstacles.ts'
 import { isWelcome, KEPT_MS as OUTCOME_KEPT_MS } from './once.ts'
 import { decodeOutcome, encodeOutcome, outcomeRow } from './outcome.ts'
-import { currentRevision, withRevision } from './record.ts'
+import { currentRevision, recordDue, withRevision, writeRevision } from './record.ts'
 import { forgetDue, type RecordWriter } from './record-writer.ts'
 import { decodeStaged, encodeStaged, type StagedWrite } from './staged.ts'
 import type { KvCheck, KvCommand, KvCommit, KvOperationResult, KvResult, KvTransaction } from './types.ts'
 
 /** Attempts last ten seconds. A router that names a deadline further away has a wrong idea of the time, and what is remembered for it would be kept for too long. */
 const AHEAD_MS_MAX = 60_000
+/** Holds keep copies of their records only while that is little memory, and cheap to decide. */
+const KEPT_RECORD_BYTES_MAX = 4096
+const KEPT_TABLE_BYTES_MAX = 16 * 1024
+const KEPT_CHECKS_MAX = 32
 
 type Prepare = KvCommand & { kind: 'prepare' }
 type Decide = KvCommand & { kind: 'decide' }
@@ -62,9 +66,13 @@ export class Parts {
     this.#writer.nextRevision()
     this.locks ??= new LockTable()
     this.locks.add(hold)
-    for (const { key, row } of hold.written) {
-      const written = draft.records.get(key)
-      if (written !== undefined) data.putBeside(row, encodeStaged(stagedOf(written, before)))
+    const keepsRecords = this.locks.bytes <= KEPT_TABLE_BYTES_MAX && transaction.checks.length <= KEPT_CHECKS_MAX
+    for (const written of hold.written) {
+      const drafted = draft.records.get(written.key)
+      if (drafted === undefined) continue
+      const write = stagedOf(drafted, before)
+      data.putBeside(written.row, encodeStaged(write))
+      if (keepsRecords) written.record = recordToKeep(written.key, write, transaction.checks, data)
     }
     return { kind: 'prepared', number: holder.number, results }
   }
@@ -100,11 +108,14 @@ export class Parts {
   finish(part: Finish, data: MachineData): KvResult {
     const hold = this.locks?.get(part)
     if (hold === undefined) return { kind: 'finished', isHeld: false, written: [] }
-    const written: KvCheck[] = []
-    for (const { key, row } of hold.written) {
-      const staged = data.get(row)
+    let written: KvCheck[] = []
+    for (const { key, row, record } of hold.written) {
+      const staged = record ?? data.get(row)
       if (staged === undefined) continue
-      if (part.isCommitted) written.push({ key, revision: this.#write(key, staged, data) })
+      if (part.isCommitted) {
+        const revision = record === undefined ? this.#write(key, staged, data) : this.#writeKept(key, record, data)
+        written = appended(written, { key, revision })
+      }
       data.deleteBeside(row)
     }
     this.locks?.release(part)
@@ -119,9 +130,9 @@ export class Parts {
       needs.isOfState = true
       return
     }
-    for (const { key, row } of hold.written) {
-      needs.keys.push(row)
-      needs.heads.push(key)
+    for (const { key, row, record } of hold.written) {
+      if (record === undefined) needs.keys.push(row)
+      if (record === undefined || needs.wantsPrevious === true) needs.heads.push(key)
     }
   }
 
@@ -143,6 +154,33 @@ export class Parts {
     else data.delete(key, revision)
     return revision
   }
+
+  /** The same for a record that the hold has kept. */
+  #writeKept(key: Key, record: Uint8Array, data: MachineData): number {
+    const revision = this.#writer.nextRevision()
+    writeRevision(record, revision)
+    data.put(key, record)
+    return revision
+  }
+}
+
+/**
+ * The record, where all that `finish` has to do is to put it: the key's present record, which the lock keeps as it is, is known to have no lifetime to forget. Replicas
+ * without the copy read the staged row, and write the same.
+ */
+function recordToKeep(
+  key: Key,
+  write: StagedWrite,
+  checks: readonly KvCheck[],
+  data: MachineData,
+): Uint8Array | undefined {
+  if (write.kind !== 'put' || write.record.length > KEPT_RECORD_BYTES_MAX) return undefined
+  for (const check of checks) {
+    if (check.key !== key) continue
+    const stored = data.get(key)
+    return stored === undefined || recordDue(stored) === undefined ? write.record : undefined
+  }
+  return undefined
 }
 
 const NOTHING_READ: KvOperationResult = { kind: 'get', found: false }
@@ -175,7 +213,7 @@ function untimely({ deadlineMs }: KvAttempt, clockMs: number): KvResult | undefi
 }
 
 function holdOf(holder: KvHolder, transaction: KvTransaction): KvHold {
-  const ranges = transaction.ranges.map(({ start, end }) => ({ start, end }))
+  const ranges = transaction.ranges.length === 0 ? NONE : transaction.ranges.map(({ start, end }) => ({ start, end }))
   return newHold(holder, modesOf(transaction), ranges)
 }
 

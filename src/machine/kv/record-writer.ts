@@ -1,7 +1,7 @@
 /**
  * Writes records as operations say it, and counts revisions. It decides nothing else: whether a command was routed by the shard as it is, and whether it may happen at all, is for those who call this.
  */
-import { assert, KeyMap, present, unreachable } from '../../base/index.ts'
+import { appended, assert, KeyMap, present, unreachable } from '../../base/index.ts'
 import type { MachineData } from '../machine.ts'
 import { currentRevision, decodeRecord, encodeLimitedRecord, encodeRecord, recordDue } from './record.ts'
 import type { KvCondition, KvDue, KvOperation, KvOperationResult, KvResult } from './types.ts'
@@ -19,8 +19,8 @@ interface Draft {
   readonly revision: number
   readonly records: Staged
   readonly results: readonly KvOperationResult[]
-  /** It happens: the lifetimes of what is replaced are over. */
-  forgetDues(): void
+  /** The lifetimes of what is replaced. */
+  readonly forgotten: readonly KvDue[]
 }
 
 export class RecordWriter {
@@ -36,8 +36,8 @@ export class RecordWriter {
 
   /** One after the other; a condition that fails concerns its own operation. */
   each(operations: readonly KvOperation[], data: MachineData): KvResult {
-    const results: KvOperationResult[] = []
-    for (const operation of operations) results.push(this.operation(operation, data))
+    let results: KvOperationResult[] = []
+    for (const operation of operations) results = appended(results, this.operation(operation, data))
     return { kind: 'operations', results }
   }
 
@@ -48,7 +48,7 @@ export class RecordWriter {
     const draft = this.draft(operations, data)
     if (draft.kind === 'aborted') return draft
     this.revision = draft.revision
-    draft.forgetDues()
+    for (const { key, dueMs } of draft.forgotten) data.forgetDue(key, dueMs)
     for (const [key, written] of draft.records) {
       if (typeof written === 'number') data.delete(key, written)
       else data.put(key, written)
@@ -61,18 +61,18 @@ export class RecordWriter {
     const revisionBefore = this.revision
     const records: Staged = new KeyMap()
     const view = new StagedData(records, data)
-    const results: KvOperationResult[] = []
+    let results: KvOperationResult[] = []
     for (let index = 0; index < operations.length; index++) {
       const result = this.operation(present(operations[index], 'an operation'), view)
       if (result.kind === 'condition-failed') {
         this.revision = revisionBefore
         return { kind: 'aborted', index, revision: result.revision }
       }
-      results.push(result)
+      results = appended(results, result)
     }
     const { revision } = this
     this.revision = revisionBefore
-    return { kind: 'draft', revision, records, results, forgetDues: () => view.forgetDues() }
+    return { kind: 'draft', revision, records, results, forgotten: view.forgotten }
   }
 
   operation(operation: KvOperation, data: MachineData): KvOperationResult {
@@ -136,7 +136,7 @@ export class RecordWriter {
 class StagedData implements MachineData {
   readonly #staged: Staged
   readonly #data: MachineData
-  readonly #forgotten: KvDue[] = []
+  readonly forgotten: KvDue[] = []
 
   constructor(staged: Staged, data: MachineData) {
     this.#staged = staged
@@ -166,7 +166,7 @@ class StagedData implements MachineData {
   }
 
   forgetDue(key: string, dueMs: number): void {
-    this.#forgotten.push({ key, dueMs })
+    this.forgotten.push({ key, dueMs })
   }
 
   putBeside(): never {
@@ -175,11 +175,6 @@ class StagedData implements MachineData {
 
   deleteBeside(): never {
     throw new Error('operations write nothing beside records')
-  }
-
-  /** It happens: what was to be forgotten is. */
-  forgetDues(): void {
-    for (const { key, dueMs } of this.#forgotten) this.#data.forgetDue(key, dueMs)
   }
 }
 

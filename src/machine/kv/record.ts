@@ -57,7 +57,8 @@ export function encodeLimitedRecord(revision: number, value: Uint8Array, dueMs: 
   return record
 }
 
-function writeRevision(record: Uint8Array, revision: number): void {
+/** In place: only for a record that nobody else has yet. */
+export function writeRevision(record: Uint8Array, revision: number): void {
   // The message is made only where it is needed: this runs for every write on every replica.
   if (!Number.isSafeInteger(revision) || revision < 1)
     assert(false, `revision ${revision} is not a positive safe integer`)
@@ -102,8 +103,9 @@ export function currentRevision(record: Uint8Array | undefined): number | undefi
 /** When the record is to go; undefined for one that stays, and for bytes that are none. */
 export function recordDue(record: Uint8Array): number | undefined {
   if (!isLimited(record)) return undefined
-  const view = new DataView(record.buffer, record.byteOffset + HEADER_BYTES, LIMITED_HEADER_BYTES - HEADER_BYTES)
-  return view.getUint16(0) * U32 + view.getUint32(2)
+  let dueMs = 0
+  for (let at = HEADER_BYTES; at < LIMITED_HEADER_BYTES; at++) dueMs = dueMs * 256 + (record[at] as number)
+  return dueMs
 }
 
 /** The record's parts, the value as a part of the input; undefined when the bytes are no record (damage, or a newer format). */

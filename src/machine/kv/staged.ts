@@ -18,9 +18,13 @@ export type StagedWrite = { readonly kind: 'put' | 'touch'; readonly record: Uin
 
 export function stagedRow(key: string, { id, part, number }: KvPartName): string {
   const high = Math.floor(number / 0x1_0000_0000)
-  const upper = String.fromCharCode(part >>> 8, part & 0xff, high >>> 16, (high >>> 8) & 0xff, high & 0xff)
-  const lower = String.fromCharCode(number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff)
-  return sideRowOf(key, SIDE_ROW_STAGED, id + upper + lower)
+  // biome-ignore format: a line for each field
+  const name = String.fromCharCode(
+    part >>> 8, part & 0xff,
+    high >>> 16, (high >>> 8) & 0xff, high & 0xff,
+    number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff,
+  )
+  return sideRowOf(key, SIDE_ROW_STAGED, id + name)
 }
 
 export function encodeStaged(write: StagedWrite): Uint8Array {

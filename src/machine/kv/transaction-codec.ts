@@ -6,7 +6,7 @@
  *      the ranges, each:  1 whether it has an end, 2 length of start, 2 length of end, 2 number of keys found, start, end, and these keys as above
  *      the operations, see `operation-codec.ts`
  */
-import { LIMITS } from '../../base/index.ts'
+import { appended, LIMITS } from '../../base/index.ts'
 import type { ByteReader } from '../byte-reader.ts'
 import type { ByteWriter } from '../byte-writer.ts'
 import { dataBytesOf, operationBytes, readOperation, tooMuch, writeOperation } from './operation-codec.ts'
@@ -71,10 +71,10 @@ export function readTransaction(reader: ByteReader): KvTransaction | string {
   const checkCount = reader.u16()
   const rangeCount = reader.u8()
   const operationCount = reader.u16()
-  const checks: KvCheck[] = []
+  let checks: KvCheck[] = []
   const ranges: KvRangeCheck[] = []
-  const operations: KvWrite[] = []
-  for (let i = 0; i < checkCount && !reader.failed; i++) checks.push(readCheck(reader))
+  let operations: KvWrite[] = []
+  for (let i = 0; i < checkCount && !reader.failed; i++) checks = appended(checks, readCheck(reader))
   for (let i = 0; i < rangeCount && !reader.failed; i++) {
     const range = readRange(reader)
     if (typeof range === 'string') return `range ${i}: ${range}`
@@ -82,10 +82,11 @@ export function readTransaction(reader: ByteReader): KvTransaction | string {
   }
   if (reader.failed) return 'cut short'
   for (let i = 0; i < operationCount; i++) {
-    const operation = readOperation(reader, true)
+    // Most transactions write what they have read, in the same order.
+    const operation = readOperation(reader, true, i < checks.length ? checks[i]?.key : undefined)
     if (typeof operation === 'string') return `operation ${i}: ${operation}`
     if (operation.kind === 'get') return `operation ${i} writes nothing`
-    operations.push(operation)
+    operations = appended(operations, operation)
   }
   const transaction = { checks, ranges, operations }
   return excessOf(transaction) ?? transaction

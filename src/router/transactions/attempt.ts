@@ -7,7 +7,7 @@
  *  3. All parts are finished, as was decided. Should this process die on the way, the next request that meets a lock sees to the rest (`settler.ts`).
  */
 import type { Key, Shard } from '../../../shard-map/index.ts'
-import { assert, extended, present } from '../../base/index.ts'
+import { AssertionFailure, appended, extended, present } from '../../base/index.ts'
 import {
   ATTEMPT_ID_CHARS,
   COMMITTED_KEPT_MS,
@@ -21,14 +21,15 @@ import {
   type KvResult,
   type KvTransaction,
 } from '../../machine/index.ts'
-import { errorValue, FlotillaError, type KeySpan, staleEpoch } from '../../protocol/index.ts'
+import { errorValue, FlotillaError, type KeySpan, type Reply, staleEpoch } from '../../protocol/index.ts'
 import type { Repetition } from '../repetition.ts'
-import { route, unlessLate, until } from '../route.ts'
+import { unlessLate, until } from '../route.ts'
+import { type CallTarget, RoutedCall } from '../routed-call.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions } from '../types.ts'
 import { keyReused } from '../write-shapes.ts'
 import { coversSpan, cutAgain, type Piece } from './cut.ts'
-import { finishPart } from './finish.ts'
+import { type Finished, finishParts } from './finish.ts'
 
 export interface Shared {
   readonly transaction: KvTransaction
@@ -93,7 +94,7 @@ export class Attempt {
   readonly #context: RoutingContext
   readonly #shared: Shared
   readonly #attempt: KvAttempt
-  readonly #prepared: Prepared[] = []
+  #prepared: Prepared[] = []
   readonly #defersFinish: boolean
   #parts = 0
 
@@ -137,16 +138,14 @@ export class Attempt {
     const part = this.#parts++
     const { transaction } = piece
     const attempt = this.#attempt
-    const answer = await unlessCut(
-      this.#send(piece.span, true, (rangeEpoch) => ({
-        kind: 'prepare',
-        rangeEpoch,
-        attempt,
-        part,
-        proposedMs: 0,
-        transaction,
-      })),
-    )
+    const answer = await this.#send(piece.span, true, (rangeEpoch) => ({
+      kind: 'prepare',
+      rangeEpoch,
+      attempt,
+      part,
+      proposedMs: 0,
+      transaction,
+    }))
     if (answer === undefined) {
       await all(cutAgain(piece, this.#context.view).map((smaller) => this.#prepare(smaller, isHome)))
       return
@@ -154,7 +153,7 @@ export class Attempt {
     const { result } = answer
     if (result.kind !== 'prepared') throw this.#hindrance(answer, piece)
     const name = { id: attempt.id, part, number: result.number }
-    this.#prepared.push({ name, piece, results: result.results, isHome })
+    this.#prepared = appended(this.#prepared, { name, piece, results: result.results, isHome })
   }
 
   /** Nothing has to be decided: what was read was true at one moment if all of it was held at once. */
@@ -177,7 +176,7 @@ export class Attempt {
     const attempt = this.#attempt
     const timeoutMs = Math.min(DECISION_MS, (deadlineMs - this.#context.clock.nowMs()) / 2)
     const decision = this.#send(home.span, false, decide(attempt, commit), timeoutMs)
-    const answer = await unlessCut(decision).catch((error: unknown) => {
+    const answer = await decision.catch((error: unknown) => {
       if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#giveUp()
       throw error
     })
@@ -187,8 +186,8 @@ export class Attempt {
     if (result.kind !== 'decided') throw this.#hindrance(answer, home)
     if (!result.isCommitted) throw new GivenUp(again(ENDED))
     const results = this.#shared.transaction.operations.map(() => UNKNOWN)
-    for (const { piece, results: own } of [...elsewhere, { piece: home, results: result.results }])
-      for (const [i, position] of piece.operations.entries()) results[position] = own[i] ?? UNKNOWN
+    for (const { piece, results: own } of elsewhere) fillIn(results, piece, own)
+    fillIn(results, home, result.results)
     return { kind: 'committed', results, written: this.finish(true).then(({ written }) => written) }
   }
 
@@ -199,10 +198,10 @@ export class Attempt {
     const answer = await this.#send(span, true, decide(attempt, undefined)).catch((error: unknown) => {
       throw error instanceof FlotillaError ? undecided() : error
     })
-    const { result } = answer
+    const result = answer?.result
     // A decision to commit may have come and gone while this machine slept.
-    const isSure = result.kind === 'decided' && result.clockMs < attempt.deadlineMs + COMMITTED_KEPT_MS
-    if (!isSure) throw undecided()
+    const isSure = result?.kind === 'decided' && result.clockMs < attempt.deadlineMs + COMMITTED_KEPT_MS
+    if (answer === undefined || !isSure) throw undecided()
     return answer
   }
 
@@ -214,44 +213,47 @@ export class Attempt {
     return this.#shared.places.map((place) => (place === undefined ? READ : known.get(place)))
   }
 
-  /** Ends what is held, in whatever shards that is by now. Where it fails, the next request that meets the locks does it. `isHeld`: all of it was until now. */
-  async finish(isCommitted: boolean): Promise<{ readonly isHeld: boolean; readonly written: readonly KvCheck[] }> {
-    const isDeferrable = isCommitted && this.#defersFinish ? true : undefined
-    const parts = this.#prepared.map(({ name, piece, isHome }) =>
-      finishPart(this.#context, piece.span, extended(name, { isCommitted: isCommitted && !isHome }), isDeferrable),
-    )
-    let isHeld = true
-    const written: KvCheck[] = []
-    for (const answers of await Promise.all(parts)) {
-      for (const answer of answers) {
-        isHeld &&= answer.isHeld
-        written.push(...answer.written)
-      }
-    }
-    return { isHeld, written }
+  /** Ends what is held, in whatever shards that is by now. Where it fails, the next request that meets the locks does it. */
+  finish(isCommitted: boolean): Promise<Finished> {
+    const parts = this.#prepared.map(({ name, piece, isHome }) => ({
+      name,
+      span: piece.span,
+      isCommitted: isCommitted && !isHome,
+    }))
+    return finishParts(this.#context, parts, isCommitted && this.#defersFinish ? true : undefined)
   }
 
   /**
-   * Rejects with STALE_EPOCH where the keys do not lie in one shard. `isRepeatable`: whatever was taken before, the shard answers the same again. Only a decision to commit may not come late.
+   * Undefined where the keys do not lie in one shard any more, and nothing has happened. `isRepeatable`: whatever was taken before, the shard answers the same again. Only a decision to
+   * commit may not come late.
    */
-  async #send(span: KeySpan, isRepeatable: boolean, step: Step, timeoutMs = Number.POSITIVE_INFINITY): Promise<Answer> {
+  #send(
+    span: KeySpan,
+    isRepeatable: boolean,
+    step: Step,
+    timeoutMs = Number.POSITIVE_INFINITY,
+  ): Promise<Answer | undefined> {
+    const context = this.#context
     const { options, deadlineMs } = this.#shared
-    const { reply, shard } = await route(
-      this.#context,
-      {
-        shard: () => this.#context.view.locate(span.start),
-        request: (shard) => {
-          const rangeEpoch = shard.epoch.range
-          if (!coversSpan(shard, span)) return new FlotillaError(staleEpoch(shard.id, []))
-          return { kind: 'write', shard: shard.id, rangeEpoch, command: encodeKvCommand(step(rangeEpoch)) }
-        },
-        isRead: isRepeatable,
-        anyReplica: false,
+    const target: CallTarget = {
+      shard: () => context.view.locate(span.start),
+      request: (shard) => {
+        const rangeEpoch = shard.epoch.range
+        if (!coversSpan(shard, span)) return new FlotillaError(staleEpoch(shard.id, []))
+        return { kind: 'write', shard: shard.id, rangeEpoch, command: encodeKvCommand(step(rangeEpoch)) }
       },
-      until(this.#context, options, Math.min(deadlineMs, this.#context.clock.nowMs() + timeoutMs)),
-    )
-    if (reply.kind !== 'write') assert(false, `a step of a transaction was answered with ${reply.kind}`)
-    return { result: reply.result, shard }
+      isRead: isRepeatable,
+      anyReplica: false,
+    }
+    const left = until(context, options, Math.min(deadlineMs, context.clock.nowMs() + timeoutMs))
+    return new Promise((resolve, reject) => {
+      const answered = (reply: Reply, shard: Shard): void => {
+        if (reply.kind === 'write') resolve({ result: reply.result, shard })
+        else reject(new AssertionFailure(`a step of a transaction was answered with ${reply.kind}`))
+      }
+      const failed = (error: FlotillaError): void => (error.code === 'STALE_EPOCH' ? resolve(undefined) : reject(error))
+      new RoutedCall(context, target, left, answered, failed).start()
+    })
   }
 
   /** Why a shard does not take its part. */
@@ -293,6 +295,10 @@ function decide(attempt: KvAttempt, commit: KvCommit | undefined): Step {
   return (rangeEpoch) => ({ kind: 'decide', rangeEpoch, attempt, proposedMs: 0, commit })
 }
 
+function fillIn(results: KvOperationResult[], { operations }: Piece, own: readonly KvOperationResult[]): void {
+  for (let i = 0; i < operations.length; i++) results[operations[i] as number] = own[i] ?? UNKNOWN
+}
+
 function fourChars(bits: number): string {
   return String.fromCharCode(bits >>> 24, (bits >>> 16) & 0xff, (bits >>> 8) & 0xff, bits & 0xff)
 }
@@ -310,19 +316,12 @@ function isWithin(key: Key, { start, end }: KeySpan): boolean {
   return key >= start && (end === undefined || key < end)
 }
 
-/** Undefined where the keys do not lie in one shard any more, and nothing has happened. */
-async function unlessCut(answer: Promise<Answer>): Promise<Answer | undefined> {
-  try {
-    return await answer
-  } catch (error) {
-    if (error instanceof FlotillaError && error.code === 'STALE_EPOCH') return undefined
-    throw error
-  }
+/** Waits for all of them, so that nothing is under way any more when one has failed. What cannot be helped by another attempt comes first. */
+function all(steps: readonly Promise<void>[]): Promise<void> {
+  return steps.length === 1 ? (steps[0] as Promise<void>) : allOfSeveral(steps)
 }
 
-/** Waits for all of them, so that nothing is under way any more when one has failed. What cannot be helped by another attempt comes first. */
-async function all(steps: readonly Promise<void>[]): Promise<void> {
-  if (steps.length === 1) return await steps[0]
+async function allOfSeveral(steps: readonly Promise<void>[]): Promise<void> {
   const failures = (await Promise.allSettled(steps))
     .filter((step) => step.status === 'rejected')
     .map(({ reason }) => reason)

@@ -1,6 +1,6 @@
 /** Cuts a transaction along the shard map. Pure. */
 import type { Key, Shard } from '../../../shard-map/index.ts'
-import { present } from '../../base/index.ts'
+import { appended, present, sortBy } from '../../base/index.ts'
 import type { KvTransaction } from '../../machine/index.ts'
 import type { KeySpan } from '../../protocol/index.ts'
 
@@ -20,36 +20,43 @@ interface View {
 }
 
 interface Growing {
-  readonly checks: number[]
+  readonly shard: Shard
+  checks: number[]
   readonly ranges: { readonly position: number; readonly span: KeySpan }[]
-  readonly operations: number[]
+  operations: number[]
 }
 
 /** One piece for each shard that has something of it, in the order of their keys. */
 export function cutTransaction(whole: KvTransaction, view: View): Piece[] {
-  const growing = new Map<Shard, Growing>()
-  const pieceAt = (key: Key): [Shard, Growing] => {
+  const byShard = new Map<Shard, Growing>()
+  let pieces: Growing[] = []
+  const pieceAt = (key: Key): Growing => {
     const shard = present(view.locate(key), 'the shard of a key')
-    const known = growing.get(shard)
-    if (known !== undefined) return [shard, known]
-    const piece = { checks: [], ranges: [], operations: [] }
-    growing.set(shard, piece)
-    return [shard, piece]
+    const known = byShard.get(shard)
+    if (known !== undefined) return known
+    const piece = { shard, checks: [], ranges: [], operations: [] }
+    byShard.set(shard, piece)
+    pieces = appended(pieces, piece)
+    return piece
   }
-  for (const [position, { key }] of whole.checks.entries()) pieceAt(key)[1].checks.push(position)
-  for (const [position, { key }] of whole.operations.entries()) pieceAt(key)[1].operations.push(position)
-  for (const [position, { start, end }] of whole.ranges.entries()) {
+  whole.checks.forEach(({ key }, position) => {
+    const piece = pieceAt(key)
+    piece.checks = appended(piece.checks, position)
+  })
+  whole.operations.forEach(({ key }, position) => {
+    const piece = pieceAt(key)
+    piece.operations = appended(piece.operations, position)
+  })
+  whole.ranges.forEach(({ start, end }, position) => {
     let from: Key | undefined = start
     while (from !== undefined && (end === undefined || from < end)) {
-      const [shard, piece] = pieceAt(from)
+      const { shard, ranges }: Growing = pieceAt(from)
       const isLast = shard.end === undefined || (end !== undefined && end <= shard.end)
-      piece.ranges.push({ position, span: { start: from, end: isLast ? end : shard.end } })
+      ranges.push({ position, span: { start: from, end: isLast ? end : shard.end } })
       from = isLast ? undefined : shard.end
     }
-  }
-  return [...growing]
-    .sort(([one], [other]) => (one.start < other.start ? -1 : 1))
-    .map(([, piece]) => pieceOf(whole, piece))
+  })
+  return sortBy(pieces, ({ shard }) => shard.start).map((piece) => pieceOf(whole, piece))
 }
 
 /** A piece whose keys do not lie in one shard any more: smaller ones, with places in the whole that it is a piece of. */

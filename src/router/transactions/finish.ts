@@ -1,52 +1,92 @@
-/** Ends what one part of a transaction holds, in all shards that have its keys by now. Called by the committer of a transaction, and by routers and stores that end those of others. */
-import type { Key } from '../../../shard-map/index.ts'
-import { assert } from '../../base/index.ts'
-import { encodeKvCommand, type KvPartName, type KvResult } from '../../machine/index.ts'
-import { FlotillaError, type KeySpan } from '../../protocol/index.ts'
-import { route } from '../route.ts'
+/** Ends what parts of a transaction hold, in all shards that have their keys by now. Called by the committer of a transaction, and by routers and stores that end those of others. */
+import type { Key, Shard } from '../../../shard-map/index.ts'
+import { AssertionFailure } from '../../base/index.ts'
+import { encodeKvCommand, type KvCheck, type KvPartName } from '../../machine/index.ts'
+import type { KeySpan, Reply, Request } from '../../protocol/index.ts'
+import { type CallTarget, RoutedCall } from '../routed-call.ts'
 import type { RoutingContext } from '../routing-context.ts'
+import type { CallOptions } from '../types.ts'
 
 /** Nobody waits for it as long as that; the next request that meets the locks then sees to it. */
-const TIMEOUT_MS = 5_000
+const OPTIONS: CallOptions = { timeoutMs: 5_000 }
 
-export type Finished = KvResult & { readonly kind: 'finished' }
+export interface PartToFinish {
+  readonly name: KvPartName
+  readonly span: KeySpan
+  readonly isCommitted: boolean
+}
 
-const NOT_HEARD: Finished = { kind: 'finished', isHeld: false, written: [] }
+export interface Finished {
+  /** All shards have answered, and all of it was held until now. */
+  readonly isHeld: boolean
+  /** With the revisions that they got, as far as shards have answered. */
+  readonly written: readonly KvCheck[]
+}
 
-/** What each of the shards has answered. `isDeferrable`: nobody waits for it, so their leaders may propose it with their next write. */
-export async function finishPart(
+/** All parts at once, and the shards of each in turn. `isDeferrable`: nobody waits for it, so leaders may propose it with their next write. */
+export function finishParts(
   context: RoutingContext,
-  { start, end }: KeySpan,
-  { id, part, number, isCommitted }: KvPartName & { readonly isCommitted: boolean },
+  parts: readonly PartToFinish[],
   isDeferrable?: true,
-): Promise<readonly Finished[]> {
-  const finished: Finished[] = []
-  let from: Key | undefined = start
-  while (from !== undefined && (end === undefined || from < end)) {
-    const key: Key = from
-    const target = {
-      shard: () => context.view.locate(key),
-      request: ({ id: shard, epoch: { range: rangeEpoch } }: { id: number; epoch: { range: number } }) =>
-        ({
-          kind: 'write',
-          shard,
-          rangeEpoch,
-          command: encodeKvCommand({ kind: 'finish', rangeEpoch, id, part, number, isCommitted }),
-          isDeferrable,
-        }) as const,
-      // What is not held any more cannot be finished twice.
-      isRead: true,
-      anyReplica: false,
+): Promise<Finished> {
+  return new Promise((resolve, reject) => {
+    const written: KvCheck[] = []
+    let isHeld = true
+    let open = parts.length
+    const ended = (): void => {
+      if (--open === 0) resolve({ isHeld, written })
     }
-    try {
-      const { reply, shard } = await route(context, target, { timeoutMs: TIMEOUT_MS })
-      assert(reply.kind === 'write' && reply.result.kind === 'finished', 'a part was finished with another answer')
-      finished.push(reply.result)
-      from = shard.end
-    } catch (error) {
-      if (!(error instanceof FlotillaError)) throw error
-      return [...finished, NOT_HEARD]
+    const failed = (): void => {
+      isHeld = false
+      ended()
     }
+    const send = (part: PartToFinish, from: Key | undefined): void => {
+      if (from === undefined || (part.span.end !== undefined && from >= part.span.end)) {
+        ended()
+        return
+      }
+      const answered = (reply: Reply, shard: Shard): void => {
+        if (reply.kind !== 'write' || reply.result.kind !== 'finished') {
+          reject(new AssertionFailure('a part was finished with another answer'))
+          return
+        }
+        isHeld &&= reply.result.isHeld
+        for (const each of reply.result.written) written.push(each)
+        send(part, shard.end)
+      }
+      new RoutedCall(context, new FinishTarget(context, part, from, isDeferrable), OPTIONS, answered, failed).start()
+    }
+    if (open === 0) resolve({ isHeld, written })
+    for (const part of parts) send(part, part.span.start)
+  })
+}
+
+/** The shard that has one key of a part. */
+class FinishTarget implements CallTarget {
+  /** What is not held any more cannot be finished twice. */
+  readonly isRead = true
+  readonly anyReplica = false
+  readonly #context: RoutingContext
+  readonly #part: PartToFinish
+  readonly #key: Key
+  readonly #isDeferrable: true | undefined
+
+  constructor(context: RoutingContext, part: PartToFinish, key: Key, isDeferrable: true | undefined) {
+    this.#context = context
+    this.#part = part
+    this.#key = key
+    this.#isDeferrable = isDeferrable
   }
-  return finished
+
+  shard(): Shard | undefined {
+    return this.#context.view.locate(this.#key)
+  }
+
+  request(shard: Shard): Request {
+    const { name, isCommitted } = this.#part
+    const { id, part, number } = name
+    const rangeEpoch = shard.epoch.range
+    const command = encodeKvCommand({ kind: 'finish', rangeEpoch, id, part, number, isCommitted })
+    return { kind: 'write', shard: shard.id, rangeEpoch, command, isDeferrable: this.#isDeferrable }
+  }
 }

@@ -2,7 +2,7 @@
  * Before a transaction over several shards prepares anything for a key that many want, it asks the key's leader whether it may go first (`src/store/turn/precedence.ts`). Usually it hears instead that the key was
  * written meanwhile, which costs one message and no entry in any log. Without an answer, or with one of an older release, it goes on.
  */
-import { extended } from '../../base/index.ts'
+import { extended, sortBy } from '../../base/index.ts'
 import type { KvCheck, KvTransaction } from '../../machine/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import { route, until } from '../route.ts'
@@ -67,7 +67,7 @@ export class Precedent {
         revision > 0 && contended.has(key, nowMs) && operations.some((operation) => operation.key === key),
     )
     // Whoever wants several of them begins with the same one.
-    const [first] = wanted.sort((one, other) => (one.key < other.key ? -1 : 1))
+    const [first] = sortBy(wanted, ({ key }) => key)
     if (first === undefined) return undefined
     this.#held = first
     try {

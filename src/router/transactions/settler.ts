@@ -3,7 +3,7 @@
  * of the shards where they lie: they ask the shard of the transaction's home key what became of it, have it given up if nothing has for half a second, and finish it accordingly.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { assert, extended } from '../../base/index.ts'
+import { assert } from '../../base/index.ts'
 import { encodeKvCommand, type KvHolder, type KvPartName, type Met } from '../../machine/index.ts'
 import {
   type CommittedPart,
@@ -15,7 +15,7 @@ import {
 } from '../../protocol/index.ts'
 import { route } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { finishPart } from './finish.ts'
+import { finishParts } from './finish.ts'
 
 /** A transaction that was prepared is decided in a few milliseconds. */
 const PATIENCE_MS = 500
@@ -57,7 +57,7 @@ export class Settler implements LockSettler {
     for (const part of parts) {
       const isHeld = await this.#isHeld(part, known)
       if (isHeld === false) finished.add(part)
-      if (isHeld === true) await finishPart(this.#context(), part.span, extended(part, { isCommitted: true }))
+      if (isHeld === true) await finishParts(this.#context(), [{ name: part, span: part.span, isCommitted: true }])
       if (known.filter(({ held }) => held === undefined).length >= SILENT_MAX) break
     }
     return finished
@@ -125,7 +125,7 @@ export class Settler implements LockSettler {
       isCommitted = (await this.#giveUp(holder)) ? await this.#verdict(holder) : false
     }
     if (isCommitted === undefined) return
-    await finishPart(this.#context(), { start: key, end: `${key}\0` }, extended(holder, { isCommitted }))
+    await finishParts(this.#context(), [{ name: holder, span: { start: key, end: `${key}\0` }, isCommitted }])
   }
 
   /** Whether the part was committed under its number; undefined while that is open. Only the home key's shard can say, by its own time. */

@@ -56,7 +56,7 @@ export class WaitingReads {
 
   /** It came with the word of a voter and may be served once `index` is applied. */
   vouched(index: number, call: Call): void {
-    const last = this.#confirmed[this.#confirmed.length - 1]
+    const last = this.#confirmed.at(-1)
     if (last?.index === index) last.calls.push(call)
     else this.#confirmed.push({ index, calls: [call] })
   }

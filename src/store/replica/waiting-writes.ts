@@ -51,7 +51,7 @@ export class WaitingWrites {
 
   /** Invariant: indexes grow from call to call; a smaller one means that an older suffix was overwritten and is gone. */
   proposed(index: number, term: number, call: Call): void {
-    const last = this.#proposed[this.#proposed.length - 1]
+    const last = this.#proposed.at(-1)
     if (last !== undefined && this.#head < this.#proposed.length && term <= last.term && index <= last.index) {
       assert(false, `write proposed at (${index}, ${term}) after (${last.index}, ${last.term})`)
     }

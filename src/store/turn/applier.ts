@@ -44,7 +44,7 @@ export class Applier {
   readonly #membershipChanged: (replica: Replica, before: Shard) => void
   readonly #changeShard: (replica: Replica, entry: Entry) => Reply | undefined
   readonly #stuck: (replica: Replica, reason: string) => void
-  readonly #needs: Needs = { keys: [], heads: [], ranges: [], isOfState: false }
+  readonly #needs: Needs = { keys: [], heads: [], ranges: [], isOfState: false, wantsPrevious: false }
   readonly #view: AppliedView
   readonly #traces: TracedWrites
   readonly #slow: SlowWrites
@@ -94,6 +94,8 @@ export class Applier {
     shorten(needs.keys, 0)
     shorten(needs.heads, 0)
     shorten(needs.ranges, 0)
+    const keepsPrevious = replica.changes?.keepsPrevious === true
+    needs.wantsPrevious = keepsPrevious
     let count = 0
     let bytes = 0
     const countMax = Math.min(queue.length, LIMITS.applyEntriesPerTurnMax)
@@ -122,10 +124,9 @@ export class Applier {
           needs.heads.length = 0
           break
         }
-        const keepsPrevious = replica.changes?.keepsPrevious === true
         if (needs.heads.length > 0 && (keepsPrevious || needs.heads.length <= HEADS_FIRST)) {
           for (const key of needs.heads) needs.keys.push(key)
-          needs.heads.length = 0
+          shorten(needs.heads, 0)
         }
         if (keepsPrevious && needs.ranges[0]?.isWritten !== true) addWritten(entry.data, needs.keys, keysBefore)
         if (needs.ranges.length > 0 || needs.heads.length > 0) {

@@ -1,4 +1,4 @@
-import { type Clock, type ClusterTime, EMPTY_BYTES, extended, type PassedTime } from '../../base/index.ts'
+import { appended, type Clock, type ClusterTime, EMPTY_BYTES, extended, type PassedTime } from '../../base/index.ts'
 import { decisionRow, decodeDecision, type KvRecord, type Met } from '../../machine/index.ts'
 import type { DecisionRequest, Found, Item, ListRequest, Request } from '../../protocol/index.ts'
 import type { DataKey, DataStore, ScanOptions, ScanPage } from '../../storage/index.ts'
@@ -98,11 +98,11 @@ export class ReadServer {
       asOfMs = Number.NEGATIVE_INFINITY
     }
     replica.load.read(keys, request.voucher?.unseen)
-    const values: (KvRecord | undefined)[] = []
+    let values: (KvRecord | undefined)[] = []
     for (const key of keys) {
       const known = this.#data.peek(key)
       if (known === undefined) break
-      values.push(known === null ? undefined : readRecord(known))
+      values = appended(values, known === null ? undefined : readRecord(known))
     }
     if (values.length === keys.length) {
       this.#answerGet(replica, call, values, confirmedMs, asOfMs)

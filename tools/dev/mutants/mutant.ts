@@ -65,6 +65,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   transactions: [
     'test/machine/parts.test.ts',
     'test/machine/lock-table.test.ts',
+    'test/machine/kept-records.test.ts',
     'test/store/contention.test.ts',
     'test/router/settler.test.ts',
     'test/store/read-server.test.ts',

@@ -112,8 +112,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'write with the revision of the moment of the preparation',
     area: 'transactions',
     file: 'src/machine/kv/parts.ts',
-    before: 'data.put(key, withRevision(write.record, revision))',
-    after: 'data.put(key, revision < 0 ? withRevision(write.record, revision) : write.record)',
+    before: 'writeRevision(record, revision)',
+    after: 'if (revision < 0) writeRevision(record, revision)',
     breaks: 'who watches has not passed a change before it happens',
   },
   {
@@ -176,8 +176,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'let all parts of an attempt have one row for what they write',
     area: 'transactions',
     file: 'src/machine/kv/staged.ts',
-    before: 'id + upper + lower',
-    after: 'id',
+    before: 'SIDE_ROW_STAGED, id + name',
+    after: 'SIDE_ROW_STAGED, id + name.slice(0, 0)',
     breaks: 'a part that was given up does not take along what those write that it was cut into',
   },
 ]
