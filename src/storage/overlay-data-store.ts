@@ -306,8 +306,8 @@ export class OverlayDataStore implements DataStore {
       // What would encode it again is needed no more.
       if (this.#states.get(group) === frozen.states.get(group)) this.#states.set(group, state)
     }
-    this.#readCache.invalidate(frozen.keys())
-    this.#overlay.thaw()
+    const isRead = this.#overlay.thaw()
+    for (const part of frozen.parts()) this.#readCache.update(part, isRead)
     this.#flushing = undefined
   }
 

@@ -131,14 +131,14 @@ export class Overlay {
     return frozen
   }
 
-  /** The frozen generation is durable in the engine: from now on it is only there to be read. */
-  thaw(): void {
+  /** The frozen generation is durable in the engine: from now on it is only there to be read. Returns whether its records are worth keeping for readers. */
+  thaw(): boolean {
     const frozen = this.#frozen
     this.#frozen = undefined
     const isWorthIt = this.#asked * READ_OF_WRITTEN >= (frozen?.size ?? 0)
     this.#asked = 0
     if (!isWorthIt) this.#flushed = []
-    if (frozen === undefined || this.#isFrozenStale || !isWorthIt) return
+    if (frozen === undefined || this.#isFrozenStale || !isWorthIt) return false
     const kept: OverlayGeneration[] = []
     let bytes = 0
     for (const generation of [frozen, ...this.#flushed]) {
@@ -147,6 +147,7 @@ export class Overlay {
       kept.push(generation)
     }
     this.#flushed = kept
+    return true
   }
 
   /**

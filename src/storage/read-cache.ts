@@ -55,14 +55,30 @@ export class ReadCache {
     }
   }
 
-  /** These keys were written to the engine. */
-  invalidate(keys: Iterable<DataKey>): void {
+  /**
+   * These records were written to the engine (null: deleted). With `keep`, a cached key stays cached, with its new record: otherwise a client that reads a key and
+   * writes it, again and again, would wait for the engine each time. That costs a copy, which is wasted where few keys are read.
+   */
+  update({ keys, values }: KeyMap<Uint8Array | null>, keep: boolean): void {
     this.#version++
     if (this.#records.size === 0) return
-    for (const key of keys) {
-      const record = this.#records.delete(key)
-      if (record !== undefined) this.#bytes -= weigh(key, record)
+    for (let i = 0; i < keys.length; i++) {
+      const key = keys[i] as DataKey
+      const old = this.#records.get(key)
+      if (old === undefined) continue
+      const record = values[i] as Uint8Array | null
+      if (keep && record !== null && this.#fitsInPlaceOf(old, record)) {
+        this.#records.set(key, unshared(record))
+        this.#bytes += record.length - old.length
+      } else {
+        this.#records.delete(key)
+        this.#bytes -= weigh(key, old)
+      }
     }
+  }
+
+  #fitsInPlaceOf(old: Uint8Array, record: Uint8Array): boolean {
+    return record.length <= RECORD_BYTES_MAX && this.#bytes - old.length + record.length <= this.#bytesMax
   }
 
   clear(): void {
@@ -71,6 +87,13 @@ export class ReadCache {
     this.#bytes = 0
     this.#missedBytes = 0
   }
+}
+
+/** A copy in memory of its own: a slice of a shared buffer would keep all of that alive, uncounted. */
+function unshared(record: Uint8Array): Uint8Array {
+  const copy = Buffer.allocUnsafeSlow(record.length)
+  copy.set(record)
+  return copy
 }
 
 function weigh(key: DataKey, record: Uint8Array): number {

@@ -136,7 +136,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'keep a cached record that was overwritten',
     area: 'data store',
     file: 'src/storage/overlay-data-store.ts',
-    before: '    this.#readCache.invalidate(frozen.keys())\n',
+    before: '    for (const part of frozen.parts()) this.#readCache.update(part, isRead)\n',
     after: '',
     breaks: 'a read sees the last write',
   },
