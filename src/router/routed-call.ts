@@ -10,6 +10,7 @@ import {
 } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
 import type { ClusterView } from './cluster-view.ts'
+import { namingOlderStore } from './older-store.ts'
 import type { Repetition } from './repetition.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { requestTraced } from './traced-request.ts'
@@ -325,7 +326,7 @@ export class RoutedCall implements CallAccount {
         else this.#fail(error)
         return
       default:
-        this.#fail(error)
+        this.#fail(namingOlderStore(error, store))
     }
   }
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { type HttpAnswer, json } from '../../tools/dev/cluster/http.ts'
-import { poll } from '../../tools/dev/cluster/poll.ts'
+import { Hopeless, poll } from '../../tools/dev/cluster/poll.ts'
 import { EarlierBuild, reasonToSkip } from '../support/earlier-build.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
@@ -31,6 +31,28 @@ async function valuesOfBoth(cluster: ProcessCluster): Promise<readonly string[]>
   return (await Promise.all(answers)).map(({ status, body }) => (status === 200 ? body.toString() : `${status}`))
 }
 
+async function leadAll(cluster: ProcessCluster, store: string): Promise<void> {
+  for (const { id } of await cluster.dataShards('s1')) {
+    const path = `/admin/shards/${id}/transfer-leader?wait=20s`
+    await poll(`${store} leads shard ${id}`, WAIT_MS, async () => {
+      await cluster.http('s1', { method: 'POST', path, body: JSON.stringify({ store }) })
+      return (await cluster.dataShards('s1')).some((shard) => shard.id === id && shard.leader === store)
+    })
+  }
+}
+
+/** An upgraded leader hears from the placement driver who is in the way, which may take a heartbeat. Until then only a refusal that may be repeated will do. */
+async function isRefusedForS3(ask: () => Promise<HttpAnswer>): Promise<void> {
+  await poll('the older store is named', WAIT_MS, async () => {
+    const answer = await ask()
+    const said = `${answer.status} ${answer.body}`
+    if (answer.status < 500) throw new Hopeless(said)
+    const { code, detail } = json(answer) as { code: string; detail: string }
+    if (code !== 'NOT_READY' || !/store s3\b.* upgrade that store/.test(detail)) throw new Error(said)
+    return true
+  })
+}
+
 test('lifetimes and transactions wait for the last store of an older release, which cannot return afterwards', {
   skip: reasonToSkip(WITH_ONE_FORMAT),
 }, async () => {
@@ -46,17 +68,11 @@ test('lifetimes and transactions wait for the last store of an older release, wh
   try {
     await withCluster({ broker: ANY_BROKER, commandOf, expectedErrors: [/data format [2-7]/] }, async (cluster) => {
       for (const id of ['s1', 's2']) await change(cluster, id)
-      // Whoever leads the key may be of the older release, which knows no ttl, until the leader is asked that names it.
-      const refused = await poll('the older store is named', WAIT_MS, async () => {
-        const answer = await putForAMinute(cluster, 's1')
-        assert.notEqual(answer.status, 204)
-        if (!answer.body.toString().includes('s3')) throw new Error(`${answer.status} ${answer.body}`)
-        return answer
-      })
-      assert.equal((json(refused) as { code: string }).code, 'NOT_READY')
-      const early = await putBoth(cluster, 'early')
-      assert.equal((json(early) as { code: string }).code, 'NOT_READY', early.body.toString())
-      assert.match(early.body.toString(), /s3/)
+      for (const leader of ['s3', 's2']) {
+        await leadAll(cluster, leader)
+        await isRefusedForS3(() => putForAMinute(cluster, 's1'))
+        await isRefusedForS3(() => putBoth(cluster, 'early'))
+      }
       assert.deepEqual(await valuesOfBoth(cluster), ['404', '404'])
 
       // Back, and forth again.

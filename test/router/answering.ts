@@ -46,6 +46,7 @@ export function makeRouter(
     return told === false ? undefined : { kind: 'map', map: told === true ? map : told, leaders: {} }
   }
   const transport = {
+    address: 'client',
     state: 'open',
     isAbsent: (peer: string) => peer === absent,
     request(to: string, body: Uint8Array, timeoutMs: number, done: (answer: Uint8Array | RequestFailure) => void) {

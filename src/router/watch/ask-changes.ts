@@ -10,6 +10,7 @@ import {
   errorValue,
   type Reply,
 } from '../../protocol/index.ts'
+import { namingOlderStore } from '../older-store.ts'
 import type { RoutingContext } from '../routing-context.ts'
 
 export type Told =
@@ -141,7 +142,7 @@ class Asking {
         else this.next()
         return
       default:
-        this.#again(error)
+        this.#again(namingOlderStore(error, store))
     }
   }
 
