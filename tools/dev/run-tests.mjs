@@ -19,6 +19,9 @@ const CLUSTER_CONCURRENCY = 3
 /** A process that takes longer hangs, most often on something that a failed test left open. */
 const PROCESS_MS_MAX = 600_000
 const FILES_PER_PROCESS_MAX = 10
+/** These tests only compute, and end the run: one that waits for a minute would leave the processors idle there. All others have begun when this share of them has. */
+const SIMULATIONS = path.join('test', 'sim')
+const OTHERS_BEGUN_AT = 0.7
 /** Of this run alone: others may be under way, under another release of Node. */
 const GROUPS = path.join('dist-test', 'groups', String(process.pid))
 /** Hooks outside of tests would be those of all files in the process. */
@@ -71,7 +74,8 @@ function groupFiles(list) {
   for (const file of list) folders.set(path.dirname(file), [...(folders.get(path.dirname(file)) ?? []), file])
   return [...folders].flatMap(([folder, members], rank) =>
     processesOf(members).map(({ title, modules }, position, { length }) => {
-      const place = String(Math.floor((1000 * (position + rank / folders.size)) / length)).padStart(3, '0')
+      const span = folder === SIMULATIONS ? 1000 : 1000 * OTHERS_BEGUN_AT
+      const place = String(Math.floor((span * (position + rank / folders.size)) / length)).padStart(3, '0')
       const name = path.join(GROUPS, `${[place, ...folder.split(path.sep).slice(1), title].join('-')}.js`)
       const lines = modules.map((module) => `import '${pathToFileURL(path.join(ROOT, module)).href}'\n`)
       writeFileSync(path.join(ROOT, name), lines.join(''))
