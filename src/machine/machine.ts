@@ -1,4 +1,4 @@
-import type { DataKey, KeyRange } from '../storage/index.ts'
+import type { DataKey, KeyRange, LazyPut, LazyRow } from '../storage/index.ts'
 import type { LockTable } from './kv/lock-table.ts'
 import type { Comparison } from './kv/types.ts'
 
@@ -50,6 +50,9 @@ export interface MachineData {
   /** The same as `put` and `delete` for what lies beside records: nobody but machines sees it. */
   putBeside(row: DataKey, value: Uint8Array): void
   deleteBeside(row: DataKey): void
+  /** The same for a staged row with a new name, which is seldom read before it is deleted; see `DataStore.putLazily`. */
+  putLazily(row: LazyRow): LazyPut
+  deleteLazily(put: LazyPut): void
 }
 
 /**

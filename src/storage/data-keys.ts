@@ -95,6 +95,11 @@ export function sideRowsOf({ start, end }: KeyRange): KeyRange {
   return { start: SIDE_ROWS + escapeKey(start), end: end === undefined ? DUE_ROWS : SIDE_ROWS + escapeKey(end) }
 }
 
+/** Whether a side row can lie between these bounds. */
+export function reachesSideRows({ start, end = USER_KEYS_END }: KeyRange): boolean {
+  return end > SIDE_ROWS && start < DUE_ROWS
+}
+
 /** The keys that side rows from `start` on and before `end` may belong to. */
 export function ownersOfSideRows(start: DataKey, end: DataKey): KeyRange {
   return {

@@ -13,6 +13,19 @@ import type { GroupId } from './log-store.ts'
  */
 export type DataKey = string
 
+/** A staged row whose name and value are built only if somebody needs them. Invariant: all three members give the same whenever they are asked. */
+export interface LazyRow {
+  readonly name: DataKey
+  /** Roughly what it holds in memory. */
+  readonly bytes: number
+  encode(): Uint8Array
+}
+
+/** What a lazy row is deleted by. */
+export interface LazyPut {
+  readonly row: LazyRow
+}
+
 /**
  * - `DISK_FULL`, `IO_ERROR` from a flush, an install or a destroy are fatal: what is durable is unknown, the store refuses
  *   every later flush, install, destroy and export, and the process must end. From a read they concern that read. Cure: free disk or replace it, then start again.
@@ -137,6 +150,12 @@ export interface DataStore {
    */
   put(group: GroupId, key: DataKey, value: Uint8Array): void
   delete(group: GroupId, key: DataKey): void
+  /**
+   * `put` and `delete` for a staged row: readers, flushes and snapshots see no difference, but a row that is gone before any of them looks costs almost nothing. `delete` works on it too.
+   * Invariant: no row has had its name before.
+   */
+  putLazily(group: GroupId, row: LazyRow): LazyPut
+  deleteLazily(group: GroupId, put: LazyPut): void
   /** Deletes the due row that the key's record has, or had, for this moment. */
   forgetDue(group: GroupId, key: DataKey, dueMs: number): void
   /** The earliest moment at which one of the records is to go that were put since the last call; Infinity where none of them is. */

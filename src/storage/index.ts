@@ -11,6 +11,8 @@ export {
   type DataStoreErrorCode,
   type GroupState,
   type KeyRange,
+  type LazyPut,
+  type LazyRow,
   type LossListener,
   type PinnedData,
   type RangeSize,

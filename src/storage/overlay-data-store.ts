@@ -14,6 +14,8 @@ import {
   DataStoreError,
   type GroupState,
   type KeyRange,
+  type LazyPut,
+  type LazyRow,
   type LossListener,
   type PinnedData,
   type RangeSize,
@@ -204,6 +206,16 @@ export class OverlayDataStore implements DataStore {
   delete(group: GroupId, key: DataKey): void {
     if (this.#busy.size !== 0) this.#refuseBusy(group)
     this.#overlay.delete(group, key)
+  }
+
+  putLazily(group: GroupId, row: LazyRow): LazyPut {
+    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    return this.#overlay.putLazily(group, row)
+  }
+
+  deleteLazily(group: GroupId, put: LazyPut): void {
+    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    this.#overlay.deleteLazily(group, put)
   }
 
   setState(group: GroupId, state: GroupState): void {

@@ -26,7 +26,7 @@ export async function estimateSize(
 export function estimateOverlay(overlay: Overlay, range: KeyRange): { bytes: number; keys: number } {
   let overlayBytes = 0
   let overlayKeys = 0
-  for (const generation of overlay.generations()) {
+  for (const generation of overlay.generations(range)) {
     const keys = generation.order.estimateCount(range.start, range.end)
     overlayKeys += keys
     if (generation.size > 0) overlayBytes += (generation.dataBytes * keys) / generation.size

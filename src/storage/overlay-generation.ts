@@ -5,7 +5,7 @@
  * Staged rows of transactions are kept apart, and in no order: nearly all are gone again within milliseconds, and among the others they would make every lookup slower.
  */
 import { isStagedRow, KeyMap } from '../base/index.ts'
-import { ALL_DUE_ROWS, belongsTo, USER_KEYS_END } from './data-keys.ts'
+import { belongsTo, reachesSideRows } from './data-keys.ts'
 import type { DataKey, GroupState, KeyRange } from './data-store.ts'
 import type { GroupId } from './log-store.ts'
 import { OverlayKeys } from './overlay-keys.ts'
@@ -57,9 +57,8 @@ export class OverlayGeneration {
   }
 
   /** The keys that may lie in the range, as sorted runs. They may name what was forgotten, and are valid until the next write. */
-  runs({ start, end = USER_KEYS_END }: KeyRange): readonly (readonly DataKey[])[] {
-    const hasSideRows = end > USER_KEYS_END && start < ALL_DUE_ROWS.start
-    return hasSideRows ? [...this.order.runs(), [...this.#staged.keys].sort()] : this.order.runs()
+  runs(range: KeyRange): readonly (readonly DataKey[])[] {
+    return reachesSideRows(range) ? [...this.order.runs(), [...this.#staged.keys].sort()] : this.order.runs()
   }
 
   /** Records a write and answers what this generation knew before: undefined for nothing. */

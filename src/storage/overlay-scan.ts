@@ -51,7 +51,7 @@ interface RunCursor {
 export function captureOverlay(overlay: Overlay, options: ScanOptions): OverlaySlice {
   const keys: DataKey[] = []
   const values: (Uint8Array | null)[] = []
-  const cursors = openCursors(overlay.generations(), options, options.reverse)
+  const cursors = openCursors(overlay.generations(options), options, options.reverse)
   let live = 0
   let bytes = 0
   let last: DataKey | undefined

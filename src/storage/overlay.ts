@@ -6,8 +6,9 @@
  * yet are therefore taken out at the moment of freezing and stay active: a log of what they replaced makes that exact.
  */
 import { assert, isStagedRow, shorten } from '../base/index.ts'
-import { belongsTo } from './data-keys.ts'
-import type { DataKey, GroupState, KeyRange } from './data-store.ts'
+import { belongsTo, reachesSideRows } from './data-keys.ts'
+import type { DataKey, GroupState, KeyRange, LazyPut, LazyRow } from './data-store.ts'
+import { LazyRows } from './lazy-rows.ts'
 import type { GroupId } from './log-store.ts'
 import { OverlayGeneration } from './overlay-generation.ts'
 
@@ -34,6 +35,8 @@ export class Overlay {
   #uncoveredGroups: GroupId[] = []
   #uncoveredKeys: DataKey[] = []
   #uncoveredPrevious: (Uint8Array | null | undefined)[] = []
+  /** Writes of the active generation that it does not have yet. */
+  readonly #lazy = new LazyRows()
 
   readonly #engineLacks: (row: DataKey) => boolean
 
@@ -43,7 +46,7 @@ export class Overlay {
   }
 
   get bytes(): number {
-    return this.#active.bytes + (this.#frozen?.bytes ?? 0)
+    return this.#active.bytes + this.#lazy.bytes + (this.#frozen?.bytes ?? 0)
   }
 
   /** Whether a flush has anything to write: a covered write comes with a state record. */
@@ -55,14 +58,16 @@ export class Overlay {
     return this.#frozen
   }
 
-  /** Newest first: a key known to the first hides what the second knows. */
-  generations(): readonly OverlayGeneration[] {
+  /** For reading `range`. Newest first: a key known to the first hides what the second knows. */
+  generations(range: KeyRange): readonly OverlayGeneration[] {
+    if (reachesSideRows(range)) this.#writeLazyRows()
     return this.#frozen === undefined ? [this.#active] : [this.#active, this.#frozen]
   }
 
   /** What the engine does not have yet: the value, null for a delete; undefined when there is nothing. */
   pending(key: DataKey): Uint8Array | null | undefined {
     this.#asked++
+    if (isStagedRow(key)) this.#writeLazyRows()
     const value = this.#active.get(key)
     return value === undefined && this.#frozen !== undefined ? this.#frozen.get(key) : value
   }
@@ -77,11 +82,32 @@ export class Overlay {
   }
 
   put(group: GroupId, key: DataKey, value: Uint8Array): void {
+    if (isStagedRow(key)) this.#writeLazyRows()
     this.#write(group, key, ownable(value))
   }
 
   delete(group: GroupId, key: DataKey): void {
+    if (isStagedRow(key)) this.#writeLazyRows()
     this.#write(group, key, null)
+  }
+
+  putLazily(group: GroupId, row: LazyRow): LazyPut {
+    return this.#lazy.put(group, row)
+  }
+
+  deleteLazily(group: GroupId, put: LazyPut): void {
+    // Not by `delete`: that would build all other lazy rows, whose deletes would then do the same, without end.
+    if (!this.#lazy.delete(group, put)) this.#write(group, put.row.name, null)
+  }
+
+  /** Leaves the active generation and the uncovered writes as plain puts and deletes would have. */
+  #writeLazyRows(): void {
+    if (this.#lazy.isEmpty) return
+    for (const { group, row, isPutCovered, isDeleted } of this.#lazy.takeAll()) {
+      if (isPutCovered) this.#active.write(row.name, row.encode())
+      else this.#write(group, row.name, row.encode())
+      if (isDeleted) this.#write(group, row.name, null)
+    }
   }
 
   #write(group: GroupId, key: DataKey, value: Uint8Array | null): void {
@@ -93,6 +119,7 @@ export class Overlay {
 
   setState(group: GroupId, state: GroupState): void {
     this.#active.setState(group, typeof state === 'function' ? state : ownable(state))
+    this.#lazy.cover(group)
     this.#forgetFinished(group)
     this.#keepUncovered((_, owner) => owner !== group)
   }
@@ -114,6 +141,7 @@ export class Overlay {
   /** Starts a new active generation and hands out the old one, without uncovered writes, to be flushed. Until `thaw` it stays readable. */
   freeze(): OverlayGeneration {
     assert(this.#frozen === undefined, 'one generation is flushed at a time')
+    this.#writeLazyRows()
     this.#isFrozenStale = false
     const frozen = this.#active
     const active = new OverlayGeneration(frozen.order.asked)
@@ -155,6 +183,7 @@ export class Overlay {
    * flush holds stays with it: wait for that flush before relying on the engine.
    */
   drop(group: GroupId, range: KeyRange): void {
+    this.#writeLazyRows()
     // The caller that drops something is about to replace or delete it in the engine.
     this.#flushed = []
     this.#isFrozenStale = true

@@ -125,6 +125,8 @@ export class StateWatch {
       // Compared at the end, when replicas are.
       putBeside: (row, value) => data.putBeside(row, value),
       deleteBeside: (row) => data.deleteBeside(row),
+      putLazily: (row) => data.putLazily(row),
+      deleteLazily: (put) => data.deleteLazily(put),
     }
   }
 

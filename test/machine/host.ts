@@ -54,6 +54,14 @@ export class Data {
       keepChanges: () => assert.fail('nobody watches'),
       putBeside: put,
       deleteBeside: remove,
+      putLazily: (row) => {
+        put(row.name, row.encode())
+        return { row }
+      },
+      deleteLazily: ({ row }) => {
+        assert.deepEqual(row.encode(), this.records.get(row.name), 'a lazy row is the same whenever it is built')
+        remove(row.name)
+      },
     }
   }
 

@@ -63,6 +63,8 @@ class Host {
       keepChanges: (withPrevious) => this.watched.push(withPrevious),
       putBeside: () => assert.fail('nothing here is repeated'),
       deleteBeside: () => assert.fail('nothing here is repeated'),
+      putLazily: () => assert.fail('nothing here is prepared'),
+      deleteLazily: () => assert.fail('nothing here is prepared'),
     }
     const result = this.machine.apply(command, data)
     if (result.kind === 'operations') for (const key of needs.keys) assert.ok(used.has(key), `${key} was named in vain`)

@@ -65,6 +65,8 @@ class Host {
       },
       putBeside: () => assert.fail('nothing here is repeated'),
       deleteBeside: () => assert.fail('nothing here is repeated'),
+      putLazily: () => assert.fail('nothing here is prepared'),
+      deleteLazily: () => assert.fail('nothing here is prepared'),
     }
     return this.machine.apply(bytes, data)
   }

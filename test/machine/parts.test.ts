@@ -78,6 +78,11 @@ class Cluster {
       putBeside: put,
       delete: remove,
       deleteBeside: remove,
+      putLazily: (row) => {
+        put(row.name, row.encode())
+        return { row }
+      },
+      deleteLazily: ({ row }) => remove(row.name),
       keepChanges: () => assert.fail('nobody watches'),
       forgetDue: () => {},
     }

@@ -2,8 +2,8 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { appended, type KeyMap, sortBy } from '../../base/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
+import type { KeptRecord } from './kept-record.ts'
 import type { KvHolder, LockMode } from './lock-types.ts'
-import { stagedRow } from './staged.ts'
 
 /** All of it ends with one entry. What is saved of it never changes. */
 export interface KvHold {
@@ -17,17 +17,15 @@ export interface KvHold {
 
 export interface WrittenKey {
   readonly key: Key
-  /** The name of its staged row. */
-  readonly row: string
-  /** A copy of the staged record, with which `finish` need not read anything; see `parts.ts`. A hold that was restored, cut or joined has none. */
-  record: Uint8Array | undefined
+  /** With this `finish` need not read anything; see `parts.ts`. A hold that was restored, cut or joined has none. */
+  kept: KeptRecord | undefined
 }
 
 export function newHold(holder: KvHolder, keys: KeyMap<LockMode>, ranges: readonly KeyRange[]): KvHold {
   let written: WrittenKey[] = []
   for (let i = 0; i < keys.size; i++) {
     const key = keys.keys[i] as Key
-    if (keys.values[i] === 'write') written = appended(written, { key, row: stagedRow(key, holder), record: undefined })
+    if (keys.values[i] === 'write') written = appended(written, { key, kept: undefined })
   }
   return { holder, keys, ranges, written: sortBy(written, keyOf) }
 }

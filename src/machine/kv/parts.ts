@@ -13,15 +13,16 @@ import type { MachineData, Needs } from '../machine.ts'
 import { brokenCheck } from './checks.ts'
 import { decisionRow, decodeDecision, encodeDecision } from './decision.ts'
 import { type KvHold, newHold } from './hold.ts'
+import { KeptRecord } from './kept-record.ts'
 import { holdBytes } from './lock-codec.ts'
 import { LockTable } from './lock-table.ts'
 import type { KvAttempt, KvHolder, KvPartName } from './lock-types.ts'
 import { modesOf, obstacleToTransaction } from './obstacles.ts'
 import { isWelcome, KEPT_MS as OUTCOME_KEPT_MS } from './once.ts'
 import { decodeOutcome, encodeOutcome, outcomeRow } from './outcome.ts'
-import { currentRevision, recordDue, withRevision, writeRevision } from './record.ts'
+import { currentRevision, recordDue, withRevision } from './record.ts'
 import { forgetDue, type RecordWriter } from './record-writer.ts'
-import { decodeStaged, encodeStaged, type StagedWrite } from './staged.ts'
+import { decodeStaged, encodeStaged, type StagedWrite, stagedRow } from './staged.ts'
 import type { KvCheck, KvCommand, KvCommit, KvOperationResult, KvResult, KvTransaction } from './types.ts'
 
 /** Attempts last ten seconds. A router that names a deadline further away has a wrong idea of the time, and what is remembered for it would be kept for too long. */
@@ -68,11 +69,13 @@ export class Parts {
     this.locks.add(hold)
     const keepsRecords = this.locks.bytes <= KEPT_TABLE_BYTES_MAX && transaction.checks.length <= KEPT_CHECKS_MAX
     for (const written of hold.written) {
-      const drafted = draft.records.get(written.key)
+      const { key } = written
+      const drafted = draft.records.get(key)
       if (drafted === undefined) continue
       const write = stagedOf(drafted, before)
-      data.putBeside(written.row, encodeStaged(write))
-      if (keepsRecords) written.record = recordToKeep(written.key, write, transaction.checks, data)
+      const record = keepsRecords ? recordToKeep(key, write, transaction.checks, data) : undefined
+      if (record === undefined) data.putBeside(stagedRow(key, holder), encodeStaged(write))
+      else written.kept = new KeptRecord(key, holder, record, data)
     }
     return { kind: 'prepared', number: holder.number, results }
   }
@@ -109,14 +112,9 @@ export class Parts {
     const hold = this.locks?.get(part)
     if (hold === undefined) return { kind: 'finished', isHeld: false, written: [] }
     let written: KvCheck[] = []
-    for (const { key, row, record } of hold.written) {
-      const staged = record ?? data.get(row)
-      if (staged === undefined) continue
-      if (part.isCommitted) {
-        const revision = record === undefined ? this.#write(key, staged, data) : this.#writeKept(key, record, data)
-        written = appended(written, { key, revision })
-      }
-      data.deleteBeside(row)
+    for (const { key, kept } of hold.written) {
+      const revision = kept === undefined ? this.#finishRow(key, part, data) : this.#finishKept(kept, part, data)
+      if (revision !== undefined) written = appended(written, { key, revision })
     }
     this.locks?.release(part)
     if (this.locks?.isEmpty === true) this.locks = undefined
@@ -130,15 +128,33 @@ export class Parts {
       needs.isOfState = true
       return
     }
-    for (const { key, row, record } of hold.written) {
-      if (record === undefined) needs.keys.push(row)
-      if (record === undefined || needs.wantsPrevious === true) needs.heads.push(key)
+    for (const { key, kept } of hold.written) {
+      if (kept === undefined) needs.keys.push(stagedRow(key, name))
+      if (kept === undefined || needs.wantsPrevious === true) needs.heads.push(key)
     }
   }
 
   #busy(transaction: KvTransaction, { id }: KvAttempt): KvResult | undefined {
     const met = this.locks && obstacleToTransaction(transaction, this.locks, id)
     return met && { kind: 'busy', ...met }
+  }
+
+  /** Returns the revision that the key has got, if it was written. */
+  #finishRow(key: Key, part: Finish, data: MachineData): number | undefined {
+    const row = stagedRow(key, part)
+    const staged = data.get(row)
+    if (staged === undefined) return undefined
+    const revision = part.isCommitted ? this.#write(key, staged, data) : undefined
+    data.deleteBeside(row)
+    return revision
+  }
+
+  /** The same for a record that the hold has kept. */
+  #finishKept(kept: KeptRecord, part: Finish, data: MachineData): number | undefined {
+    const revision = part.isCommitted ? this.#writer.nextRevision() : undefined
+    if (revision !== undefined) kept.commit(revision, data)
+    kept.unstage(data)
+    return revision
   }
 
   /** The record that lies ready becomes the key's. */
@@ -152,14 +168,6 @@ export class Parts {
     const revision = this.#writer.nextRevision()
     if (write.kind === 'put') data.put(key, withRevision(write.record, revision))
     else data.delete(key, revision)
-    return revision
-  }
-
-  /** The same for a record that the hold has kept. */
-  #writeKept(key: Key, record: Uint8Array, data: MachineData): number {
-    const revision = this.#writer.nextRevision()
-    writeRevision(record, revision)
-    data.put(key, record)
     return revision
   }
 }

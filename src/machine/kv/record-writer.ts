@@ -170,12 +170,24 @@ class StagedData implements MachineData {
   }
 
   putBeside(): never {
-    throw new Error('operations write nothing beside records')
+    return nothingBeside()
   }
 
   deleteBeside(): never {
-    throw new Error('operations write nothing beside records')
+    return nothingBeside()
   }
+
+  putLazily(): never {
+    return nothingBeside()
+  }
+
+  deleteLazily(): never {
+    return nothingBeside()
+  }
+}
+
+function nothingBeside(): never {
+  throw new Error('operations write nothing beside records')
 }
 
 /** The record that was read is about to be replaced or deleted. */

@@ -5,7 +5,7 @@
 import { assert, present } from '../../base/index.ts'
 import { decodeRecord, isAtomicCommand, type MachineData } from '../../machine/index.ts'
 import type { Change } from '../../protocol/index.ts'
-import type { DataKey, DataStore } from '../../storage/index.ts'
+import type { DataKey, DataStore, LazyPut, LazyRow } from '../../storage/index.ts'
 import type { ChangeBuffer } from '../changes/change-buffer.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ChangeKeeper } from './change-keeper.ts'
@@ -73,6 +73,14 @@ export class AppliedView implements MachineData {
 
   deleteBeside(row: DataKey): void {
     this.#data.delete(this.#group, row)
+  }
+
+  putLazily(row: LazyRow): LazyPut {
+    return this.#data.putLazily(this.#group, row)
+  }
+
+  deleteLazily(put: LazyPut): void {
+    this.#data.deleteLazily(this.#group, put)
   }
 
   keepChanges(withPrevious: boolean): void {

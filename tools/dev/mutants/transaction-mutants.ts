@@ -111,9 +111,9 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'write with the revision of the moment of the preparation',
     area: 'transactions',
-    file: 'src/machine/kv/parts.ts',
-    before: 'writeRevision(record, revision)',
-    after: 'if (revision < 0) writeRevision(record, revision)',
+    file: 'src/machine/kv/kept-record.ts',
+    before: 'writeRevision(this.#record, revision)',
+    after: 'if (revision < 0) writeRevision(this.#record, revision)',
     breaks: 'who watches has not passed a change before it happens',
   },
   {
