@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { isSideRow, kindOfSideRow, SeededRandom, SIDE_ROW_STAGED } from '../../src/base/index.ts'
 import {
   decodeKvCommand,
+  decodeRecord,
   encodeKvCommand,
   type KvCheck,
   type KvResult,
@@ -17,6 +18,7 @@ import { TestCluster } from '../store/cluster.ts'
 
 const NONE = { kind: 'none' } as const
 const OPTIONS = { shards: 4, placement: { schedulers: [] } }
+const STORES = ['s1', 's2', 's3']
 /** One key in each of four shards. */
 const KEYS = ['a', 'h', 'p', 'x'] as const
 
@@ -307,6 +309,50 @@ test('what somebody has left unfinished is ended by whoever needs the keys, as i
     await settled(cluster)
   })
 })
+
+/** What may happen to a shard, whose neighbour on the left is `left`, while a part is prepared in it. */
+const MEANWHILE: Record<string, (cluster: TestCluster, shard: number, left: number) => Promise<unknown>> = {
+  'a flush and a crash of all stores': async (cluster) => {
+    await Promise.all(cluster.runningStores().map(({ options }) => options.data.flush()))
+    for (const id of STORES) cluster.crash(id)
+    for (const id of STORES) await cluster.start(id)
+  },
+  'a split': (cluster, shard) => cluster.split(shard, 'xm'),
+  'a merge': async (cluster, shard, left) => cluster.commitMerge(await cluster.prepareMerge(left, shard)),
+}
+
+for (const [what, happen] of Object.entries(MEANWHILE)) {
+  test(`records that a part keeps in memory are written on every replica after ${what}`, async () => {
+    await TestCluster.with(OPTIONS, async (cluster) => {
+      const { router } = cluster
+      const keys = ['xa', 'xz']
+      await router.commit(writing(put('a', 'old'), ...keys.map((key) => put(key, 'old'))), {})
+      const shard = await router.locate('xa')
+      const left = cluster.store('s1').map.map.shards.find(({ end }) => end === shard.start) ?? assert.fail('no left')
+      // Only records of keys that were read are kept.
+      const checks = await Promise.all(keys.map(async (key) => (await read(cluster, key)).check))
+      const transaction = { checks, ranges: [], operations: keys.map((key) => put(key, 'new')) }
+      const clockMs = cluster.store('s1').time.high() ?? assert.fail('no time')
+      const attempt = { id: 'kept in memory..', home: 'a', deadlineMs: Math.floor(clockMs) + 12_000 }
+      const common = { rangeEpoch: 0, attempt, proposedMs: 0 }
+      const prepared = await step(cluster, 'xa', { ...common, kind: 'prepare', part: 0, transaction })
+      assert.ok(prepared.kind === 'prepared')
+      const parts = [{ part: 0, number: prepared.number, span: { start: 'xa', end: 'xz\0' } }]
+      const commit = { parts, transaction: writing(put('a', 'new')) }
+      const decided = await step(cluster, 'a', { ...common, kind: 'decide', commit })
+      assert.ok(decided.kind === 'decided')
+      // On a very slow machine the leader has given the attempt up by now.
+      const expected = keys.map(() => (decided.isCommitted ? 'new' : 'old'))
+      await happen(cluster, shard.id, left.id)
+      assert.deepEqual(await values(cluster, keys), expected)
+      await poll('every replica has the records', 10_000, async () => {
+        const stored = await Promise.all(cluster.runningStores().map(({ options }) => options.data.getMany(keys)))
+        return stored.flat().every((record) => record && String(decodeRecord(record)?.value) === expected[0])
+      })
+      await settled(cluster)
+    })
+  })
+}
 
 test('keys that nobody asks for are released, too', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
