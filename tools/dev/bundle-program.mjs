@@ -7,6 +7,7 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { encloseChunk } from './enclose-chunk.mjs'
 
 const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..')
 const ENTRY = path.join(ROOT, 'dist', 'tools', 'flotilla.js')
@@ -19,6 +20,8 @@ const places = {
   setup({ onLoad }) {
     onLoad({ filter: /\.ts$/ }, ({ path: file }) => {
       const text = readFileSync(file, 'utf8')
+      if (/^export (let|var) /m.test(text))
+        throw new Error(`${file} exports a variable, whose changes other chunks would miss: export a function`)
       if (!text.includes('import.meta.url')) return undefined
       const compiled = path.join(ROOT, 'dist', path.relative(ROOT, file)).replace(/\.ts$/, '.js')
       const relative = path.relative(OUT, compiled).replaceAll(path.sep, '/')
@@ -31,7 +34,7 @@ const places = {
 }
 
 rmSync(OUT, { recursive: true, force: true })
-await build({
+const { metafile } = await build({
   entryPoints: [path.join(ROOT, 'tools', 'flotilla.ts')],
   outdir: OUT,
   bundle: true,
@@ -41,8 +44,13 @@ await build({
   format: 'esm',
   target: 'node20.19',
   logLevel: 'warning',
+  metafile: true,
   plugins: [places],
 })
+for (const [file, output] of Object.entries(metafile.outputs)) {
+  // The entry awaits at its top level, and no request passes through it.
+  if (path.basename(file) !== 'flotilla.js') writeFileSync(file, encloseChunk(readFileSync(file, 'utf8'), output))
+}
 const entry = `#!/usr/bin/env node
 import './memory-reducer.js'
 const isProfiled = process.execArgv.some((word) => /^--(perf|prof|cpu-prof|heap-prof)/.test(word))
