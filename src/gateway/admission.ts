@@ -82,7 +82,7 @@ export class Admission {
   }
 
   #authorize(exchange: Exchange, route: RouteDefinition, tokens: TokenSet): void {
-    const grant = tokens.grantOf(exchange.requestHeader('authorization'))
+    const grant = tokens.grantOf(exchange.requestHeaders.authorization)
     if (grant === undefined) {
       exchange.header('WWW-Authenticate', 'Bearer')
       throw refusal('UNAUTHENTICATED', 'a valid token is needed', 'Send Authorization: Bearer <token>.')
@@ -120,8 +120,8 @@ export class Admission {
 
   /** Browsers send a POST of text from any page without asking first; one from a page we did not allow must not write. */
   #refuseForeignPage(exchange: Exchange): void {
-    if (exchange.requestHeader('sec-fetch-site') !== 'cross-site') return
-    const origin = exchange.requestHeader('origin')
+    if (exchange.requestHeaders['sec-fetch-site'] !== 'cross-site') return
+    const origin = exchange.requestHeaders.origin
     if (origin !== undefined && this.#origins !== undefined && isAllowed(origin, this.#origins)) return
     throw refusal(
       'PERMISSION_DENIED',
@@ -132,11 +132,11 @@ export class Admission {
 
   #answerOrigin(exchange: Exchange, origins: readonly string[]): boolean {
     exchange.header('Vary', 'Origin')
-    const origin = exchange.requestHeader('origin')
+    const origin = exchange.requestHeaders.origin
     if (origin === undefined || !isAllowed(origin, origins)) return false
     exchange.header('Access-Control-Allow-Origin', origin)
     exchange.header('Access-Control-Expose-Headers', EXPOSED_HEADERS)
-    if (exchange.method !== 'OPTIONS' || exchange.requestHeader('access-control-request-method') === undefined)
+    if (exchange.method !== 'OPTIONS' || exchange.requestHeaders['access-control-request-method'] === undefined)
       return false
     exchange.header('Access-Control-Allow-Methods', 'GET, HEAD, PUT, POST, PATCH, DELETE')
     exchange.header('Access-Control-Allow-Headers', ALLOWED_HEADERS)

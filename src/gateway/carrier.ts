@@ -26,6 +26,8 @@ export interface Carrier {
   readonly isComplete: boolean
   /** Nobody will read the response. */
   readonly isAbandoned: boolean
+  /** The whole body, where it came with the head. */
+  readonly body?: Buffer
   /** Hands the body to `sink`, possibly before this returns. */
   readBody(declaredBytes: number | undefined, sink: BodySink): void
   /** Sends a whole response. `headers` holds names and values in turn; `isLast` closes the connection behind it. */

@@ -44,15 +44,16 @@ export function parseConditions(ifMatch: string | undefined, ifNoneMatch: string
  * prevented would happen. Beside a condition on the revision it says nothing more.
  */
 export function refuseDates(exchange: Exchange): void {
-  if (exchange.requestHeader('if-unmodified-since') === undefined) return
-  if (exchange.requestHeader('if-match') !== undefined || exchange.requestHeader('if-none-match') !== undefined) return
+  if (exchange.requestHeaders['if-unmodified-since'] === undefined) return
+  if (exchange.requestHeaders['if-match'] !== undefined || exchange.requestHeaders['if-none-match'] !== undefined)
+    return
   throw invalidArgument('keys have no dates, so If-Unmodified-Since cannot be kept', 'Use If-Match with the ETag.')
 }
 
 /** Throws INVALID_ARGUMENT when a request carries conditions that `what` cannot keep. */
 export function refuseConditions(exchange: Exchange, what: string): void {
   refuseDates(exchange)
-  if (exchange.requestHeader('if-match') !== undefined || exchange.requestHeader('if-none-match') !== undefined) {
+  if (exchange.requestHeaders['if-match'] !== undefined || exchange.requestHeaders['if-none-match'] !== undefined) {
     throw invalidArgument(`${what} takes no If-Match and no If-None-Match`)
   }
 }

@@ -20,6 +20,7 @@ export function documentTypeOf(contentType: string | undefined): DocumentType {
 
 /** The type of the answer: the request's, unless Accept prefers the other. */
 export function answerTypeOf(accept: string | undefined, requestType: DocumentType): DocumentType {
+  if (accept === undefined) return requestType
   const preferred = preferredType(
     accept,
     requestType === 'json' ? [JSON_TYPE, MSGPACK_TYPE] : [MSGPACK_TYPE, JSON_TYPE],
@@ -61,11 +62,15 @@ function decodeMsgpack(body: Uint8Array): unknown {
 
 /** A map from a request, whose fields are known by name. Throws INVALID_ARGUMENT for names nobody knows: a misspelt condition must not vanish. */
 export class Fields {
-  readonly #value: Readonly<Record<string, unknown>>
-  readonly #where: string
+  /** For names that stand in the code and that no object inherits: V8 finds `all.key` much faster than `get('key')`. */
+  readonly all: Readonly<Record<string, unknown>>
+  readonly #name: string
+  readonly #index: number | undefined
 
-  /** `where` begins the sentence of a refusal, for example `ops[3]`. `known`: absent where which fields there may be depends on one of them; then the caller asks `allowOnly`. */
-  constructor(value: unknown, where: string, known?: readonly string[]) {
+  /** `name` begins the sentence of a refusal, with `index` for an item of a list: `ops[3]`. `known`: absent where which fields there may be depends on one of them; then the caller asks `allowOnly`. */
+  constructor(value: unknown, name: string, known?: readonly string[], index?: number) {
+    this.#name = name
+    this.#index = index
     if (
       typeof value !== 'object' ||
       value === null ||
@@ -73,28 +78,31 @@ export class Fields {
       ArrayBuffer.isView(value) ||
       value instanceof Date
     ) {
-      throw invalidArgument(`${where} is not an object`)
+      throw invalidArgument(`${this.where} is not an object`)
     }
-    this.#value = value as Readonly<Record<string, unknown>>
-    this.#where = where
+    this.all = value as Readonly<Record<string, unknown>>
     if (known !== undefined) this.allowOnly(known)
+  }
+
+  get where(): string {
+    return this.#index === undefined ? this.#name : `${this.#name}[${this.#index}]`
   }
 
   /** Throws INVALID_ARGUMENT when there are other fields than `known`. `kind`: what has only those, where that depends on a field, for example `a put`. */
   allowOnly(known: readonly string[], kind?: string): void {
-    for (const name of Object.keys(this.#value)) {
-      if (known.includes(name)) continue
+    for (const name in this.all) {
+      if (known.includes(name) || !Object.hasOwn(this.all, name)) continue
       const field = kind === undefined ? 'an unknown field' : `a field that ${kind} does not take`
-      throw invalidArgument(`${this.#where} has ${field}`, `Known fields: ${known.join(', ')}.`)
+      throw invalidArgument(`${this.where} has ${field}`, `Known fields: ${known.join(', ')}.`)
     }
   }
 
   get(name: string): unknown {
-    return Object.hasOwn(this.#value, name) ? this.#value[name] : undefined
+    return Object.hasOwn(this.all, name) ? this.all[name] : undefined
   }
 
   refuse(name: string, expected: string): Error {
-    return invalidArgument(`${this.#where}: ${name} is ${expected}`)
+    return invalidArgument(`${this.where}: ${name} is ${expected}`)
   }
 
   text(name: string): string {
@@ -104,7 +112,11 @@ export class Fields {
   }
 
   boolean(name: string): boolean {
-    const value = this.get(name)
+    return this.asBoolean(name, this.get(name))
+  }
+
+  /** The same for a field that the caller has taken from `all`. */
+  asBoolean(name: string, value: unknown): boolean {
     if (value === undefined) return false
     if (typeof value !== 'boolean') throw this.refuse(name, 'true or false')
     return value

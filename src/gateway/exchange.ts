@@ -145,10 +145,9 @@ export class Exchange implements BodySink, CallWitness {
     return this.pathParameters[name] ?? ''
   }
 
-  /** The value of a request header by its lower-case name; repeated ones are joined with ', '. */
-  requestHeader(name: string): string | undefined {
-    const value = this.carrier.headers[name]
-    return typeof value === 'string' || value === undefined ? value : value.join(', ')
+  /** By lower-case name. Node makes a list only of `set-cookie`, which no route reads. */
+  get requestHeaders(): Readonly<Record<string, string | undefined>> {
+    return this.carrier.headers as Record<string, string | undefined>
   }
 
   get query(): Query {
@@ -178,6 +177,17 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   // The body.
+
+  /** The whole body without a promise, where it is here already and within all limits. Otherwise undefined: `readBody` then waits for it, or refuses it. */
+  takeBody(bytesMax: number): Buffer | undefined {
+    const { body } = this.carrier
+    if (body === undefined || body.length === 0 || body.length > bytesMax) return undefined
+    if (!this.#owner.reserveBytes(body.length)) return undefined
+    this.#reservedBytes += body.length
+    this.receivedBytes += body.length
+    this.#bodyIsComing = false
+    return body
+  }
 
   /**
    * The whole body. Throws `tooLargeCode` as soon as it is known to exceed `bytesMax`, without reading the rest; OVERLOADED when all
@@ -271,6 +281,11 @@ export class Exchange implements BodySink, CallWitness {
 
   sendJson(status: number, value: unknown): void {
     this.sendText(status, JSON_CONTENT_TYPE, jsonText(value))
+  }
+
+  /** The same for a document that is JSON already. */
+  sendJsonText(status: number, json: string): void {
+    this.sendText(status, JSON_CONTENT_TYPE, `${json}\n`)
   }
 
   /** Ends the request with an error. What is not a FlotillaError is a bug: it is logged, and the client learns only its request id. */

@@ -7,7 +7,7 @@ const PRINTABLE = /^[\x20-\x7e]+$/
 
 /** Opaque: quotes belong to it. Throws INVALID_ARGUMENT for what cannot be one: a key that is not understood must never turn into none. */
 export function idempotencyKeyOf(exchange: Exchange): string | undefined {
-  const key = exchange.requestHeader('idempotency-key')
+  const key = exchange.requestHeaders['idempotency-key']
   if (key === undefined) return undefined
   if (key.length <= LIMITS.idempotencyKeyCharsMax && PRINTABLE.test(key)) return key
   throw invalidArgument(

@@ -1,6 +1,7 @@
 /**
  * Operations in documents, and what became of them: shared by batches and transactions. Everything is understood before anything is done, so one malformed operation refuses all.
  */
+import type { Key } from '../../shard-map/index.ts'
 import { LIMITS, unreachable } from '../base/index.ts'
 import { type Grant, outOfScope } from './access.ts'
 import { type DocumentType, Fields } from './document.ts'
@@ -26,7 +27,7 @@ export function operationsField(fields: Fields, name: string, valueBytesMax: num
     throw refusal('BATCH_TOO_LARGE', `${name} has ${ops.length} operations; at most ${LIMITS.batchOpsMax} are allowed`)
   let bytes = 0
   const operations = ops.map((op: unknown, index): KvOperation => {
-    const operation = parseOperation(op, `${name}[${index}]`, valueBytesMax)
+    const operation = parseOperation(new Fields(op, name, undefined, index), valueBytesMax)
     bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0)
     return operation
   })
@@ -35,6 +36,10 @@ export function operationsField(fields: Fields, name: string, valueBytesMax: num
     'BATCH_TOO_LARGE',
     `${name} has ${bytes} bytes of keys and values; at most ${LIMITS.batchBytesMax} are allowed`,
   )
+}
+
+export function isWrite({ kind }: KvOperation): boolean {
+  return kind !== 'get'
 }
 
 /** All or nothing: one operation that is not allowed refuses all. */
@@ -47,45 +52,47 @@ export function authorizeOperations(grant: Grant, name: string, operations: read
   }
 }
 
-function parseOperation(op: unknown, where: string, valueBytesMax: number): KvOperation {
-  const fields = new Fields(op, where)
-  const kind = fields.get('op')
-  if (kind !== 'put' && kind !== 'touch' && kind !== 'delete' && kind !== 'get') {
-    fields.allowOnly(ALL_FIELDS)
-    throw fields.refuse('op', 'put, touch, delete or get')
-  }
-  fields.allowOnly(FIELDS_OF[kind], `a ${kind}`)
-  const key = keyField(fields)
+function parseOperation(fields: Fields, valueBytesMax: number): KvOperation {
+  const kind = fields.all.op
   switch (kind) {
     case 'get':
-      return { kind, key }
+      return { kind, key: keyOf(fields, FIELDS_OF.get, 'a get') }
     case 'delete':
-      return { kind, key, condition: parseCondition(fields) }
+      return { kind, key: keyOf(fields, FIELDS_OF.delete, 'a delete'), condition: parseCondition(fields) }
     case 'put': {
+      const key = keyOf(fields, FIELDS_OF.put, 'a put')
       const value = valueBytes(fields)
       if (value.length > valueBytesMax) throw valueTooLarge(valueBytesMax)
       return { kind, key, value, condition: parseCondition(fields), ttlSeconds: parseTtl(fields) }
     }
     case 'touch': {
+      const key = keyOf(fields, FIELDS_OF.touch, 'a touch')
       const ttlSeconds = parseTtl(fields)
       if (ttlSeconds === undefined) throw fields.refuse('ttl', 'needed: the seconds that the key has from now on')
       return { kind, key, condition: parseCondition(fields), ttlSeconds }
     }
     default:
-      return unreachable(kind)
+      fields.allowOnly(ALL_FIELDS)
+      throw fields.refuse('op', 'put, touch, delete or get')
   }
 }
 
+/** Refuses unknown fields first: one of them may be a misspelt `key`. */
+function keyOf(fields: Fields, known: readonly string[], kind: string): Key {
+  fields.allowOnly(known, kind)
+  return keyField(fields)
+}
+
 function parseTtl(fields: Fields): number | undefined {
-  const ttl = fields.get('ttl')
+  const ttl = fields.all.ttl
   if (ttl === undefined) return undefined
   if (typeof ttl === 'number' && Number.isInteger(ttl) && ttl >= 1 && ttl <= LIMITS.ttlSecondsMax) return ttl
   throw fields.refuse('ttl', `a whole number of seconds from 1 to ${LIMITS.ttlSecondsMax}`)
 }
 
 function parseCondition(fields: Fields): KvCondition {
-  const ifAbsent = fields.boolean('ifAbsent')
-  const revision = fields.get('ifRevision')
+  const ifAbsent = fields.asBoolean('ifAbsent', fields.all.ifAbsent)
+  const revision = fields.all.ifRevision
   if (revision === undefined) return { kind: ifAbsent ? 'absent' : 'none' }
   if (ifAbsent) throw invalidArgument('ifRevision and ifAbsent cannot be used together')
   if (typeof revision !== 'number' || !Number.isSafeInteger(revision) || revision < 0) {

@@ -10,8 +10,8 @@ import { base64Decode } from './percent.ts'
 
 /** The bytes of the field `value` under the field `encoding`. */
 export function valueBytes(fields: Fields): Uint8Array {
-  const value = fields.get('value')
-  const encoding = fields.get('encoding')
+  const value = fields.all.value
+  const encoding = fields.all.encoding
   if (encoding !== undefined && encoding !== 'utf8' && encoding !== 'base64') {
     throw fields.refuse('encoding', 'utf8 or base64')
   }
@@ -38,7 +38,7 @@ export function textBytes(
 
 /** The field `key` under the field `keyEncoding`. */
 export function keyField(fields: Fields): Key {
-  const key = keyBytesField(fields, 'key')
+  const key = keyBytesField(fields, 'key', fields.all.key)
   if (key.length === 0) throw fields.refuse('key', '1 to 4096 bytes')
   if (key.length > LIMITS.keyBytesMax) {
     throw refusal('KEY_TOO_LARGE', `a key has ${key.length} bytes; at most ${LIMITS.keyBytesMax} are allowed`)
@@ -49,14 +49,13 @@ export function keyField(fields: Fields): Key {
 /** The bound of a range, which may be empty and one byte longer than a key; undefined when there is none. */
 export function boundField(fields: Fields, name: string): Key | undefined {
   if (fields.get(name) === undefined) return undefined
-  const bound = keyBytesField(fields, name)
+  const bound = keyBytesField(fields, name, fields.get(name))
   if (bound.length > LIMITS.keyBytesMax + 1) throw fields.refuse(name, `at most ${LIMITS.keyBytesMax + 1} bytes`)
   return bound
 }
 
-function keyBytesField(fields: Fields, name: string): Key {
-  const key = fields.get(name)
-  const encoding = fields.get('keyEncoding')
+function keyBytesField(fields: Fields, name: string, key: unknown): Key {
+  const encoding = fields.all.keyEncoding
   if (encoding !== undefined && encoding !== 'utf8' && encoding !== 'base64')
     throw fields.refuse('keyEncoding', 'utf8 or base64')
   if (typeof key === 'string' && encoding !== 'base64' && isAscii(key)) return key
@@ -67,7 +66,7 @@ function keyBytesField(fields: Fields, name: string): Key {
 
 /** The same where it may be absent. */
 export function optionalKeyField(fields: Fields): Key | undefined {
-  return fields.get('key') === undefined ? undefined : keyField(fields)
+  return fields.all.key === undefined ? undefined : keyField(fields)
 }
 
 export function valueTooLarge(bytesMax: number): Error {

@@ -7,6 +7,10 @@ import { EMPTY_BYTES, joinWords, latin1Slice } from '../base/index.ts'
 
 /** A `DataView` over the input would cost a call into the runtime for each number. */
 const FLOAT = new DataView(new ArrayBuffer(8))
+/** Up to this length a text is made faster from its code units than by a call into the runtime. */
+const SHORT_CHARS_MAX = 32
+/** Room for the code units of a short text, by its length. */
+const UNITS = Array.from({ length: SHORT_CHARS_MAX + 1 }, (_, length) => Array.from({ length }, () => 0))
 
 export class ByteReader {
   readonly #bytes: Uint8Array
@@ -124,7 +128,11 @@ export class ByteReader {
     const at = this.#take(length)
     if (at < 0) return ''
     if (likely?.length === length && this.#spells(at, likely)) return likely
-    return latin1Slice.call(this.#bytes as Buffer, at, at + length)
+    const bytes = this.#bytes
+    if (length > SHORT_CHARS_MAX) return latin1Slice.call(bytes as Buffer, at, at + length)
+    const units = UNITS[length] as number[]
+    for (let i = 0; i < length; i++) units[i] = bytes[at + i] as number
+    return String.fromCharCode.apply(null, units)
   }
 
   #spells(at: number, text: string): boolean {

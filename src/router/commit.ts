@@ -1,9 +1,11 @@
 /** Transactions. One whose keys lie in one shard is one command, which is applied if everything that was read is still so; others take more steps (`transactions/`). */
 import type { Key, Shard } from '../../shard-map/index.ts'
-import { present } from '../base/index.ts'
+import { assert } from '../base/index.ts'
+import type { KvOnce } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { Repetition } from './repetition.ts'
-import { deadlineOf, until } from './route.ts'
+import { deadlineOf, route, until } from './route.ts'
+import type { CallTarget } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { contains } from './scatter.ts'
 import { commitAcross } from './transactions/commit-across.ts'
@@ -18,18 +20,74 @@ export interface Commit {
   readonly repetition: Repetition | undefined
 }
 
-export async function commit(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
+export function commit(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
+  const home = homeOf(work.request)
+  if (home === undefined) return Promise.resolve({ results: [] })
+  const shard = context.view.locate(home)
+  if (shard === undefined) return commitWhenMapIsKnown(context, admin, work)
+  if (!fits(shard, work.request)) return commitInSeveralShards(context, home, work, deadlineOf(context, work.options))
+  if (work.repetition !== undefined) return commitRepeatably(context, admin, home, work)
+  return commitInOneShard(context, home, work)
+}
+
+async function commitWhenMapIsKnown(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
   const { request, options, repetition } = work
-  const home = homeOf(request)
-  if (home === undefined) return { results: [] }
   const deadlineMs = deadlineOf(context, options)
-  if (context.view.isEmpty) await context.refresher.whenKnown(options.timeoutMs)
-  if (fits(present(context.view.locate(home), 'the shard of a key'), request)) {
-    // The map may have taken its time.
-    const left = { request, options: until(context, options, deadlineMs), repetition }
-    const answer = await unlessSpread(commitInOneShard(context, admin, home, left))
-    if (answer !== undefined) return answer
+  await context.refresher.whenKnown(options.timeoutMs)
+  return await commit(context, admin, { request, options: until(context, options, deadlineMs), repetition })
+}
+
+/** Most transactions. When the shard turns out to be split between the keys, nothing has happened, and it goes on over several. */
+function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Promise<CommitAnswer> {
+  const { request, options } = work
+  const deadlineMs = deadlineOf(context, options)
+  const target: CallTarget = {
+    shard: () => context.view.locate(home),
+    request: (shard) => misfitOf(shard, request) ?? transactionRequest(shard, request, undefined),
+    isRead: false,
+    anyReplica: false,
+    repetition: undefined,
   }
+  return route(context, target, options).then(
+    ({ reply, shard }) => {
+      if (reply.kind !== 'write') assert(false, `a transaction was answered with ${reply.kind}`)
+      return { results: wholeResults({ result: reply.result, shard }, undefined) }
+    },
+    (error: unknown) => {
+      if (!isSpread(error)) throw error
+      return commitInSeveralShards(context, home, work, deadlineMs)
+    },
+  )
+}
+
+/** The same with an idempotency key: an earlier request may have done it before the split. */
+async function commitRepeatably(
+  context: RoutingContext,
+  admin: AdminRouter,
+  home: Key,
+  work: Commit,
+): Promise<CommitAnswer> {
+  const { request, options, repetition } = work
+  const deadlineMs = deadlineOf(context, options)
+  const answer = await unlessSpread(
+    sendWholeWrite(context, admin, {
+      home,
+      misfit: (shard) => misfitOf(shard, request),
+      request: (shard, once) => transactionRequest(shard, request, once),
+      options,
+      repetition,
+    }),
+  )
+  if (answer === undefined) return await commitInSeveralShards(context, home, work, deadlineMs)
+  return { results: wholeResults(answer, repetition) }
+}
+
+async function commitInSeveralShards(
+  context: RoutingContext,
+  home: Key,
+  { request, options, repetition }: Commit,
+  deadlineMs: number,
+): Promise<CommitAnswer> {
   const { results } = await commitAcross(context, {
     transaction: request,
     options,
@@ -43,23 +101,12 @@ export async function commit(context: RoutingContext, admin: AdminRouter, work: 
   return { results }
 }
 
-async function commitInOneShard(
-  context: RoutingContext,
-  admin: AdminRouter,
-  home: Key,
-  { request, options, repetition }: Commit,
-): Promise<CommitAnswer> {
-  const { checks, ranges, operations } = request
-  const misfit = (shard: Shard): FlotillaError | undefined => (fits(shard, request) ? undefined : severalShards())
-  const answer = await sendWholeWrite(context, admin, {
-    home,
-    misfit,
-    request: (shard, once) =>
-      requestOf(shard, { kind: 'transaction', rangeEpoch: shard.epoch.range, checks, ranges, operations }, once),
-    options,
-    repetition,
-  })
-  return { results: wholeResults(answer, repetition) }
+function transactionRequest(
+  shard: Shard,
+  { checks, ranges, operations }: CommitRequest,
+  once: KvOnce | undefined,
+): ReturnType<typeof requestOf> {
+  return requestOf(shard, { kind: 'transaction', rangeEpoch: shard.epoch.range, checks, ranges, operations }, once)
 }
 
 /** Undefined where the keys lie in several shards, and nothing has happened. */
@@ -67,9 +114,17 @@ export async function unlessSpread<Answer>(answer: Promise<Answer>): Promise<Ans
   try {
     return await answer
   } catch (error) {
-    if (error instanceof FlotillaError && error.code === 'CROSS_SHARD') return undefined
+    if (isSpread(error)) return undefined
     throw error
   }
+}
+
+function isSpread(error: unknown): boolean {
+  return error instanceof FlotillaError && error.code === 'CROSS_SHARD'
+}
+
+function misfitOf(shard: Shard, request: CommitRequest): FlotillaError | undefined {
+  return fits(shard, request) ? undefined : severalShards()
 }
 
 function homeOf({ checks, ranges, operations }: CommitRequest): Key | undefined {

@@ -138,20 +138,29 @@ export class DataRouter implements Router {
     keys: readonly Key[],
     options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
   ): Promise<GetAnswer['found'][]> {
+    return this.#getMany(keys, options, options.consistency, options.withLifetimes)
+  }
+
+  #getMany(
+    keys: readonly Key[],
+    options: CallOptions,
+    consistency: Consistency,
+    withLifetimes?: boolean,
+  ): Promise<GetAnswer['found'][]> {
     let bytes = 0
     return scatter<Key, GetAnswer['found']>(this.#context, {
       items: keys,
       keyOf: (key) => key,
       isRead: true,
-      anyReplica: options.consistency === 'stale',
+      anyReplica: consistency === 'stale',
       options,
       request: (shard, part) => ({
         kind: 'get',
         shard: shard.id,
         rangeEpoch: shard.epoch.range,
-        consistency: options.consistency,
+        consistency,
         keys: part,
-        withLifetimes: options.withLifetimes,
+        withLifetimes,
       }),
       results: (reply) => {
         if (reply.kind !== 'get') assert(false, `a get was answered with ${reply.kind}`)
@@ -165,12 +174,19 @@ export class DataRouter implements Router {
     })
   }
 
-  async batch(
+  batch(
     operations: readonly KvOperation[],
     options: WriteCallOptions & { readonly atomic: boolean },
   ): Promise<BatchItemAnswer[]> {
-    if (operations.length === 0) return []
-    if (operations.every((operation) => operation.kind === 'get')) return await this.#batchOfGets(operations, options)
+    if (operations.length === 0) return Promise.resolve([])
+    const isRead = operations.every((operation) => operation.kind === 'get')
+    return isRead ? this.#batchOfGets(operations, options) : this.#batchWithWrites(operations, options)
+  }
+
+  async #batchWithWrites(
+    operations: readonly KvOperation[],
+    options: WriteCallOptions & { readonly atomic: boolean },
+  ): Promise<BatchItemAnswer[]> {
     const { atomic, idempotencyKey } = options
     const repetition =
       idempotencyKey === undefined
@@ -193,16 +209,16 @@ export class DataRouter implements Router {
     return answers
   }
 
-  async commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitAnswer> {
+  commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitAnswer> {
     const excess = transactionExcess(request)
-    if (excess !== undefined) throw transactionTooLarge(excess)
+    if (excess !== undefined) return Promise.reject(transactionTooLarge(excess))
     const { idempotencyKey } = options
     // What nothing is written by leaves nothing to remember.
     const isRepeatable = idempotencyKey !== undefined && request.operations.length > 0
     const repetition = isRepeatable
       ? this.#repetition(idempotencyKey, { kind: 'transaction', rangeEpoch: 0, ...request })
       : undefined
-    return await commit(this.#context, this.admin, { request, options, repetition })
+    return commit(this.#context, this.admin, { request, options, repetition })
   }
 
   txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnAnswer> {
@@ -382,10 +398,8 @@ export class DataRouter implements Router {
   }
 
   async #batchOfGets(operations: readonly KvOperation[], options: CallOptions): Promise<BatchItemAnswer[]> {
-    const found = await this.getMany(
-      operations.map((operation) => operation.key),
-      extended(options, { consistency: 'linearizable' }),
-    )
+    const keys = operations.map((operation) => operation.key)
+    const found = await this.#getMany(keys, options, 'linearizable')
     return found.map((value) => ({
       ok: true,
       result:

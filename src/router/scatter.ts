@@ -33,13 +33,13 @@ export interface Part {
   readonly repetition: Repetition | undefined
 }
 
-export async function scatter<Item, Result>(context: RoutingContext, work: Scatter<Item, Result>): Promise<Result[]> {
+export function scatter<Item, Result>(context: RoutingContext, work: Scatter<Item, Result>): Promise<Result[]> {
   const results = new Array<Result>(work.items.length)
   const deadlineMs = deadlineOf(context, work.options)
-  if (context.view.isEmpty) await context.refresher.whenKnown(work.options.timeoutMs)
-  const positions = work.items.map((_, position) => position)
-  await sendCut({ context, work, deadlineMs, results }, { positions, repetition: work.repetition })
-  return results
+  const job = { context, work, deadlineMs, results }
+  const whole = { positions: work.items.map((_, position) => position), repetition: work.repetition }
+  if (!context.view.isEmpty) return sendParts(job, cut(job, whole), work.options)
+  return context.refresher.whenKnown(work.options.timeoutMs).then(() => sendParts(job, cut(job, whole)))
 }
 
 /** One call of `scatter`. */
@@ -52,7 +52,8 @@ interface Job<Item, Result> {
 }
 
 /** Cuts the items by the map as it is now. */
-function sendCut<Item, Result>(job: Job<Item, Result>, { positions, repetition }: Part): Promise<void> {
+function cut<Item, Result>(job: Job<Item, Result>, { positions, repetition }: Part): readonly Part[] {
+  if (isInOneShard(job, positions)) return [{ positions, repetition: repetition?.part() }]
   const { context, work } = job
   const byShard = new Map<number, number[]>()
   for (const position of positions) {
@@ -62,18 +63,31 @@ function sendCut<Item, Result>(job: Job<Item, Result>, { positions, repetition }
   }
   let parts: Part[] = []
   for (const own of byShard.values()) parts = appended(parts, { positions: own, repetition: repetition?.part() })
-  return sendParts(job, parts)
+  return parts
 }
 
-/** Resolves when all of them have their results. Only typed errors stand for a failed part; bugs go up. */
-function sendParts<Item, Result>(job: Job<Item, Result>, parts: readonly Part[]): Promise<void> {
-  const options = until(job.context, job.work.options, job.deadlineMs)
+function isInOneShard<Item, Result>({ context, work }: Job<Item, Result>, positions: readonly number[]): boolean {
+  let shard: Shard | undefined
+  for (const position of positions) {
+    const key = work.keyOf(present(work.items[position], 'item'))
+    if (shard === undefined) shard = present(context.view.locate(key), 'the shard of a key')
+    else if (!contains(shard, key)) return false
+  }
+  return shard !== undefined
+}
+
+/** Resolves with the job's results when these parts have theirs. Only typed errors stand for a failed part; bugs go up. */
+function sendParts<Item, Result>(
+  job: Job<Item, Result>,
+  parts: readonly Part[],
+  options = until(job.context, job.work.options, job.deadlineMs),
+): Promise<Result[]> {
   return new Promise((resolve, reject) => {
     let open = parts.length
     const ended = (): void => {
-      if (--open === 0) resolve()
+      if (--open === 0) resolve(job.results)
     }
-    if (open === 0) resolve()
+    if (open === 0) resolve(job.results)
     for (const part of parts) {
       const answered = (reply: Reply | FlotillaError): void => {
         try {
@@ -94,11 +108,11 @@ function take<Item, Result>(
   job: Job<Item, Result>,
   part: Part,
   reply: Reply | FlotillaError,
-): Promise<void> | undefined {
+): Promise<unknown> | undefined {
   const { work, results } = job
   const { positions } = part
   if (reply instanceof FlotillaError) {
-    if (reply.code === 'STALE_EPOCH') return sendCut(job, part)
+    if (reply.code === 'STALE_EPOCH') return sendParts(job, cut(job, part))
     if (reply.code === 'BATCH_TOO_LARGE' && work.isRead && positions.length > 1) return sendHalves(job, part)
   }
   const answer = reply instanceof FlotillaError ? reply : resultsOf(work, reply, part)

@@ -11,6 +11,7 @@ import { deadlineOf, until } from './route.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type {
   CallOptions,
+  CommitAnswer,
   CommitRequest,
   Router,
   TxnAnswer,
@@ -37,7 +38,7 @@ export async function runTxn(
   let direct = directCommit(request)
   if (options.idempotencyKey !== undefined && (direct === undefined || hasElse)) throw unrepeatable()
   for (let attempt = 1; ; attempt++) {
-    const left = until(context, options, deadlineMs)
+    const left = attempt === 1 ? options : until(context, options, deadlineMs)
     try {
       if (direct !== undefined) {
         const answer = await commitDirectly(router, direct, left)
@@ -70,13 +71,17 @@ function directCommit({ conditions, whenTrue }: TxnRequest): CommitRequest | und
 }
 
 /** Rejects with a conflict when somebody was in the way, so that nobody knows whether the conditions hold. */
-async function commitDirectly(router: Reader, request: CommitRequest, options: WriteCallOptions): Promise<TxnAnswer> {
-  try {
-    return { succeeded: true, results: (await router.commit(request, options)).results }
-  } catch (error) {
-    if (isConflict(error) && error.index !== undefined) return { succeeded: false, results: [] }
-    throw error
-  }
+function commitDirectly(router: Reader, request: CommitRequest, options: WriteCallOptions): Promise<TxnAnswer> {
+  return router.commit(request, options).then(asSucceeded, asFailed)
+}
+
+function asSucceeded({ results }: CommitAnswer): TxnAnswer {
+  return { succeeded: true, results }
+}
+
+function asFailed(error: unknown): TxnAnswer {
+  if (isConflict(error) && error.index !== undefined) return { succeeded: false, results: [] }
+  throw error
 }
 
 /** One attempt: what it has read, and what its commit relies on. */

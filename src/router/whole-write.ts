@@ -70,7 +70,7 @@ export async function sendWholeWrite(
 
 /** What it did, in the order of its operations. Rejects where it did nothing, because a condition did not hold or what had been read is not so any more. */
 export function wholeResults(
-  { result, shard }: WholeAnswer,
+  { result, shard }: Pick<WholeAnswer, 'result' | 'shard'>,
   repetition: Repetition | undefined,
 ): readonly KvOperationResult[] {
   const isRefusal = result.kind === 'aborted' || result.kind === 'conflict'

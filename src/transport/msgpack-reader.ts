@@ -12,6 +12,8 @@ export class MsgpackReader {
   /** Set by the first value that is not what was asked for; everything read after it is void. */
   failed = false
   #bytes = EMPTY_BYTES
+  /** Of `#bytes`, whose getter is a call into the runtime. */
+  #memory = EMPTY_BYTES.buffer
   #position = 0
   /** Nearly every frame begins with the texts of one before it, and those need not be made anew. */
   readonly #known: string[] = []
@@ -19,6 +21,7 @@ export class MsgpackReader {
 
   open(bytes: Uint8Array, from = 0): void {
     this.failed = false
+    if (bytes !== this.#bytes) this.#memory = bytes.buffer
     this.#bytes = bytes
     this.#position = from
   }
@@ -134,6 +137,6 @@ export class MsgpackReader {
     const start = this.#bytes.byteOffset + this.#position
     this.#position += length
     // A plain Uint8Array also where the wire hands us Buffers, so that every adapter delivers the same kind of bytes.
-    return new Uint8Array(this.#bytes.buffer, start, length)
+    return new Uint8Array(this.#memory, start, length)
   }
 }

@@ -164,6 +164,8 @@ test('a malformed operation refuses the whole batch', async (t) => {
     { op: 'get', key: 'a', ifRevision: 1 }, { op: 'delete', key: 'a', value: '' }, { op: 'put', key: 'a', value: '', ifrevision: 1 },
   ] // biome-ignore format: one list
   for (const op of malformed) checkProblem(await post(h, { ops: [good, op] }), 400, 'INVALID_ARGUMENT')
+  for (const op of [null, { op: 'get' }, { op: 'get', kye: 'a' }])
+    assert.match(JSON.stringify(checkProblem(await post(h, { ops: [good, op] }), 400, 'INVALID_ARGUMENT')), /"ops\[1\]/)
   const documents: unknown[] = [
     '',
     '{',

@@ -150,6 +150,25 @@ test('a body that follows its head in time stays on the fast path', async (t) =>
   assert.deepEqual([(await client.ask(request('GET /kv/a'))).body, atNode()], ['value', 0])
 })
 
+test('a body that comes with its head is bounded like any other, and counts until it is answered', async (t) => {
+  const atNode = countAtNode(t)
+  const h = await startHarness(t, { limits: { bodyBytesInflightMax: 1000, valueBytesMax: 800 } })
+  const [first, second] = [new Client(t, await h.connect()), new Client(t, await h.connect())]
+  const put = async (client: Client, bytes: number): Promise<string | undefined> =>
+    (await client.ask(request('PUT /kv/a', 'v'.repeat(bytes)))).head[0]?.split(' ')[1]
+  assert.equal(await put(first, 801), '413')
+  let release = (): void => {}
+  const held = new Promise<void>((resolve) => {
+    release = resolve
+  })
+  h.router.before = () => held
+  const waiting = put(first, 800)
+  await poll('the first put is in progress', WAIT_MS, () => h.gateway.inflight === 1)
+  assert.equal(await put(second, 201), '429')
+  release()
+  assert.deepEqual([await waiting, await put(second, 800), atNode()], ['204', '204', 0])
+})
+
 test('half a body and then the end of the connection writes nothing', async (t) => {
   const [h, { socket }] = await open(t)
   socket.end(request('PUT /kv/a', 'value').slice(0, -2))

@@ -47,8 +47,12 @@ export class FastRequest implements Carrier {
     return this.socket.destroyed
   }
 
+  get body(): Buffer {
+    return this.#bytes.subarray(this.#head.bytes)
+  }
+
   readBody(_declaredBytes: number | undefined, sink: BodySink): void {
-    if (sink.takeBytes(this.#head.section.bodyBytes)) sink.endBody(this.#bytes.subarray(this.#head.bytes))
+    if (sink.takeBytes(this.#head.section.bodyBytes)) sink.endBody(this.body)
   }
 
   send(status: number, headers: string[], body: ResponseBody | undefined, isLast: boolean): void {

@@ -20,16 +20,18 @@ import { invalidArgument } from '../failures.ts'
 import { idempotencyKeyOf } from '../idempotency.ts'
 import { jsonLifetime } from '../json-bytes.ts'
 import { BATCH_BODY_BYTES_MAX } from '../limits.ts'
-import { authorizeOperations, type OperationResult, operationsField, resultOf } from '../operations.ts'
+import { authorizeOperations, isWrite, type OperationResult, operationsField, resultOf } from '../operations.ts'
 import { problemOf } from '../problem.ts'
+import { listJson, resultJson } from '../results-json.ts'
 import type { KvOperation, KvOperationResult } from '../router-types.ts'
 
 export async function runBatch(exchange: Exchange): Promise<void> {
   const idempotencyKey = idempotencyKeyOf(exchange)
   refuseConditions(exchange, 'a batch')
-  const requestType = documentTypeOf(exchange.requestHeader('content-type'))
-  const answerType = answerTypeOf(exchange.requestHeader('accept'), requestType)
-  const body = await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE')
+  const requestType = documentTypeOf(exchange.requestHeaders['content-type'])
+  const answerType = answerTypeOf(exchange.requestHeaders.accept, requestType)
+  const body =
+    exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
   const batch = parseBatch(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
   if (batch.operations.length === 0) {
     sendResults(exchange, answerType, [])
@@ -48,7 +50,7 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     )
     return
   }
-  exchange.mayHaveWritten = batch.operations.some((operation) => operation.kind !== 'get')
+  exchange.mayHaveWritten = batch.operations.some(isWrite)
   const answers = await exchange.services.router.batch(batch.operations, {
     atomic: batch.atomic,
     idempotencyKey,
@@ -57,6 +59,10 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     witness: exchange,
     signal: exchange.signal,
   })
+  if (answerType === 'json') {
+    exchange.sendJsonText(200, `{"results":[${listJson(answers, answerJson, exchange.requestId)}]}`)
+    return
+  }
   sendResults(
     exchange,
     answerType,
@@ -87,21 +93,25 @@ function foundResult(record: GetAnswer['found']): KvOperationResult {
 interface Batch {
   readonly operations: readonly KvOperation[]
   readonly atomic: boolean
-  readonly snapshot?: string
+  readonly snapshot: string | undefined
   /** Each key that goes by itself is answered with the seconds that it has left. */
   readonly lifetimes: boolean
 }
 
 export function parseBatch(document: unknown, valueBytesMax: number): Batch {
   const fields = new Fields(document, 'the batch', ['ops', 'atomic', 'snapshot', 'lifetimes'])
-  const atomic = fields.boolean('atomic')
-  const snapshot = fields.get('snapshot') === undefined ? {} : { snapshot: fields.text('snapshot') }
+  const atomic = fields.asBoolean('atomic', fields.all.atomic)
+  const snapshot = fields.all.snapshot === undefined ? undefined : fields.text('snapshot')
   const operations = operationsField(fields, 'ops', valueBytesMax)
-  return { operations, atomic, ...snapshot, lifetimes: fields.boolean('lifetimes') }
+  return { operations, atomic, snapshot, lifetimes: fields.asBoolean('lifetimes', fields.all.lifetimes) }
 }
 
 function answerOf(answer: BatchItemAnswer, type: DocumentType, requestId: string): OperationResult {
   return answer.ok ? resultOf(answer.result, type, requestId) : { ok: false, error: problemOf(answer.error, requestId) }
+}
+
+function answerJson(answer: BatchItemAnswer, requestId: string): string {
+  return answer.ok ? resultJson(answer.result, requestId) : JSON.stringify(answerOf(answer, 'json', requestId))
 }
 
 function sendResults(exchange: Exchange, type: DocumentType, results: readonly OperationResult[]): void {

@@ -42,7 +42,7 @@ export function patchConfig(port: SettingsPort | undefined): Handler {
     const settings = present(port)
     const isDryRun = exchange.query.boolean('dry_run')
     const bytes = await exchange.readBody(ADMIN_BODY_BYTES_MAX, 'INVALID_ARGUMENT')
-    const patch = decodeDocument(bytes, documentTypeOf(exchange.requestHeader('content-type')))
+    const patch = decodeDocument(bytes, documentTypeOf(exchange.requestHeaders['content-type']))
     for (let attempt = 1; ; attempt++) {
       const before = kept(await ask(exchange, { what: 'show-settings' }))
       const plan = settings.plan(before.settings, patch)

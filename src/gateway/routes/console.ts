@@ -57,12 +57,12 @@ function send(exchange: Exchange, file: ConsoleFile | undefined): void {
   exchange.header('Referrer-Policy', 'no-referrer')
   exchange.header('Content-Security-Policy', POLICY)
   // After an upgrade the page must not mix files of two versions.
-  if (exchange.requestHeader('if-none-match') === file.etag) {
+  if (exchange.requestHeaders['if-none-match'] === file.etag) {
     exchange.header('Cache-Control', 'no-cache')
     exchange.sendEmpty(304)
     return
   }
-  const takesGzip = /\bgzip\b/.test(exchange.requestHeader('accept-encoding') ?? '')
+  const takesGzip = /\bgzip\b/.test(exchange.requestHeaders['accept-encoding'] ?? '')
   if (takesGzip) exchange.header('Content-Encoding', 'gzip')
   exchange.sendBytes(200, file.contentType, takesGzip ? file.gzipped : file.bytes, 'no-cache')
 }

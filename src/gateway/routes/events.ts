@@ -72,7 +72,7 @@ function csvValue(event: EventView, column: (typeof COLUMNS)[number]): CsvValue 
 
 async function stream(exchange: Exchange, asked: Asked): Promise<void> {
   const { port, filter, only } = asked
-  const lastId = exchange.requestHeader('last-event-id')
+  const lastId = exchange.requestHeaders['last-event-id']
   await streamMessages(exchange, (push) => {
     const followed = new FollowedEvents(exchange, port, filter, only, {
       event: (event) => push(message(event)),
@@ -157,7 +157,7 @@ export function historyLimit(exchange: Exchange): number {
 /** What the query says; an Accept header that asks for a stream of events counts too, because browsers send it. */
 export function historyFormat(exchange: Exchange): HistoryFormat {
   const text = exchange.query.text('format')
-  if (text === undefined) return exchange.requestHeader('accept') === 'text/event-stream' ? 'sse' : 'json'
+  if (text === undefined) return exchange.requestHeaders.accept === 'text/event-stream' ? 'sse' : 'json'
   const format = HISTORY_FORMATS.find((known) => known === text)
   if (format === undefined) throw invalidArgument(`format is one of ${HISTORY_FORMATS.join(', ')}`)
   return format

@@ -29,9 +29,10 @@ export async function putKey(exchange: Exchange): Promise<void> {
   const idempotencyKey = idempotencyKeyOf(exchange)
   const ttlSeconds = exchange.query.ttl()
   // A part taken for the whole would destroy the rest (RFC 9110 section 14.5).
-  if (exchange.requestHeader('content-range') !== undefined)
+  if (exchange.requestHeaders['content-range'] !== undefined)
     throw invalidArgument('a value is stored as a whole', 'Send all of it, without Content-Range.')
-  const value = await exchange.readBody(exchange.services.limits.valueBytesMax, 'VALUE_TOO_LARGE')
+  const { valueBytesMax } = exchange.services.limits
+  const value = exchange.takeBody(valueBytesMax) ?? (await exchange.readBody(valueBytesMax, 'VALUE_TOO_LARGE'))
   const answer = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
   const revision = putRevision(exchange, answer)
   if (revision === undefined) return
@@ -47,7 +48,7 @@ export async function postKey(exchange: Exchange): Promise<void> {
   const ttlSeconds = exchange.query.ttl()
   const { valueBytesMax } = exchange.services.limits
   const body = await exchange.readBody(valueBytesMax * JSON_BYTES_PER_BYTE + POST_OVERHEAD_BYTES, 'VALUE_TOO_LARGE')
-  const type = documentTypeOf(exchange.requestHeader('content-type'))
+  const type = documentTypeOf(exchange.requestHeaders['content-type'])
   const value = valueBytes(new Fields(decodeDocument(body, type), 'the body', ['value', 'encoding']))
   if (value.length > valueBytesMax) throw valueTooLarge(valueBytesMax)
   const answer = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
@@ -78,7 +79,7 @@ export async function getKey(exchange: Exchange): Promise<void> {
   exchange.revision(found.revision)
   lifetimeHeader(exchange, found.expiresInSeconds)
   if (!answersCondition(exchange, answer, found.revision)) return
-  const accept = exchange.requestHeader('accept')
+  const accept = exchange.requestHeaders.accept
   if (preferredType(accept, [RAW_TYPE, JSON_TYPE]) === JSON_TYPE) {
     exchange.sendJson(200, jsonItem({ key, ...found }, false))
   } else {
@@ -89,12 +90,12 @@ export async function getKey(exchange: Exchange): Promise<void> {
 
 /** Whether the whole answer is wanted; otherwise the client has been told that it has the value, or that it is another one (RFC 9110 section 13). */
 function answersCondition(exchange: Exchange, { served }: GetAnswer, revision: number): boolean {
-  const ifMatch = exchange.requestHeader('if-match')
+  const ifMatch = exchange.requestHeaders['if-match']
   if (ifMatch !== undefined && !names(ifMatch, revision, 'strong')) {
     exchange.sendError(conditionFailed(revision, served))
     return false
   }
-  const ifNoneMatch = exchange.requestHeader('if-none-match')
+  const ifNoneMatch = exchange.requestHeaders['if-none-match']
   if (ifNoneMatch === undefined || !names(ifNoneMatch, revision, 'weak')) return true
   exchange.sendEmpty(304)
   return false
@@ -157,7 +158,7 @@ function decodeKey(encoding: 'percent' | 'base64url', encoded: string): Key {
 
 function writeConditionOf(exchange: Exchange): KvCondition {
   refuseDates(exchange)
-  return parseConditions(exchange.requestHeader('if-match'), exchange.requestHeader('if-none-match'))
+  return parseConditions(exchange.requestHeaders['if-match'], exchange.requestHeaders['if-none-match'])
 }
 
 function lifetimeHeader(exchange: Exchange, seconds: number | undefined): void {

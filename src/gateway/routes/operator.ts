@@ -148,7 +148,7 @@ export async function cancelOperator(exchange: Exchange): Promise<void> {
 /** The fields of a body; those of an empty one where that is allowed. */
 export async function bodyFields(exchange: Exchange, known: readonly string[], mayBeEmpty: boolean): Promise<Fields> {
   const bytes = await exchange.readBody(ADMIN_BODY_BYTES_MAX, 'INVALID_ARGUMENT')
-  const type = documentTypeOf(exchange.requestHeader('content-type'))
+  const type = documentTypeOf(exchange.requestHeaders['content-type'])
   const document = mayBeEmpty && bytes.length === 0 ? {} : decodeDocument(bytes, type)
   return new Fields(document, 'the body', known)
 }

@@ -43,7 +43,7 @@ export async function listKeys(exchange: Exchange): Promise<void> {
   const listing = listingOf(exchange.query)
   if (!isEmptyRange(listing.range)) exchange.grant?.requireRange(listing.range.start, listing.range.end)
   const remaining = resume(listing, exchange.query)
-  if (preferredType(exchange.requestHeader('accept'), [JSON_TYPE, LINES_TYPE]) === LINES_TYPE) {
+  if (preferredType(exchange.requestHeaders.accept, [JSON_TYPE, LINES_TYPE]) === LINES_TYPE) {
     await streamLines(exchange, listing, remaining)
   } else await sendPage(exchange, listing, remaining)
 }

@@ -8,8 +8,9 @@ import type { Exchange } from '../exchange.ts'
 import { refusal } from '../failures.ts'
 import { idempotencyKeyOf } from '../idempotency.ts'
 import { BATCH_BODY_BYTES_MAX } from '../limits.ts'
-import { authorizeOperations, operationsField, resultOf } from '../operations.ts'
+import { authorizeOperations, isWrite, operationsField, resultOf } from '../operations.ts'
 import { parseRevisions } from '../request-headers.ts'
+import { listJson, resultJson } from '../results-json.ts'
 import { boundField, keyField, valueBytes } from '../values.ts'
 import { isEmptyRange, rangeBetween } from './range.ts'
 
@@ -21,20 +22,20 @@ const FIELDS_OF = {
   value: [...KEY_FIELDS, 'value', 'encoding'],
   holds: ['prefix', 'start', 'end', 'keyEncoding', 'holds'],
 } as const
-const TARGETS = ['revision', 'exists', 'value', 'holds'] as const
 const ALL_FIELDS = [...new Set(Object.values(FIELDS_OF).flat())]
 const CONDITIONS_MAX = LIMITS.transactionChecksMax + LIMITS.transactionRangesMax
 
 export async function runTransaction(exchange: Exchange): Promise<void> {
   const idempotencyKey = idempotencyKeyOf(exchange)
-  const revisions = parseRevisions(exchange.requestHeader('flotilla-revisions'))
+  const revisions = parseRevisions(exchange.requestHeaders['flotilla-revisions'])
   refuseConditions(exchange, 'a transaction')
-  const requestType = documentTypeOf(exchange.requestHeader('content-type'))
-  const answerType = answerTypeOf(exchange.requestHeader('accept'), requestType)
-  const body = await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE')
+  const requestType = documentTypeOf(exchange.requestHeaders['content-type'])
+  const answerType = answerTypeOf(exchange.requestHeaders.accept, requestType)
+  const body =
+    exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
   const request = parseTransaction(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
   if (exchange.grant !== undefined) authorize(exchange.grant, request)
-  exchange.mayHaveWritten = [...request.whenTrue, ...request.whenFalse].some(({ kind }) => kind !== 'get')
+  exchange.mayHaveWritten = request.whenTrue.some(isWrite) || request.whenFalse.some(isWrite)
   const answer = await exchange.services.router.txn(request, {
     idempotencyKey,
     revisions,
@@ -42,10 +43,16 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     trace: exchange.span?.context,
     signal: exchange.signal,
   })
+  const { succeeded } = answer
+  if (answerType === 'json') {
+    exchange.sendJsonText(
+      200,
+      `{"succeeded":${succeeded},"results":[${listJson(answer.results, resultJson, exchange.requestId)}]}`,
+    )
+    return
+  }
   const results = answer.results.map((result) => resultOf(result, answerType, exchange.requestId))
-  const document = { succeeded: answer.succeeded, results }
-  if (answerType === 'json') exchange.sendJson(200, document)
-  else exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack(document))
+  exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack({ succeeded, results }))
 }
 
 /** Both branches, whichever will be taken, and what is compared: an answer tells of it. */
@@ -60,39 +67,47 @@ function authorize(grant: Grant, { conditions, whenTrue, whenFalse }: TxnRequest
 
 export function parseTransaction(document: unknown, valueBytesMax: number): TxnRequest {
   const fields = new Fields(document, 'the transaction', ['if', 'then', 'else'])
-  const conditions = fields.get('if') ?? []
+  const conditions = fields.all.if ?? []
   if (!Array.isArray(conditions)) throw fields.refuse('if', 'a list of conditions')
   if (conditions.length > CONDITIONS_MAX)
     throw refusal('BATCH_TOO_LARGE', `if has ${conditions.length} conditions; at most ${CONDITIONS_MAX} are allowed`)
   return {
-    conditions: conditions.map((condition: unknown, index) => parseCondition(condition, `if[${index}]`)),
+    conditions: conditions.map((condition: unknown, index) =>
+      parseCondition(new Fields(condition, 'if', undefined, index)),
+    ),
     whenTrue: operationsField(fields, 'then', valueBytesMax),
-    whenFalse: fields.get('else') === undefined ? [] : operationsField(fields, 'else', valueBytesMax),
+    whenFalse: fields.all.else === undefined ? [] : operationsField(fields, 'else', valueBytesMax),
   }
 }
 
-function parseCondition(condition: unknown, where: string): TxnCondition {
-  const fields = new Fields(condition, where)
-  const target = TARGETS.find((name) => fields.get(name) !== undefined)
+function parseCondition(fields: Fields): TxnCondition {
+  const target = targetOf(fields.all)
   if (target === undefined) {
     fields.allowOnly(ALL_FIELDS)
     throw fields.refuse('what is compared', 'revision, exists, value, or what a range holds')
   }
   fields.allowOnly(FIELDS_OF[target], `a condition on ${target}`)
-  if (target === 'holds') return parseRange(fields, where)
+  if (target === 'holds') return parseRange(fields)
   const key = keyField(fields)
   if (target === 'revision') return { kind: 'revision', key, revision: revisionField(fields) }
   if (target === 'value') return { kind: 'value', key, value: valueBytes(fields) }
   return fields.boolean('exists') ? { kind: 'exists', key } : { kind: 'revision', key, revision: 0 }
 }
 
-function parseRange(fields: Fields, where: string): TxnCondition {
+function targetOf(condition: Fields['all']): keyof typeof FIELDS_OF | undefined {
+  if (condition.revision !== undefined) return 'revision'
+  if (condition.exists !== undefined) return 'exists'
+  if (condition.value !== undefined) return 'value'
+  return condition.holds === undefined ? undefined : 'holds'
+}
+
+function parseRange(fields: Fields): TxnCondition {
   const { start, end } = rangeBetween(
     boundField(fields, 'prefix') ?? '',
     boundField(fields, 'start') ?? '',
     boundField(fields, 'end'),
   )
-  const holds = fields.get('holds')
+  const holds = fields.all.holds
   if (!Array.isArray(holds)) throw fields.refuse('holds', 'a list of keys with their revisions')
   if (holds.length > LIMITS.transactionFoundMax)
     throw refusal(
@@ -102,7 +117,7 @@ function parseRange(fields: Fields, where: string): TxnCondition {
   if (isEmptyRange({ start, end })) throw fields.refuse('start', 'below end, and within the prefix')
   let last: string | undefined
   const found = holds.map((item: unknown, index) => {
-    const each = new Fields(item, `${where}.holds[${index}]`, [...KEY_FIELDS, 'revision'])
+    const each = new Fields(item, `${fields.where}.holds`, FIELDS_OF.revision, index)
     const check = { key: keyField(each), revision: revisionField(each) }
     const isInside = check.key >= start && (end === undefined || check.key < end)
     if (!isInside || (last !== undefined && check.key <= last)) throw each.refuse('key', 'in the range, and ascending')
@@ -114,7 +129,7 @@ function parseRange(fields: Fields, where: string): TxnCondition {
 }
 
 function revisionField(fields: Fields): number {
-  const revision = fields.get('revision')
+  const revision = fields.all.revision
   if (typeof revision === 'number' && Number.isSafeInteger(revision) && revision >= 0) return revision
   throw fields.refuse('revision', 'a whole number below 2^53')
 }

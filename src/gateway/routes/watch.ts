@@ -54,7 +54,7 @@ function requestOf(exchange: Exchange): WatchRequest {
   const range: { readonly start: Key; readonly end: Key | undefined } =
     key === undefined ? rangeOf(query) : { start: key, end: keySuccessor(key) }
   if (isEmptyRange(range)) throw invalidArgument('no key lies between start and end')
-  const lastId = exchange.requestHeader('last-event-id')
+  const lastId = exchange.requestHeaders['last-event-id']
   // Some readers send an empty one the first time.
   const from = lastId === undefined || lastId === '' ? query.text('from') : lastId
   return { ...range, from, initial: query.boolean('initial'), previous: query.boolean('previous') }

@@ -108,7 +108,12 @@ export class ClientSocket extends NodeTransport {
     }
     if (this.#start === this.#end) void SETTLED.then(this.#flushLater)
     const page = this.#page
-    let end = this.#end + page.write(`PUB ${subject} ${payload.length}\r\n`, this.#end)
+    let end = writeText(page, this.#end, 'PUB ')
+    end = writeText(page, end, subject)
+    page[end++] = SPACE
+    end = writeText(page, end, String(payload.length))
+    page[end++] = CR
+    page[end++] = LF
     page.set(payload, end)
     end += payload.length
     page[end++] = CR
@@ -183,6 +188,16 @@ export class ClientSocket extends NodeTransport {
     }
     return read
   }
+}
+
+/** Writes UTF-8 and returns where it ends. A few ASCII characters are copied faster here than by a call into the runtime. */
+function writeText(page: Buffer, at: number, text: string): number {
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i)
+    if (code > 0x7f) return at + page.write(text, at)
+    page[at + i] = code
+  }
+  return at + text.length
 }
 
 function isDigit(byte: number | undefined): boolean {
