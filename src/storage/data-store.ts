@@ -187,6 +187,8 @@ export interface DataStore {
   /** Bytes that only memory holds. Above `storage.overlayBytes` the caller should stop applying until a flush has ended. */
   readonly overlayBytes: number
   readonly overFull: boolean
+  /** So much is waiting that a flush should begin now. Always so while `overFull`. */
+  readonly wantsFlush: boolean
   /**
    * Starts a flush of everything written so far unless one runs; resolves when what was written before the call and covered by a state
    * record is durable. A failure is reported to `onFatal` too, once, and is never retried.

@@ -25,6 +25,7 @@ import {
   type SnapshotExport,
   type SnapshotImport,
 } from './data-store.ts'
+import { wantsEarlyFlush } from './early-flush.ts'
 import { engineError } from './engine-error.ts'
 import type { EngineKeeper } from './engine-keeper.ts'
 import type { EngineBatch } from './kv-store.ts'
@@ -277,6 +278,10 @@ export class OverlayDataStore implements DataStore {
 
   get overFull(): boolean {
     return this.#overlay.bytes > this.#parts.overlayBytesMax
+  }
+
+  get wantsFlush(): boolean {
+    return this.overFull || wantsEarlyFlush(this.#overlay, this.#parts.overlayBytesMax)
   }
 
   flush(): Promise<void> {

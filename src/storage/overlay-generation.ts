@@ -22,6 +22,7 @@ export class OverlayGeneration {
   /** Of `#entries`. */
   readonly order: OverlayKeys
   #bytes = 0
+  #replacedBytes = 0
 
   constructor(eagerKeys: boolean) {
     this.order = new OverlayKeys(eagerKeys)
@@ -29,6 +30,11 @@ export class OverlayGeneration {
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  /** What the writes weighed that later ones have replaced. Staged rows do not count: they are gone before any flush. */
+  get replacedBytes(): number {
+    return this.#replacedBytes
   }
 
   /** Keys of which it knows something. */
@@ -66,9 +72,9 @@ export class OverlayGeneration {
     const isStaged = isStagedRow(key)
     const previous = (isStaged ? this.#staged : this.#entries).set(key, value)
     if (previous === undefined && !isStaged) this.order.add(key)
-    const length = value === null ? 0 : value.length
-    if (previous === undefined) this.#bytes += ENTRY_OVERHEAD_BYTES + key.length + length
-    else this.#bytes += length - (previous === null ? 0 : previous.length)
+    const replaced = previous === undefined ? 0 : weighEntry(key, previous)
+    this.#bytes += weighEntry(key, value) - replaced
+    if (!isStaged) this.#replacedBytes += replaced
     return previous
   }
 
@@ -81,7 +87,7 @@ export class OverlayGeneration {
   forget(key: DataKey): void {
     const value = (isStagedRow(key) ? this.#staged : this.#entries).delete(key)
     if (value === undefined) return
-    this.#bytes -= ENTRY_OVERHEAD_BYTES + key.length + (value === null ? 0 : value.length)
+    this.#bytes -= weighEntry(key, value)
   }
 
   forgetRange(range: KeyRange): void {
@@ -100,6 +106,10 @@ export class OverlayGeneration {
     this.states.delete(group)
     this.#bytes -= weigh(state)
   }
+}
+
+function weighEntry(key: DataKey, value: Uint8Array | null): number {
+  return ENTRY_OVERHEAD_BYTES + key.length + (value === null ? 0 : value.length)
 }
 
 function weigh(state: GroupState): number {

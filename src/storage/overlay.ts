@@ -49,6 +49,11 @@ export class Overlay {
     return this.#active.bytes + this.#lazy.bytes + (this.#frozen?.bytes ?? 0)
   }
 
+  /** Written since the last flush began, and replaced by later writes. */
+  get replacedBytes(): number {
+    return this.#active.replacedBytes
+  }
+
   /** Whether a flush has anything to write: a covered write comes with a state record. */
   get dirty(): boolean {
     return this.#active.states.size > 0

@@ -55,7 +55,7 @@ async function flush(
   const store = {
     options: {
       clock: { nowMs: () => 0 },
-      data: { overFull: false, overlayBytes: 1, flush: async () => {}, durableState: () => record },
+      data: { wantsFlush: false, overlayBytes: 1, flush: async () => {}, durableState: () => record },
       events: silentEvents,
       raft: { compactEntries },
     },

@@ -19,8 +19,6 @@ const STEP_MS = 100
 /** While nobody waits for anything. */
 const IDLE_STEP_MS = 500
 const FLUSH_AFTER_MS = 5_000
-/** The overlay is flushed early from this size on, long before appliers have to wait for it. */
-const FLUSH_BYTES = 4 * 1024 * 1024
 const LOAD_ROLL_MS = 1_000
 /** The members of each group are looked at in every so manieth of those. */
 const MEMBER_ROUNDS = 5
@@ -104,9 +102,7 @@ export class Maintenance {
     const { clock, data, log } = this.#store.options
     const nowMs = clock.nowMs()
     this.#sweep(nowMs)
-    // Nothing is applied while the overlay is full, and it may be allowed less than is flushed early.
-    if (data.overFull || data.overlayBytes > FLUSH_BYTES || nowMs - this.#lastFlushMs >= FLUSH_AFTER_MS)
-      this.#startFlush(nowMs)
+    if (data.wantsFlush || nowMs - this.#lastFlushMs >= FLUSH_AFTER_MS) this.#startFlush(nowMs)
     if (nowMs - this.#lastRollMs >= LOAD_ROLL_MS) {
       this.#round++
       let sampled = 0

@@ -255,10 +255,10 @@ for (const engine of engines) {
     test('the overlay is bounded by its caller, and empty after a flush', async (t) => {
       const store = await openStore(engine.place(), 10_000)
       t.after(() => store.close())
-      assert.equal(store.overFull, false)
+      assert.deepEqual([store.overFull, store.wantsFlush], [false, false])
       for (let i = 0; i < 20; i++) store.put(7, `k${i}`, Buffer.alloc(1000))
       store.setState(7, bytes('one'))
-      assert.ok(store.overFull)
+      assert.deepEqual([store.overFull, store.wantsFlush], [true, true])
       assert.ok(store.overlayBytes >= 20_000)
       await store.flush()
       assert.equal(store.overlayBytes, 0)
