@@ -9,10 +9,22 @@ import { encodeRaftMessage } from '../../src/protocol/index.ts'
 import type { MemoryDisk } from '../../src/storage/index.ts'
 import { engineKey } from '../../src/storage/layout.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
+import { ask } from '../placement/people.ts'
 import { TestCluster } from './cluster.ts'
 
 const LONG_WAIT_MS = 60_000
 const REPAIRING = { placement: { schedulers: ['repair'] } } as const
+
+/** For changes of membership behind the driver's back: `repair` removes a learner that no operator has added. */
+async function withoutRepair(cluster: TestCluster, work: () => Promise<unknown>): Promise<void> {
+  const pause = (seconds: number | undefined): Promise<unknown> =>
+    poll('the driver answers', LONG_WAIT_MS, () =>
+      ask(cluster, { what: 'pause-scheduler', scheduler: 'repair', seconds }),
+    )
+  await pause(3_600)
+  await work()
+  await pause(undefined)
+}
 
 /** One bit of what is stored under the key changes. */
 function flip(disk: MemoryDisk, key: string): void {
@@ -85,11 +97,13 @@ describe('damage in the data of one store', { concurrency: true }, () => {
       const before = cluster.replica(victim, shard)?.id ?? 0
       flip(cluster.disk(victim), 'key-49')
       const added = await cluster.nextId()
-      await cluster.member(shard, { kind: 'add-learner', store: 's4', replica: added })
-      await poll('the damage is seen, and another one leads', LONG_WAIT_MS, async () => {
-        return (await cluster.leaderStore(shard)) !== victim
+      await withoutRepair(cluster, async () => {
+        await cluster.member(shard, { kind: 'add-learner', store: 's4', replica: added })
+        await poll('the damage is seen, and another one leads', LONG_WAIT_MS, async () => {
+          return (await cluster.leaderStore(shard)) !== victim
+        })
+        await poll('the learner has everything', LONG_WAIT_MS, () => cluster.replica('s4', shard)?.isInitialised)
       })
-      await poll('the learner has everything', LONG_WAIT_MS, () => cluster.replica('s4', shard)?.isInitialised)
       await poll('sound voters and nobody else', LONG_WAIT_MS, async () => {
         const { replicas } = (await cluster.leader(shard)).shard
         return replicas.every(({ id }) => id !== before) && replicas.filter(({ role }) => role === 'voter').length === 3
@@ -257,7 +271,7 @@ describe('damage in the data of one store', { concurrency: true }, () => {
     await TestCluster.with({ stores: 4, founders: 3, ...REPAIRING }, async (cluster) => {
       const shard = cluster.store('s1').map.map.shards[0]?.id ?? 0
       const old = cluster.replica('s3', shard)?.id ?? 0
-      await cluster.move(shard, 's3', 's4')
+      await withoutRepair(cluster, () => cluster.move(shard, 's3', 's4'))
       await poll('nothing is left of it', LONG_WAIT_MS, () => !cluster.store('s3').replicas.has(shard))
       await flushed(cluster, 's3')
       cluster.crash('s3')
