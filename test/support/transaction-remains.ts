@@ -1,0 +1,36 @@
+/** What transactions over several shards have left in the LevelDB files of a store that was shut down. */
+import assert from 'node:assert/strict'
+import path from 'node:path'
+import { ClassicLevel } from 'classic-level'
+import { isStagedRow } from '../../src/base/index.ts'
+import { readState } from '../../src/machine/kv/machine-state.ts'
+import { unseal } from '../../src/storage/envelope.ts'
+import { dataKeyOf, SIDE_RANGE, stateKey } from '../../src/storage/layout.ts'
+import { decodeStateRecord } from '../../src/store/index.ts'
+
+export interface Remains {
+  /** Parts of transactions that hold locks. */
+  readonly holders: number
+  readonly stagedRows: number
+}
+
+/** `shards`: data shards of which the store has a replica. */
+export async function remainsIn(directory: string, shards: readonly number[]): Promise<Remains> {
+  const db = new ClassicLevel<string, Uint8Array>(path.join(directory, 'level'), {
+    valueEncoding: 'view',
+    createIfMissing: false,
+  })
+  try {
+    const sideRows = await db.keys({ gte: SIDE_RANGE.start, lt: SIDE_RANGE.end }).all()
+    let holders = 0
+    for (const key of shards.map(stateKey)) {
+      const sealed = (await db.get(key)) ?? assert.fail('a shard has no state')
+      const record = decodeStateRecord(unseal(key, sealed, false) ?? assert.fail('a state is damaged'))
+      assert(typeof record !== 'string', String(record))
+      holders += (readState(record.machine) ?? assert.fail('a state cannot be read')).holds.length
+    }
+    return { holders, stagedRows: sideRows.map(dataKeyOf).filter(isStagedRow).length }
+  } finally {
+    await db.close()
+  }
+}
