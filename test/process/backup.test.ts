@@ -2,12 +2,25 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { getPriority, tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import { backupsIn } from '../../tools/backup/folders.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
+import { ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
 import { FLOTILLA } from '../support/places.ts'
 import { ProcessCluster } from '../support/process-cluster.ts'
 import { type Ran, run } from '../tools/run.ts'
@@ -15,6 +28,7 @@ import { type Ran, run } from '../tools/run.ts'
 /** Enough for several files of a backup that is read at the slowest. */
 const KEYS = 3_000
 const COUNTERS = ['0first', 'Zsecond', 'kthird', 'zfourth']
+const WAIT_MS = 60_000
 
 let old: ProcessCluster
 let fresh: ProcessCluster
@@ -207,4 +221,145 @@ test('old backups go when newer ones are complete', async () => {
   const backups = at('several')
   for (let i = 0; i < 3; i++) await succeeded(old, 'backup', backups, '--keep', '2', '--rate', '1GiB')
   assert.equal(readdirSync(backups).length, 2)
+})
+
+interface Saved {
+  readonly backup: string
+  readonly takenAt: string
+  readonly keys: number
+  readonly bytes: number
+  readonly changes?: number
+}
+
+async function incremental(cluster: ProcessCluster, backups: string): Promise<Saved & { readonly warnings: string }> {
+  const { stdout, stderr } = await succeeded(
+    cluster,
+    'backup',
+    backups,
+    '--incremental',
+    '--keep',
+    '1',
+    '--rate',
+    '1GiB',
+  )
+  return { ...(JSON.parse(stdout) as Saved), warnings: stderr }
+}
+
+function formatOf({ backup }: Saved): number {
+  return (JSON.parse(readFileSync(path.join(backup, 'manifest.json'), 'utf8')) as { format: number }).format
+}
+
+async function clear(cluster: ProcessCluster): Promise<void> {
+  const keys = Object.keys(await contentsOf(cluster))
+  while (keys.length > 0) {
+    const body = JSON.stringify({ ops: keys.splice(0, 500).map((key) => ({ op: 'delete', key })) })
+    assert.equal((await cluster.http('s1', { method: 'POST', path: '/batch', body })).status, 200)
+  }
+}
+
+test('an incremental backup, killed and begun again, is restored after its full backup was deleted', async () => {
+  const backups = at('incremental')
+  const full = await incremental(old, backups)
+  assert.deepEqual([formatOf(full), full.changes], [1, undefined])
+  const inodeOf = ({ backup }: Saved): number => statSync(path.join(backup, '000001.ndjson.gz')).ino
+  const inode = inodeOf(full)
+  await put(old, '11', 'changed')
+  await put(old, 'added', 'new')
+  await succeeded(old, 'touch', '22', '--ttl', '50000')
+  for (const key of ['33', 'zfourth']) await succeeded(old, 'del', key)
+  const isLinked = (): boolean => filesIn(backups).filter((name) => name.endsWith('.gz')).length > 1
+  await killed(old, isLinked, 'backup', backups, '--incremental', '--rate', '1MiB')
+  const begun = readdirSync(backups).sort().at(-1)
+  const saved = await incremental(old, backups)
+  assert.deepEqual(
+    [readdirSync(backups), formatOf(saved), inodeOf(saved), saved.keys],
+    [[begun], 2, inode, full.keys - 1],
+  )
+  // Those with a lifetime differ once a second has passed.
+  assert.ok(saved.changes !== undefined && saved.changes >= 5 && saved.changes <= 5 + KEYS / 50, `${saved.changes}`)
+
+  await clear(fresh)
+  await killed(fresh, () => filesIn(saved.backup).includes('manifest.json.progress'), 'restore', backups)
+  const { keys, lost, different } = JSON.parse(
+    (await succeeded(fresh, 'restore', backups, '--resume')).stdout,
+  ) as Record<string, number>
+  assert.deepEqual([keys, lost, different], [saved.keys, 0, 0])
+  assert.deepEqual(await contentsOf(fresh), await contentsOf(old))
+  const touched = await fresh.http('s1', { method: 'GET', path: '/kv/22' })
+  assert.ok(Number(touched.headers['flotilla-expires-in']) > 40_000)
+
+  truncateSync(path.join(saved.backup, 'changes-000001.ndjson.gz'), 10)
+  assert.match(
+    (await run(words(fresh, 'restore', backups, '--overwrite'))).stderr,
+    /changes-000001\.ndjson\.gz is cut.*nothing was restored/,
+  )
+})
+
+test('a full backup is made where the base is damaged, missing or mostly outdated', async () => {
+  const backups = at('bases')
+  const baseOf = ({ backup }: Saved): string => path.join(backup, '000001.ndjson.gz')
+  truncateSync(baseOf(await incremental(old, backups)), 5_000)
+  const afterDamage = await incremental(old, backups)
+  assert.match(afterDamage.warnings, /of the last full backup is damaged; this backup will be a full one/)
+  assert.equal(formatOf(afterDamage), 1)
+  rmSync(baseOf(afterDamage))
+  const afterLoss = await incremental(old, backups)
+  assert.match(afterLoss.warnings, /no hard link to .*; this backup will be a full one/)
+  assert.equal(formatOf(afterLoss), 1)
+  // The other cluster has other revisions.
+  const outdated = await incremental(fresh, backups)
+  assert.equal(outdated.changes, outdated.keys)
+  assert.equal(formatOf(await incremental(fresh, backups)), 1)
+  assert.equal(readdirSync(backups).length, 1)
+})
+
+test('a backup that is dated in the future does not push out the one just made', async () => {
+  const backups = at('future')
+  renameSync((await incremental(old, backups)).backup, path.join(backups, '29990101T000000Z'))
+  const { backup } = await incremental(old, backups)
+  assert.deepEqual(readdirSync(backups), [path.basename(backup)])
+})
+
+test('scheduled backups outlast a cluster that is away, and a restart adds none', async (t) => {
+  const backups = at('scheduled')
+  const start = (every: string): ManagedProcess => {
+    const options = words(
+      fresh,
+      'backup',
+      backups,
+      '--every',
+      every,
+      '--keep',
+      '2',
+      '--rate',
+      '1GiB',
+      '--timeout',
+      '5s',
+    )
+    const child = new ManagedProcess('backup', [process.execPath, ...FLOTILLA, ...options])
+    t.after(() => child.kill())
+    return child
+  }
+  const often = start('1s')
+  const made = (): Saved[] =>
+    often.lines.filter((line) => line.startsWith('{')).map((line) => JSON.parse(line) as Saved)
+  await poll('two backups', WAIT_MS, () => made().length >= 2)
+  await fresh.kill9('s1')
+  await poll('a warning', WAIT_MS, () => often.lines.some((line) => line.startsWith('warning: the backup failed')))
+  const count = made().length
+  await fresh.restart('s1')
+  await poll('another backup', WAIT_MS, () => made().length > count)
+  often.signal('SIGTERM')
+  assert.equal((await often.ended(WAIT_MS)).code, 130)
+  const newest = made().slice(-2)
+  assert.deepEqual(
+    (await backupsIn(backups)).finished,
+    newest.map(({ backup }) => backup),
+  )
+
+  const daily = start('1d')
+  const due = new Date(Date.parse(newest[1]?.takenAt ?? '') + 86_400_000).toISOString()
+  assert.equal(await poll('a line', WAIT_MS, () => daily.lines[0]), `the next backup begins at ${due}`)
+  daily.signal('SIGTERM')
+  assert.equal((await daily.ended(WAIT_MS)).code, 130)
 })

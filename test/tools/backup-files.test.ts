@@ -43,8 +43,8 @@ test('one of a later format is refused by its number', async () => {
   const folder = mkdtempSync(path.join(tmpdir(), 'flotilla-manifest-'))
   try {
     const text = readFileSync(path.join(KEPT, 'manifest.json'), 'utf8')
-    writeFileSync(path.join(folder, 'manifest.json'), text.replace('"format": 1', '"format": 2'))
-    await assert.rejects(readManifest(folder), /has format 2, and this release reads formats up to 1/)
+    writeFileSync(path.join(folder, 'manifest.json'), text.replace('"format": 1', '"format": 3'))
+    await assert.rejects(readManifest(folder), /has format 3, and this release reads formats up to 2/)
   } finally {
     rmSync(folder, { recursive: true })
   }

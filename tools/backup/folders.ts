@@ -3,7 +3,7 @@ import { mkdir, readdir, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode } from '../../src/base/index.ts'
 import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
-import { MANIFEST } from './manifest.ts'
+import { MANIFEST, type Manifest, readManifest } from './manifest.ts'
 
 /** In a folder whose backup was begun and has no manifest yet. */
 export const UNFINISHED = 'unfinished.json'
@@ -25,6 +25,22 @@ export async function backupsIn(folder: string): Promise<Backups> {
     else if (await exists(path.join(backup, UNFINISHED))) unfinished.push(backup)
   }
   return { finished, unfinished }
+}
+
+export interface Complete {
+  readonly backup: string
+  readonly manifest: Manifest
+}
+
+/** Undefined where the folder has none, or where the manifest of the newest cannot be read. */
+export async function newestBackup(folder: string): Promise<Complete | undefined> {
+  const backup = (await backupsIn(folder)).finished.at(-1)
+  try {
+    return backup === undefined ? undefined : { backup, manifest: await readManifest(backup) }
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error
+    return undefined
+  }
 }
 
 /** A new and empty one for a backup of this moment. */

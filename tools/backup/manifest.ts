@@ -7,7 +7,8 @@ import path from 'node:path'
 import { fileFailureCode, isCount } from '../../src/base/index.ts'
 import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
 
-export const FORMAT = 1
+/** Of an incremental backup. A full one has format 1, so that every release restores it. */
+const FORMAT = 2
 export const MANIFEST = 'manifest.json'
 const KIND = 'flotilla-backup'
 
@@ -32,11 +33,21 @@ export interface Manifest {
   readonly revision: number
   readonly keys: number
   readonly files: readonly BackupFile[]
+  /** Only in an incremental backup: what differs from `files`, which are those of an earlier one. */
+  readonly changes?: readonly BackupFile[]
+}
+
+export function bytesOf(files: readonly BackupFile[]): number {
+  return files.reduce((sum, file) => sum + file.bytes, 0)
+}
+
+export function keysOf(files: readonly BackupFile[]): number {
+  return files.reduce((sum, file) => sum + file.keys, 0)
 }
 
 /** Durable when it resolves. */
 export async function writeManifest(folder: string, manifest: Manifest): Promise<void> {
-  const document = { kind: KIND, format: FORMAT, ...manifest }
+  const document = { kind: KIND, format: manifest.changes === undefined ? 1 : FORMAT, ...manifest }
   const text = `${JSON.stringify({ ...document, checksum: checksumOf(document) }, undefined, 1)}\n`
   await writeWhole(path.join(folder, MANIFEST), text)
 }

@@ -9,7 +9,9 @@ import type { Line } from '../commands/line-file.ts'
 import { withPatience } from '../commands/patience.ts'
 import { ProgressLine } from '../commands/progress.ts'
 import { raiseRevisions, revisionAbove } from '../commands/raise-revisions.ts'
-import { type BackupFile, MANIFEST, type Manifest } from './manifest.ts'
+import { mergedLines } from './changes.ts'
+import { onInterruption } from './interruption.ts'
+import { type BackupFile, keysOf, MANIFEST, type Manifest } from './manifest.ts'
 import { blocksOf, readRecordFile } from './record-file.ts'
 
 /** Batches that are on their way at a time. */
@@ -35,7 +37,7 @@ export interface Restored {
 
 export async function restoreBackup(session: Session, options: RestoreOptions): Promise<Restored> {
   const { backup, manifest, isResumed, mayOverwrite } = options
-  const interrupted = onInterruption(session)
+  const interrupted = onInterruption(session.context, 'interrupted')
   const checkpoint = new CheckpointFile(path.join(backup, MANIFEST), manifest.keys + 1, session.context.env)
   const begun = await checkpoint.read()
   const isBegun = begun !== undefined && begun.offset > 0
@@ -59,17 +61,6 @@ function resumeCommand(backup: string): string {
   return `flotilla restore ${shellWord(backup)} --resume`
 }
 
-function onInterruption({ context }: Session): () => void {
-  let isInterrupted = false
-  context.onSignal(() => {
-    if (isInterrupted) context.exit(EXIT.interrupted)
-    isInterrupted = true
-  })
-  return () => {
-    if (isInterrupted) throw new CliError(EXIT.interrupted, 'ABORTED', 'interrupted')
-  }
-}
-
 /** Old and new records side by side are hard to take apart again. */
 async function refuseKeys(session: Session, backup: string): Promise<void> {
   const { document } = await withPatience(session, (untilMs) =>
@@ -91,15 +82,17 @@ async function checkFiles(
   interrupted: () => void,
 ): Promise<void> {
   const progress = new ProgressLine(session.context, 'checked')
+  const files = [...manifest.files, ...(manifest.changes ?? [])]
+  const total = Math.max(1, keysOf(files))
   let keys = 0
   let bytes = 0
   try {
-    for (const file of manifest.files) {
+    for (const file of files) {
       const { damage, bytes: content } = await readRecordFile(backup, file)
       if (damage !== undefined && !isSalvage) throw await damaged(backup, file, damage, content)
       keys += file.keys
       bytes += content.length
-      await progress.show({ keys, bytes, fraction: keys / Math.max(1, manifest.keys) })
+      await progress.show({ keys, bytes, fraction: keys / total })
       interrupted()
     }
   } finally {
@@ -179,8 +172,13 @@ async function compareAll(
 }
 
 /** All records that can be read, from number `done` + 1 on. */
-async function* linesOf(backup: string, { files }: Manifest, done: number): AsyncGenerator<Line> {
+async function* linesOf(backup: string, { files, changes }: Manifest, done: number): AsyncGenerator<Line> {
   let number = 0
+  if (changes !== undefined) {
+    for await (const text of mergedLines(backup, files, changes))
+      if (++number > done) yield { text, number, endOffset: number }
+    return
+  }
   for (const file of files) {
     const { damage, bytes } = await readRecordFile(backup, file)
     // Where some of a file are lost, nobody knows its numbers but by reading.

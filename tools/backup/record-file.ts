@@ -1,6 +1,6 @@
-/** The files of a backup: written page by page, and read block by block, with what is wrong in them. */
+/** The files of a backup: written and read block by block, with what is wrong in them. */
 import { createHash, type Hash } from 'node:crypto'
-import { type FileHandle, open, readFile, rm } from 'node:fs/promises'
+import { type FileHandle, open, readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode } from '../../src/base/index.ts'
 import type { EntryDocument } from '../../src/gateway/documents/index.ts'
@@ -10,31 +10,28 @@ import { encodeMember, readMember } from './member.ts'
 
 export class RecordFileWriter {
   readonly #name: string
-  readonly #place: string
   readonly #handle: FileHandle
   readonly #hash: Hash = createHash('sha256')
   #bytes = 0
   #keys = 0
-  #first: EntryDocument | undefined
-  #last: EntryDocument | undefined
+  #first: string | undefined
+  #last: string | undefined
   /** Of the lines before they are compressed. */
   lineBytes = 0
 
-  private constructor(folder: string, name: string, handle: FileHandle) {
+  private constructor(name: string, handle: FileHandle) {
     this.#name = name
-    this.#place = path.join(folder, name)
     this.#handle = handle
   }
 
   /** What is there from an earlier attempt is overwritten. */
-  static async create(folder: string, number: number): Promise<RecordFileWriter> {
-    const name = `${String(number).padStart(6, '0')}.ndjson.gz`
-    return new RecordFileWriter(folder, name, await open(path.join(folder, name), 'w'))
+  static async create(folder: string, name: string): Promise<RecordFileWriter> {
+    return new RecordFileWriter(name, await open(path.join(folder, name), 'w'))
   }
 
-  async write(items: readonly EntryDocument[]): Promise<void> {
-    if (items.length === 0) return
-    const lines = Buffer.from(items.map((item) => `${JSON.stringify(item)}\n`).join(''), 'utf8')
+  /** One block of at least one line of JSON. */
+  async write(items: readonly string[]): Promise<void> {
+    const lines = Buffer.from(`${items.join('\n')}\n`, 'utf8')
     const member = await encodeMember(lines, items.length)
     await this.#handle.appendFile(member)
     this.#hash.update(member)
@@ -63,19 +60,18 @@ export class RecordFileWriter {
   close(): Promise<void> {
     return this.#handle.close()
   }
-
-  async discard(): Promise<void> {
-    await this.#handle.close()
-    await rm(this.#place)
-  }
 }
 
 export function keyBytesOf({ key, keyEncoding }: EntryDocument): Buffer {
   return Buffer.from(key, keyEncoding ?? 'utf8')
 }
 
-function keyText(entry: EntryDocument | undefined): string {
-  return entry === undefined ? '' : keyBytesOf(entry).toString('base64')
+export function keyOfLine(line: string): Buffer {
+  return keyBytesOf(JSON.parse(line) as EntryDocument)
+}
+
+function keyText(line: string | undefined): string {
+  return line === undefined ? '' : keyOfLine(line).toString('base64')
 }
 
 /** What is in a file of a backup, as far as it can be read. */
@@ -102,9 +98,14 @@ export async function readRecordFile(folder: string, file: BackupFile): Promise<
 
 /** The lines of all blocks that are whole. */
 export async function* blocksOf(bytes: Buffer): AsyncGenerator<readonly string[]> {
+  for await (const lines of blocksAndGapsOf(bytes)) if (lines !== undefined) yield lines
+}
+
+/** The same, with undefined in the place of damaged bytes. */
+export async function* blocksAndGapsOf(bytes: Buffer): AsyncGenerator<readonly string[] | undefined> {
   for (let offset = 0; offset < bytes.length; ) {
     const found = await readMember(bytes, offset)
-    if (found.isWhole) yield found.lines
+    yield found.isWhole ? found.lines : undefined
     offset = found.end
   }
 }

@@ -14,14 +14,28 @@ import { type BackupFile, writeWhole } from './manifest.ts'
 export interface Unfinished {
   readonly takenAt: string
   readonly snapshot: SnapshotDocument
+  /** Those that are written: of records, or of changes. */
   readonly files: readonly BackupFile[]
+  readonly incremental?:
+    | {
+        readonly base: readonly BackupFile[]
+        /** How many keys of the snapshot are compared, and the last of them in base64. */
+        readonly keys: number
+        readonly last: string | undefined
+      }
+    | undefined
 }
 
 /** Who writes says so for each page, which takes less. */
 const SILENT_MS_MAX = 30_000
 
-export async function writeUnfinished(backup: string, { takenAt, snapshot, files }: Unfinished): Promise<void> {
-  const document = { format: 1, pid: process.pid, host: hostname(), takenAt, snapshot, files }
+export async function writeUnfinished(
+  backup: string,
+  { takenAt, snapshot, files, incremental }: Unfinished,
+): Promise<void> {
+  // A release that knows only format 1 would take changes for all records.
+  const format = incremental === undefined ? 1 : 2
+  const document = { format, pid: process.pid, host: hostname(), takenAt, snapshot, files, incremental }
   await writeWhole(path.join(backup, UNFINISHED), JSON.stringify(document))
 }
 
@@ -31,7 +45,7 @@ export async function readUnfinished(backup: string): Promise<Unfinished | undef
     const document = JSON.parse(await readFile(path.join(backup, UNFINISHED), 'utf8')) as Unfinished & {
       format: number
     }
-    return document.format === 1 ? document : undefined
+    return document.format === 1 || document.format === 2 ? document : undefined
   } catch (error) {
     if (!(error instanceof SyntaxError) && fileFailureCode(error) === undefined) throw error
     return undefined

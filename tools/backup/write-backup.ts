@@ -1,68 +1,49 @@
 /**
- * Copies a snapshot of the cluster into files. Everything is of the moment of the snapshot, so one that is lost on the way is begun anew; a process that was killed goes on where it was, when it comes back while the cluster
+ * Makes one backup. Everything is of the moment of a snapshot, so one that is lost on the way is begun anew; a process that was killed goes on where it was, when it comes back while the cluster
  * still has the snapshot.
  */
-import type { EntryDocument, SnapshotDocument } from '../../src/gateway/documents/index.ts'
-import { CliError, EXIT, percentEncode, type Session, shellWord, write } from '../cli/index.ts'
+import { CliError, EXIT, type Session, shellWord, write } from '../cli/index.ts'
 import { closeSnapshot, isLost, takeSnapshot } from '../commands/moment.ts'
-import { PageSize } from '../commands/page-size.ts'
-import { pause, withPatience } from '../commands/patience.ts'
-import { ProgressLine } from '../commands/progress.ts'
-import { keysInAll } from '../commands/shard-ranges.ts'
 import { programVersion } from '../commands/version.ts'
-import { backupsIn, newBackup, removeBackup } from './folders.ts'
-import { type BackupFile, type Manifest, writeManifest } from './manifest.ts'
-import { type Pace, restMs } from './pace.ts'
-import { keyBytesOf, RecordFileWriter } from './record-file.ts'
-import { readUnfinished, removeUnfinished, sayAlive, type Unfinished, writerOf, writeUnfinished } from './unfinished.ts'
+import { type Base, chooseBase, linkBase, UnusableBase } from './base.ts'
+import { type CopyOptions, copySnapshot, keepSnapshot, type Place } from './copy-snapshot.ts'
+import { backupsIn, type Complete, newBackup, removeBackup } from './folders.ts'
+import { writeManifest } from './manifest.ts'
+import { readUnfinished, removeUnfinished, writerOf, writeUnfinished } from './unfinished.ts'
 
-/** A file is cut behind that, before compression: what has to be written again after an interruption, and held in memory for restoring. */
-const FILE_BYTES = 64 * 1024 * 1024
 /** A cluster whose stores are restarted more often than that has no quiet time for a backup. */
 const SNAPSHOTS_MAX = 3
 
-export interface BackupOptions extends Pace {
+export interface BackupOptions extends CopyOptions {
   readonly folder: string
+  /** Where the folder has a suitable base. */
+  readonly isIncremental: boolean
 }
 
-interface Place {
-  readonly backup: string
-  readonly state: Unfinished
-}
-
-interface Page {
-  readonly items: readonly EntryDocument[]
-  readonly next: string | null
-}
-
-/** Resolves with the path of the backup, and what it holds. */
-export async function writeBackup(
-  session: Session,
-  options: BackupOptions,
-): Promise<{ readonly backup: string; readonly manifest: Manifest }> {
-  const progress = new ProgressLine(session.context, 'saved')
-  let place = await takeUp(session, options.folder)
-  for (let attempt = 1; ; attempt++) {
-    place ??= await begin(session, options.folder)
+export async function writeBackup(session: Session, options: BackupOptions): Promise<Complete> {
+  const { folder } = options
+  let { isIncremental } = options
+  let resumed = await takeUp(session, options)
+  for (let lost = 0; ; resumed = undefined) {
+    const base = resumed === undefined && isIncremental ? await chooseBase(folder) : undefined
+    const place = resumed ?? (await begin(session, folder, base))
     try {
-      const files = await copy(session, place, options, progress)
-      const manifest = await finish(place, files)
-      await closeSnapshot(session, place.state.snapshot)
-      return { backup: place.backup, manifest }
+      if (base !== undefined) await linkBase(base, place.backup)
+      return await complete(session, place, options)
     } catch (error) {
-      if (!isLost(error) || attempt === SNAPSHOTS_MAX) throw error
-      await progress.clear()
-      await write(session.context.stderr, 'warning: the cluster has lost the snapshot; the backup begins anew\n')
-      await removeBackup(place.backup)
-      place = undefined
-    } finally {
-      await progress.clear()
+      if (error instanceof UnusableBase) {
+        await write(session.context.stderr, `warning: ${error.message}; this backup will be a full one\n`)
+        isIncremental = false
+      } else if (isLost(error) && ++lost < SNAPSHOTS_MAX)
+        await write(session.context.stderr, 'warning: the cluster has lost the snapshot; the backup begins anew\n')
+      else throw withWayOn(error, options)
+      await abandon(session, place)
     }
   }
 }
 
 /** What a process has left that died; undefined where there is nothing to go on with. */
-async function takeUp(session: Session, folder: string): Promise<Place | undefined> {
+async function takeUp(session: Session, { folder, isIncremental }: BackupOptions): Promise<Place | undefined> {
   const { unfinished } = await backupsIn(folder)
   const backup = unfinished.at(-1)
   if (backup === undefined) return undefined
@@ -73,8 +54,12 @@ async function takeUp(session: Session, folder: string): Promise<Place | undefin
   }
   const state = await readUnfinished(backup)
   if (state === undefined) return undefined
+  if (state.incremental !== undefined && !isIncremental) {
+    await abandon(session, { backup, state })
+    return undefined
+  }
   try {
-    await readPage(session, state.snapshot, ['limit=1'])
+    await keepSnapshot(session, state.snapshot)
     return { backup, state }
   } catch (error) {
     if (!isLost(error)) throw error
@@ -83,7 +68,7 @@ async function takeUp(session: Session, folder: string): Promise<Place | undefin
   }
 }
 
-async function begin(session: Session, folder: string): Promise<Place> {
+async function begin(session: Session, folder: string, base: Base | undefined): Promise<Place> {
   const snapshot = await takeSnapshot(session, new Uint8Array(0), false)
   if (snapshot === undefined) {
     const message = 'the cluster has no snapshots yet, because not all of its stores run this release'
@@ -91,102 +76,33 @@ async function begin(session: Session, folder: string): Promise<Place> {
   }
   const nowMs = session.context.clock.wallMs()
   const backup = await newBackup(folder, nowMs)
-  const state = { takenAt: new Date(nowMs).toISOString(), snapshot, files: [] }
+  // Noted before any link exists: a full backup that resumed here would write through the links, into older backups.
+  const incremental = base && { base: base.files, keys: 0, last: undefined }
+  const state = { takenAt: new Date(nowMs).toISOString(), snapshot, files: [], incremental }
   await writeUnfinished(backup, state)
   return { backup, state }
 }
 
-async function copy(
-  session: Session,
-  { backup, state }: Place,
-  options: BackupOptions,
-  progress: ProgressLine,
-): Promise<readonly BackupFile[]> {
-  const { context } = session
-  const total = context.stderr.isTTY === true ? await keysInAll(session) : undefined
-  const interrupted = onInterruption(session, options.folder)
-  const files = [...state.files]
-  let keys = files.reduce((sum, file) => sum + file.keys, 0)
-  let bytes = 0
-  let writer = await RecordFileWriter.create(backup, files.length + 1)
-  const startedMs = context.clock.nowMs()
-  try {
-    for await (const { items, tookMs } of pagesAfter(session, state.snapshot, files.at(-1)?.last)) {
-      const before = writer.lineBytes
-      await writer.write(items)
-      keys += items.length
-      bytes += writer.lineBytes - before
-      await progress.show({ keys, bytes, fraction: total === undefined ? undefined : keys / total })
-      if (writer.lineBytes >= FILE_BYTES) {
-        files.push(await writer.finish())
-        await writeUnfinished(backup, { ...state, files })
-        writer = await RecordFileWriter.create(backup, files.length + 1)
-      } else await sayAlive(backup, context.clock.wallMs())
-      interrupted()
-      const delayMs = restMs(options, bytes, context.clock.nowMs() - startedMs, tookMs)
-      if (delayMs > 0) await pause(context, delayMs)
-    }
-    if (writer.lineBytes > 0) files.push(await writer.finish())
-    else await writer.discard()
-    return files
-  } catch (error) {
-    await writer.close()
-    if (!(error instanceof CliError) || isLost(error)) throw error
-    const next = `flotilla backup ${shellWord(options.folder)}    goes on, if it comes within a minute`
-    throw new CliError(error.exitCode, error.code, error.message, [next], error.hint)
-  }
-}
-
-/** What is called now and then throws once a signal has come. */
-function onInterruption({ context }: Session, folder: string): () => void {
-  let isInterrupted = false
-  context.onSignal(() => {
-    if (isInterrupted) context.exit(EXIT.interrupted)
-    isInterrupted = true
-  })
-  return () => {
-    if (isInterrupted) throw new CliError(EXIT.interrupted, 'ABORTED', `the backup to ${folder} is interrupted`)
-  }
-}
-
-/** `last`: the last key that is written already, in base64. */
-async function* pagesAfter(
-  session: Session,
-  snapshot: SnapshotDocument,
-  last: string | undefined,
-): AsyncGenerator<{ readonly items: readonly EntryDocument[]; readonly tookMs: number }> {
-  const { clock } = session.context
-  const size = new PageSize()
-  const lastKey = last === undefined ? undefined : Buffer.from(last, 'base64')
-  // From that key on, because one of the greatest length has no room for the zero that would make it the next one.
-  const bounds = lastKey === undefined ? [] : [`start=${percentEncode(lastKey)}`]
-  let cursor: string | null = null
-  do {
-    const place: string[] = cursor === null ? [] : [`cursor=${percentEncode(Buffer.from(cursor, 'utf8'))}`]
-    const askedMs = clock.nowMs()
-    const page: Page = await readPage(session, snapshot, [`limit=${size.keys}`, ...bounds, ...place])
-    const tookMs = clock.nowMs() - askedMs
-    size.learn(page.items)
-    const [first] = page.items
-    const isWritten =
-      cursor === null && lastKey !== undefined && first !== undefined && keyBytesOf(first).equals(lastKey)
-    yield { items: isWritten ? page.items.slice(1) : page.items, tookMs }
-    cursor = page.next
-  } while (cursor !== null)
-}
-
-async function readPage(session: Session, { id }: SnapshotDocument, query: readonly string[]): Promise<Page> {
-  return await withPatience(
-    session,
-    async (untilMs) => (await session.getJson<Page>(`/kv?snapshot=${id}&${query.join('&')}`, untilMs)).document,
-  )
-}
-
-async function finish({ backup, state }: Place, files: readonly BackupFile[]): Promise<Manifest> {
-  const keys = files.reduce((sum, file) => sum + file.keys, 0)
-  const { takenAt, snapshot } = state
-  const manifest = { version: programVersion(), takenAt, revision: snapshot.revision, keys, files }
+async function complete(session: Session, place: Place, options: CopyOptions): Promise<Complete> {
+  const { backup } = place
+  const { takenAt, snapshot } = place.state
+  const contents = await copySnapshot(session, place, options)
+  const manifest = { version: programVersion(), takenAt, revision: snapshot.revision, ...contents }
   await writeManifest(backup, manifest)
   await removeUnfinished(backup)
-  return manifest
+  await closeSnapshot(session, snapshot)
+  return { backup, manifest }
+}
+
+async function abandon(session: Session, { backup, state }: Place): Promise<void> {
+  await removeBackup(backup)
+  await closeSnapshot(session, state.snapshot)
+}
+
+/** Adds the command that resumes the backup. */
+function withWayOn(error: unknown, { folder, isIncremental }: BackupOptions): unknown {
+  if (!(error instanceof CliError) || isLost(error)) return error
+  const command = `flotilla backup ${shellWord(folder)}${isIncremental ? ' --incremental' : ''}`
+  const next = `${command}    goes on, if it comes within a minute`
+  return new CliError(error.exitCode, error.code, error.message, [next], error.hint)
 }

@@ -1,0 +1,103 @@
+/** The changes of incremental backups: applied to their base they give the snapshot, wherever comparing was resumed, and damage never brings an old value back. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { type TestContext, test } from 'node:test'
+import fc from 'fast-check'
+import { Comparison, mergedLines } from '../../tools/backup/changes.ts'
+import { type BackupFile, readManifest } from '../../tools/backup/manifest.ts'
+import { keyOfLine, RecordFileWriter } from '../../tools/backup/record-file.ts'
+import { ROOT } from '../support/places.ts'
+
+/** In the order of their bytes, which is not that of JavaScript's strings. */
+const KEYS = [
+  ...['"', 'a', 'a\0', 'ab', 'é', '\uffee', '😀'].map((key) => ({ key })),
+  { key: '/w==', keyEncoding: 'base64' },
+]
+const RECORDS = [undefined, { value: '' }, { value: ',"deleted":true}' }, { value: '', expiresIn: 5 }]
+const CHOICES = fc.array(fc.nat(RECORDS.length - 1), { minLength: KEYS.length, maxLength: KEYS.length })
+
+function linesOf(choices: readonly number[]): string[] {
+  return choices.flatMap((choice, i) => (choice === 0 ? [] : JSON.stringify({ ...KEYS[i], ...RECORDS[choice] })))
+}
+
+function newFolder(t: TestContext): string {
+  const folder = mkdtempSync(path.join(tmpdir(), 'flotilla-changes-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  return folder
+}
+
+async function all(...sources: readonly AsyncIterable<string>[]): Promise<string[]> {
+  const lines: string[] = []
+  for (const source of sources) for await (const line of source) lines.push(line)
+  return lines
+}
+
+/** Three lines to a file, each in a block of its own. */
+async function written(folder: string, prefix: string, lines: readonly string[]): Promise<BackupFile[]> {
+  const files: BackupFile[] = []
+  for (let first = 0; first < lines.length; first += 3) {
+    const writer = await RecordFileWriter.create(folder, `${prefix}${first}`)
+    for (const line of lines.slice(first, first + 3)) await writer.write([line])
+    files.push(await writer.finish())
+  }
+  return files
+}
+
+/** Comparing is resumed after `done` lines. */
+async function backUp(folder: string, before: readonly string[], now: readonly string[], done: number) {
+  const base = await written(folder, 'base', before)
+  const last = now.slice(0, done).at(-1)
+  const first = new Comparison(folder, base, undefined, async () => {})
+  const second = new Comparison(folder, base, last === undefined ? undefined : keyOfLine(last), async () => {})
+  const lines = await all(first.changesUpTo(now.slice(0, done)), second.changesUpTo(now.slice(done)), second.rest())
+  return { base, lines, changes: await written(folder, 'changes', lines) }
+}
+
+test('there is one change for each key that differs, and with the base they give the snapshot', async (t) => {
+  const folder = newFolder(t)
+  await fc.assert(
+    fc.asyncProperty(CHOICES, CHOICES, fc.nat(KEYS.length), async (before, now, done) => {
+      const { base, lines, changes } = await backUp(folder, linesOf(before), linesOf(now), done)
+      assert.equal(lines.length, now.filter((choice, i) => choice !== before[i]).length)
+      assert.deepEqual(await all(mergedLines(folder, base, changes)), linesOf(now))
+    }),
+  )
+})
+
+test('wherever changes are damaged or cut, what is salvaged is of the snapshot', async (t) => {
+  const folder = newFolder(t)
+  const now = linesOf([1, 2, 1, 0, 3, 2, 1, 1])
+  const { base, changes } = await backUp(folder, linesOf(KEYS.map(() => 1)), now, 0)
+  const file = path.join(folder, 'changes0')
+  const whole = readFileSync(file)
+  for (let at = 0; at < whole.length; at++)
+    for (const broken of [whole.subarray(0, at), Buffer.from(whole).fill(0x55, at, at + 1)]) {
+      writeFileSync(file, broken)
+      const salvaged = await all(mergedLines(folder, base, changes))
+      assert.deepEqual(
+        salvaged,
+        now.filter((line) => salvaged.includes(line)),
+        `byte ${at}`,
+      )
+      assert.deepEqual(salvaged.slice(-3), now.slice(-3), 'keys from the next readable change on are certain')
+    }
+  writeFileSync(file, whole)
+  rmSync(path.join(folder, 'changes3'))
+  assert.deepEqual(await all(mergedLines(folder, base, changes)), now.slice(0, -3))
+})
+
+test('a backup of format 2 is read', async () => {
+  // Never to be written again: it is what people have on their disks.
+  const kept = path.join(ROOT, 'test/tools/backup-format-2')
+  const { keys, files, changes = [] } = await readManifest(kept)
+  const records = (await all(mergedLines(kept, files, changes))).map(
+    (line) => JSON.parse(line) as Record<string, string>,
+  )
+  assert.deepEqual(
+    records.map(({ key, value }) => `${key}=${value}`),
+    ['added=new', 'changed=new', 'kept=old'],
+  )
+  assert.equal(keys, 3)
+})

@@ -1,0 +1,116 @@
+/** Reads a snapshot page by page into the files of one backup, and notes after each file how far it is. */
+import type { EntryDocument, SnapshotDocument } from '../../src/gateway/documents/index.ts'
+import { percentEncode, type Session } from '../cli/index.ts'
+import { PageSize } from '../commands/page-size.ts'
+import { pause, withPatience } from '../commands/patience.ts'
+import { ProgressLine } from '../commands/progress.ts'
+import { keysInAll } from '../commands/shard-ranges.ts'
+import { Comparison } from './changes.ts'
+import { FILE_BYTES, FileSeries } from './file-series.ts'
+import { keysOf, type Manifest } from './manifest.ts'
+import { type Pace, restMs } from './pace.ts'
+import { keyBytesOf } from './record-file.ts'
+import { sayAlive, type Unfinished, writeUnfinished } from './unfinished.ts'
+
+export interface Place {
+  readonly backup: string
+  readonly state: Unfinished
+}
+
+export interface CopyOptions extends Pace {
+  /** Throws once a signal has come. */
+  readonly interrupted: () => void
+}
+
+interface Page {
+  readonly items: readonly EntryDocument[]
+  readonly next: string | null
+}
+
+/** Goes on from `state`. Rejects with CliError or UnusableBase. */
+export async function copySnapshot(
+  session: Session,
+  { backup, state }: Place,
+  options: CopyOptions,
+): Promise<Pick<Manifest, 'keys' | 'files' | 'changes'>> {
+  const { context } = session
+  const { snapshot, incremental } = state
+  const progress = new ProgressLine(context, 'saved')
+  const total = context.stderr.isTTY === true ? await keysInAll(session) : undefined
+  const done = incremental ?? { keys: keysOf(state.files), last: state.files.at(-1)?.last }
+  const after = done.last === undefined ? undefined : Buffer.from(done.last, 'base64')
+  // Where much was deleted, many files of the base pass between two pages.
+  const stayAlive = async (): Promise<void> => {
+    options.interrupted()
+    await keepSnapshot(session, snapshot)
+    await sayAlive(backup, context.clock.wallMs())
+  }
+  const comparison = incremental && new Comparison(backup, incremental.base, after, stayAlive)
+  const series = new FileSeries(backup, incremental === undefined ? '' : 'changes-', state.files)
+  let { keys } = done
+  let bytes = 0
+  let notedBytes = 0
+  const startedMs = context.clock.nowMs()
+  try {
+    for await (const { items, tookMs } of pagesAfter(session, snapshot, after)) {
+      const lines = items.map((item) => JSON.stringify(item))
+      await series.add(comparison?.changesUpTo(lines) ?? lines)
+      keys += lines.length
+      for (const line of lines) bytes += Buffer.byteLength(line) + 1
+      await progress.show({ keys, bytes, fraction: total === undefined ? undefined : keys / total })
+      const lastItem = items.at(-1)
+      if (lastItem !== undefined && bytes - notedBytes >= FILE_BYTES) {
+        const last = keyBytesOf(lastItem).toString('base64')
+        const files = await series.cut()
+        await writeUnfinished(backup, { ...state, files, incremental: incremental && { ...incremental, keys, last } })
+        notedBytes = bytes
+      } else await sayAlive(backup, context.clock.wallMs())
+      options.interrupted()
+      const delayMs = restMs(options, bytes, context.clock.nowMs() - startedMs, tookMs)
+      if (delayMs > 0) await pause(context, delayMs)
+    }
+    await series.add(comparison?.rest() ?? [])
+    const files = await series.cut()
+    return incremental === undefined ? { keys, files } : { keys, files: incremental.base, changes: files }
+  } finally {
+    await series.close()
+    await progress.clear()
+  }
+}
+
+/** Makes the cluster keep it for another minute. Rejects where it is lost. */
+export async function keepSnapshot(session: Session, snapshot: SnapshotDocument): Promise<void> {
+  await readPage(session, snapshot, ['limit=1'])
+}
+
+/** `lastKey`: the last one that is written already. */
+async function* pagesAfter(
+  session: Session,
+  snapshot: SnapshotDocument,
+  lastKey: Buffer | undefined,
+): AsyncGenerator<{ readonly items: readonly EntryDocument[]; readonly tookMs: number }> {
+  const { clock } = session.context
+  const size = new PageSize()
+  // From that key on, because one of the greatest length has no room for the zero that would make it the next one.
+  const bounds = lastKey === undefined ? [] : [`start=${percentEncode(lastKey)}`]
+  let cursor: string | null = null
+  do {
+    const place: string[] = cursor === null ? [] : [`cursor=${percentEncode(Buffer.from(cursor, 'utf8'))}`]
+    const askedMs = clock.nowMs()
+    const page: Page = await readPage(session, snapshot, [`limit=${size.keys}`, ...bounds, ...place])
+    const tookMs = clock.nowMs() - askedMs
+    size.learn(page.items)
+    const [first] = page.items
+    const isWritten =
+      cursor === null && lastKey !== undefined && first !== undefined && keyBytesOf(first).equals(lastKey)
+    yield { items: isWritten ? page.items.slice(1) : page.items, tookMs }
+    cursor = page.next
+  } while (cursor !== null)
+}
+
+async function readPage(session: Session, { id }: SnapshotDocument, query: readonly string[]): Promise<Page> {
+  return await withPatience(
+    session,
+    async (untilMs) => (await session.getJson<Page>(`/kv?snapshot=${id}&${query.join('&')}`, untilMs)).document,
+  )
+}
