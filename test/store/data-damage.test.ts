@@ -9,22 +9,11 @@ import { encodeRaftMessage } from '../../src/protocol/index.ts'
 import type { MemoryDisk } from '../../src/storage/index.ts'
 import { engineKey } from '../../src/storage/layout.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
-import { ask } from '../placement/people.ts'
 import { TestCluster } from './cluster.ts'
+import { withoutRepair } from './without-repair.ts'
 
 const LONG_WAIT_MS = 60_000
 const REPAIRING = { placement: { schedulers: ['repair'] } } as const
-
-/** For changes of membership behind the driver's back: `repair` removes a learner that no operator has added. */
-async function withoutRepair(cluster: TestCluster, work: () => Promise<unknown>): Promise<void> {
-  const pause = (seconds: number | undefined): Promise<unknown> =>
-    poll('the driver answers', LONG_WAIT_MS, () =>
-      ask(cluster, { what: 'pause-scheduler', scheduler: 'repair', seconds }),
-    )
-  await pause(3_600)
-  await work()
-  await pause(undefined)
-}
 
 /** One bit of what is stored under the key changes. */
 function flip(disk: MemoryDisk, key: string): void {

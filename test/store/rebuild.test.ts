@@ -10,6 +10,7 @@ import { LogStoreError } from '../../src/storage/index.ts'
 import { isTombstone } from '../../src/store/replica/tombstone.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from './cluster.ts'
+import { withoutRepair } from './without-repair.ts'
 
 const LONG_WAIT_MS = 60_000
 const KEYS = ['alpha', 'delta', 'kilo', 'november', 'tango']
@@ -136,11 +137,8 @@ test('a store that was given up comes back: its old replicas are deleted and nev
     await cluster.restart('s3')
     assert.equal(cluster.store('s3').replicas.size, 0)
     // It may hold others.
-    await cluster.move(
-      shard,
-      (await cluster.leader(shard)).shard.replicas.find(({ store }) => store !== 's1')?.store ?? '',
-      's3',
-    )
+    const from = (await cluster.leader(shard)).shard.replicas.find(({ store }) => store !== 's1')?.store ?? ''
+    await withoutRepair(cluster, () => cluster.move(shard, from, 's3'))
     assert.ok((cluster.replica('s3', shard)?.id ?? 0) > old)
     await load.succeed(50)
     await load.verify()

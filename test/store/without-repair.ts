@@ -1,0 +1,16 @@
+/** For changes of membership behind the driver's back: `repair` removes a learner that no operator has added. */
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { ask } from '../placement/people.ts'
+import type { TestCluster } from './cluster.ts'
+
+const LONG_WAIT_MS = 60_000
+
+export async function withoutRepair(cluster: TestCluster, work: () => Promise<unknown>): Promise<void> {
+  const pause = (seconds: number | undefined): Promise<unknown> =>
+    poll('the driver answers', LONG_WAIT_MS, () =>
+      ask(cluster, { what: 'pause-scheduler', scheduler: 'repair', seconds }),
+    )
+  await pause(3_600)
+  await work()
+  await pause(undefined)
+}
