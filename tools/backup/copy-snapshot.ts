@@ -7,10 +7,12 @@ import { ProgressLine } from '../commands/progress.ts'
 import { keysInAll } from '../commands/shard-ranges.ts'
 import { Comparison } from './changes.ts'
 import { FILE_BYTES, FileSeries } from './file-series.ts'
-import { keysOf, type Manifest } from './manifest.ts'
+import { CHANGES_PREFIX, keysOf, type Manifest } from './manifest.ts'
 import { type Pace, restMs } from './pace.ts'
 import { keyBytesOf } from './record-file.ts'
 import { sayAlive, type Unfinished, writeUnfinished } from './unfinished.ts'
+
+const ALIVE_EVERY_MS = 1_000
 
 export interface Place {
   readonly backup: string
@@ -39,20 +41,26 @@ export async function copySnapshot(
   const total = context.stderr.isTTY === true ? await keysInAll(session) : undefined
   const done = incremental ?? { keys: keysOf(state.files), last: state.files.at(-1)?.last }
   const after = done.last === undefined ? undefined : Buffer.from(done.last, 'base64')
+  let aliveMs = context.clock.wallMs()
+  const stayWriter = (): Promise<void> => {
+    aliveMs = context.clock.wallMs()
+    return sayAlive(backup, aliveMs)
+  }
   // Where much was deleted, many files of the base pass between two pages.
   const stayAlive = async (): Promise<void> => {
     options.interrupted()
     await keepSnapshot(session, snapshot)
-    await sayAlive(backup, context.clock.wallMs())
+    await stayWriter()
   }
   const comparison = incremental && new Comparison(backup, incremental.base, after, stayAlive)
-  const series = new FileSeries(backup, incremental === undefined ? '' : 'changes-', state.files)
+  const series = new FileSeries(backup, incremental === undefined ? '' : CHANGES_PREFIX, state.files)
   let { keys } = done
   let bytes = 0
   let notedBytes = 0
   const startedMs = context.clock.nowMs()
   try {
     for await (const { items, tookMs } of pagesAfter(session, snapshot, after)) {
+      if (Math.abs(context.clock.wallMs() - aliveMs) >= ALIVE_EVERY_MS) await stayWriter()
       const lines = items.map((item) => JSON.stringify(item))
       await series.add(comparison?.changesUpTo(lines) ?? lines)
       keys += lines.length
@@ -62,15 +70,17 @@ export async function copySnapshot(
       if (lastItem !== undefined && bytes - notedBytes >= FILE_BYTES) {
         const last = keyBytesOf(lastItem).toString('base64')
         const files = await series.cut()
+        await stayWriter()
         await writeUnfinished(backup, { ...state, files, incremental: incremental && { ...incremental, keys, last } })
         notedBytes = bytes
-      } else await sayAlive(backup, context.clock.wallMs())
+      }
       options.interrupted()
       const delayMs = restMs(options, bytes, context.clock.nowMs() - startedMs, tookMs)
       if (delayMs > 0) await pause(context, delayMs)
     }
     await series.add(comparison?.rest() ?? [])
     const files = await series.cut()
+    await stayWriter()
     return incremental === undefined ? { keys, files } : { keys, files: incremental.base, changes: files }
   } finally {
     await series.close()

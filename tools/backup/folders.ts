@@ -3,7 +3,7 @@ import { mkdir, readdir, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode } from '../../src/base/index.ts'
 import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
-import { MANIFEST, type Manifest, readManifest } from './manifest.ts'
+import { MANIFEST, type Manifest, readManifest, syncFolder } from './manifest.ts'
 
 /** In a folder whose backup was begun and has no manifest yet. */
 export const UNFINISHED = 'unfinished.json'
@@ -51,6 +51,7 @@ export async function newBackup(folder: string, nowMs: number): Promise<string> 
     const backup = path.join(folder, number === 1 ? name : `${name}-${number}`)
     try {
       await mkdir(backup)
+      await syncFolder(folder)
       return backup
     } catch (error) {
       if (fileFailureCode(error) !== 'EEXIST') throw error

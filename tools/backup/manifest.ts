@@ -2,7 +2,7 @@
  * `manifest.json`: what a backup consists of. It is written last, so a folder without one holds an unfinished backup. `docs/backup.md` describes it for people.
  */
 import { createHash } from 'node:crypto'
-import { open, readFile, rename } from 'node:fs/promises'
+import { open, readdir, readFile, rename } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode, isCount } from '../../src/base/index.ts'
 import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
@@ -10,6 +10,8 @@ import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
 /** Of an incremental backup. A full one has format 1, so that every release restores it. */
 const FORMAT = 2
 export const MANIFEST = 'manifest.json'
+/** Begins the names of an incremental backup's own files. */
+export const CHANGES_PREFIX = 'changes-'
 const KIND = 'flotilla-backup'
 
 /** A file of records, in key order like its neighbours. */
@@ -103,11 +105,20 @@ export async function readManifest(folder: string): Promise<Manifest> {
   const { checksum, ...rest } = document ?? {}
   if (!isOurs || checksum !== checksumOf(rest)) {
     const message = `${file} is damaged; the records beside it are in files of their own, and can still be read`
-    throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', message, [
-      `cat ${shellWord(folder)}/*.ndjson.gz | gzip -dc | flotilla import -`,
-    ])
+    throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', message, await commandsWithoutManifest(folder))
   }
   return rest as unknown as Manifest
+}
+
+/** Changes sort behind their base, so they are imported last. `import` takes no tombstones. */
+async function commandsWithoutManifest(folder: string): Promise<readonly string[]> {
+  const lines = `cat ${shellWord(folder)}/*.ndjson.gz | gzip -dc`
+  if (!(await readdir(folder)).some((name) => name.startsWith(CHANGES_PREFIX))) return [`${lines} | flotilla import -`]
+  const tombstones = `'"deleted":true}$'`
+  return [
+    `${lines} | grep -v ${tombstones} | flotilla import -`,
+    `${lines} | grep ${tombstones}    lists the keys to delete after that`,
+  ]
 }
 
 function parse(text: string): Record<string, unknown> | undefined {

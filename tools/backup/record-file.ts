@@ -1,6 +1,6 @@
 /** The files of a backup: written and read block by block, with what is wrong in them. */
 import { createHash, type Hash } from 'node:crypto'
-import { type FileHandle, open, readFile } from 'node:fs/promises'
+import { type FileHandle, open, readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode } from '../../src/base/index.ts'
 import type { EntryDocument } from '../../src/gateway/documents/index.ts'
@@ -24,9 +24,11 @@ export class RecordFileWriter {
     this.#handle = handle
   }
 
-  /** What is there from an earlier attempt is overwritten. */
+  /** Replaces the file of an earlier attempt with a new one, because a stalled process may still have that open. */
   static async create(folder: string, name: string): Promise<RecordFileWriter> {
-    return new RecordFileWriter(name, await open(path.join(folder, name), 'w'))
+    const file = path.join(folder, name)
+    await rm(file, { force: true })
+    return new RecordFileWriter(name, await open(file, 'wx'))
   }
 
   /** One block of at least one line of JSON. */

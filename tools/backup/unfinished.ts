@@ -7,6 +7,7 @@ import { hostname } from 'node:os'
 import path from 'node:path'
 import { fileFailureCode } from '../../src/base/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
+import { CliError, EXIT } from '../cli/index.ts'
 import { isGone } from '../commands/other-process.ts'
 import { UNFINISHED } from './folders.ts'
 import { type BackupFile, writeWhole } from './manifest.ts'
@@ -26,7 +27,14 @@ export interface Unfinished {
     | undefined
 }
 
-/** Who writes says so for each page, which takes less. */
+/** As it stands in the file, with the process that writes the backup. */
+interface Noted extends Unfinished {
+  readonly format: number
+  readonly pid: number
+  readonly host: string
+}
+
+/** A writer that has not called `sayAlive` for this long loses the backup to the next process that comes. */
 const SILENT_MS_MAX = 30_000
 
 export async function writeUnfinished(
@@ -40,11 +48,9 @@ export async function writeUnfinished(
 }
 
 /** Undefined where nobody can go on from it. */
-export async function readUnfinished(backup: string): Promise<Unfinished | undefined> {
+export async function readUnfinished(backup: string): Promise<Noted | undefined> {
   try {
-    const document = JSON.parse(await readFile(path.join(backup, UNFINISHED), 'utf8')) as Unfinished & {
-      format: number
-    }
+    const document = JSON.parse(await readFile(path.join(backup, UNFINISHED), 'utf8')) as Noted
     return document.format === 1 || document.format === 2 ? document : undefined
   } catch (error) {
     if (!(error instanceof SyntaxError) && fileFailureCode(error) === undefined) throw error
@@ -56,7 +62,7 @@ export async function readUnfinished(backup: string): Promise<Unfinished | undef
 export async function writerOf(backup: string, nowMs: number): Promise<number | undefined> {
   const file = path.join(backup, UNFINISHED)
   try {
-    const { pid, host } = JSON.parse(await readFile(file, 'utf8')) as { readonly pid: number; readonly host: string }
+    const { pid, host } = JSON.parse(await readFile(file, 'utf8')) as Noted
     const { mtimeMs } = await stat(file)
     const isSilent = nowMs - mtimeMs > SILENT_MS_MAX
     return isSilent || pid === process.pid || isGone({ pid, host }) ? undefined : pid
@@ -66,7 +72,11 @@ export async function writerOf(backup: string, nowMs: number): Promise<number | 
   }
 }
 
+/** Rejects with CliError where the backup is no longer this process's to write. */
 export async function sayAlive(backup: string, nowMs: number): Promise<void> {
+  const noted = await readUnfinished(backup)
+  if (noted?.pid !== process.pid || noted.host !== hostname())
+    throw new CliError(EXIT.failed, 'OPERATOR_CONFLICT', `another process has taken over or deleted ${backup}`)
   const now = new Date(nowMs)
   await utimes(path.join(backup, UNFINISHED), now, now)
 }

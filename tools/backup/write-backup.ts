@@ -2,14 +2,14 @@
  * Makes one backup. Everything is of the moment of a snapshot, so one that is lost on the way is begun anew; a process that was killed goes on where it was, when it comes back while the cluster
  * still has the snapshot.
  */
-import { CliError, EXIT, type Session, shellWord, write } from '../cli/index.ts'
+import { CliError, EXIT, type Session, shellWord, unforeseenFileError, write } from '../cli/index.ts'
 import { closeSnapshot, isLost, takeSnapshot } from '../commands/moment.ts'
 import { programVersion } from '../commands/version.ts'
 import { type Base, chooseBase, linkBase, UnusableBase } from './base.ts'
 import { type CopyOptions, copySnapshot, keepSnapshot, type Place } from './copy-snapshot.ts'
 import { backupsIn, type Complete, newBackup, removeBackup } from './folders.ts'
 import { writeManifest } from './manifest.ts'
-import { readUnfinished, removeUnfinished, writerOf, writeUnfinished } from './unfinished.ts'
+import { readUnfinished, removeUnfinished, sayAlive, writerOf, writeUnfinished } from './unfinished.ts'
 
 /** A cluster whose stores are restarted more often than that has no quiet time for a backup. */
 const SNAPSHOTS_MAX = 3
@@ -31,12 +31,15 @@ export async function writeBackup(session: Session, options: BackupOptions): Pro
       if (base !== undefined) await linkBase(base, place.backup)
       return await complete(session, place, options)
     } catch (error) {
+      // A process that took over closes the snapshot when it is done. Its backup must not be deleted for that.
+      if (error instanceof UnusableBase || error instanceof CliError)
+        await sayAlive(place.backup, session.context.clock.wallMs())
       if (error instanceof UnusableBase) {
         await write(session.context.stderr, `warning: ${error.message}; this backup will be a full one\n`)
         isIncremental = false
       } else if (isLost(error) && ++lost < SNAPSHOTS_MAX)
         await write(session.context.stderr, 'warning: the cluster has lost the snapshot; the backup begins anew\n')
-      else throw withWayOn(error, options)
+      else throw withWayOn(unforeseenFileError(error, place.backup) ?? error, options)
       await abandon(session, place)
     }
   }
@@ -58,6 +61,8 @@ async function takeUp(session: Session, { folder, isIncremental }: BackupOptions
     await abandon(session, { backup, state })
     return undefined
   }
+  // From now on it names this process, and not the dead one.
+  await writeUnfinished(backup, state)
   try {
     await keepSnapshot(session, state.snapshot)
     return { backup, state }
@@ -76,7 +81,7 @@ async function begin(session: Session, folder: string, base: Base | undefined): 
   }
   const nowMs = session.context.clock.wallMs()
   const backup = await newBackup(folder, nowMs)
-  // Noted before any link exists: a full backup that resumed here would write through the links, into older backups.
+  // Noted before any link exists: a full backup must not resume among the files of a base.
   const incremental = base && { base: base.files, keys: 0, last: undefined }
   const state = { takenAt: new Date(nowMs).toISOString(), snapshot, files: [], incremental }
   await writeUnfinished(backup, state)
