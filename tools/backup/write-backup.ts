@@ -61,13 +61,13 @@ async function takeUp(session: Session, { folder, isIncremental }: BackupOptions
     await abandon(session, { backup, state })
     return undefined
   }
-  // From now on it names this process, and not the dead one.
-  await writeUnfinished(backup, state)
   try {
     await keepSnapshot(session, state.snapshot)
+    // Names this process in place of the dead one. Not earlier: on a full disk an outdated backup must still be deleted.
+    await writeUnfinished(backup, state)
     return { backup, state }
   } catch (error) {
-    if (!isLost(error)) throw error
+    if (!isLost(error)) throw unforeseenFileError(error, backup) ?? error
     await removeBackup(backup)
     return undefined
   }
