@@ -3,11 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { picture } from '../support/browser.ts'
+import { picture, type Viewer } from '../support/browser.ts'
 import type { Story } from './story.ts'
 
 export function dataSteps({ cluster, viewer, step, visit }: Story): void {
   step('shows a value as text, JSON and bytes, and saves another only over what was seen', async ({ page }) => {
+    expectAbsenceAndConflict(viewer(), 'fruit/7')
     await cluster().http('s1', { method: 'PUT', path: '/kv/fruit/7', body: '{"name":"fig","tons":7}' })
     await visit(viewer(), 'data?prefix=fruit%2F')
     await page.getByRole('button', { name: 'fruit/7 ' }).click()
@@ -24,8 +25,6 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await dialog.getByText('flotilla put --if-revision').waitFor()
     await dialog.getByRole('button', { name: 'Save', exact: true }).click()
     await dialog.getByText('PRECONDITION_FAILED').waitFor()
-    // The browser notes every refusal, and this one was wanted.
-    viewer().complaints.splice(0)
     await page.keyboard.press('Escape')
     await page.getByRole('button', { name: 'Discard' }).click()
     await page.getByLabel('Value').getByText('of somebody else').waitFor()
@@ -42,7 +41,6 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await dialog.getByRole('button', { name: 'Delete', exact: true }).click()
     await dialog.getByRole('button', { name: 'Close' }).last().click()
     await page.getByText('The key does not exist.').waitFor()
-    viewer().complaints.splice(0)
     await page.getByRole('button', { name: 'New key' }).click()
     await dialog.getByLabel('Key').fill('fruit/7')
     await dialog.getByLabel('Value').fill('again')
@@ -88,10 +86,9 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
       await dialog.getByText('Done.').waitFor()
       await dialog.getByRole('button', { name: 'Close' }).last().click()
     }
+    expectAbsenceAndConflict(viewer(), 'files/photo.png')
     await visit(viewer(), 'data?prefix=files%2F&key=files%2Fphoto.png')
     await page.getByText('The key does not exist.').waitFor()
-    // The browser notes that the key was not there.
-    viewer().complaints.splice(0)
     await choose("a cat's.png", every)
     await dialog.getByText('flotilla put --if-absent').waitFor()
     await dialog.getByText("< 'a cat'\\''s.png'").waitFor()
@@ -126,7 +123,6 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await chooser.setFiles({ name: 'late.png', mimeType: 'image/png', buffer: every })
     await dialog.getByRole('button', { name: 'Save', exact: true }).click()
     await dialog.getByText('PRECONDITION_FAILED').waitFor()
-    viewer().complaints.splice(0)
     await page.keyboard.press('Escape')
     assert.equal((await stored()).toString(), 'of somebody else')
   })
@@ -162,4 +158,8 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     assert.equal(await page.locator('main img, main script, main b').count(), 0)
     await picture(viewer(), 'hostile')
   })
+}
+
+function expectAbsenceAndConflict(viewer: Viewer, key: string): void {
+  for (const status of [404, 412]) viewer.expectRefusal(status, `/kv64/${Buffer.from(key).toString('base64url')}`)
 }

@@ -194,12 +194,11 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     const row = page.getByRole('row', { name: 'placement.downAfter' })
     await row.getByRole('button', { name: 'Change …' }).click()
     const dialog = page.getByRole('dialog')
+    viewer().expectRefusal(400, '/admin/config')
     await dialog.getByLabel('Value').fill('10 apples')
     await dialog.getByText('INVALID_ARGUMENT').waitFor()
     assert.equal(await dialog.getByRole('button', { name: 'Change', exact: true }).isDisabled(), true)
     await picture(viewer(), 'setting-refused')
-    // The browser notes every refusal, and this one was wanted.
-    viewer().complaints.splice(0)
     await dialog.getByLabel('Value').fill('10m')
     await dialog.locator('.would').getByText('placement.downAfter').waitFor()
     await assertPlanned(dialog, 'flotilla config set placement.downAfter 10m')

@@ -29,6 +29,8 @@ export interface Viewer {
   readonly page: Page
   /** Errors of scripts, refused loads and whatever went to the browser's console as an error. */
   readonly complaints: string[]
+  /** From now on this answer is no complaint. It holds for good, because pages ask again at any moment, and the browser reports late. */
+  expectRefusal(status: number, path: string): void
 }
 
 export interface ViewerOptions {
@@ -59,10 +61,14 @@ export async function openViewer(browser: Browser, options: ViewerOptions = {}):
   const page = await context.newPage()
   const complaints: string[] = []
   page.on('pageerror', (error) => complaints.push(String(error.stack)))
+  const expected = new Set<string>()
   page.on('console', (message) => {
-    if (message.type() === 'error' || message.type() === 'warning') complaints.push(message.text())
+    if (message.type() !== 'error' && message.type() !== 'warning') return
+    const { url } = message.location()
+    const status = /responded with a status of (\d+)/.exec(message.text())?.[1]
+    if (!expected.has(`${status} ${URL.parse(url)?.pathname}`)) complaints.push(`${message.text()} at ${url}`)
   })
-  return { page, complaints }
+  return { page, complaints, expectRefusal: (status, path) => expected.add(`${status} ${path}`) }
 }
 
 export async function picture({ page }: Viewer, name: string): Promise<void> {
