@@ -24,7 +24,7 @@ interface ClusterHealth {
 const HEALTHY = 'healthy: every store answers and every shard has a leader'
 const NAMED_MAX = 8
 /** For those who have shards without a quorum, and cannot have the stores back. */
-const LOST_FOR_GOOD = 'If they are lost for good, docs/recovery.md leads on: `flotilla recover plan`.'
+const LOST_FOR_GOOD = 'If they are lost for good, docs/operations/recovery.md leads on: `flotilla recover plan`.'
 
 /** `leaderless`: ids of shards, the placement driver's own among them. */
 export function judgeCluster(

@@ -16,7 +16,8 @@ const LEVELDB_FILE = 'CURRENT'
 export async function openDirectory(dir: string, options: OpenOptions): Promise<Client> {
   const files = await filesIn(dir)
   // Opened as a new store, it would look as if everything had been lost.
-  if (files.includes(LEVELDB_FILE)) throw new Error(`${dir} has data of level, which must be copied: see docs/level.md`)
+  if (files.includes(LEVELDB_FILE))
+    throw new Error(`${dir} has data of level, which must be copied: see docs/guides/level.md`)
   if (files.length === 0 && options.createIfMissing === false) throw new Error(`${dir} does not exist, or is empty`)
   if (files.length > 0 && options.errorIfExists === true) throw new Error(`${dir} exists`)
   return await openStore(dir, { splits: false })

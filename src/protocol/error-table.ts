@@ -236,7 +236,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     'retry',
     'The shard has no quorum',
     'Most replicas of the shard do not answer, so it can neither write nor read safely.',
-    'Start the missing stores; `flotilla status` lists them. If they are lost for good, `flotilla recover plan` shows what is left, and docs/recovery.md the way on.',
+    'Start the missing stores; `flotilla status` lists them. If they are lost for good, `flotilla recover plan` shows what is left, and docs/operations/recovery.md the way on.',
   ),
   DRAINING: meaning(
     503,

@@ -26,9 +26,10 @@ import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { ROOT } from '../support/places.ts'
 import { codeBlocks, promisedOutput } from './markdown.ts'
 
-const DOCUMENTS = ['README.md', ...readdirSync(path.join(ROOT, 'docs')).map((name) => `docs/${name}`)].filter((name) =>
-  name.endsWith('.md'),
-)
+const DOCUMENTS = [
+  'README.md',
+  ...readdirSync(path.join(ROOT, 'docs'), { recursive: true }).map((name) => `docs/${name}`),
+].filter((name) => name.endsWith('.md'))
 const textOf = (name: string): string => readFileSync(path.join(ROOT, name), 'utf8')
 const PROGRAM = path.join(ROOT, 'dist/tools/flotilla.js')
 /** What programs of the documents use beside Flotilla. */
@@ -92,7 +93,7 @@ function withAddresses(text: string): string {
 
 /** Lines of the tour's shell blocks that begin with one program. */
 function commandsOf(program: string): string[] {
-  return codeBlocks(textOf('docs/tour.md'), 'sh')
+  return codeBlocks(textOf('docs/guides/tour.md'), 'sh')
     .flatMap((block) => block.split('\n'))
     .filter((line) => line.startsWith(`${program} `))
 }

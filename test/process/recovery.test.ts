@@ -1,5 +1,5 @@
 /**
- * The operator's worst day on real processes, as docs/recovery.md leads through it: data directories are deleted until no shard has a majority, and what is left serves again. A store that
+ * The operator's worst day on real processes, as docs/operations/recovery.md leads through it: data directories are deleted until no shard has a majority, and what is left serves again. A store that
  * comes back with what it had stays out.
  */
 import assert from 'node:assert/strict'

@@ -8,7 +8,7 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../store/cluster.ts'
 
 const ALL = { start: '', end: undefined, from: undefined, initial: false, previous: false }
-/** What `docs/watch.md` promises. */
+/** What `docs/guides/watch.md` promises. */
 const PROGRESS_MS_MAX = 10_000
 
 test('each quiet watch is told its position at least every ten seconds, whoever else comes, and those who began together one after the other', async () => {

@@ -89,10 +89,12 @@ export function unnamedInDocuments({ texts }: Repository, vocabulary: Vocabulary
       missing('README.md', `the command ${name}`, (text) => text.includes(name)),
     ),
     ...vocabulary.commands.flatMap((name) =>
-      missing('docs/cli.md', `the command ${name}`, (text) => new RegExp(`^## flotilla .*\\b${name}$`, 'm').test(text)),
+      missing('docs/reference/cli.md', `the command ${name}`, (text) =>
+        new RegExp(`^## flotilla .*\\b${name}$`, 'm').test(text),
+      ),
     ),
     ...vocabulary.settings.flatMap((name) =>
-      missing('docs/configuration.md', `the setting ${name}`, (text) => text.includes(`\`${name}\``)),
+      missing('docs/reference/configuration.md', `the setting ${name}`, (text) => text.includes(`\`${name}\``)),
     ),
   ]
 }

@@ -75,7 +75,7 @@ test('the alert on stores that cannot be asked is about all stores, however Prom
 })
 
 test('no other file says how stores are found', () => {
-  const files = ['docs', 'tools/deploy', FOLDER].flatMap((folder) =>
+  const files = ['docs', 'docs/guides', 'docs/operations', 'docs/reference', 'tools/deploy', FOLDER].flatMap((folder) =>
     readdirSync(path.join(ROOT, folder), { withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map(({ name }) => `${folder}/${name}`),
@@ -94,7 +94,7 @@ function sectionOf(document: string, anchor: string): string | undefined {
   return sections.find((section) => section.split('\n', 1)[0]?.toLowerCase().replaceAll(' ', '-') === anchor)
 }
 
-const ALERTS_PAGE = read('docs/alerts.md')
+const ALERTS_PAGE = read('docs/operations/alerts.md')
 
 for (const { alert, expr, annotations } of RULES)
   test(`${alert} links to a heading that says what to do`, async () => {
@@ -102,7 +102,7 @@ for (const { alert, expr, annotations } of RULES)
       /^\{\{ \$externalURL \}\}\/user\/(\w+)\.html#(\w+)$/.exec(annotations.runbook_url) ?? []
     assert.equal(file, 'alerts')
     const section = sectionOf(ALERTS_PAGE, anchor)
-    assert.ok(section !== undefined, `docs/alerts.md has no heading #${anchor}`)
+    assert.ok(section !== undefined, `docs/operations/alerts.md has no heading #${anchor}`)
     assert.ok(section.startsWith(`${alert}\n`) && section.includes(`Rule: \`${expr}\``))
     assert.ok((section.match(/^\d\. .{40,}$/gm)?.length ?? 0) >= 2, 'it has steps')
     const page = read(`${FOLDER}/runbook/alerts.html`)

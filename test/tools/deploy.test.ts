@@ -85,7 +85,10 @@ test('unit and image start stores in the environment that they need', () => {
   for (const [name, value] of Object.entries(STORE_ENVIRONMENT)) {
     assert.match(read('flotilla.service'), new RegExp(`^Environment=${name}=${value}$`, 'm'))
     assert.match(read('Containerfile'), new RegExp(`^ENV .*\\b${name}=${value}\\b`, 'm'))
-    assert(readFileSync(path.join(ROOT, 'docs/operating.md'), 'utf8').includes(`\`${name}=${value}\``), name)
+    assert(
+      readFileSync(path.join(ROOT, 'docs/operations/deployment.md'), 'utf8').includes(`\`${name}=${value}\``),
+      name,
+    )
   }
 })
 

@@ -93,7 +93,7 @@ test('only those who know the key are heard', async () => {
   }
 })
 
-/** Of the three restarts that docs/security.md names, each step works with the one before it and the one after it. */
+/** Of the three restarts that docs/operations/security.md names, each step works with the one before it and the one after it. */
 for (const [what, steps] of [
   [
     'introduced',

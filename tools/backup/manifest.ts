@@ -1,5 +1,5 @@
 /**
- * `manifest.json`: what a backup consists of. It is written last, so a folder without one holds an unfinished backup. `docs/backup.md` describes it for people.
+ * `manifest.json`: what a backup consists of. It is written last, so a folder without one holds an unfinished backup. `docs/operations/backup.md` describes it for people.
  */
 import { createHash } from 'node:crypto'
 import { open, readdir, readFile, rename } from 'node:fs/promises'

@@ -1,4 +1,4 @@
-/** `flotilla recover plan|apply`: shards that have lost the majority of their replicas for good. docs/recovery.md leads through it. */
+/** `flotilla recover plan|apply`: shards that have lost the majority of their replicas for good. docs/operations/recovery.md leads through it. */
 import type { Command } from 'commander'
 import type { RecoveryDocument } from '../../src/gateway/documents/index.ts'
 import type { DirectorySurvey } from '../../src/server/index.ts'

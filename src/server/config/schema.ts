@@ -192,7 +192,7 @@ const storage = z.strictObject({
 const watch = z.strictObject({
   historyBytes: setting(
     size(MiB, 16 * GiB),
-    'memory for the latest changes of watched shards, so that a watch that comes back or is slow misses nothing; see [watch.md](watch.md#how-far-back-a-watch-can-begin)',
+    'memory for the latest changes of watched shards, so that a watch that comes back or is slow misses nothing; see [watch.md](../guides/watch.md#how-far-back-a-watch-can-begin)',
     { default: LIMITS.watchHistoryBytesDefault },
   ),
 })
@@ -294,7 +294,7 @@ const gateway = z.strictObject({
   ),
   tokens: setting(
     tokens(),
-    'who may use the gateway: maps with `name`, `role`, `hash`, and `prefixes` where wanted; see [security.md](security.md)',
+    'who may use the gateway: maps with `name`, `role`, `hash`, and `prefixes` where wanted; see [security.md](../operations/security.md)',
     { default: [], secret: 'value' },
   ),
   allowAnonymous: setting(flag(), 'without tokens, a store listens on loopback only, unless this is `true`', {
@@ -327,7 +327,7 @@ const gateway = z.strictObject({
     ),
     keepAlive: setting(
       duration(SECOND_MS, HOUR_MS),
-      'connections without requests are kept so long: longer than the load balancer before the stores keeps them, or it answers `502` now and then; see [operating.md](operating.md#behind-a-load-balancer-or-proxy)',
+      'connections without requests are kept so long: longer than the load balancer before the stores keeps them, or it answers `502` now and then; see [operating.md](../operations/gateways.md#behind-a-load-balancer-or-proxy)',
       { default: DEFAULTS.gateway.keepAliveMs, dynamic: true },
     ),
   }),
@@ -354,7 +354,7 @@ const observability = z.strictObject({
   slow: z.strictObject({
     after: setting(
       duration(1, MINUTE_MS),
-      'requests for data that take at least so long are kept, with where the time went; see [operating.md](operating.md#why-was-it-slow)',
+      'requests for data that take at least so long are kept, with where the time went; see [operating.md](../operations/monitoring.md#why-was-it-slow)',
       { default: DEFAULTS.slow.afterMs, dynamic: true },
     ),
     keys: setting(flag(), 'their keys are kept, too, in the data directory, and shown to whoever may administrate', {
@@ -376,7 +376,7 @@ const observability = z.strictObject({
   tracing: z.strictObject({
     otlp: setting(
       document(z.url({ protocol: /^https?$/ }).nullable(), 'null, or the http address of a collector'),
-      'the address of an OpenTelemetry collector, such as `http://127.0.0.1:4318` (OTLP over HTTP); see [operating.md](operating.md#traces)',
+      'the address of an OpenTelemetry collector, such as `http://127.0.0.1:4318` (OTLP over HTTP); see [operating.md](../operations/monitoring.md#traces)',
       {
         default: null,
         dynamic: true,
@@ -399,7 +399,7 @@ export const configSchema = z.strictObject({
   watch,
   feeds: setting(
     feeds(),
-    'changes that are published to subjects of the broker: maps with `name`, `prefix` and `subject`; the same on every store. See [watch.md](watch.md#into-nats)',
+    'changes that are published to subjects of the broker: maps with `name`, `prefix` and `subject`; the same on every store. See [watch.md](../guides/feeds.md#into-nats)',
     { default: [] },
   ),
   raft,

@@ -43,7 +43,7 @@ export function wasGivenUp(self: Life, { whereabouts }: Life): IdentityRefusal {
   const { host, directory } = self.whereabouts
   const message =
     `store ${self.store} was given up for lost at ${new Date(whereabouts.sinceMs).toISOString()}, and the cluster went on without it: ${directory} on ${host} stays as it is, and takes no part any more. ` +
-    'To look for writes that are missing, see docs/recovery.md. To use this machine again, start with an empty directory under a new store.id'
+    'To look for writes that are missing, see docs/operations/recovery.md. To use this machine again, start with an empty directory under a new store.id'
   return new IdentityRefusal('STORE_MISMATCH', message)
 }
 

@@ -1,4 +1,4 @@
-/** `docs/cli.md`: the help of every command, as the program prints it. */
+/** `docs/reference/cli.md`: the help of every command, as the program prints it. */
 import { PassThrough } from 'node:stream'
 import type { Command } from 'commander'
 import type { Context } from '../../cli/index.ts'

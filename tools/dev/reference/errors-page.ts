@@ -1,4 +1,4 @@
-/** `docs/errors.md`, from the table of errors. */
+/** `docs/reference/errors.md`, from the table of errors. */
 import { ERROR_TABLE } from '../../../src/protocol/index.ts'
 import { code, MADE, table } from './markdown.ts'
 

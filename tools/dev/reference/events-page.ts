@@ -1,4 +1,4 @@
-/** `docs/events.md`, from the catalogue of events. */
+/** `docs/reference/events.md`, from the catalogue of events. */
 import { EVENT_CATALOGUE, type EventDefinition, type EventFamily } from '../../../src/base/index.ts'
 import { code, MADE, table } from './markdown.ts'
 

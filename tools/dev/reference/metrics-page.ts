@@ -1,4 +1,4 @@
-/** `docs/metrics.md`, from the catalogue of metrics. */
+/** `docs/reference/metrics.md`, from the catalogue of metrics. */
 
 import { FIGURES, type FigureDefinition } from '../../../src/base/index.ts'
 import { METRICS, type MetricDefinition, type MetricOwner } from '../../../src/observe/index.ts'
@@ -27,7 +27,7 @@ export function metricsPage(): string {
 # Metrics
 
 What \`GET /metrics\` of a store says, ${all.length} metrics in the text format of Prometheus, and Node's own (\`nodejs_*\`, \`process_*\`) beside them. All speak of one store; a sum over stores speaks of the cluster. Series with the
-label \`group\` (a shard's id) exist for the 50 busiest replicas of a store only; totals cover all of them. Dashboards and alert rules made from this table are in [tools/deploy/observability](../tools/deploy/observability/compose.yaml); [alerts.md](alerts.md) says what to do about each alert.
+label \`group\` (a shard's id) exist for the 50 busiest replicas of a store only; totals cover all of them. Dashboards and alert rules made from this table are in [tools/deploy/observability](../../tools/deploy/observability/compose.yaml); [alerts.md](../operations/alerts.md) says what to do about each alert.
 
 ${sections.join('\n')}
 ${keptFigures()}`

@@ -13,13 +13,13 @@ import { settingsPage } from './settings-page.ts'
 /** Path in the repository, to the text that belongs there. */
 export async function referencePages(): Promise<ReadonlyMap<string, string>> {
   return new Map([
-    ['docs/alerts.md', alertsPage()],
-    ['docs/cli.md', await commandsPage()],
-    ['docs/configuration.md', settingsPage()],
-    ['docs/errors.md', errorsPage()],
-    ['docs/events.md', eventsPage()],
-    ['docs/http-api.md', routesPage()],
-    ['docs/metrics.md', metricsPage()],
+    ['docs/operations/alerts.md', alertsPage()],
+    ['docs/reference/cli.md', await commandsPage()],
+    ['docs/reference/configuration.md', settingsPage()],
+    ['docs/reference/errors.md', errorsPage()],
+    ['docs/reference/events.md', eventsPage()],
+    ['docs/reference/http-api.md', routesPage()],
+    ['docs/reference/metrics.md', metricsPage()],
     ...observabilityFiles(),
   ])
 }

@@ -1,4 +1,4 @@
-/** `docs/http-api.md`, from the gateway's route table. */
+/** `docs/reference/http-api.md`, from the gateway's route table. */
 import { describeApi } from '../../../src/gateway/index.ts'
 import { code, MADE, table } from './markdown.ts'
 import { documentText, nameOf, type Schema, typeText, valueText } from './schema-text.ts'
@@ -40,8 +40,8 @@ Every route works through every store, whichever store leads. A running store de
 - **Keys are bytes**, 1 to 4,096 of them. A key is everything after \`/kv/\`, percent-decoded: \`%FF%00\` has two bytes, \`/\` needs no escape, \`+\` is a plus. Many HTTP clients remove \`.\` and \`..\` from paths; such keys go to \`/kv64/{base64url}\`, which answers to every method of \`/kv/{key}\`. HEAD works wherever GET does.
 - \`/admin/nodes\` and \`/nodes\` are other names of \`/admin/stores\`.
 - **Values are bytes**, to 1 MiB, returned as stored. Where JSON carries a key or a value that is no UTF-8 text, it is base64, and \`keyEncoding\` or \`encoding\` says so.
-- **Conditions:** the \`ETag\` of a key is its revision. \`If-Match: "17"\` writes only over that revision, \`If-Match: *\` only where the key exists, \`If-None-Match: *\` only where it does not; otherwise \`412\` with the present revision. No key has revision 0: \`If-Match: "0"\` never holds, while \`ifRevision: 0\` in a batch demands that the key does not exist. [Proxies that compress](operating.md#behind-a-load-balancer-or-proxy) alter tags; \`Flotilla-Revision\` has the bare number.
-- **Repeating a write:** send it with an \`Idempotency-Key\`, and the same one again when no answer came; it happens once. [More](exactly-once.md)
+- **Conditions:** the \`ETag\` of a key is its revision. \`If-Match: "17"\` writes only over that revision, \`If-Match: *\` only where the key exists, \`If-None-Match: *\` only where it does not; otherwise \`412\` with the present revision. No key has revision 0: \`If-Match: "0"\` never holds, while \`ifRevision: 0\` in a batch demands that the key does not exist. [Proxies that compress](../operations/gateways.md#behind-a-load-balancer-or-proxy) alter tags; \`Flotilla-Revision\` has the bare number.
+- **Repeating a write:** send it with an \`Idempotency-Key\`, and the same one again when no answer came; it happens once. [More](../guides/idempotency.md)
 - **Deadlines:** a request is answered within 10 s, or within \`Flotilla-Timeout-Ms\` (1 to 60,000). Streams, \`?wait\` and profiles have bounds of their own.
 - **Errors** are problem documents with a stable \`code\`: [errors.md](errors.md).
 - **Tokens**, where they are configured: \`Authorization: Bearer TOKEN\`. Routes marked *open* need none.

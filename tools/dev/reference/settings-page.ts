@@ -1,4 +1,4 @@
-/** `docs/configuration.md`, from the schema of the configuration. */
+/** `docs/reference/configuration.md`, from the schema of the configuration. */
 import { SETTINGS, type Setting } from '../../../src/server/config/index.ts'
 import { code, MADE, table } from './markdown.ts'
 

@@ -1,5 +1,5 @@
 /**
- * `runbook/alerts.html`: what `docs/alerts.md` says of each alert, as the page that alerts link to. Prometheus serves it beside itself, so the links work wherever
+ * `runbook/alerts.html`: what `docs/operations/alerts.md` says of each alert, as the page that alerts link to. Prometheus serves it beside itself, so the links work wherever
  * it is, without a site of ours and without the Internet.
  */
 import { ALERTS, type AlertName } from './alerts.ts'
@@ -12,7 +12,7 @@ export function runbookUrl(alert: AlertName): string {
   return `{{ $externalURL }}/user/${FILE}#${headingOf(alert)}`
 }
 
-/** As links name the heading, here and in `docs/alerts.md`. */
+/** As links name the heading, here and in `docs/operations/alerts.md`. */
 export function headingOf(alert: AlertName): string {
   return alert.toLowerCase()
 }

@@ -1,5 +1,5 @@
 /**
- * What somebody does who is told of an alert: what it means for users of the cluster, and the steps, most likely cause first. `docs/alerts.md` and the page to
+ * What somebody does who is told of an alert: what it means for users of the cluster, and the steps, most likely cause first. `docs/operations/alerts.md` and the page to
  * which the alerts link are made from this. Texts are Markdown with code and links to other pages of `docs/`.
  */
 import type { AlertName } from './alerts.ts'
@@ -9,7 +9,7 @@ export interface Runbook {
   readonly steps: readonly string[]
 }
 
-const LOST = '[operating.md](operating.md#when-something-is-lost)'
+const LOST = '[operating.md](failures.md#when-something-is-lost)'
 
 export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
   FlotillaStoreUnreachable: {
@@ -42,7 +42,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
   FlotillaStoreNotReady: {
     meaning: 'Load balancers send it no requests. Others serve them, as long as they are ready.',
     steps: [
-      '`GET /readyz` of this store lists the reasons, and `flotilla ping` says who else is not ready. [Ready and healthy](operating.md#ready-and-healthy) says what ends each of them.',
+      '`GET /readyz` of this store lists the reasons, and `flotilla ping` says who else is not ready. [Ready and healthy](monitoring.md#ready-and-healthy) says what ends each of them.',
       'Catching up after a start takes as long as what it has to read; `flotilla debug log` shows how far its replicas are.',
       'Cut off from the others: look at the broker, as for [FlotillaBrokerLost](#flotillabrokerlost).',
     ],
@@ -78,7 +78,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
       'The process hears and reaches no other store. Its shards are led by others, if those are connected; without any broker the whole cluster waits, and loses nothing.',
     steps: [
       'See whether the servers in `transport.servers` run, and can be reached from this machine: address, port, firewall.',
-      'Look into the log of nats-server: refused credentials, an expired certificate, or `Slow Consumer`, which wants a larger `max_pending`, as [operating.md](operating.md#three-machines) says.',
+      'Look into the log of nats-server: refused credentials, an expired certificate, or `Slow Consumer`, which wants a larger `max_pending`, as [operating.md](deployment.md#three-machines) says.',
       'Nothing has to be restarted here: the process connects again by itself.',
     ],
   },
@@ -100,7 +100,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
   FlotillaRequestsFail: {
     meaning: 'More than one request of twenty got an answer with a status of 5xx.',
     steps: [
-      'The `code` in the answers says why; `flotilla explain CODE` and [errors.md](errors.md) say what to do.',
+      'The `code` in the answers says why; `flotilla explain CODE` and [errors.md](../reference/errors.md) say what to do.',
       '`flotilla status` shows shards without a leader and stores that do not answer, the usual causes of `NO_LEADER`, `QUORUM_LOST` and `TIMEOUT`.',
       '`DISK_FULL`: go on with [FlotillaDiskFull](#flotilladiskfull). `INTERNAL` is a bug: `flotilla events --type request_failed` has it, and `flotilla debug bundle` packs what a report needs.',
     ],
@@ -108,9 +108,9 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
   FlotillaRequestsSlow: {
     meaning: 'Users wait. The requests that took longest are kept, with where their time went.',
     steps: [
-      '`flotilla slow --since 1h` names the part that took longest: disk, quorum, processor or network. [Why was it slow?](operating.md#why-was-it-slow) explains the parts.',
+      '`flotilla slow --since 1h` names the part that took longest: disk, quorum, processor or network. [Why was it slow?](monitoring.md#why-was-it-slow) explains the parts.',
       '`flotilla history --since 3h` shows whether disks, loops or garbage collections were late at that time.',
-      'One busy shard or key: `flotilla hot read`, `flotilla hot write`, `flotilla hot keys`. Everything busy: add a store, or [gateways without one](operating.md#gateways-without-a-store).',
+      'One busy shard or key: `flotilla hot read`, `flotilla hot write`, `flotilla hot keys`. Everything busy: add a store, or [gateways without one](gateways.md#gateways-without-a-store).',
     ],
   },
   FlotillaDiskFull: {
@@ -126,7 +126,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     meaning: 'Everything still works. Below `storage.disk.reserve` the store takes no more data.',
     steps: [
       '`flotilla store ls` shows the room of each store. If only one is short of it, others use its disk: find them.',
-      'If all are, add disk, or [stores](operating.md#more-stores-fewer-stores).',
+      'If all are, add disk, or [stores](scaling.md#more-stores-fewer-stores).',
     ],
   },
   FlotillaDiskSlow: {
@@ -157,7 +157,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     steps: [
       '`flotilla top` shows whether one store does the work of all. `flotilla rebalance plan` says what would be moved, `flotilla rebalance run` does it.',
       'One busy key cannot be divided: `flotilla hot keys` shows it.',
-      'If all stores are busy, add some; a large machine [runs several](operating.md#several-stores-on-a-machine). [Gateways without a store](operating.md#gateways-without-a-store) take the HTTP work off them.',
+      'If all stores are busy, add some; a large machine [runs several](scaling.md#several-stores-on-a-machine). [Gateways without a store](gateways.md#gateways-without-a-store) take the HTTP work off them.',
     ],
   },
   FlotillaEventLoopLate: {
@@ -178,7 +178,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     meaning:
       'Something else than a store or client of this cluster publishes on its subjects, or changes messages on their way. They are thrown away.',
     steps: [
-      'Only users of this cluster may publish on `flotilla.CLUSTER.>`: compare the permissions of the NATS servers with [nats.conf](../tools/deploy/nats.conf).',
+      'Only users of this cluster may publish on `flotilla.CLUSTER.>`: compare the permissions of the NATS servers with [nats.conf](../../tools/deploy/nats.conf).',
       'See whether another cluster has the same `cluster.id`, or a process runs a release that is too old: `flotilla store ls` shows the versions.',
     ],
   },
@@ -193,7 +193,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     meaning: 'That is right during an upgrade. Left like that, what is new in the later release cannot be used.',
     steps: [
       '`flotilla store ls` shows the version of each store. Gateways without a store have one, too: the metric `flotilla_build_info` tells it.',
-      'Finish the upgrade, one store after the other, as [operating.md](operating.md#restarts-and-upgrades) says.',
+      'Finish the upgrade, one store after the other, as [operating.md](upgrades.md#restarts-and-upgrades) says.',
     ],
   },
 }
