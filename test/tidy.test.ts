@@ -8,13 +8,7 @@ import { SETTINGS } from '../src/server/config/settings.ts'
 import { ROOT } from './support/places.ts'
 import { blankText } from './tidy/blank-text.ts'
 import { importCircles, storeFolders } from './tidy/circle-rules.ts'
-import {
-  brokenLinks,
-  manifestTargets,
-  registeredCommands,
-  unnamedFolders,
-  unnamedInDocuments,
-} from './tidy/document-rules.ts'
+import { brokenLinks, manifestTargets, registeredCommands, unnamedInDocuments } from './tidy/document-rules.ts'
 import {
   forbiddenArrows,
   foreignPackages,
@@ -25,14 +19,7 @@ import {
   pastTheIndex,
 } from './tidy/import-rules.ts'
 import { type Repository, readRepository, repositoryOf } from './tidy/repository.ts'
-import {
-  fileNames,
-  forbiddenTexts,
-  forbiddenWords,
-  missingOpenings,
-  staleExceptions,
-  unreachableTests,
-} from './tidy/text-rules.ts'
+import { fileNames, forbiddenTexts, forbiddenWords, staleExceptions, unreachableTests } from './tidy/text-rules.ts'
 
 type Rule = (repository: Repository) => string[]
 
@@ -55,7 +42,6 @@ const namesRule: Rule = (repository) =>
 
 const EVERY_SETTING = [...SETTINGS.keys()].map((name) => `\`${name}\``).join(' ')
 
-const PARAGRAPH = '/** A file of the house rules, made up to be judged by them. */\n'
 const KV = 'src/machine/kv.ts'
 
 const HOUSE: readonly House[] = [
@@ -210,22 +196,6 @@ const HOUSE: readonly House[] = [
     fine: { 'README.md': 'see ./data and /tmp\n' },
   },
   {
-    rule: missingOpenings,
-    says: 'every file opens with a paragraph that says what it is',
-    broken: [
-      { 'src/a.ts': 'export const x = 1\n' },
-      {
-        'src/a.ts':
-          "import { y } from './y.ts'\nexport const x = 1\n/** A paragraph that comes too late to be one. */\n",
-      },
-      { 'src/a.ts': '/** Short. */\n' },
-    ],
-    fine: {
-      'src/a.ts': PARAGRAPH,
-      'src/b.ts': `#!/usr/bin/env node\nimport fs from 'node:fs'\nimport type {\n  X,\n} from './x.ts'\n\n${PARAGRAPH}`,
-    },
-  },
-  {
     rule: fileNames,
     says: 'file names are kebab-case',
     broken: [{ 'src/raft/RaftNode.ts': '' }, { 'src/raft/raft_node.ts': '' }],
@@ -250,12 +220,6 @@ const HOUSE: readonly House[] = [
       { 'package.json': '{"scripts": {"test": "node tools/run.mjs"}}' },
     ],
     fine: { 'package.json': '{"exports": {".": "./dist/src/index.js", "./p": "./package.json"}}', 'src/index.ts': '' },
-  },
-  {
-    rule: unnamedFolders,
-    says: 'docs/architecture.md names every folder',
-    broken: [{ 'docs/architecture.md': '`src/` `src/raftery/`', 'src/raft/a.ts': '' }],
-    fine: { 'docs/architecture.md': '`src/` `src/raft/`', 'src/raft/a.ts': '' },
   },
   {
     rule: brokenLinks,

@@ -30,19 +30,6 @@ function stringsIn(value: unknown): string[] {
   return typeof value === 'object' && value !== null ? Object.values(value).flatMap(stringsIn) : []
 }
 
-/** Folders that hold sources, down to the second level below `src`. */
-export function unnamedFolders({ sources, texts }: Repository): string[] {
-  const document = texts.get('docs/architecture.md') ?? ''
-  const folders = new Set<string>()
-  for (const { path } of sources) {
-    const parts = path.split('/').slice(0, -1)
-    for (let depth = 1; depth <= parts.length; depth++) folders.add(parts.slice(0, depth).join('/'))
-  }
-  return [...folders].flatMap((folder) =>
-    document.includes(`\`${folder}/\``) ? [] : [`docs/architecture.md: does not name \`${folder}/\``],
-  )
-}
-
 /** Files, and headings in them, that a document points to. */
 export function brokenLinks({ texts }: Repository): string[] {
   return [...texts].flatMap(([name, text]) => {

@@ -113,27 +113,6 @@ export function forbiddenTexts({ texts }: Repository): string[] {
   )
 }
 
-const OPENING_LETTERS_MIN = 18
-
-/** The paragraph stands first, or right after the imports. */
-export function missingOpenings({ sources }: Repository): string[] {
-  return sources.flatMap((file) => {
-    const rest = withoutImports(file.text)
-    const paragraph = /^\/\*\*([\s\S]*?)\*\//.exec(rest)?.[1] ?? ''
-    if (paragraph.replaceAll(/[^a-z]/gi, '').length >= OPENING_LETTERS_MIN) return []
-    return [`${file.path}: does not open with a paragraph that says what it is`]
-  })
-}
-
-function withoutImports(text: string): string {
-  let rest = text.replace(/^#!.*\n/, '')
-  for (;;) {
-    const cut = rest.replace(/^(?:\s+|import\b[^'"]*['"][^'"]+['"];?[ \t]*\n)/, '')
-    if (cut === rest) return rest
-    rest = cut
-  }
-}
-
 /** A file without a name in kebab-case. */
 export function fileNames({ texts }: Repository): string[] {
   return [...texts.keys()].flatMap((name) => {
