@@ -19,13 +19,12 @@ const OF_SPLIT_MAX = 0.5
 
 export function planMerges(planning: Planning): void {
   const { index, settings } = planning
-  let shards = index.dataShardCount
   for (const entry of index.small.some(LOOKED_AT_MAX, planning.round)) {
-    if (!planning.mayGoOn(SCHEDULER) || shards <= settings.merge.shardsMin) return
+    if (!planning.mayGoOn(SCHEDULER) || index.dataShardCountAfterMerges <= settings.merge.shardsMin) return
     if (!isIdle(entry)) continue
     const plan = mergePlan(planning, entry)
     if (!plan.ok && isUsual(plan)) continue
-    if (planning.conclude(SCHEDULER, { shard: entry.shard.id }, plan)) shards--
+    planning.conclude(SCHEDULER, { shard: entry.shard.id }, plan)
   }
 }
 
@@ -37,7 +36,7 @@ function isUsual({ code }: PlanRefusal): boolean {
 /** The merge of a shard with its right neighbour. */
 export function mergePlan(planning: Planning, left: IndexedShard): Plan {
   const { index, settings, nowMs } = planning
-  if (index.dataShardCount <= settings.merge.shardsMin) {
+  if (index.dataShardCountAfterMerges <= settings.merge.shardsMin) {
     return refusePlan('nothing-to-do', `the cluster keeps at least ${settings.merge.shardsMin} shards`)
   }
   const right = rightNeighbour(index, left)

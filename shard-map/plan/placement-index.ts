@@ -32,6 +32,8 @@ export class PlacementIndex {
   readonly #busy = new IndexedSet<IndexedShard>()
   readonly #small = new IndexedSet<IndexedShard>()
   readonly #sharing = new Map<number, IndexedSet<IndexedShard>>()
+  /** Shards that a running merge will remove. */
+  readonly #merging = new IndexedSet<IndexedShard>()
   #mapBytes = 0
 
   constructor(settings: PlanSettings) {
@@ -62,6 +64,11 @@ export class PlacementIndex {
   /** Without the placement driver's own. */
   get dataShardCount(): number {
     return this.#starts.size
+  }
+
+  /** The number of data shards that remain once all running merges have committed. */
+  get dataShardCountAfterMerges(): number {
+    return this.#starts.size - this.#merging.size
   }
 
   /** What the shards take where the whole map is written: for steps that would make it larger than others can take in. */
@@ -154,7 +161,7 @@ export class PlacementIndex {
     unlist(entry)
     this.#mapBytes -= shardBytes(entry.shard)
     if (this.#starts.get(entry.shard.start) === entry) this.#starts.delete(entry.shard.start)
-    for (const set of [this.#irregular, this.#large, this.#busy, this.#small]) set.delete(entry)
+    for (const set of [this.#irregular, this.#large, this.#busy, this.#small, this.#merging]) set.delete(entry)
     this.#leaveSharingClass(entry)
     this.#shards.delete(id)
   }
@@ -192,6 +199,7 @@ export class PlacementIndex {
   #place(entry: ShardEntry): void {
     const influence = entry.operator?.influence.find(({ shard }) => shard === entry.shard.id)
     entry.plannedStores = influence?.replicas.map((id) => this.#storeOf(id)) ?? entry.stores
+    put(this.#merging, entry, influence?.replicas.length === 0)
     const leader = influence?.leader
     entry.plannedLeader =
       influence === undefined ? entry.leader : leader === undefined ? undefined : this.#storeOf(leader)

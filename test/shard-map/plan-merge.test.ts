@@ -19,3 +19,20 @@ test('nothing is merged while a store with a replica of it does not answer', () 
   assert.equal(merges('suspect'), 0)
   assert.equal(merges('down'), 0)
 })
+
+test('running merges count towards the minimum number of shards', () => {
+  const merge = { bytes: 20 * MiB, opsPerSecond: 100, afterSplitMs: 0, shardsMin: 10 }
+  const shards = Array.from({ length: 12 }, () => ({ on: 's1 s2 s3', statistics: { bytes: MiB } }))
+  const model = cluster(stores(3), shards, { merge })
+  const [first, second, ...others] = planned(model, 'merge')
+  assert.ok(first?.other !== undefined && second !== undefined)
+  assert.deepEqual(others, [])
+
+  model.index.begin(first)
+  model.index.begin(second)
+  assert.equal(planned(model, 'merge').length, 0)
+  model.index.end(second)
+  assert.equal(planned(model, 'merge').length, 1, 'a cancelled merge no longer counts')
+  model.index.removeShard(first.other.shard)
+  assert.equal(planned(model, 'merge').length, 1, 'a committed merge counts once while its operator finishes')
+})
