@@ -1,4 +1,4 @@
-/** The checker of schemas finds what is wrong: a walk over all routes with one that finds nothing would prove nothing. */
+/** The schema checker must detect violations, or the OpenAPI conformance test could not fail. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SchemaChecker } from '../support/json-schema.ts'
@@ -23,30 +23,39 @@ const NAMES = {
 }
 const checker = new SchemaChecker({ Person: PERSON })
 
-test('what fits has no faults', () => {
+test('valid values have no violations', () => {
   const friend = { name: 'b', friend: null, tags: ['x', 'y'], ok: true }
   assert.deepEqual(
-    checker.faults({ $ref: '#/components/schemas/Person' }, { name: 'a', age: 3, kind: 'b', friend }),
+    checker.errors({ $ref: '#/components/schemas/Person' }, { name: 'a', age: 3, kind: 'b', friend }),
     [],
   )
-  assert.deepEqual(checker.faults(NAMES, { x: 1, y: null }), [])
+  assert.deepEqual(checker.errors(NAMES, { x: 1, y: null }), [])
 })
 
-test('each kind of fault is told with its place', () => {
-  const faultsOf = (value: unknown): string => checker.faults(PERSON, value).join('; ')
-  assert.match(faultsOf([]), /^\$: is array, not object$/)
-  assert.match(faultsOf({}), /^\$: has no name$/)
-  assert.match(faultsOf({ name: 'a', age: 1.5 }), /^\$\.age: is number, not integer$/)
-  assert.match(faultsOf({ name: 'a', age: -1 }), /^\$\.age: is below 0$/)
-  assert.match(faultsOf({ name: 'a', age: 151 }), /^\$\.age: is above 150$/)
-  assert.match(faultsOf({ name: 'a', kind: 'c' }), /^\$\.kind: is "c", none of/)
-  assert.match(faultsOf({ name: 'a', friend: { name: 1 } }), /^\$\.friend\.name: is number, not string; \$\.friend: is/)
-  assert.match(faultsOf({ name: 'a', tags: ['x', 1] }), /^\$\.tags\[1\]: is number/)
-  assert.match(faultsOf({ name: 'a', tags: ['x', 'y', 'z'] }), /has more than 2 items/)
-  assert.match(faultsOf({ name: 'a', ok: false }), /^\$\.ok: is false, not true$/)
-  assert.match(faultsOf({ name: 'a', nick: 'b' }), /^\$: has nick, which the schema does not know$/)
-  assert.match(checker.faults(NAMES, { z: 1 }).join(), /the name z: is "z"/)
-  assert.match(checker.faults(NAMES, { x: '1' }).join(), /^\$\.x: is string, not number,null$/)
-  assert.match(checker.faults({ $ref: '#/components/schemas/None' }, 1).join(), /is not there$/)
-  assert.throws(() => checker.faults({ pattern: '^a$' }, 'b'), /pattern is not known/)
+test('each violation is reported with its path and keyword', () => {
+  const cases: [schema: Record<string, unknown>, value: unknown, path: string, keyword: string][] = [
+    [PERSON, [], '', 'type'],
+    [PERSON, {}, '', 'required'],
+    [PERSON, { name: 'a', age: 1.5 }, '/age', 'type'],
+    [PERSON, { name: 'a', age: -1 }, '/age', 'minimum'],
+    [PERSON, { name: 'a', age: 151 }, '/age', 'maximum'],
+    [PERSON, { name: 'a', kind: 'c' }, '/kind', 'enum'],
+    [PERSON, { name: 'a', friend: { name: 1 } }, '/friend/name', 'type'],
+    [PERSON, { name: 'a', tags: ['x', 1] }, '/tags/1', 'type'],
+    [PERSON, { name: 'a', tags: ['x', 'y', 'z'] }, '/tags', 'maxItems'],
+    [PERSON, { name: 'a', ok: false }, '/ok', 'const'],
+    [PERSON, { name: 'a', nick: 'b' }, '', 'additionalProperties'],
+    [NAMES, { z: 1 }, '', 'enum'],
+    [NAMES, { x: '1' }, '/x', 'type'],
+  ]
+  for (const [schema, value, path, keyword] of cases) {
+    const [error] = checker.errors(schema, value)
+    assert.deepEqual([error?.instancePath, error?.keyword], [path, keyword], JSON.stringify(value))
+  }
+})
+
+test('an unresolved reference or an unknown keyword throws', () => {
+  const $ref = '#/components/schemas/None'
+  assert.throws(() => checker.errors({ $ref }, 1), { missingRef: $ref })
+  assert.throws(() => checker.errors({ minimun: 1 }, 0), /minimun/)
 })

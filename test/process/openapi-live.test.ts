@@ -111,7 +111,9 @@ function faultsOf(
   if (content === undefined) return [`${status} is ${type}, none of ${Object.keys(response.content).join(', ')}`]
   if (content.schema === undefined) return []
   const documents = documentsOf(type, text)
-  return documents.flatMap((document) => checker.faults(content.schema ?? {}, JSON.parse(document)))
+  return documents
+    .flatMap((document) => checker.errors(content.schema ?? {}, JSON.parse(document)))
+    .map((error) => JSON.stringify(error))
 }
 
 function documentsOf(type: string, text: string): readonly string[] {
