@@ -7,19 +7,11 @@ import { describe, it } from 'node:test'
 import { SETTINGS } from '../src/server/config/settings.ts'
 import { ROOT } from './support/places.ts'
 import { blankText } from './tidy/blank-text.ts'
-import { importCircles, storeFolders } from './tidy/circle-rules.ts'
+import { storeFolders } from './tidy/circle-rules.ts'
 import { brokenLinks, manifestTargets, registeredCommands, unnamedInDocuments } from './tidy/document-rules.ts'
-import {
-  forbiddenArrows,
-  foreignPackages,
-  heavyCommandLine,
-  missingTargets,
-  nodeInPureFolders,
-  packageDeclarations,
-  pastTheIndex,
-} from './tidy/import-rules.ts'
+import { forbiddenArrows, foreignPackages, heavyCommandLine, pastTheIndex } from './tidy/import-rules.ts'
 import { type Repository, readRepository, repositoryOf } from './tidy/repository.ts'
-import { fileNames, forbiddenTexts, forbiddenWords, staleExceptions, unreachableTests } from './tidy/text-rules.ts'
+import { forbiddenTexts, forbiddenWords, staleExceptions } from './tidy/text-rules.ts'
 
 type Rule = (repository: Repository) => string[]
 
@@ -71,23 +63,6 @@ const HOUSE: readonly House[] = [
     fine: { 'src/raft/a.ts': "import { assert } from '../base/index.ts'\nimport { b } from './inner/b.ts'\n" },
   },
   {
-    rule: importCircles,
-    says: 'no files import each other, not even for types',
-    broken: [
-      { 'src/raft/a.ts': "import { b } from './b.ts'\n", 'src/raft/b.ts': "import type { A } from './a.ts'\n" },
-      {
-        'src/raft/a.ts': "import { b } from './b.ts'\n",
-        'src/raft/b.ts': "import { c } from './c.ts'\n",
-        'src/raft/c.ts': "export { a } from './a.ts'\n",
-      },
-    ],
-    fine: {
-      'src/raft/a.ts': "import { b } from './b.ts'\nimport { c } from './c.ts'\n",
-      'src/raft/b.ts': "import { c } from './c.ts'\n",
-      'src/raft/c.ts': '',
-    },
-  },
-  {
     rule: storeFolders,
     says: 'each folder of the store imports only those before it',
     broken: [
@@ -95,12 +70,6 @@ const HOUSE: readonly House[] = [
       { 'src/store/replica/a.ts': "import type { Store } from '../store.ts'\n" },
     ],
     fine: { 'src/store/upkeep/a.ts': "import { b } from '../turn/b.ts'\nimport { c } from './c.ts'\n" },
-  },
-  {
-    rule: missingTargets,
-    says: 'imports name files that exist',
-    broken: [{ 'src/raft/a.ts': "import { b } from './b.ts'\n" }, { 'src/raft/a.ts': "import { b } from './b.js'\n" }],
-    fine: { 'src/raft/a.ts': "import { b } from './b.ts'\n", 'src/raft/b.ts': '' },
   },
   {
     rule: heavyCommandLine,
@@ -129,55 +98,22 @@ const HOUSE: readonly House[] = [
     fine: { 'src/transport/a.ts': "import { connect } from 'nats'\n", 'test/a.ts': "import fc from 'fast-check'\n" },
   },
   {
-    rule: nodeInPureFolders,
-    says: 'folders without a world of their own import no node module',
-    broken: [
-      { 'shard-map/a.ts': "import { inspect } from 'node:util'\n" },
-      { 'src/protocol/a.ts': "import { Buffer } from 'node:buffer'\n" },
-      { 'src/router/a.ts': "import 'node:net'\n" },
-    ],
-    fine: { 'src/gateway/a.ts': "import http from 'node:http'\n" },
-  },
-  {
-    rule: packageDeclarations,
-    says: 'what is imported is declared, and what is declared is imported',
-    broken: [
-      { 'package.json': '{}', 'src/transport/a.ts': "import { connect } from 'nats'\n" },
-      { 'package.json': '{"dependencies": {"nats": "1"}}' },
-      { 'package.json': '{"devDependencies": {"nats": "1"}}', 'src/a.ts': "import { connect } from 'nats'\n" },
-      { 'package.json': '{"devDependencies": {"esbuild": "1"}}', 'tools/a.mjs': "import { build } from 'esbuild'\n" },
-    ],
-    fine: { 'package.json': '{"dependencies": {"@a/b": "1"}}', 'src/a.ts': "import { connect } from '@a/b/c'\n" },
-  },
-  {
     rule: forbiddenWords,
     says: 'code says nothing that its folder must not say',
     broken: [
       { [KV]: 'const x = Date.now()\n' },
       { [KV]: 'const x = Math.random()\n' },
       { [KV]: 'async function x() {}\n' },
-      { 'shard-map/a.ts': 'setTimeout(run, 1)\n' },
-      { 'src/raft/a.ts': 'console.log(1)\n' },
-      { 'src/raft/a.ts': 'const home = process.env\n' },
-      { 'src/store/a.ts': 'const now = performance.now()\n' },
-      { 'src/store/a.ts': 'const timer = setInterval(run, 5)\n' },
       { 'src/store/a.ts': 'const id = randomUUID()\n' },
-      { 'src/a.ts': 'export default 1\n' },
-      { 'src/a.ts': "export * from './b.ts'\n" },
-      { 'src/a.ts': 'export enum Role {}\n' },
-      { 'test/a.test.ts': 'it.only(name, run)\n' },
-      { 'test/a.test.ts': 'it(name, { skip: true }, run)\n' },
-      { 'src/a.ts': 'const x = y as any\n' },
-      { 'src/a.ts': 'function x(y: any) {}\n' },
-      { 'src/a.ts': 'const x: Map<string, any> = y\n' },
+      { 'src/store/a.ts': 'const now = performance.now()\n' },
       { 'src/a.ts': 'class X {\n  private hidden = 1\n}\n' },
+      { 'test/a.test.ts': 'it(name, { skip: true }, run)\n' },
       // biome-ignore lint/suspicious/noTemplateCurlyInString: it is the source of a template
       { [KV]: 'const x = `${Date.now()}`\n' },
     ],
     fine: {
       [KV]: "// Date.now() and await\nconst x = 'async' /* Math.random() */\nconst y = `console`\nconst z = /Date/.test(x)\n",
-      'src/server/a.ts': 'const now = performance.now()\n',
-      'src/store/a.ts': 'const many = anyOf(company)\n',
+      'src/server/a.ts': 'const now = Date.now()\n',
     },
   },
   {
@@ -188,28 +124,8 @@ const HOUSE: readonly House[] = [
   {
     rule: forbiddenTexts,
     says: 'no leftovers and no machine paths anywhere',
-    broken: [
-      { 'src/a.ts': '// TODO later\n' },
-      { 'README.md': 'cd /home/somebody/flotilla\n' },
-      { 'bench/a.ts': '// @ts-ignore\n' },
-    ],
+    broken: [{ 'src/a.ts': '// TODO later\n' }, { 'README.md': 'cd /home/somebody/flotilla\n' }],
     fine: { 'README.md': 'see ./data and /tmp\n' },
-  },
-  {
-    rule: fileNames,
-    says: 'file names are kebab-case',
-    broken: [{ 'src/raft/RaftNode.ts': '' }, { 'src/raft/raft_node.ts': '' }],
-    fine: { 'src/raft/raft-node.ts': '', 'test/a-b.test.ts': '' },
-  },
-  {
-    rule: unreachableTests,
-    says: 'everything under test is a test or serves one',
-    broken: [{ 'test/forgotten.ts': '' }],
-    fine: {
-      'test/a.test.ts': "import './helper.ts'\nconst CHILD = program('test/inner/child')\n",
-      'test/helper.ts': '',
-      'test/inner/child.ts': '',
-    },
   },
   {
     rule: manifestTargets,

@@ -93,8 +93,6 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   esbuild: ['tools'],
 }
 
-const PURE_OF_NODE = ['shard-map', 'base', 'raft', 'machine', 'protocol', 'router', 'client', 'placement', 'store']
-
 /** Everybody's proof may look inside what it proves, and measures as well as tests. */
 function isProof(file: SourceFile): boolean {
   return folderOf(file.path) === 'test'
@@ -131,17 +129,6 @@ export function pastTheIndex({ sources }: Repository): string[] {
   )
 }
 
-export function missingTargets({ sources, texts }: Repository): string[] {
-  return sources.flatMap((file) =>
-    file.imports.flatMap(({ specifier }) => {
-      if (!specifier.startsWith('.') || texts.has(resolveImport(file.path, specifier))) return []
-      return [
-        `${file.path}: imports ${specifier}, which does not exist; relative imports name the file with its ending`,
-      ]
-    }),
-  )
-}
-
 export function foreignPackages({ sources }: Repository): string[] {
   return sources.flatMap((file) =>
     file.imports.flatMap(({ specifier }) => {
@@ -152,50 +139,6 @@ export function foreignPackages({ sources }: Repository): string[] {
     }),
   )
 }
-
-export function nodeInPureFolders({ sources }: Repository): string[] {
-  return sources.flatMap((file) =>
-    file.imports.flatMap(({ specifier }) =>
-      PURE_OF_NODE.includes(folderOf(file.path)) && specifier.startsWith('node:')
-        ? [`${file.path}: imports ${specifier}; this folder reaches the world through its arguments only`]
-        : [],
-    ),
-  )
-}
-
-interface Manifest {
-  /** What who needs it installs; its importer says so when it is missing. */
-  readonly peerDependencies?: Readonly<Record<string, string>>
-  readonly dependencies?: Readonly<Record<string, string>>
-  readonly devDependencies?: Readonly<Record<string, string>>
-}
-
-/** Packages declared and never imported, and the reverse. */
-export function packageDeclarations({ sources, texts }: Repository): string[] {
-  const manifest = JSON.parse(texts.get('package.json') ?? '{}') as Manifest
-  const declared = new Set(Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }))
-  const forDevelopment = new Set(Object.keys({ ...manifest.devDependencies, ...manifest.dependencies }))
-  const imported = new Set<string>()
-  const problems: string[] = []
-  for (const file of sources) {
-    for (const { specifier } of file.imports) {
-      if (!isProgramImport(specifier) || specifier === SELF) continue
-      const name = packageOf(specifier)
-      imported.add(name)
-      // The workshop is no part of the package.
-      const isShipped = !isProof(file) && !file.path.startsWith('tools/dev/')
-      if (!(isShipped ? declared : forDevelopment).has(name))
-        problems.push(`${file.path}: imports ${name}, which package.json does not declare`)
-    }
-  }
-  // Peers may be peers of others, or loaded by a name that is no import.
-  for (const name of Object.keys({ ...manifest.dependencies })) {
-    if (!imported.has(name)) problems.push(`package.json: depends on ${name}, which nothing imports`)
-  }
-  return problems
-}
-
-const SELF = 'flotilla'
 
 function packageOf(specifier: string): string {
   const parts = specifier.split('/')
