@@ -1,53 +1,64 @@
 /**
- * Runs the tests: `node tools/dev/run-tests.mjs [FILTER...]`. Every file under `test/` that ends in `.test.ts`, as `tsconfig.test.json` compiles it: compiling
- * in each process would take longer than most tests. Files of a folder share processes (`groupFiles`), one after another, because loading the modules costs more than most tests do;
- * a file that cannot have neighbours says `// Runs in a process of its own: ` and why. Those under `test/process/` and `test/chaos/` start whole clusters, never share, and run after the others, three at a
- * time. What tests draw by chance comes from one seed (`test/support/seed.ts`). A filter is a part of a path. The last line printed is `N passed, N failed, N skipped`; the exit code is 0
- * only when something ran and nothing failed.
+ * The test runner: `node tools/dev/run-tests.mjs [--tier fast|slow] [FILTER...]`. A filter is a substring of a path.
+ *
+ * Every `*.test.ts` file under `test/` belongs to exactly one tier (`tierOf`); without `--tier`, both run. The runner
+ * uses the output of `tsconfig.test.json`, and files of one folder share a process, because compiling and loading
+ * modules costs more than most tests. A file opts out with `// Runs in a process of its own: ` and a reason. Tests that
+ * start clusters of processes never share one, and run last.
+ *
+ * The last line printed is `N passed, N failed, N skipped`. The exit code is 0 only if tests ran and none failed.
  */
 import { spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { parseArgs } from 'node:util'
 
 const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..')
-const PROCESS_TESTS = ['process', 'chaos'].map((folder) => path.join('test', folder) + path.sep)
-/** More than the processors of a small machine: many tests wait for a clock. */
+const CLUSTER_FOLDERS = ['process', 'chaos', 'smoke']
+const SLOW_FOLDERS = ['process', 'chaos', 'docs']
+/** Exceeds the core count of a small machine, because many tests wait for timers or I/O. */
 const UNIT_CONCURRENCY = 5
 const CLUSTER_CONCURRENCY = 3
-/** A process that takes longer hangs, most often on something that a failed test left open. */
+/** A test process that runs longer is considered hung, usually on a handle that a failed test left open. */
 const PROCESS_MS_MAX = 600_000
 const FILES_PER_PROCESS_MAX = 10
-/** These tests only compute, and end the run: one that waits for a minute would leave the processors idle there. All others have begun when this share of them has. */
+/** Simulations are CPU-bound, so they fill the end of the run. All other tests start within this fraction of it. */
 const SIMULATIONS = path.join('test', 'sim')
 const OTHERS_BEGUN_AT = 0.7
-/** Of this run alone: others may be under way, under another release of Node. */
+/** Private to this run, because CI runs several Node versions concurrently. */
 const GROUPS = path.join('dist-test', 'groups', String(process.pid))
-/** Hooks outside of tests would be those of all files in the process. */
+/** Top-level hooks would apply to every file in a shared process. */
 const NEEDS_OWN_PROCESS = /^(\/\/ Runs in a process of its own: |(before|after)(Each)?\()/m
 const SLOWEST_SHOWN = Number(process.env.TEST_SLOWEST || 10)
 const COUNTER = pathToFileURL(path.join(ROOT, 'tools', 'dev', 'test-counts.mjs')).href
 const SEEDER = pathToFileURL(path.join(ROOT, 'dist-test', 'test', 'support', 'seed.js')).href
 const SEED = process.env.TEST_SEED || '605647'
-/** Tests reach only servers of their own. Extra certificate authorities would triple what Node needs to start, in each of their many processes. */
+/** Tests connect only to their own servers, and loading extra certificate authorities triples Node's start time. */
 const INHERITED = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
 
 /** @type {import('node:child_process').ChildProcess | undefined} */
 let running
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => running?.kill(signal))
 
-const filters = process.argv.slice(2)
+const { values, positionals: filters } = parseArgs({ options: { tier: { type: 'string' } }, allowPositionals: true })
+if (![undefined, 'fast', 'slow'].includes(values.tier)) {
+  console.error(`--tier must be fast or slow, but is ${values.tier}`)
+  process.exit(2)
+}
 const files = readdirSync(path.join(ROOT, 'test'), { recursive: true, encoding: 'utf8' })
   .map((file) => path.join('test', file))
   .filter((file) => file.endsWith('.test.ts'))
   .filter((file) => filters.length === 0 || filters.some((filter) => file.includes(filter)))
+  .filter((file) => values.tier === undefined || tierOf(file) === values.tier)
   .sort()
 const total = { pass: 0, fail: 0, skipped: 0 }
 /** Milliseconds by file. */
 const took = new Map()
 let isClean = files.length > 0
-if (!isClean) console.error(`no test file has ${filters.join(' or ')} in its path`)
+if (!isClean)
+  console.error(`no test file of the ${values.tier ?? 'fast or slow'} tier has ${filters.join(' or ')} in its path`)
 await runAll(groupFiles(files.filter((file) => !startsClusters(file))), UNIT_CONCURRENCY)
 await runAll(files.filter(startsClusters).map(compiled), CLUSTER_CONCURRENCY)
 console.log(`the slowest: ${slowest()}`)
@@ -55,7 +66,11 @@ console.log(`${total.pass} passed, ${total.fail} failed, ${total.skipped} skippe
 process.exitCode = isClean && total.fail === 0 ? 0 : 1
 
 function startsClusters(file) {
-  return PROCESS_TESTS.some((folder) => file.startsWith(folder))
+  return CLUSTER_FOLDERS.includes(file.split(path.sep)[1])
+}
+
+function tierOf(file) {
+  return file.endsWith('.slow.test.ts') || SLOW_FOLDERS.includes(file.split(path.sep)[1]) ? 'slow' : 'fast'
 }
 
 function compiled(file) {
@@ -63,8 +78,8 @@ function compiled(file) {
 }
 
 /**
- * Writes one module for each process, which imports its test files. The runner takes them in the order of their names, and these spread each folder over the whole run: some folders mostly
- * wait and others only compute, so one after the other they would leave the processors idle.
+ * Writes one entry module per process. Node runs them in name order, and the names interleave the folders so that
+ * CPU-bound tests overlap with tests that wait.
  */
 function groupFiles(list) {
   mkdirSync(path.join(ROOT, GROUPS), { recursive: true })
@@ -84,13 +99,13 @@ function groupFiles(list) {
   )
 }
 
-/** Which of a folder's test files run together. */
+/** Partitions the test files of a folder into processes. */
 function processesOf(members) {
   const alone = members.filter((file) => NEEDS_OWN_PROCESS.test(readFileSync(path.join(ROOT, file), 'utf8')))
   const sharing = members.filter((file) => !alone.includes(file))
   const count = Math.ceil(sharing.length / FILES_PER_PROCESS_MAX)
   const groups = Array.from({ length: count }, (_, group) => {
-    // Neighbours in the list often take equally long, so they are dealt out like cards.
+    // Assign round-robin, because adjacent files tend to take similar time.
     const own = sharing.filter((_, position) => position % count === group)
     return { title: `group-${group + 1}`, modules: [path.join('tools', 'dev', 'test-group.mjs'), ...own.map(compiled)] }
   })
@@ -119,7 +134,7 @@ async function runAll(programs, concurrency) {
     running = spawn(process.execPath, words, { cwd: ROOT, stdio: 'inherit', env })
     const exitCode = await new Promise((resolve) => running?.once('close', resolve))
     const counts = readCounts(countsFile)
-    // A runner that died has counted nothing; that must not pass for success.
+    // A crashed runner reports no failures, which must not count as success.
     if (exitCode !== 0 && counts.fail === 0) counts.fail = 1
     if (exitCode !== 0) isClean = false
     for (const name of ['pass', 'fail', 'skipped']) total[name] += counts[name]
