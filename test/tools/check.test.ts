@@ -1,11 +1,11 @@
 /** What `flotilla check` finds where something is wrong; on sound clusters it runs among the tests of real processes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { differencesOf } from '../../tools/commands/check-consistency.ts'
-import { finding } from '../../tools/commands/check-finding.ts'
-import { judge } from '../../tools/commands/check-perf.ts'
-import { coverageProblems } from '../../tools/commands/check-ranges.ts'
-import { latenciesOf } from '../../tools/commands/percentiles.ts'
+import { latenciesOf } from '../../tools/cli/percentiles.ts'
+import { differencesOf } from '../../tools/commands/check/check-consistency.ts'
+import { finding } from '../../tools/commands/check/check-finding.ts'
+import { judge } from '../../tools/commands/check/check-perf.ts'
+import { coverageProblems } from '../../tools/commands/check/check-ranges.ts'
 
 function shard(id: number, start: string, end: string | null): Parameters<typeof coverageProblems>[0][number] {
   return { id, kind: 'data', start, end, epoch: { membership: 1, range: 1 }, leader: 's1', replicas: [], keys: 0 }

@@ -6,12 +6,12 @@ import fc from 'fast-check'
 import { tokenCoverage, tokenReaches, tokenRevision } from '../../src/router/index.ts'
 import { encodeToken } from '../../src/router/watch/watch-token.ts'
 import { CliError, EXIT } from '../../tools/cli/index.ts'
-import { inParts } from '../../tools/mirror/in-parts.ts'
-import { Lifetimes } from '../../tools/mirror/lifetimes.ts'
-import { sentenceOf } from '../../tools/mirror/mirror-report.ts'
-import { differences, type Entry, isMirrored, keyOf, type Write } from '../../tools/mirror/mirrored-keys.ts'
-import type { Site } from '../../tools/mirror/site.ts'
-import { nameOf, TargetGuard } from '../../tools/mirror/target-guard.ts'
+import type { ClusterConnection } from '../../tools/transfer/cluster-connection.ts'
+import { ExpirySchedule } from '../../tools/transfer/expiry-schedule.ts'
+import { inParts } from '../../tools/transfer/in-parts.ts'
+import { differences, type Entry, isUserKey, keyOf, type Write } from '../../tools/transfer/keys.ts'
+import { sentenceOf } from '../../tools/transfer/mirror/mirror-report.ts'
+import { keyDigest, TargetGuard } from '../../tools/transfer/mirror/target-guard.ts'
 
 const ALL = { start: '', end: undefined }
 
@@ -62,11 +62,11 @@ test('what clusters note about themselves is not mirrored', () => {
     'flotilla/mine',
     'a',
   ]
-  assert.deepEqual(keys.map(isMirrored), [false, false, false, true, true, true])
+  assert.deepEqual(keys.map(isUserKey), [false, false, false, true, true, true])
 })
 
 test('a key is looked at before the target would delete it, and again as long as it is given time', () => {
-  const lifetimes = new Lifetimes(0)
+  const lifetimes = new ExpirySchedule(0)
   lifetimes.has('long', 3_600, 0)
   lifetimes.has('short', 10, 0)
   lifetimes.has('stays', 10, 0)
@@ -82,7 +82,7 @@ test('a key is looked at before the target would delete it, and again as long as
   assert.deepEqual(lifetimes.take(3_569_000), ['short'])
   assert.deepEqual(lifetimes.take(3_570_000), ['long'])
   assert.equal(lifetimes.isShort('unknown', 5, 0), true)
-  const few = new Lifetimes(0, 1)
+  const few = new ExpirySchedule(0, 1)
   few.has('a', 10, 0)
   assert.throws(() => few.has('b', 10, 0), /too many for one mirror/)
 })
@@ -138,10 +138,15 @@ test('a change that is told before its own answer, and could be of the process b
       after: (delayMs: number, done: () => void) => setTimeout(done, delayMs / 100),
     },
   }
-  const target = { name: 'target', session: { client, context }, interrupted() {}, isWell() {} } as unknown as Site
+  const target = {
+    name: 'target',
+    session: { client, context },
+    interrupted() {},
+    isWell() {},
+  } as unknown as ClusterConnection
   const doubted: string[] = []
-  const guard = new TargetGuard({ target, span: range, doubted: (key) => doubted.push(key) })
-  await guard.resume(tokenAt(1), [nameOf('k')])
+  const guard = new TargetGuard({ target, span: range, onStale: (key) => doubted.push(key) })
+  await guard.resume(tokenAt(1), [keyDigest('k')])
   assert.deepEqual(doubted, ['k'])
   guard.wrote([{ op: 'put', key: 'k', value: 'x' }], [{ ok: true, revision: 5 }])
   await guard.settle()

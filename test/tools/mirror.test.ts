@@ -6,8 +6,8 @@ import { HttpClient } from '../../src/client/index.ts'
 import { CliError, EXIT } from '../../tools/cli/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
-import type { MirrorLine } from '../../tools/mirror/mirror-report.ts'
-import { unlessOlder } from '../../tools/mirror/site.ts'
+import { explainOldGateway } from '../../tools/transfer/cluster-connection.ts'
+import type { MirrorLine } from '../../tools/transfer/mirror/mirror-report.ts'
 import { type RunningStore, startStore } from '../server/running-store.ts'
 import { sendJson, sendProblem, startFakeGateway } from './fake-gateway.ts'
 import { type Ran, run } from './run.ts'
@@ -255,7 +255,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     const refused = await run(['mirror', base, older.endpoint])
     assert.equal(refused.exitCode, 1)
     assert.match(refused.stderr, /a gateway of the target runs a release that does not know of mirrors/)
-    const unlistened = unlessOlder(
+    const unlistened = explainOldGateway(
       new CliError(EXIT.usage, 'INVALID_ARGUMENT', 'GET /watch has no query parameter "keys_only"'),
       { name: 'source' },
     )

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LIMITS } from '../../src/base/index.ts'
 import { restMs } from '../../tools/backup/pace.ts'
-import { PageSize } from '../../tools/commands/page-size.ts'
+import { PageSize } from '../../tools/transfer/page-size.ts'
 
 /** What is asked for after some pages of values of this length. */
 function keysFor(valueLength: number, pages = 6): number {

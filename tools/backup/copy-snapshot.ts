@@ -1,10 +1,10 @@
 /** Reads a snapshot page by page into the files of one backup, and notes after each file how far it is. */
 import type { EntryDocument, SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import { percentEncode, type Session } from '../cli/index.ts'
-import { PageSize } from '../commands/page-size.ts'
-import { pause, withPatience } from '../commands/patience.ts'
-import { ProgressLine } from '../commands/progress.ts'
-import { keysInAll } from '../commands/shard-ranges.ts'
+import { ProgressLine } from '../cli/progress.ts'
+import { pause, withRetries } from '../cli/retry.ts'
+import { keysInAll } from '../cli/shard-ranges.ts'
+import { PageSize } from '../transfer/page-size.ts'
 import { Comparison } from './changes.ts'
 import { FILE_BYTES, FileSeries } from './file-series.ts'
 import { CHANGES_PREFIX, keysOf, type Manifest } from './manifest.ts'
@@ -119,7 +119,7 @@ async function* pagesAfter(
 }
 
 async function readPage(session: Session, { id }: SnapshotDocument, query: readonly string[]): Promise<Page> {
-  return await withPatience(
+  return await withRetries(
     session,
     async (untilMs) => (await session.getJson<Page>(`/kv?snapshot=${id}&${query.join('&')}`, untilMs)).document,
   )

@@ -3,12 +3,12 @@
  */
 import path from 'node:path'
 import { CliError, EXIT, type Session, shellWord } from '../cli/index.ts'
-import { type Batch, batchesOf, missingOf, writeBatch } from '../commands/import-batches.ts'
-import { CheckpointFile } from '../commands/import-checkpoint.ts'
-import type { Line } from '../commands/line-file.ts'
-import { withPatience } from '../commands/patience.ts'
-import { ProgressLine } from '../commands/progress.ts'
-import { raiseRevisions, revisionAbove } from '../commands/raise-revisions.ts'
+import { ProgressLine } from '../cli/progress.ts'
+import { withRetries } from '../cli/retry.ts'
+import { type Batch, batchesOf, missingOf, writeBatch } from '../transfer/batches.ts'
+import { CheckpointFile } from '../transfer/import/checkpoint.ts'
+import type { Line } from '../transfer/import/line-file.ts'
+import { raiseRevisions, revisionAbove } from '../transfer/raise-revisions.ts'
 import { mergedLines } from './changes.ts'
 import { onInterruption } from './interruption.ts'
 import { type BackupFile, keysOf, MANIFEST, type Manifest } from './manifest.ts'
@@ -50,7 +50,7 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
   }
   if (!mayOverwrite && !isBegun) await refuseKeys(session, backup)
   await checkFiles(session, options, interrupted)
-  await withPatience(session, (untilMs) => raiseRevisions(session, revisionAbove(manifest.revision), untilMs))
+  await withRetries(session, (untilMs) => raiseRevisions(session, revisionAbove(manifest.revision), untilMs))
   const readable = await putAll(session, options, checkpoint, begun?.offset ?? 0, interrupted)
   const different = await compareAll(session, options, interrupted)
   await checkpoint.remove()
@@ -63,7 +63,7 @@ function resumeCommand(backup: string): string {
 
 /** Old and new records side by side are hard to take apart again. */
 async function refuseKeys(session: Session, backup: string): Promise<void> {
-  const { document } = await withPatience(session, (untilMs) =>
+  const { document } = await withRetries(session, (untilMs) =>
     session.getJson<{ readonly items: readonly unknown[] }>('/kv?limit=1&keys_only=true', untilMs),
   )
   if (document.items.length === 0) return

@@ -1,7 +1,7 @@
 /** `flotilla backup --every`: when the next backup is due, and which failures it outlasts. The backups in the folder are its only state, so a restart neither skips nor adds one. */
 import { CliError, type Context, EXIT, printable, UsageError, write } from '../cli/index.ts'
-import { isLost } from '../commands/moment.ts'
-import { pause } from '../commands/patience.ts'
+import { pause } from '../cli/retry.ts'
+import { isSnapshotLost } from '../transfer/snapshot.ts'
 
 const DAY_MS = 86_400_000
 const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: DAY_MS }
@@ -59,6 +59,9 @@ export async function runSchedule(context: Context, { everyMs, lastMs, interrupt
 function isTemporary(error: CliError): boolean {
   const { exitCode, code } = error
   return (
-    exitCode === EXIT.unavailable || exitCode === EXIT.unknownOutcome || isLost(error) || code === 'OPERATOR_CONFLICT'
+    exitCode === EXIT.unavailable ||
+    exitCode === EXIT.unknownOutcome ||
+    isSnapshotLost(error) ||
+    code === 'OPERATOR_CONFLICT'
   )
 }

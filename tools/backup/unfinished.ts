@@ -8,7 +8,7 @@ import path from 'node:path'
 import { fileFailureCode } from '../../src/base/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import { CliError, EXIT } from '../cli/index.ts'
-import { isGone } from '../commands/other-process.ts'
+import { isGone } from '../cli/other-process.ts'
 import { UNFINISHED } from './folders.ts'
 import { type BackupFile, writeWhole } from './manifest.ts'
 

@@ -3,8 +3,8 @@
  * still has the snapshot.
  */
 import { CliError, EXIT, type Session, shellWord, unforeseenFileError, write } from '../cli/index.ts'
-import { closeSnapshot, isLost, takeSnapshot } from '../commands/moment.ts'
 import { programVersion } from '../commands/version.ts'
+import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../transfer/snapshot.ts'
 import { type Base, chooseBase, linkBase, UnusableBase } from './base.ts'
 import { type CopyOptions, copySnapshot, keepSnapshot, type Place } from './copy-snapshot.ts'
 import { backupsIn, type Complete, newBackup, removeBackup } from './folders.ts'
@@ -37,7 +37,7 @@ export async function writeBackup(session: Session, options: BackupOptions): Pro
       if (error instanceof UnusableBase) {
         await write(session.context.stderr, `warning: ${error.message}; this backup will be a full one\n`)
         isIncremental = false
-      } else if (isLost(error) && ++lost < SNAPSHOTS_MAX)
+      } else if (isSnapshotLost(error) && ++lost < SNAPSHOTS_MAX)
         await write(session.context.stderr, 'warning: the cluster has lost the snapshot; the backup begins anew\n')
       else throw withWayOn(unforeseenFileError(error, place.backup) ?? error, options)
       await abandon(session, place)
@@ -67,7 +67,7 @@ async function takeUp(session: Session, { folder, isIncremental }: BackupOptions
     await writeUnfinished(backup, state)
     return { backup, state }
   } catch (error) {
-    if (!isLost(error)) throw unforeseenFileError(error, backup) ?? error
+    if (!isSnapshotLost(error)) throw unforeseenFileError(error, backup) ?? error
     await removeBackup(backup)
     return undefined
   }
@@ -106,7 +106,7 @@ async function abandon(session: Session, { backup, state }: Place): Promise<void
 
 /** Adds the command that resumes the backup. */
 function withWayOn(error: unknown, { folder, isIncremental }: BackupOptions): unknown {
-  if (!(error instanceof CliError) || isLost(error)) return error
+  if (!(error instanceof CliError) || isSnapshotLost(error)) return error
   const command = `flotilla backup ${shellWord(folder)}${isIncremental ? ' --incremental' : ''}`
   const next = `${command}    goes on, if it comes within a minute`
   return new CliError(error.exitCode, error.code, error.message, [next], error.hint)

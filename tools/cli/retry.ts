@@ -1,0 +1,45 @@
+/** Trying again what may be tried again: long work should outlive a leader that changes or a store that restarts. */
+import { CliError, type Context, EXIT, type Session } from './index.ts'
+
+const ATTEMPTS_MAX = 8
+const PAUSE_MS_MIN = 100
+const PAUSE_MS_MAX = 3_000
+
+export interface RetryOptions {
+  readonly attemptsMax?: number
+  /** Hears of each failure that is no reason to give up. What it throws ends the work. */
+  readonly failed?: (error: CliError) => void
+}
+
+/**
+ * Only for work that does no harm when it is done twice. Rejects with the last error. Who has said how long a request may take waits no longer than that for
+ * all attempts together; `work` is told until when, for the requests that it makes.
+ */
+export async function withRetries<Answer>(
+  { context, chosenTimeoutMs }: Pick<Session, 'context' | 'chosenTimeoutMs'>,
+  work: (untilMs: number | undefined) => Promise<Answer>,
+  { attemptsMax = ATTEMPTS_MAX, failed = () => {} }: RetryOptions = {},
+): Promise<Answer> {
+  const untilMs = chosenTimeoutMs === undefined ? undefined : context.clock.nowMs() + chosenTimeoutMs
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await work(untilMs)
+    } catch (error) {
+      if (!(error instanceof CliError) || attempt === attemptsMax) throw error
+      if (error.exitCode !== EXIT.unavailable && error.exitCode !== EXIT.unknownOutcome) throw error
+      if (untilMs !== undefined && context.clock.nowMs() + pauseMs(attempt) >= untilMs) throw error
+      failed(error)
+    }
+    await pause(context, pauseMs(attempt))
+  }
+}
+
+function pauseMs(attempt: number): number {
+  return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** attempt)
+}
+
+export function pause({ clock }: Context, delayMs: number): Promise<void> {
+  return new Promise((resolve) => {
+    clock.after(delayMs, resolve)
+  })
+}

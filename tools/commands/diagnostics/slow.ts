@@ -1,0 +1,81 @@
+/** `flotilla slow`: requests for data that took long, and where the time went. */
+import type { Command } from 'commander'
+import type { MissingStoreDocument, SlowRequestDocument } from '../../../src/gateway/documents/index.ts'
+import { type Column, printable } from '../../cli/index.ts'
+import { examples, type Registry, withSession } from '../registry.ts'
+import { type HistoryFlags, queryOf, tellMissing } from './history-query.ts'
+
+interface SlowFlags extends Pick<HistoryFlags, 'since' | 'limit'> {
+  readonly shard?: string
+  readonly store?: string
+}
+
+const PARTS = [
+  'receiveMs',
+  'seekMs',
+  'travelMs',
+  'waitMs',
+  'logMs',
+  'replicateMs',
+  'commitMs',
+  'confirmMs',
+  'applyMs',
+] as const
+
+const COLUMNS: readonly Column<SlowRequestDocument>[] = [
+  { name: 'ts', value: ({ ts }) => ts },
+  { name: 'store', value: ({ store }) => printable(store) },
+  { name: 'method', value: ({ method }) => printable(method) },
+  { name: 'route', value: ({ route }) => printable(route) },
+  { name: 'status', value: ({ status }) => status },
+  { name: 'tookMs', value: ({ tookMs }) => tookMs },
+  { name: 'shard', value: ({ shard }) => shard },
+  { name: 'servedBy', value: ({ servedBy }) => (servedBy === undefined ? undefined : printable(servedBy)) },
+  ...PARTS.map((name) => ({ name, value: ({ parts }: SlowRequestDocument) => parts[name] })),
+  { name: 'key', value: ({ key }) => (key === undefined ? undefined : printable(key)) },
+  { name: 'requestId', value: ({ requestId }) => printable(requestId) },
+  { name: 'sentence', value: ({ sentence }) => printable(sentence) },
+]
+
+export function addSlow(parent: Command, registry: Registry): void {
+  parent
+    .command('slow')
+    .description('show requests for data that took long, and where the time went')
+    .option('--shard <id>', 'only those of this shard')
+    .option('--store <id>', 'only those that came to the gateway of this store')
+    .option('--since <when>', 'since a moment (ISO 8601) or a duration ago, such as 5m')
+    .option('--limit <n>', 'at most this many (default: 100, at most 1000)')
+    .addHelpText('after', examples('flotilla slow --since 2h', 'flotilla slow --shard 5 -o csv > slow.csv'))
+    .action(({ shard, store, since, limit }: SlowFlags, command: Command) =>
+      withSession(registry, command, async (session) => {
+        const { document, text } = await session.getJson<{
+          requests: readonly SlowRequestDocument[]
+          missing: readonly MissingStoreDocument[]
+        }>(`/admin/slow${queryOf({ shard, store, since, limit })}`)
+        const { requests, missing } = document
+        const table = (): string => (requests.length === 0 ? 'no slow requests' : requests.map(linesOf).join('\n'))
+        await session.print({ document, items: requests, columns: COLUMNS, table, raw: text })
+        await tellMissing(session, missing)
+      }),
+    )
+}
+
+/** What it was, and below that why it took so long: a sentence is too wide for a column. */
+function linesOf({
+  ts,
+  tookMs,
+  method,
+  route,
+  key,
+  status,
+  store,
+  shard,
+  sentence,
+  untold,
+}: SlowRequestDocument): string {
+  const what = key === undefined ? route : route.replace('{key}', key)
+  const where = shard === undefined ? '' : `  shard ${shard}`
+  const others = untold === undefined ? '' : ` (and ${untold} more in that second)`
+  const head = `${ts}  ${String(Math.round(tookMs)).padStart(5)} ms  ${method} ${what}  ${status}${where}  at ${store}${others}`
+  return `${printable(head)}\n    ${printable(sentence)}`
+}

@@ -1,0 +1,66 @@
+/** `flotilla restore DIR`: puts a backup into a cluster, whatever its stores and shards are. */
+import type { Command } from 'commander'
+import { chooseBackup } from '../../backup/folders.ts'
+import { readManifest } from '../../backup/manifest.ts'
+import { type Restored, restoreBackup } from '../../backup/read-backup.ts'
+import { CliError, type Column, EXIT } from '../../cli/index.ts'
+import { examples, type Registry, withSession } from '../registry.ts'
+
+interface RestoreFlags {
+  readonly resume?: true
+  readonly overwrite?: true
+  readonly salvage?: true
+}
+
+type Result = Restored & { readonly backup: string; readonly takenAt: string }
+
+const COLUMNS: readonly Column<Result>[] = [
+  { name: 'backup', value: (result) => result.backup },
+  { name: 'takenAt', value: (result) => result.takenAt },
+  { name: 'keys', value: (result) => result.keys },
+  { name: 'lost', value: (result) => result.lost },
+  { name: 'different', value: (result) => result.different },
+]
+
+export function addRestore(parent: Command, registry: Registry): void {
+  parent
+    .command('restore')
+    .description('put a backup into a cluster')
+    .argument('<dir>', 'a backup, or a folder of several, of which the newest is taken')
+    .option('--resume', 'go on with a restore that was interrupted')
+    .option('--overwrite', 'also into a cluster that has keys: those of the backup replace them, others stay')
+    .option('--salvage', 'of a damaged backup, restore what can be read')
+    .addHelpText(
+      'after',
+      `${examples(
+        'flotilla restore /var/backups/flotilla',
+        'flotilla restore /var/backups/flotilla/20260131T030000Z --resume',
+      )}\n\nFiles are checked before anything is written, and what is in the cluster is compared with them afterwards. Nobody should write meanwhile.`,
+    )
+    .action((folder: string, flags: RestoreFlags, command: Command) =>
+      withSession(registry, command, async (session) => {
+        const backup = await chooseBackup(folder)
+        const manifest = await readManifest(backup)
+        const restored = await restoreBackup(session, {
+          backup,
+          manifest,
+          isResumed: flags.resume === true,
+          mayOverwrite: flags.overwrite === true,
+          isSalvage: flags.salvage === true,
+        })
+        const result: Result = { backup, takenAt: manifest.takenAt, ...restored }
+        const { keys, lost, different } = restored
+        const sentence = `restored ${keys} keys of ${manifest.takenAt}${lost === 0 ? '' : `; ${lost} were damaged and are lost`}`
+        await session.print({
+          document: result,
+          items: [result],
+          columns: COLUMNS,
+          table: () => sentence,
+          raw: `${sentence}\n`,
+        })
+        if (different === 0) return
+        const message = `${different} keys are not in the cluster as the backup has them: somebody has written there since`
+        throw new CliError(EXIT.failed, 'PRECONDITION_FAILED', message, ['flotilla watch'])
+      }),
+    )
+}

@@ -1,0 +1,190 @@
+/** The batches of an import: puts gathered, and their way into the cluster, as often as it takes. */
+import { LIMITS } from '../../src/base/index.ts'
+import { CliError, EXIT, parseAnswer, printable, type Session } from '../cli/index.ts'
+import { withRetries } from '../cli/retry.ts'
+import { type Put, putOfLine } from './import/line.ts'
+import { type Line, LineFault } from './import/line-file.ts'
+
+export interface Batch {
+  readonly puts: readonly Put[]
+  readonly bytes: number
+  /** The last line of it. */
+  readonly last: Line
+}
+
+export interface Delete {
+  readonly op: 'delete'
+  readonly key: string
+  readonly keyEncoding?: 'base64'
+}
+
+/** A key that has its value already, and only another lifetime. */
+export interface Touch {
+  readonly op: 'touch'
+  readonly key: string
+  readonly keyEncoding?: 'base64'
+  readonly ttl: number
+}
+
+export interface OpResult {
+  readonly ok: boolean
+  readonly revision?: number
+  readonly deleted?: 0 | 1
+  readonly expiresIn?: number
+  readonly found?: boolean
+  readonly value?: string
+  readonly encoding?: 'utf8' | 'base64'
+  readonly error?: {
+    readonly code: string
+    readonly detail?: string
+    readonly outcome?: string
+    readonly retryable?: boolean
+  }
+}
+
+const OPS_MAX = LIMITS.batchOpsMax / 2
+/** Far below what a batch may have, so that several of them do not fill a store's queues. */
+const BYTES_MAX = 1024 * 1024
+
+/**
+ * A key stands in a batch once: what is tried again then never overtakes a later line. Throws LineFault for a line that means nothing, after the batch with all lines
+ * before it.
+ */
+export async function* batchesOf(lines: AsyncIterable<Line>): AsyncGenerator<Batch> {
+  let fault: LineFault | undefined
+  async function* sound(): AsyncGenerator<{ readonly line: Line; readonly put: Put | undefined }> {
+    try {
+      for await (const line of lines) yield { line, put: putOfLine(line) }
+    } catch (error) {
+      if (!(error instanceof LineFault)) throw error
+      fault = error
+    }
+  }
+  yield* gathered(sound())
+  if (fault !== undefined) throw fault
+}
+
+async function* gathered(
+  lines: AsyncIterable<{ readonly line: Line; readonly put: Put | undefined }>,
+): AsyncGenerator<Batch> {
+  let puts: Put[] = []
+  let keys = new Set<string>()
+  let bytes = 0
+  let last: Line | undefined
+  for await (const { line, put } of lines) {
+    if (put !== undefined) {
+      const putBytes = put.key.length + put.value.length
+      const key = Buffer.from(put.key, put.keyEncoding ?? 'utf8').toString('latin1')
+      const isFull = puts.length === OPS_MAX || bytes + putBytes > BYTES_MAX || keys.has(key)
+      if (isFull && last !== undefined && puts.length > 0) {
+        yield { puts, bytes, last }
+        puts = []
+        keys = new Set()
+        bytes = 0
+      }
+      puts.push(put)
+      keys.add(key)
+      bytes += putBytes
+    }
+    last = line
+  }
+  if (last !== undefined) yield { puts, bytes, last }
+}
+
+/** Writes all of them, or rejects with CliError; answers how many were written. With `ifAbsent`, keys that exist stay as they are. */
+export async function writeBatch(
+  session: Session,
+  writes: readonly (Put | Delete)[],
+  ifAbsent: boolean,
+): Promise<number> {
+  let left = writes
+  let written = 0
+  await withRetries(session, async (untilMs) => {
+    if (left.length === 0) return
+    const results = await sendBatch(session, ifAbsent ? left.map((put) => ({ ...put, ifAbsent })) : left, untilMs)
+    const failed = left.filter((_, position) => !isSettled(results[position]))
+    written += results.filter(({ ok }) => ok).length
+    left = failed
+    throwFirstFailure(results)
+  })
+  return written
+}
+
+/** Throws CliError for the first operation that has failed. */
+export function throwFirstFailure(results: readonly OpResult[]): void {
+  const [first] = results.filter((result) => !isSettled(result))
+  if (first?.error === undefined) return
+  const { code, detail, outcome, retryable } = first.error
+  // The same value once more does no harm, so an unknown outcome is a reason to repeat.
+  const mayPass = retryable === true || outcome === 'unknown'
+  throw new CliError(mayPass ? EXIT.unavailable : EXIT.failed, code, printable(detail ?? 'the write failed'))
+}
+
+/** In parts that do not fill a store's queues. */
+export function* splitBatches<Write extends Put | Delete | Touch>(
+  writes: readonly Write[],
+): Generator<readonly Write[]> {
+  let part: Write[] = []
+  let bytes = 0
+  for (const write of writes) {
+    if (part.length === OPS_MAX || (part.length > 0 && bytes + textBytesOf(write) > BYTES_MAX)) {
+      yield part
+      part = []
+      bytes = 0
+    }
+    part.push(write)
+    bytes += textBytesOf(write)
+  }
+  if (part.length > 0) yield part
+}
+
+/** As text on its way. */
+export function textBytesOf(write: Put | Delete | Touch): number {
+  return write.key.length + (write.op === 'put' ? write.value.length : 0)
+}
+
+/** Those that the cluster does not have with just this value. */
+export async function missingOf(session: Session, puts: readonly Put[]): Promise<readonly Put[]> {
+  const gets = puts.map(({ key, keyEncoding }) => ({
+    op: 'get' as const,
+    key,
+    ...(keyEncoding === undefined ? {} : { keyEncoding }),
+  }))
+  const results = await withRetries(session, (untilMs) => sendBatch(session, gets, untilMs))
+  return puts.filter((put, position) => {
+    const { found, value, encoding } = results[position] ?? { ok: false }
+    const isThere =
+      found !== false && value !== undefined && bytesOf(value, encoding).equals(bytesOf(put.value, put.encoding))
+    return !isThere
+  })
+}
+
+function bytesOf(value: string, encoding: 'utf8' | 'base64' | undefined): Buffer {
+  return Buffer.from(value, encoding ?? 'utf8')
+}
+
+function isSettled(result: OpResult | undefined): boolean {
+  return result?.ok === true || result?.error?.code === 'PRECONDITION_FAILED'
+}
+
+/** One request. `more`: of the batch, beside its operations; `idempotencyKey`: so that it happens once, however often it is sent. */
+export async function sendBatch(
+  session: Session,
+  ops: readonly object[],
+  untilMs: number | undefined,
+  more: { readonly lifetimes?: true } = {},
+  idempotencyKey?: string,
+): Promise<readonly OpResult[]> {
+  if (ops.length === 0) return []
+  const { body } = await session.client.send({
+    method: 'POST',
+    path: '/batch',
+    untilMs,
+    headers: {
+      'Content-Type': 'application/json',
+      ...(idempotencyKey === undefined ? {} : { 'Idempotency-Key': idempotencyKey }),
+    },
+    body: Buffer.from(JSON.stringify({ ops, ...more }), 'utf8'),
+  })
+  return parseAnswer<{ readonly results: readonly OpResult[] }>(body.toString('utf8')).results
+}

@@ -1,0 +1,175 @@
+/**
+ * Lines of NDJSON in files and streams, in UTF-8 or whatever else the beginning says, with the places where they end, so that work that was interrupted can go on.
+ * Knows nothing of what the lines say.
+ */
+import { isUtf8 } from 'node:buffer'
+import { type FileHandle, open } from 'node:fs/promises'
+import { TextDecoder } from 'node:util'
+import { noUtf8, TEXT_HEAD_BYTES, type TextForm, textFormOf } from '../../../src/base/index.ts'
+
+export interface Line {
+  readonly text: string
+  /** Counted from 1. */
+  readonly number: number
+  /** Where the next line begins, in bytes from the beginning. */
+  readonly endOffset: number
+}
+
+/** What is wrong with one line. */
+export class LineFault extends Error {
+  override readonly name = 'LineFault'
+  readonly number: number
+  /** The line may be right, and its bytes are not. */
+  readonly isEncoding: boolean
+
+  /** `why` goes on after "line 3". */
+  constructor(number: number, why: string, isEncoding = false) {
+    super(why)
+    this.number = number
+    this.isEncoding = isEncoding
+  }
+}
+
+/** Where to begin, and in which encoding. */
+export interface Beginning {
+  readonly form: TextForm
+  /** In bytes. */
+  readonly offset: number
+  /** Of the first line. */
+  readonly number: number
+}
+
+const NEWLINE = 0x0a
+const BLOCK_BYTES = 64 * 1024
+/** A value of the greatest length, all of it escaped, in UTF-16, needs 12 MiB. */
+const LINE_BYTES_MAX = 16 * 1024 * 1024
+
+/** Throws LineFault for a beginning that is no text. */
+export function formOf(head: Uint8Array): TextForm {
+  const form = textFormOf(head)
+  if ('ok' in form) throw new LineFault(form.line, form.why)
+  return form
+}
+
+/** The form that a file begins with. Rejects with LineFault, or a system error. */
+export async function formOfFile(path: string): Promise<TextForm> {
+  const file = await open(path)
+  try {
+    const { bytesRead, buffer } = await file.read(Buffer.alloc(TEXT_HEAD_BYTES), 0, TEXT_HEAD_BYTES, 0)
+    return formOf(buffer.subarray(0, bytesRead))
+  } finally {
+    await file.close()
+  }
+}
+
+/** A stream from its beginning: its form, and all of its bytes. */
+export async function beginStream(
+  stream: AsyncIterable<Buffer>,
+): Promise<{ readonly form: TextForm; readonly chunks: AsyncIterable<Buffer> }> {
+  const iterator = stream[Symbol.asyncIterator]()
+  let head = Buffer.alloc(0)
+  while (head.length < TEXT_HEAD_BYTES) {
+    const next = await iterator.next()
+    if (next.done === true) break
+    head = Buffer.concat([head, next.value])
+  }
+  const form = formOf(head)
+  async function* all(): AsyncGenerator<Buffer> {
+    yield head.subarray(form.markBytes)
+    yield* { [Symbol.asyncIterator]: () => iterator }
+  }
+  return { form, chunks: all() }
+}
+
+/** All lines; the last one may lack its end. `chunks` begin at `offset`. Throws LineFault. */
+export function linesOf(chunks: AsyncIterable<Buffer>, { form, offset, number }: Beginning): AsyncGenerator<Line> {
+  return form.encoding === 'utf-8'
+    ? linesOfUtf8(chunks, offset, number)
+    : linesOfUtf16(chunks, offset, number, new TextDecoder(form.encoding, { fatal: true, ignoreBOM: true }))
+}
+
+async function* linesOfUtf8(chunks: AsyncIterable<Buffer>, offset: number, number: number): AsyncGenerator<Line> {
+  let begun: Buffer[] = []
+  let begunBytes = 0
+  let at = offset
+  let count = number
+  for await (const chunk of chunks) {
+    let from = 0
+    for (let end = chunk.indexOf(NEWLINE); end >= 0; end = chunk.indexOf(NEWLINE, from)) {
+      const bytes = Buffer.concat([...begun, chunk.subarray(from, end)])
+      begun = []
+      begunBytes = 0
+      at += bytes.length + 1
+      from = end + 1
+      yield { text: utf8Text(bytes, count), number: count++, endOffset: at }
+    }
+    if (from === chunk.length) continue
+    begun.push(chunk.subarray(from))
+    begunBytes += chunk.length - from
+    if (begunBytes > LINE_BYTES_MAX) throw tooLong(count)
+  }
+  const rest = Buffer.concat(begun)
+  if (rest.length > 0) yield { text: utf8Text(rest, count), number: count, endOffset: at + rest.length }
+}
+
+function utf8Text(bytes: Buffer, number: number): string {
+  if (!isUtf8(bytes)) throw new LineFault(number, noUtf8(bytes).why, true)
+  return bytes.toString('utf8')
+}
+
+async function* linesOfUtf16(
+  chunks: AsyncIterable<Buffer>,
+  offset: number,
+  number: number,
+  decoder: TextDecoder,
+): AsyncGenerator<Line> {
+  let begun = ''
+  let at = offset
+  let count = number
+  for await (const chunk of chunks) {
+    const lines = (begun + utf16Text(decoder, chunk, count)).split('\n')
+    begun = lines.pop() ?? ''
+    for (const text of lines) {
+      at += 2 * (text.length + 1)
+      yield { text, number: count++, endOffset: at }
+    }
+    if (2 * begun.length > LINE_BYTES_MAX) throw tooLong(count)
+  }
+  const rest = begun + utf16Text(decoder, undefined, count)
+  if (rest !== '') yield { text: rest, number: count, endOffset: at + 2 * rest.length }
+}
+
+/** Of the next bytes, or of the end. The fault may lie a few lines after `number`. */
+function utf16Text(decoder: TextDecoder, bytes: Buffer | undefined, number: number): string {
+  try {
+    return bytes === undefined ? decoder.decode() : decoder.decode(bytes, { stream: true })
+  } catch {
+    // The only error of a fatal decoder is malformed input.
+    throw new LineFault(number, 'or one soon after it is not UTF-16, though the file begins as such')
+  }
+}
+
+function tooLong(number: number): LineFault {
+  return new LineFault(number, `has more than ${LINE_BYTES_MAX / 1024 / 1024} MiB, which no line of an export has`)
+}
+
+/** The last line of a file that has its end, and how many bytes the file has up to there; what follows is the torn beginning of another. */
+export async function lastWholeLine(file: FileHandle): Promise<{ text: string | undefined; endOffset: number }> {
+  const { size } = await file.stat()
+  let tail = Buffer.alloc(0)
+  let begin = size
+  for (;;) {
+    const end = tail.lastIndexOf(NEWLINE)
+    const start = end < 0 ? -1 : tail.lastIndexOf(NEWLINE, end - 1)
+    // A newline at the very beginning of the tail ends an empty line, which nobody writes.
+    if (end > 0 && (start >= 0 || begin === 0)) {
+      return { text: tail.subarray(start + 1, end).toString('utf8'), endOffset: begin + end + 1 }
+    }
+    if (begin === 0) return { text: undefined, endOffset: 0 }
+    const length = Math.min(BLOCK_BYTES, begin)
+    begin -= length
+    const block = Buffer.alloc(length)
+    await file.read(block, 0, length, begin)
+    tail = Buffer.concat([block, tail])
+  }
+}

@@ -1,0 +1,36 @@
+/** One run of `flotilla mirror`: takes the target, lets the mirror work and tell of itself, and lets go of everything whatever happens. */
+import type { Session } from '../../cli/index.ts'
+import { ClusterConnection } from '../cluster-connection.ts'
+import { Mirror } from './mirror.ts'
+import { MirrorReport } from './mirror-report.ts'
+import { takeTarget } from './take-target.ts'
+
+export interface MirrorSessions {
+  readonly source: Session
+  readonly target: Session
+  readonly prefix: string
+  /** Throws once somebody wants the mirror to end. */
+  readonly interrupted: () => void
+}
+
+export async function runMirror(
+  { source, target, prefix, interrupted }: MirrorSessions,
+  { replace = false, untilCaughtUp = false }: { readonly replace?: boolean; readonly untilCaughtUp?: boolean },
+): Promise<void> {
+  const ends = {
+    source: new ClusterConnection('source', source, interrupted),
+    target: new ClusterConnection('target', target, interrupted),
+    prefix,
+  }
+  const taken = await takeTarget(ends, replace)
+  const mirror = new Mirror(ends, taken.note)
+  const report = new MirrorReport(target.context, mirror, [ends.source, ends.target], target.format === 'table')
+  report.start()
+  try {
+    await mirror.run(taken, () => untilCaughtUp && mirror.isCaughtUp)
+    await report.print()
+  } finally {
+    report.close()
+    await mirror.close()
+  }
+}
