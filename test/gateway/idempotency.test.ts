@@ -24,7 +24,7 @@ async function again(h: Harness, path: string, question: Question, between: () =
 }
 
 test('a repeated request happens once and is answered like the first time, in every way to write', async (t) => {
-  await TestCluster.with({ shards: 2 }, async ({ router }) => {
+  await TestCluster.with({ shards: 2, realTime: true }, async ({ router }) => {
     const h = await startHarness(t, { router })
     const write = (key: string, value: string) => h.ask(`/kv/${key}`, { method: 'PUT', body: value })
     const value = async (key: string): Promise<string> => (await h.ask(`/kv/${key}`)).text
@@ -54,7 +54,7 @@ test('a repeated request happens once and is answered like the first time, in ev
 })
 
 test('the same key on another request is refused, and a refusal is not remembered', async (t) => {
-  await TestCluster.with({}, async ({ router }) => {
+  await TestCluster.with({ realTime: true }, async ({ router }) => {
     const h = await startHarness(t, { router })
     await h.ask('/kv/a', withKey('k', { body: '1' }))
     const others: readonly (readonly [string, Question])[] = [

@@ -319,7 +319,7 @@ test('a transaction sees its own writes, and bad input is told where it was made
 })
 
 test('programs over HTTP and over a router add to the same numbers on real stores', async (t) => {
-  await TestCluster.with({}, async ({ router, client }) => {
+  await TestCluster.with({ realTime: true }, async ({ router, client }) => {
     const h = await startHarness(t, { router })
     const overHttp = new HttpClient(`http://${h.gateway.address}`, {
       world: newClientWorld(),

@@ -6,6 +6,7 @@ import fc from 'fast-check'
 import { Timetable } from '../../src/router/watch/timetable.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../store/cluster.ts'
+import { pauseProcess } from '../store/virtual-time.ts'
 
 const ALL = { start: '', end: undefined, from: undefined, initial: false, previous: false }
 /** What `docs/guides/watch.md` promises. */
@@ -53,7 +54,7 @@ test('after a pause of the process, quiet watches are told their positions one a
       for (let events = await watch.next(); events !== undefined; events = await watch.next()) moments.push(Date.now())
     })
     await poll('all have begun', 10_000, async () => told.every((moments) => moments.length > 0))
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 8_000)
+    pauseProcess(8_000)
     const pausedMs = Date.now()
     await delay(PROGRESS_MS_MAX)
     for (const watch of watches) watch.close()

@@ -5,6 +5,8 @@ import type { DiskSpace, MemoryDiskOptions } from '../../src/storage/index.ts'
 import type { RaftSettings } from '../../src/store/index.ts'
 
 export interface TestClusterOptions {
+  /** Use the real clock instead of virtual time. Required if the test waits for sockets, files or processes. */
+  readonly realTime?: boolean
   readonly stores?: number
   readonly founders?: number
   /** Stores that the test starts itself. */

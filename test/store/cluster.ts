@@ -23,11 +23,13 @@ import { RAFT_SETTINGS_DEFAULT, type RaftSettings, type Replica, Store } from '.
 import { createMemoryHub, type MemoryHub, openMemoryTransport, type Transport } from '../../src/transport/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { ClientTarget } from '../support/client-target.ts'
+import { TEST_SEED } from '../support/seed.ts'
 import { Workload } from '../support/workload.ts'
 import type { TestClusterOptions } from './cluster-options.ts'
 import { MortalClock } from './mortal-clock.ts'
 import { checkNoOverlap } from './overlap.ts'
 import { picture } from './picture.ts'
+import { withVirtualTime } from './virtual-time.ts'
 
 export const WAIT_MS = 20_000
 const ASK_TIMEOUT_MS = 5_000
@@ -56,7 +58,6 @@ export class TestCluster {
   readonly #options: TestClusterOptions
   readonly #placement: Pick<PlacementOptions, 'schedulers' | 'defaults'>
   readonly #clientTransport: Transport
-  readonly #alive = setInterval(() => {}, 2 ** 30)
 
   private constructor(options: TestClusterOptions) {
     const { stores = 3, founders = Math.min(3, stores), shards = 1 } = options
@@ -92,11 +93,19 @@ export class TestCluster {
       anyStore: () => ids[next++ % ids.length] ?? 's1',
       close: () => this.#clientTransport.close(),
     })
-    this.client = new RouterClient(this.router, () => this.router.close(), undefined, newClientWorld())
+    const world = { ...newClientWorld(), random: new SeededRandom(TEST_SEED) }
+    this.client = new RouterClient(this.router, () => this.router.close(), undefined, world)
   }
 
   /** Runs `test` on a new cluster whose stores all run and whose shards all have leaders. */
   static async with(options: TestClusterOptions, test: (cluster: TestCluster) => Promise<void>): Promise<void> {
+    if (options.realTime !== true) return await withVirtualTime(TEST_SEED, () => TestCluster.#run(options, test))
+    // The stores' timers do not keep the process alive.
+    const keepAlive = setInterval(() => {}, 2 ** 30)
+    await TestCluster.#run(options, test).finally(() => clearInterval(keepAlive))
+  }
+
+  static async #run(options: TestClusterOptions, test: (cluster: TestCluster) => Promise<void>): Promise<void> {
     const cluster = new TestCluster(options)
     try {
       const first = [...cluster.#machines.keys()].filter((id) => options.late?.includes(id) !== true)
@@ -112,6 +121,7 @@ export class TestCluster {
       assert.deepEqual(cluster.failures, [])
     } catch (error) {
       console.log(picture(cluster.failures, cluster.runningStores()))
+      console.log(`replay with TEST_SEED=${TEST_SEED}`)
       throw error
     } finally {
       await cluster.#close()
@@ -122,7 +132,6 @@ export class TestCluster {
     for (const load of this.#loads) load.cancel()
     await this.client.close()
     for (const id of this.#machines.keys()) await this.stop(id)
-    clearInterval(this.#alive)
   }
 
   runningStores(): Store[] {

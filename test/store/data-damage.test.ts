@@ -38,8 +38,7 @@ async function healed(cluster: TestCluster, id: string, shard: number, before: n
   await cluster.agree(shard)
 }
 
-// Together, because most of their time is the pause after which a replica counts as lost.
-describe('damage in the data of one store', { concurrency: true }, () => {
+describe('damage in the data of one store', () => {
   for (const who of ['the leader', 'a follower'] as const) {
     test(`a value that changed on the disk of ${who} is never answered, and comes back from the others`, async () => {
       await TestCluster.with(REPAIRING, async (cluster) => {
@@ -117,6 +116,8 @@ describe('damage in the data of one store', { concurrency: true }, () => {
       const after = cluster.disk(victim).losable
       assert(after > 0 && after < 10, `${after} writes`)
       await cluster.client.put('pear', 'new')
+      // The later flush must contain the child's write; a flush of group 1 alone would leave the parent intact.
+      await cluster.agree(child.id)
       await poll('and has written', LONG_WAIT_MS, async () => {
         await flushed(cluster, victim)
         return cluster.disk(victim).losable > after
