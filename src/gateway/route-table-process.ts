@@ -8,7 +8,16 @@ import type { LoadLimiter } from './load-limiter.ts'
 import type { GatewayOptions } from './options.ts'
 import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from './route-definition.ts'
 import { type DebugHandlers, debugHandlers, PROFILE_SECONDS_MAX } from './routes/debug.ts'
-import { debugRaft, showHealth, showLive, showMetrics, showReady, showStats, showVersion } from './routes/process.ts'
+import {
+  debugRaft,
+  showHealth,
+  showIdentity,
+  showLive,
+  showMetrics,
+  showReady,
+  showStats,
+  showVersion,
+} from './routes/process.ts'
 
 function json(schema: z.ZodType, description: string): ResponseDefinition {
   return { status: 200, description, content: [{ type: 'application/json', schema }] }
@@ -48,15 +57,7 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
       summary: 'Whether the store can serve, and how the cluster is',
       responses: [json(schemas.health, 'It can; `ok`, `health` and `next` are those of /admin/status'), notReady],
     },
-    {
-      ...common,
-      path: '/version',
-      handler: showVersion(options),
-      access: 'open',
-      operationId: 'showVersion',
-      summary: 'What runs here',
-      responses: [json(schemas.version, 'Name and version')],
-    },
+    ...identityRoutes(options),
     {
       ...common,
       path: '/metrics',
@@ -140,6 +141,32 @@ function profileRoutes(debug: DebugHandlers): RouteDefinition[] {
       summary: 'Who allocates memory',
       parameters: [seconds],
       responses: file('A .heapprofile, for the developer tools of a browser'),
+    },
+  ]
+}
+
+function identityRoutes(options: GatewayOptions): RouteDefinition[] {
+  const common = { method: 'GET', tag: 'operating' } as const
+  return [
+    {
+      ...common,
+      path: '/version',
+      handler: showVersion(options),
+      access: 'open',
+      operationId: 'showVersion',
+      summary: 'What runs here',
+      responses: [json(schemas.version, 'Name and version')],
+    },
+    {
+      ...common,
+      path: '/identity',
+      handler: showIdentity,
+      access: 'token',
+      role: 'read',
+      auditLevel: 'debug',
+      operationId: 'showIdentity',
+      summary: 'Identify the cluster, independently of its name and address',
+      responses: [json(schemas.identity, 'Two responses come from the same cluster if they share an incarnation')],
     },
   ]
 }

@@ -95,7 +95,7 @@ export interface StateMachine<Result = unknown> {
    * What this group did after the present state is lost, though others may have seen it: the numbers that it gives from here on are higher than any that it can have given. Absent
    * where it gives none.
    */
-  skipAhead?(): void
+  skipAhead?(wallMs: number): void
   /** The machine's own small state, as stored with the applied index. A shard that is split gives each part a copy of it. */
   save(): Uint8Array
   /** What `save` would return now, to be encoded at any later time. Absent where saving is cheap or rare. */

@@ -164,6 +164,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
     showLive: always('/livez'),
     showReady: always('/readyz'),
     showHealth: always('/health'),
+    showIdentity: always('/identity'),
     showVersion: always('/version'),
     showMetrics: always('/metrics'),
     showStats: always('/stats'),

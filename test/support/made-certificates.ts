@@ -37,7 +37,7 @@ export class Authority {
     const files = { certFile: this.#path(`${name}.pem`), keyFile: this.#path(`${name}.key`) }
     const request = this.#path(`${name}.csr`)
     const extensions = this.#path(`${name}.ext`)
-    openssl('req', ...KEY, '-subj', `/CN=${name}`, '-keyout', files.keyFile, '-out', request)
+    openssl('req', ...KEY, '-subj', name === '' ? '/O=test' : `/CN=${name}`, '-keyout', files.keyFile, '-out', request)
     writeFileSync(extensions, `subjectAltName = ${names.join(', ')}\n`)
     const signer = ['-CA', this.caFile, '-CAkey', this.#keyFile, '-CAcreateserial', '-days', '1']
     openssl('x509', '-req', '-in', request, ...signer, '-extfile', extensions, '-out', files.certFile)

@@ -77,7 +77,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   nats: ['transport', 'bench', 'tools'], // bench: JetStream is one of the systems it compares with; tools: and one that keys move in from
   ioredis: ['tools'],
   '@msgpack/msgpack': ['machine', 'transport', 'gateway'], // machine: documents, which protocol borrows; frames; request bodies in MessagePack
-  'classic-level': ['storage'],
+  'classic-level': ['storage', 'tools'], // tools: the migration ledger
   'abstract-level': ['storage', 'level'], // storage: LevelDB below; level: the same interface above
   piscina: ['storage'],
   hono: ['gateway'],

@@ -21,6 +21,8 @@ export interface RunOptions {
   readonly stdin?: string | Uint8Array
   /** Is handed what the command does on a signal. */
   readonly onSignal?: Context['onSignal']
+  /** Receives standard output and standard error while the command runs. */
+  readonly onOutput?: (text: string) => void
   readonly exit?: Context['exit']
 }
 
@@ -37,6 +39,7 @@ const clock: Clock = {
 export async function run(words: readonly string[], options: RunOptions = {}): Promise<Ran> {
   const stdout = capture(options.isTerminal === true, options.columns)
   const stderr = capture(options.isTerminal === true, options.columns)
+  for (const { stream } of [stdout, stderr]) stream.on('data', (chunk) => options.onOutput?.(String(chunk)))
   const context: Context = {
     env: options.env ?? {},
     stdin: Readable.from(options.stdin === undefined ? [] : [Buffer.from(options.stdin)]),

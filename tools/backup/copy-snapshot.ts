@@ -1,10 +1,12 @@
 /** Reads a snapshot page by page into the files of one backup, and notes after each file how far it is. */
-import type { EntryDocument, SnapshotDocument } from '../../src/gateway/documents/index.ts'
-import { percentEncode, type Session } from '../cli/index.ts'
+
+import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
+import type { Session } from '../cli/index.ts'
 import { ProgressLine } from '../cli/progress.ts'
-import { pause, withRetries } from '../cli/retry.ts'
+import { pause } from '../cli/retry.ts'
 import { keysInAll } from '../cli/shard-ranges.ts'
 import { PageSize } from '../transfer/page-size.ts'
+import { scanPages } from '../transfer/scan.ts'
 import { Comparison } from './changes.ts'
 import { FILE_BYTES, FileSeries } from './file-series.ts'
 import { CHANGES_PREFIX, keysOf, type Manifest } from './manifest.ts'
@@ -22,11 +24,6 @@ export interface Place {
 export interface CopyOptions extends Pace {
   /** Throws once a signal has come. */
   readonly interrupted: () => void
-}
-
-interface Page {
-  readonly items: readonly EntryDocument[]
-  readonly next: string | null
 }
 
 /** Goes on from `state`. Rejects with CliError or UnusableBase. */
@@ -59,7 +56,8 @@ export async function copySnapshot(
   let notedBytes = 0
   const startedMs = context.clock.nowMs()
   try {
-    for await (const { items, tookMs } of pagesAfter(session, snapshot, after)) {
+    const scan = { parameters: [`snapshot=${snapshot.id}`], after: after?.toString('latin1'), pageSize: new PageSize() }
+    for await (const { items, tookMs } of scanPages(session, scan)) {
       if (Math.abs(context.clock.wallMs() - aliveMs) >= ALIVE_EVERY_MS) await stayWriter()
       const lines = items.map((item) => JSON.stringify(item))
       await series.add(comparison?.changesUpTo(lines) ?? lines)
@@ -90,37 +88,5 @@ export async function copySnapshot(
 
 /** Makes the cluster keep it for another minute. Rejects where it is lost. */
 export async function keepSnapshot(session: Session, snapshot: SnapshotDocument): Promise<void> {
-  await readPage(session, snapshot, ['limit=1'])
-}
-
-/** `lastKey`: the last one that is written already. */
-async function* pagesAfter(
-  session: Session,
-  snapshot: SnapshotDocument,
-  lastKey: Buffer | undefined,
-): AsyncGenerator<{ readonly items: readonly EntryDocument[]; readonly tookMs: number }> {
-  const { clock } = session.context
-  const size = new PageSize()
-  // From that key on, because one of the greatest length has no room for the zero that would make it the next one.
-  const bounds = lastKey === undefined ? [] : [`start=${percentEncode(lastKey)}`]
-  let cursor: string | null = null
-  do {
-    const place: string[] = cursor === null ? [] : [`cursor=${percentEncode(Buffer.from(cursor, 'utf8'))}`]
-    const askedMs = clock.nowMs()
-    const page: Page = await readPage(session, snapshot, [`limit=${size.keys}`, ...bounds, ...place])
-    const tookMs = clock.nowMs() - askedMs
-    size.learn(page.items)
-    const [first] = page.items
-    const isWritten =
-      cursor === null && lastKey !== undefined && first !== undefined && keyBytesOf(first).equals(lastKey)
-    yield { items: isWritten ? page.items.slice(1) : page.items, tookMs }
-    cursor = page.next
-  } while (cursor !== null)
-}
-
-async function readPage(session: Session, { id }: SnapshotDocument, query: readonly string[]): Promise<Page> {
-  return await withRetries(
-    session,
-    async (untilMs) => (await session.getJson<Page>(`/kv?snapshot=${id}&${query.join('&')}`, untilMs)).document,
-  )
+  await scanPages(session, { parameters: [`snapshot=${snapshot.id}`], limit: 1 }).next()
 }

@@ -35,8 +35,13 @@ export interface Complete {
 /** Undefined where the folder has none, or where the manifest of the newest cannot be read. */
 export async function newestBackup(folder: string): Promise<Complete | undefined> {
   const backup = (await backupsIn(folder)).finished.at(-1)
+  return backup === undefined ? undefined : await readBackup(backup)
+}
+
+/** Returns undefined if the manifest cannot be read. */
+export async function readBackup(backup: string): Promise<Complete | undefined> {
   try {
-    return backup === undefined ? undefined : { backup, manifest: await readManifest(backup) }
+    return { backup, manifest: await readManifest(backup) }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
     return undefined

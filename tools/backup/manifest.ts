@@ -1,11 +1,13 @@
 /**
  * `manifest.json`: what a backup consists of. It is written last, so a folder without one holds an unfinished backup. `docs/operations/backup.md` describes it for people.
  */
+
 import { createHash } from 'node:crypto'
 import { open, readdir, readFile, rename } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode, isCount } from '../../src/base/index.ts'
 import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
+import { isUserKey, keyFromBase64 } from '../transfer/keys.ts'
 
 /** Of an incremental backup. A full one has format 1, so that every release restores it. */
 const FORMAT = 2
@@ -33,10 +35,18 @@ export interface Manifest {
   readonly takenAt: string
   /** The highest revision that the cluster had given by then. */
   readonly revision: number
+  /** The ids of the cluster (see `clusterIds`). Absent or empty if the tool or the cluster is older than 0.3.0. */
+  readonly cluster?: readonly string[]
   readonly keys: number
   readonly files: readonly BackupFile[]
   /** Only in an incremental backup: what differs from `files`, which are those of an earlier one. */
   readonly changes?: readonly BackupFile[]
+}
+
+/** Returns whether a backup holds nothing but the checkpoints of feeds and mirrors. */
+export function isEmptyBackup({ keys, files, changes = [] }: Manifest): boolean {
+  const bounds = [...files, ...changes].flatMap(({ first, last }) => [first, last])
+  return keys === 0 || !bounds.map(keyFromBase64).some(isUserKey)
 }
 
 export function bytesOf(files: readonly BackupFile[]): number {

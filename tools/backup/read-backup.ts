@@ -1,15 +1,20 @@
 /**
  * Puts a backup into a cluster: looks through all of its files first, tells the cluster to go on with higher revisions, puts every record, and then compares what is there. It can be stopped anywhere and goes on from what it has noted.
  */
+
 import path from 'node:path'
+import type { Key } from '../../shard-map/index.ts'
 import { CliError, EXIT, type Session, shellWord } from '../cli/index.ts'
 import { ProgressLine } from '../cli/progress.ts'
 import { withRetries } from '../cli/retry.ts'
 import { type Batch, batchesOf, missingOf, writeBatch } from '../transfer/batches.ts'
 import { CheckpointFile } from '../transfer/import/checkpoint.ts'
 import type { Line } from '../transfer/import/line-file.ts'
-import { raiseRevisions, revisionAbove } from '../transfer/raise-revisions.ts'
+import { ALL_KEYS, isUserKey, keyOf } from '../transfer/keys.ts'
+import { raiseRevisions } from '../transfer/raise-revisions.ts'
+import { hasKey } from '../transfer/scan.ts'
 import { mergedLines } from './changes.ts'
+import { feedKeys } from './feed-keys.ts'
 import { onInterruption } from './interruption.ts'
 import { type BackupFile, keysOf, MANIFEST, type Manifest } from './manifest.ts'
 import { blocksOf, readRecordFile } from './record-file.ts'
@@ -48,13 +53,18 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
       `rm ${shellWord(checkpoint.path)}    to start over`,
     ])
   }
-  if (!mayOverwrite && !isBegun) await refuseKeys(session, backup)
+  const skipped = await feedKeys(session)
+  if (!mayOverwrite && !isBegun) await refuseKeys(session, backup, skipped)
   await checkFiles(session, options, interrupted)
-  await withRetries(session, (untilMs) => raiseRevisions(session, revisionAbove(manifest.revision), untilMs))
-  const readable = await putAll(session, options, checkpoint, begun?.offset ?? 0, interrupted)
-  const different = await compareAll(session, options, interrupted)
+  await withRetries(session, (untilMs) => raiseRevisions(session, manifest.revision, untilMs))
+  const readable = await putAll(session, options, skipped, checkpoint, begun?.offset ?? 0, interrupted)
+  const different = await compareAll(session, options, skipped, interrupted)
   await checkpoint.remove()
   return { keys: readable, lost: manifest.keys - readable, different }
+}
+
+function without(puts: Batch['puts'], skipped: ReadonlySet<Key>): Batch['puts'] {
+  return skipped.size === 0 ? puts : puts.filter((put) => !skipped.has(keyOf(put)))
 }
 
 function resumeCommand(backup: string): string {
@@ -62,11 +72,8 @@ function resumeCommand(backup: string): string {
 }
 
 /** Old and new records side by side are hard to take apart again. */
-async function refuseKeys(session: Session, backup: string): Promise<void> {
-  const { document } = await withRetries(session, (untilMs) =>
-    session.getJson<{ readonly items: readonly unknown[] }>('/kv?limit=1&keys_only=true', untilMs),
-  )
-  if (document.items.length === 0) return
+async function refuseKeys(session: Session, backup: string, skipped: ReadonlySet<Key>): Promise<void> {
+  if (!(await hasKey(session, ALL_KEYS, (key) => isUserKey(key) && !skipped.has(key)))) return
   throw new CliError(
     EXIT.precondition,
     'PRECONDITION_FAILED',
@@ -113,6 +120,7 @@ async function damaged(backup: string, file: BackupFile, damage: string, content
 async function putAll(
   session: Session,
   { backup, manifest }: RestoreOptions,
+  skipped: ReadonlySet<Key>,
   checkpoint: CheckpointFile,
   done: number,
   interrupted: () => void,
@@ -122,7 +130,7 @@ async function putAll(
   let bytes = 0
   try {
     for await (const batches of groupsOf(batchesOf(linesOf(backup, manifest, done)))) {
-      await Promise.all(batches.map(({ puts }) => writeBatch(session, puts, false)))
+      await Promise.all(batches.map(({ puts }) => writeBatch(session, without(puts, skipped), false)))
       for (const batch of batches) bytes += batch.bytes
       keys = batches.at(-1)?.last.number ?? keys
       await checkpoint.write({ offset: keys, lines: keys, keys })
@@ -143,6 +151,7 @@ async function putAll(
 async function compareAll(
   session: Session,
   { backup, manifest }: RestoreOptions,
+  skipped: ReadonlySet<Key>,
   interrupted: () => void,
 ): Promise<number> {
   const progress = new ProgressLine(session.context, 'compared')
@@ -155,7 +164,7 @@ async function compareAll(
         batches.map(({ puts }) =>
           missingOf(
             session,
-            puts.filter(({ ttl }) => ttl === undefined),
+            without(puts, skipped).filter(({ ttl }) => ttl === undefined),
           ),
         ),
       )

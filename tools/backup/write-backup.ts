@@ -2,8 +2,11 @@
  * Makes one backup. Everything is of the moment of a snapshot, so one that is lost on the way is begun anew; a process that was killed goes on where it was, when it comes back while the cluster
  * still has the snapshot.
  */
+
 import { CliError, EXIT, type Session, shellWord, unforeseenFileError, write } from '../cli/index.ts'
+import { withRetries } from '../cli/retry.ts'
 import { programVersion } from '../commands/version.ts'
+import { clusterIds } from '../transfer/identity.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../transfer/snapshot.ts'
 import { type Base, chooseBase, linkBase, UnusableBase } from './base.ts'
 import { type CopyOptions, copySnapshot, keepSnapshot, type Place } from './copy-snapshot.ts'
@@ -91,8 +94,10 @@ async function begin(session: Session, folder: string, base: Base | undefined): 
 async function complete(session: Session, place: Place, options: CopyOptions): Promise<Complete> {
   const { backup } = place
   const { takenAt, snapshot } = place.state
+  // Reading the snapshot afterwards proves that these ids belong to its cluster.
+  const cluster = await withRetries(session, (untilMs) => clusterIds(session, untilMs))
   const contents = await copySnapshot(session, place, options)
-  const manifest = { version: programVersion(), takenAt, revision: snapshot.revision, ...contents }
+  const manifest = { version: programVersion(), takenAt, revision: snapshot.revision, cluster, ...contents }
   await writeManifest(backup, manifest)
   await removeUnfinished(backup)
   await closeSnapshot(session, snapshot)

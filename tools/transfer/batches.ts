@@ -50,11 +50,14 @@ const BYTES_MAX = 1024 * 1024
  * A key stands in a batch once: what is tried again then never overtakes a later line. Throws LineFault for a line that means nothing, after the batch with all lines
  * before it.
  */
-export async function* batchesOf(lines: AsyncIterable<Line>): AsyncGenerator<Batch> {
+export async function* batchesOf(
+  lines: AsyncIterable<Line>,
+  onIgnored?: (field: string) => void,
+): AsyncGenerator<Batch> {
   let fault: LineFault | undefined
   async function* sound(): AsyncGenerator<{ readonly line: Line; readonly put: Put | undefined }> {
     try {
-      for await (const line of lines) yield { line, put: putOfLine(line) }
+      for await (const line of lines) yield { line, put: putOfLine(line, onIgnored) }
     } catch (error) {
       if (!(error instanceof LineFault)) throw error
       fault = error

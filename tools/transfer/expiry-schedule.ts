@@ -1,93 +1,68 @@
 /**
- * Keys of the source that go by themselves, and when they do in the target. Another lifetime changes neither the value of a key nor its revision, and no watch tells of it; so the source is asked again before
- * the key would go in the target.
+ * Schedules a re-read of each key shortly before it expires in the target. Renewing an etcd lease or touching a
+ * Flotilla key produces no watch event, so polling is the only way to keep such keys alive.
  */
 import type { Key } from '../../shard-map/index.ts'
 import { CliError, EXIT } from '../cli/index.ts'
 
-/** Some 200 MiB with short keys. */
+/** About 200 MiB with short keys. */
 const KEYS_MAX = 1_000_000
-/** How long before its end a key is looked at: time enough for a mirror that is started again. Of short lives it is half. */
+/** A key is polled this long before it expires, which covers a restart. Short TTLs are polled after a third. */
 const AHEAD_MS = 30_000
-/** A key that has no more than this left, and was not given more, may go. */
-const END_MS = 1_500
-const STEP_MS = 1_000
-
-interface Life {
-  /** When the target deletes it, by our clock. */
-  readonly dueMs: number
-  readonly step: number
-}
+const SLOT_MS = 1_000
 
 export class ExpirySchedule {
-  readonly #lives = new Map<Key, Life>()
-  /** Keys to look at, by second. */
-  readonly #steps = new Map<number, Key[]>()
-  #doneStep: number
+  readonly #keys = new Map<Key, { readonly expiresAtMs: number; readonly slot: number }>()
+  /** A timer wheel. A slot may still list keys that have been rescheduled or forgotten. */
+  readonly #slots = new Map<number, Key[]>()
   readonly #keysMax: number
+  #takenSlot: number
 
   constructor(nowMs: number, keysMax = KEYS_MAX) {
-    this.#doneStep = Math.floor(nowMs / STEP_MS)
+    this.#takenSlot = Math.floor(nowMs / SLOT_MS)
     this.#keysMax = keysMax
   }
 
-  get size(): number {
-    return this.#lives.size
+  expiryOf(key: Key): number | undefined {
+    return this.#keys.get(key)?.expiresAtMs
   }
 
-  /** The target has the key for so many seconds from now on. Throws CliError where there are too many to remember. */
-  has(key: Key, seconds: number, nowMs: number): void {
-    this.#remember(key, nowMs + seconds * 1000, nowMs)
-  }
-
-  /** It stays, or is gone. */
-  forget(key: Key): void {
-    this.#lives.delete(key)
-  }
-
-  /** Whether the target would delete the key too early, as the source has it for so many seconds. If not, it is looked at again later. */
-  isShort(key: Key, seconds: number, nowMs: number): boolean {
-    const life = this.#lives.get(key)
-    if (life === undefined || nowMs + seconds * 1000 - life.dueMs > END_MS) return true
-    if (life.dueMs - nowMs > END_MS) this.#remember(key, life.dueMs, nowMs)
-    return false
-  }
-
-  /** Those to ask the source about now. */
-  take(nowMs: number): readonly Key[] {
-    const step = Math.floor(nowMs / STEP_MS)
-    const taken: Key[] = []
-    while (this.#doneStep < step) {
-      this.#doneStep++
-      const keys = this.#steps.get(this.#doneStep) ?? []
-      this.#steps.delete(this.#doneStep)
-      // Others were written since, and stand elsewhere.
-      for (const key of keys) if (this.#lives.get(key)?.step === this.#doneStep) taken.push(key)
+  /** Records when a key expires; undefined forgets the key. Throws `CliError` if there are too many keys. */
+  set(key: Key, expiresAtMs: number | undefined, nowMs: number): void {
+    if (expiresAtMs === undefined) {
+      this.#keys.delete(key)
+      return
     }
-    return taken
-  }
-
-  #remember(key: Key, dueMs: number, nowMs: number): void {
-    const leftMs = dueMs - nowMs
-    const lookMs = nowMs + Math.max(leftMs / 2, leftMs - AHEAD_MS)
-    const wanted = Math.max(this.#doneStep + 1, Math.floor(lookMs / STEP_MS))
-    const planned = this.#lives.get(key)?.step ?? 0
-    // An earlier look does no harm, and a key that is written all the time stands here once.
-    const isPlanned = planned > this.#doneStep && planned <= wanted
-    const step = isPlanned ? planned : wanted
+    const pollMs = Math.max(nowMs + (expiresAtMs - nowMs) / 3, expiresAtMs - AHEAD_MS)
+    const wanted = Math.max(this.#takenSlot + 1, Math.floor(pollMs / SLOT_MS))
+    const planned = this.#keys.get(key)?.slot ?? 0
+    // An early poll is harmless, and keeping it means that a frequently written key occupies only one slot.
+    const isPlanned = planned > this.#takenSlot && planned <= wanted
     if (!isPlanned) {
-      const keys = this.#steps.get(step)
-      if (keys === undefined) this.#steps.set(step, [key])
+      const keys = this.#slots.get(wanted)
+      if (keys === undefined) this.#slots.set(wanted, [key])
       else keys.push(key)
     }
-    this.#lives.set(key, { dueMs, step })
-    if (this.#lives.size > this.#keysMax) throw tooMany(this.#keysMax)
+    this.#keys.set(key, { expiresAtMs, slot: isPlanned ? planned : wanted })
+    if (this.#keys.size <= this.#keysMax) return
+    const message = `the source has more than ${this.#keysMax} keys with a TTL, which one process cannot follow`
+    throw new CliError(
+      EXIT.failed,
+      'INVALID_ARGUMENT',
+      message,
+      [],
+      'run one process for each of several --prefix values',
+    )
   }
-}
 
-function tooMany(keysMax: number): CliError {
-  const message = `the source has more than ${keysMax} keys that go by themselves, which is too many for one mirror`
-  return new CliError(EXIT.failed, 'INVALID_ARGUMENT', message, [
-    'flotilla mirror FROM TO --prefix PREFIX    one for each of several prefixes',
-  ])
+  /** Returns the keys whose poll is due. */
+  take(nowMs: number): readonly Key[] {
+    const due: Key[] = []
+    while (this.#takenSlot < Math.floor(nowMs / SLOT_MS)) {
+      const slot = ++this.#takenSlot
+      for (const key of this.#slots.get(slot) ?? []) if (this.#keys.get(key)?.slot === slot) due.push(key)
+      this.#slots.delete(slot)
+    }
+    return due
+  }
 }

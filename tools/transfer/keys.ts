@@ -1,28 +1,16 @@
-/** Which keys a mirror is about. Keys are Latin-1 text of their bytes here, which sorts as they do; documents have them as gateways write them. */
-import type { Key } from '../../shard-map/index.ts'
+/** Conversions between the forms of a key. A `Key` is the Latin-1 text of the key's bytes, and sorts like the bytes. */
+import { type Key, keySuccessor } from '../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS, latin1ToBytes, prefixEnd } from '../../src/base/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
-import { type JsonKey, percentEncode } from '../cli/index.ts'
-import type { Delete, Touch } from './batches.ts'
-import type { Put } from './import/line.ts'
+import { type JsonKey, percentEncode, printable } from '../cli/index.ts'
 
-/** Where mirrors note how far they are, in their targets. */
+export const ALL_KEYS: KeySpan = { start: '', end: undefined }
 export const MIRROR_CHECKPOINTS = 'flotilla/mirrors/'
-/** What a cluster notes about itself stays where it is: how far its mirrors are, and its feeds. */
-const OWN_PREFIXES = [MIRROR_CHECKPOINTS, 'flotilla/feeds/']
+export const FEED_CHECKPOINTS = 'flotilla/feeds/'
 
-/** Seconds by which lifetimes may differ and be the same: between asking for one and giving it, other keys may be written. */
-export const LIFETIMES_APART_MAX = 10
-
-export type Write = Put | Delete | Touch
-
-/** A key with its value, as a gateway answers. */
-export interface Entry extends JsonKey {
-  readonly value: string
-  readonly encoding: 'utf8' | 'base64'
-  readonly revision: number
-  /** Seconds after which it goes by itself; absent for what stays. */
-  readonly expiresIn?: number
+/** False for the checkpoints of mirrors and feeds, which are meaningful only in their own cluster. */
+export function isUserKey(key: Key): boolean {
+  return !key.startsWith(MIRROR_CHECKPOINTS) && !key.startsWith(FEED_CHECKPOINTS)
 }
 
 export function spanOf(prefix: Uint8Array): KeySpan {
@@ -30,59 +18,36 @@ export function spanOf(prefix: Uint8Array): KeySpan {
   return { start: bytesToLatin1(prefix), end: end === undefined ? undefined : bytesToLatin1(end) }
 }
 
-export function isUserKey(key: Key): boolean {
-  return !OWN_PREFIXES.some((prefix) => key.startsWith(prefix))
+/** Returns the lowest valid key above `key`, or undefined if there is none. */
+export function keyAfter(key: Key): Key | undefined {
+  return key.length < LIMITS.keyBytesMax ? keySuccessor(key) : spanOf(latin1ToBytes(key)).end
 }
 
 export function keyOf({ key, keyEncoding }: JsonKey): Key {
   return Buffer.from(key, keyEncoding ?? 'utf8').toString('latin1')
 }
 
-/** For a query. */
-export function boundsOf({ start, end }: KeySpan): string {
-  const bounds = [...(start === '' ? [] : [['start', start]]), ...(end === undefined ? [] : [['end', end]])]
-  return bounds.map(([name, key = '']) => `${name}=${percentEncode(latin1ToBytes(key))}`).join('&')
+export function keyFromBase64(text: string): Key {
+  return Buffer.from(text, 'base64').toString('latin1')
+}
+
+export function keyToBase64(key: Key): string {
+  return Buffer.from(key, 'latin1').toString('base64')
 }
 
 export function jsonKeyOf(key: Key): { readonly key: string; readonly keyEncoding: 'base64' } {
-  return { key: Buffer.from(key, 'latin1').toString('base64'), keyEncoding: 'base64' }
+  return { key: keyToBase64(key), keyEncoding: 'base64' }
 }
 
-/** Never sooner than at the source: it counts in whole seconds, and its own deletion is followed. */
-export function ttlOf(expiresIn: number): number {
-  return Math.min(LIMITS.ttlSecondsMax, expiresIn + 1)
+/** Formats a key for a message, with control characters escaped. */
+export function displayKey(key: Key): string {
+  return printable(keyToBase64(key), 'base64')
 }
 
-export function putOf({ key, keyEncoding, value, encoding, expiresIn }: Entry): Put {
-  return {
-    op: 'put',
-    key,
-    ...(keyEncoding === undefined ? {} : { keyEncoding }),
-    value,
-    ...(encoding === 'base64' ? { encoding } : {}),
-    ...(expiresIn === undefined ? {} : { ttl: ttlOf(expiresIn) }),
-  }
-}
-
-export function deleteOf(key: Key): Delete {
-  return { op: 'delete', ...jsonKeyOf(key) }
-}
-
-/** What makes `there` the same as `wanted`, for a range of which both have everything. */
-export function differences(wanted: readonly Entry[], there: readonly Entry[]): Write[] {
-  const extra = new Map(there.map((entry) => [keyOf(entry), entry]))
-  const writes: Write[] = []
-  for (const entry of wanted) {
-    const key = keyOf(entry)
-    const other = extra.get(key)
-    extra.delete(key)
-    if (other === undefined || !isSame(entry, other)) writes.push(putOf(entry))
-  }
-  return [...writes, ...[...extra.keys()].map(deleteOf)]
-}
-
-function isSame(wanted: Entry, there: Entry): boolean {
-  if (wanted.value !== there.value || wanted.encoding !== there.encoding) return false
-  if (wanted.expiresIn === undefined || there.expiresIn === undefined) return wanted.expiresIn === there.expiresIn
-  return Math.abs(there.expiresIn - wanted.expiresIn) <= LIFETIMES_APART_MAX
+/** Returns the query parameters that select a span. */
+export function boundsOf({ start, end }: KeySpan): string[] {
+  return [
+    ...(start === '' ? [] : [`start=${percentEncode(latin1ToBytes(start))}`]),
+    ...(end === undefined ? [] : [`end=${percentEncode(latin1ToBytes(end))}`]),
+  ]
 }

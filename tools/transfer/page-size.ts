@@ -10,7 +10,7 @@ const GROWTH_MAX = 4
 
 interface Sized {
   readonly key: string
-  readonly value?: string | undefined
+  readonly value?: string | Uint8Array | undefined
 }
 
 export class PageSize {

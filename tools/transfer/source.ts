@@ -1,38 +1,55 @@
-/** What a migration needs of the database that is left: one adapter for each. */
-export interface SourceEntry {
-  readonly key: Uint8Array
-  readonly value: Uint8Array
-  /** Milliseconds after which it goes by itself; absent for what stays. */
-  readonly expiresInMs?: number | undefined
+/** The port through which the transfer engine reads a database. The adapters are in `sources/`. */
+import type { Key } from '../../shard-map/index.ts'
+import type { Identity } from './identity.ts'
+
+export interface Entry {
+  readonly value: Buffer
+  /** An upper bound of the expiry time, on this process's monotonic clock. Undefined without a TTL. */
+  readonly expiresAtMs: number | undefined
 }
 
+export interface KeyPage {
+  readonly keys: readonly Key[]
+  /** The cursor of the next page, or undefined at the end. */
+  readonly next: string | undefined
+}
+
+/** The keys that changed in a source. Values are not buffered: the engine reads the current value of each key. */
+export class Changes {
+  /** True for a key if one of its changes may have been a deletion. */
+  readonly keys = new Map<Key, boolean>()
+  /** Some changes were missed, and only a full comparison can find them. */
+  hasGap = false
+
+  add(key: Key, mayBeDeletion: boolean): void {
+    this.keys.set(key, mayBeDeletion || this.keys.get(key) === true)
+  }
+}
+
+/**
+ * An adapter reports only keys under its prefix. Its methods reject with `CliError`, and can be retried if the exit
+ * code is `EXIT.unavailable`.
+ */
 export interface Source {
-  /** For people: `etcd`, `the bucket orders`. */
+  /** For messages, such as `etcd` or `the bucket orders`. */
   readonly name: string
-  /**
-   * From now on each key that changes is told, at least once after its last change. `onGap`: some changes were missed, and only a look at everything finds them. Rejects with CliError where this
-   * database tells nobody of changes.
-   */
-  follow(onChanged: (key: Uint8Array) => void, onGap: () => void): Promise<void>
-  /** Everything that is there, in any order; a key may come twice. */
-  entries(): AsyncIterable<readonly SourceEntry[]>
-  /** What is there now under each of these keys. */
-  read(keys: readonly Uint8Array[]): Promise<readonly (SourceEntry | undefined)[]>
-  /** What it has and cannot hand over, such as `hash`, and how many of them the latest `entries` met. */
-  readonly leftOut: ReadonlyMap<string, number>
+  /** Whether a TTL can be extended without a reported change. The engine then polls each key before it expires. */
+  readonly renewsSilently: boolean
+  /** The number of keys of each unsupported type, such as `hash`, in the latest listing. */
+  readonly unsupported?: ReadonlyMap<string, number>
+  identify(): Promise<Identity>
+  /** Returns the changes since the previous call. The first call subscribes. */
+  changes(): Promise<Changes>
+  /** Lists keys in any order. The listing may contain duplicates and deleted keys, but omits no unchanged key. */
+  list(cursor: string | undefined): Promise<KeyPage>
+  /** Reads the current entries. Undefined means that the key certainly has no supported value. */
+  read(keys: readonly Key[]): Promise<readonly (Entry | undefined)[]>
   close(): Promise<void>
 }
 
-/** How a database is reached, beside its address. */
+/** PEM texts. */
 export interface SourceTls {
   readonly ca?: string
   readonly cert?: string
   readonly key?: string
-}
-
-/** Keys that one question asks for at most. */
-export const READ_KEYS_MAX = 100
-
-export function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {
-  return Buffer.from(key.buffer, key.byteOffset, Math.min(key.length, prefix.length)).equals(prefix)
 }

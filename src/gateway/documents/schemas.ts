@@ -341,6 +341,10 @@ export const revisionsRequest = z
   })
   .meta({ id: 'RevisionsRequest' })
 
+export const identity = z
+  .looseObject({ incarnations: z.array(z.string()).describe("The random id of each store's data directory.") })
+  .meta({ id: 'Identity' })
+
 export const pauseRequest = z.object({ seconds: z.int().min(1).max(86_400) }).meta({ id: 'PauseRequest' })
 
 export const explanation = z

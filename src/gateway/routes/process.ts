@@ -87,6 +87,14 @@ export function showVersion(options: GatewayOptions): Handler {
     })
 }
 
+/** Each data directory has a random incarnation, so a cluster that is bootstrapped again shares none with the old one. */
+export async function showIdentity(exchange: Exchange): Promise<void> {
+  const { stores } = await viewMap(exchange)
+  const incarnations = stores.map(({ incarnation }) => incarnation).filter((incarnation) => incarnation !== '')
+  if (incarnations.length === 0) throw refusal('NOT_READY', 'no store has registered with the cluster yet')
+  exchange.sendJson(200, { incarnations })
+}
+
 export function showMetrics(options: GatewayOptions): Handler {
   return async (exchange) => {
     const page = options.metricsPage

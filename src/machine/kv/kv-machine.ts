@@ -14,7 +14,7 @@
  * Lifetimes: a record says when it is to go, and goes by `expire` alone, which names that moment. So a key that was written or touched since stays, and what is in the log decides, on all
  * replicas alike, whatever their clocks say. Until then it is there for everybody.
  */
-import { isSideRow, KeyMap, ownerOfRow, present, unreachable } from '../../base/index.ts'
+import { isSideRow, KeyMap, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
 import type { MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import { brokenCheck, needRanges } from './checks.ts'
 import {
@@ -51,8 +51,6 @@ export interface KvShard {
 
 const STALE_EPOCH: KvResult = { kind: 'stale-epoch' }
 const DONE: KvResult = { kind: 'operations', results: [] }
-/** Revisions go up to 2^53, so that this can happen eight thousand times. */
-const REVISIONS_SKIPPED = 2 ** 40
 
 const UNSTAMPED: KvResult = { kind: 'malformed', reason: 'nobody has said from when on its lifetimes count' }
 
@@ -113,9 +111,8 @@ export class KvMachine implements StateMachine<KvResult> {
     this.#parts.locks = lockTableOf([...(this.#parts.locks?.holds ?? []), ...holds])
   }
 
-  /** Also a shard that wrote a million times a second since this state was new, for a week, has given no revision as high as the next one. */
-  skipAhead(): void {
-    this.#writer.revision = (Math.floor(this.#writer.revision / REVISIONS_SKIPPED) + 1) * REVISIONS_SKIPPED
+  skipAhead(wallMs: number): void {
+    this.#writer.revision = revisionFloor(this.#writer.revision, wallMs)
   }
 
   format(command: Uint8Array): number {

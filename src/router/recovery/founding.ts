@@ -79,12 +79,13 @@ export function foundEmpty(
   surveys: ReadonlyMap<StoreId, StoreSurvey>,
   id: ShardId,
   replica: ReplicaId,
+  wallMs: number,
 ): Founding {
   const shard = begun(gone, id, replica, founderOf(surveys))
   let revision = 0
   for (const { replicas } of surveys.values()) for (const each of replicas) revision = Math.max(revision, each.revision)
   const machine = new KvMachine(shard, revision)
-  machine.skipAhead()
+  machine.skipAhead(wallMs)
   return { kind: 'found', shard, replica, machine: machine.save() }
 }
 

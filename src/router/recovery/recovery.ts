@@ -129,7 +129,7 @@ export class Recovery {
     for (const shard of gone) {
       const first = await this.#allocate(2)
       if (first === undefined) return
-      await this.#do(founderOf(surveys), foundEmpty(shard, surveys, first, first + 1))
+      await this.#do(founderOf(surveys), foundEmpty(shard, surveys, first, first + 1, this.#context.clock.wallMs()))
     }
   }
 

@@ -182,7 +182,7 @@ export class StoreRecovery {
 
   #renewed(replica: Replica, { shard, term, index }: Step<'renew'>): StateRecord {
     const machine = this.#store.options.createMachine(shard, replica.machine.save())
-    machine.skipAhead?.()
+    machine.skipAhead?.(this.#store.options.clock.wallMs())
     const learners = shard.replicas.filter(({ id }) => id !== replica.id).map(({ id }) => id)
     return {
       appliedIndex: index,

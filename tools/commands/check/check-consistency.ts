@@ -2,18 +2,16 @@
  * The check of the data: what each store's own replicas hold, page by page side by side. Stale reads are answered by the store that is asked where it has a replica, so with as
  * many replicas as stores this compares replica with replica.
  */
-import { LIMITS } from '../../../src/base/index.ts'
+
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
-import { type HttpClient, parseAnswer, percentEncode, printable, type Session } from '../../cli/index.ts'
+import type { KeySpan } from '../../../src/protocol/index.ts'
+import { type HttpClient, printable, type Session } from '../../cli/index.ts'
 import { clusterMembers, type Member } from '../../cli/members.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { pause, withRetries } from '../../cli/retry.ts'
+import { pause } from '../../cli/retry.ts'
+import { keyAfter, keyOf, spanOf } from '../../transfer/keys.ts'
+import { scanPages } from '../../transfer/scan.ts'
 import { type Finding, finding } from './check-finding.ts'
-
-interface Page {
-  readonly items: readonly EntryDocument[]
-  readonly next: string | null
-}
 
 interface Reader extends Member {
   readonly client: HttpClient
@@ -32,13 +30,13 @@ export async function checkConsistency(session: Session, prefix: Uint8Array): Pr
   const differences: string[] = []
   let keys = 0
   let bytes = 0
-  let start: Buffer = Buffer.alloc(0)
-  for (;;) {
-    // One page of what is committed names the keys; each store is then asked for just that range.
-    const page = await readPage(session, session.client, prefix, start, undefined, 'linearizable')
+  const span = spanOf(prefix)
+  let { start } = span
+  // Each page of a linearizable scan defines a range, which is then read from every store.
+  for await (const page of scanPages(session, { span })) {
     const last = page.items.at(-1)
-    const end = page.next === null || last === undefined ? undefined : Buffer.concat([keyOf(last), Buffer.from([0])])
-    differences.push(...(await compareRange(session, readers, prefix, start, end)))
+    const end = page.next === null || last === undefined ? span.end : keyAfter(keyOf(last))
+    differences.push(...(await compareRange(session, readers, { start, end })))
     keys += page.items.length
     bytes += page.items.reduce((sum, item) => sum + item.key.length + (item.value?.length ?? 0), 0)
     await progress.show({ keys, bytes, fraction: undefined })
@@ -50,17 +48,11 @@ export async function checkConsistency(session: Session, prefix: Uint8Array): Pr
 }
 
 /** Repeats until all stores say the same, because some replica is always a little behind. */
-async function compareRange(
-  session: Session,
-  readers: readonly Reader[],
-  prefix: Uint8Array,
-  start: Buffer,
-  end: Buffer | undefined,
-): Promise<readonly string[]> {
+async function compareRange(session: Session, readers: readonly Reader[], span: KeySpan): Promise<readonly string[]> {
   const { clock } = session.context
   const deadlineMs = clock.nowMs() + AGREE_MS_MAX
   for (;;) {
-    const contents = await Promise.all(readers.map(({ client }) => readRange(session, client, prefix, start, end)))
+    const contents = await Promise.all(readers.map(({ client }) => readRange(session, client, span)))
     const differences = differencesOf(readers, contents)
     if (differences.length === 0 || clock.nowMs() > deadlineMs) return differences
     await pause(session.context, AGAIN_MS)
@@ -85,45 +77,9 @@ export function differencesOf(
   })
 }
 
-async function readRange(
-  session: Session,
-  client: HttpClient,
-  prefix: Uint8Array,
-  start: Buffer,
-  end: Buffer | undefined,
-): Promise<readonly EntryDocument[]> {
+async function readRange(session: Session, client: HttpClient, span: KeySpan): Promise<readonly EntryDocument[]> {
   const items: EntryDocument[] = []
-  let from = start
-  for (;;) {
-    const page = await readPage(session, client, prefix, from, end, 'stale')
+  for await (const page of scanPages(session, { client, span, parameters: ['consistency=stale'] }))
     items.push(...page.items)
-    const last = page.items.at(-1)
-    if (page.next === null || last === undefined) return items
-    from = Buffer.concat([keyOf(last), Buffer.from([0])])
-  }
-}
-
-async function readPage(
-  session: Session,
-  client: HttpClient,
-  prefix: Uint8Array,
-  start: Buffer,
-  end: Buffer | undefined,
-  consistency: 'linearizable' | 'stale',
-): Promise<Page> {
-  const query = [
-    `limit=${LIMITS.scanPageItemsMax}`,
-    `consistency=${consistency}`,
-    ...(prefix.length === 0 ? [] : [`prefix=${percentEncode(prefix)}`]),
-    ...(start.length === 0 ? [] : [`start=${percentEncode(start)}`]),
-    ...(end === undefined ? [] : [`end=${percentEncode(end)}`]),
-  ]
-  const { body } = await withRetries(session, (untilMs) =>
-    client.send({ method: 'GET', path: `/kv?${query.join('&')}`, untilMs }),
-  )
-  return parseAnswer<Page>(body.toString('utf8'))
-}
-
-function keyOf({ key, keyEncoding }: EntryDocument): Buffer {
-  return Buffer.from(key, keyEncoding ?? 'utf8')
+  return items
 }

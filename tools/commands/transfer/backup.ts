@@ -1,8 +1,10 @@
 /** `flotilla backup DIR`: all keys as they are at one moment, in a new folder there. */
+
 import type { Command } from 'commander'
-import { backupsIn, type Complete, newestBackup, removeBackup } from '../../backup/folders.ts'
+import { type Complete, newestBackup } from '../../backup/folders.ts'
 import { onInterruption } from '../../backup/interruption.ts'
-import { bytesOf, keysOf } from '../../backup/manifest.ts'
+import { bytesOf, isEmptyBackup, keysOf } from '../../backup/manifest.ts'
+import { prune } from '../../backup/retention.ts'
 import { parseInterval, runSchedule } from '../../backup/schedule.ts'
 import { writeBackup } from '../../backup/write-backup.ts'
 import { type Column, csvLine, parseWhole, type Session, shortBytes, UsageError, write } from '../../cli/index.ts'
@@ -74,7 +76,14 @@ export function addBackup(parent: Command, registry: Registry): void {
         let count = 0
         const save = async (): Promise<number> => {
           const made = await writeBackup(session, { folder, bytesPerSecond, isPolite, isIncremental, interrupted })
-          await report(session, made, await removeOld(folder, made.backup, keep), count++ === 0)
+          if (isEmptyBackup(made.manifest))
+            await write(session.context.stderr, `warning: the cluster has no keys, so ${made.backup} is empty\n`)
+          await report(
+            session,
+            made,
+            keep === undefined ? 0 : await removeOld(session, folder, made, keep),
+            count++ === 0,
+          )
           return Date.parse(made.manifest.takenAt)
         }
         if (everyMs === undefined) await save()
@@ -116,13 +125,12 @@ function parseRate(text: string): number {
   throw new UsageError(`--rate ${JSON.stringify(text)} is no number of bytes such as 32MiB or 1GiB`)
 }
 
-/** Also what was begun before this one and never finished. */
-async function removeOld(folder: string, newest: string, keep: number | undefined): Promise<number> {
-  if (keep === undefined) return 0
-  const { finished, unfinished } = await backupsIn(folder)
-  // Whatever the names say: the clock may have been set back.
-  const byAge = [...finished.filter((backup) => backup !== newest), newest]
-  const old = [...byAge.slice(0, -keep), ...unfinished.filter((backup) => backup < newest)]
-  for (const backup of old) await removeBackup(backup)
-  return old.length
+/** Returns the number of deleted backups. */
+async function removeOld({ context }: Session, folder: string, made: Complete, keep: number): Promise<number> {
+  const { removed, foreign } = await prune(folder, made, keep)
+  if (foreign.length > 0) {
+    const kept = `${foreign.length} backups of another or unidentified cluster, such as ${foreign[0]}`
+    await write(context.stderr, `warning: --keep does not delete ${kept}\n`)
+  }
+  return removed
 }

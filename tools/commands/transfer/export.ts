@@ -2,10 +2,11 @@
  * `flotilla export [PREFIX]`: keys and values as lines of JSON, in key order, each once, and every byte of them. It reads range after range from the key that it has
  * written last, so that it outlives stores that go away, and one that was interrupted goes on from its file.
  */
+
 import { type FileHandle, open, stat } from 'node:fs/promises'
 import type { Command } from 'commander'
-import { fileFailureCode } from '../../../src/base/index.ts'
-import type { EntryDocument, SnapshotDocument } from '../../../src/gateway/documents/index.ts'
+import { bytesToLatin1, fileFailureCode } from '../../../src/base/index.ts'
+import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import {
   argumentBytes,
   CliError,
@@ -18,10 +19,11 @@ import {
   write,
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { withRetries } from '../../cli/retry.ts'
 import { dataShards, keysInAll } from '../../cli/shard-ranges.ts'
 import { lastWholeLine } from '../../transfer/import/line-file.ts'
+import { keyOf } from '../../transfer/keys.ts'
 import { PageSize } from '../../transfer/page-size.ts'
+import { type ScanPage, scanPages } from '../../transfer/scan.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
@@ -36,11 +38,6 @@ interface Exported {
   readonly file: string | null
   readonly keys: number
   readonly bytes: number
-}
-
-interface Page {
-  readonly items: readonly EntryDocument[]
-  readonly next: string | null
 }
 
 /** What is written already. */
@@ -253,21 +250,25 @@ async function exportLines(
   const progress = new ProgressLine(context, 'exported')
   let keys = 0
   let bytes = 0
-  const pages = new Pages(session, prefix, lastKey, more)
+  let isTorn = more.length > 0
+  const pages = isTorn
+    ? scanPages(session, { parameters: [...more, ...prefixParameter(prefix)], pageSize: new PageSize() })
+    : snapshotPages(session, prefix, lastKey, () => {
+        isTorn = true
+      })
   try {
-    for (let items = await pages.next(); items !== undefined; items = await pages.next()) {
+    for await (const { items, next } of pages) {
       const text = items.map((item) => `${JSON.stringify(item)}\n`).join('')
       await append(text)
       keys += items.length
       bytes += Buffer.byteLength(text)
       if (isShown) await progress.show({ keys, bytes, fraction: total === undefined ? undefined : keys / total })
-      if (!pages.isAtEnd) goOn(keys)
+      if (next !== null) goOn(keys)
     }
   } finally {
     if (isShown) await progress.clear()
-    await pages.close()
   }
-  if (pages.isTorn) {
+  if (isTorn) {
     await write(
       context.stderr,
       'warning: the export is of several moments: the cluster had no snapshot, or not for as long as this took\n',
@@ -276,78 +277,34 @@ async function exportLines(
   return { keys, bytes }
 }
 
-/** The records of a prefix, all of one moment where that is possible. */
-class Pages {
-  readonly #session: Session
-  readonly #prefix: Uint8Array
-  /** Parameters for the present, which is then what is read. */
-  readonly #more: readonly string[]
-  /** Undefined before the first page, and where the cluster has none. */
-  readonly #size = new PageSize()
-  #snapshot: SnapshotDocument | undefined
-  #hasBegun = false
-  #lastKey: Uint8Array | undefined
-  /** Where the scan began to which the cursor belongs. */
-  #from: Uint8Array | undefined
-  #cursor: string | null = null
-  isAtEnd = false
-  /** There was no snapshot, or it was lost in the middle. */
-  isTorn = false
-
-  constructor(session: Session, prefix: Uint8Array, lastKey: Uint8Array | undefined, more: readonly string[]) {
-    this.#session = session
-    this.#prefix = prefix
-    this.#lastKey = lastKey
-    this.#more = more
-    this.#hasBegun = more.length > 0
-  }
-
-  async next(): Promise<readonly EntryDocument[] | undefined> {
-    if (this.isAtEnd) return undefined
-    for (;;) {
-      try {
-        if (!this.#hasBegun) this.#snapshot = await takeSnapshot(this.#session, this.#prefix, true)
-        this.isTorn ||= this.#snapshot === undefined
-        this.#hasBegun = true
-        return await this.#read()
-      } catch (error) {
-        if (!isSnapshotLost(error)) throw error
-        this.isTorn = true
-        this.#hasBegun = false
-        this.#cursor = null
+/** Scans a snapshot. Calls `onTorn` if none is available, or if it is lost and the scan resumes on a new one. */
+async function* snapshotPages(
+  session: Session,
+  prefix: Uint8Array,
+  lastKey: Uint8Array | undefined,
+  onTorn: () => void,
+): AsyncGenerator<ScanPage> {
+  let after = lastKey && bytesToLatin1(lastKey)
+  for (;;) {
+    const snapshot = await takeSnapshot(session, prefix, true)
+    if (snapshot === undefined) onTorn()
+    const parameters = [...prefixParameter(prefix), ...(snapshot === undefined ? [] : [`snapshot=${snapshot.id}`])]
+    try {
+      for await (const page of scanPages(session, { parameters, after, pageSize: new PageSize() })) {
+        yield page
+        const last = page.items.at(-1)
+        if (last !== undefined) after = keyOf(last)
       }
+      return
+    } catch (error) {
+      if (!isSnapshotLost(error)) throw error
+      onTorn()
+    } finally {
+      await closeSnapshot(session, snapshot)
     }
-  }
-
-  async #read(): Promise<readonly EntryDocument[]> {
-    const query = [...this.#more, `limit=${this.#size.keys}`]
-    if (this.#prefix.length > 0) query.push(`prefix=${percentEncode(this.#prefix)}`)
-    if (this.#snapshot !== undefined) query.push(`snapshot=${this.#snapshot.id}`)
-    const cursor = this.#cursor
-    const lastKey = this.#lastKey
-    // From the last key on, because a key of the greatest length has no room for the zero that would make it the next one.
-    if (cursor === null) this.#from = lastKey
-    if (this.#from !== undefined) query.push(`start=${percentEncode(this.#from)}`)
-    if (cursor !== null) query.push(`cursor=${percentEncode(Buffer.from(cursor, 'utf8'))}`)
-    const { items, next }: Page = await withRetries(
-      this.#session,
-      async (untilMs) => (await this.#session.getJson<Page>(`/kv?${query.join('&')}`, untilMs)).document,
-    )
-    this.#size.learn(items)
-    const [first] = items
-    const isWritten = cursor === null && lastKey !== undefined && first !== undefined && keyOf(first).equals(lastKey)
-    const last = items.at(-1)
-    if (last !== undefined) this.#lastKey = keyOf(last)
-    this.#cursor = next
-    this.isAtEnd = next === null
-    return isWritten ? items.slice(1) : items
-  }
-
-  close(): Promise<void> {
-    return closeSnapshot(this.#session, this.#snapshot)
   }
 }
 
-function keyOf({ key, keyEncoding }: EntryDocument): Buffer {
-  return keyBytes(key, keyEncoding)
+function prefixParameter(prefix: Uint8Array): readonly string[] {
+  return prefix.length === 0 ? [] : [`prefix=${percentEncode(prefix)}`]
 }

@@ -6,7 +6,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { fileFailureCode } from '../../../src/base/index.ts'
-import { CliError, type Column, EXIT, fileError, type Session, shellWord, write } from '../../cli/index.ts'
+import { CliError, type Column, EXIT, fileError, printable, type Session, shellWord, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { batchesOf, missingOf, writeBatch } from '../../transfer/batches.ts'
 import { CheckpointFile } from '../../transfer/import/checkpoint.ts'
@@ -16,6 +16,7 @@ import { examples, type Registry, withSession } from '../registry.ts'
 
 /** Lines between two looks at the clock. */
 const CHECKED_PER_LOOK = 1_000
+const WARNINGS_MAX = 20
 
 interface ImportFlags {
   readonly resume?: true
@@ -51,7 +52,7 @@ export function addImport(parent: Command, registry: Registry): void {
         'flotilla import all.ndjson',
         'flotilla import all.ndjson --resume',
         'gzip -dc all.ndjson.gz | flotilla import - --if-absent',
-      )}\n\nEach line is {"key", "value"}, with "keyEncoding" and "encoding" "base64" for what is no text, and "expiresIn" for a key that goes by itself after so many seconds;\nanything else in it is ignored. How far it is stands in FILE.progress until it has ended, or in ~/.local/state/flotilla where that cannot be written. An import that was\nstopped can also begin anew: it stores the same values again.`,
+      )}\n\nEach line is {"key", "value"}. Set "keyEncoding" or "encoding" to "base64" for binary data, and "ttl" or "expiresIn" to the TTL in seconds. Entries of a Consul export are decoded; other fields cause a warning.\nProgress is saved in FILE.progress, or in ~/.local/state/flotilla if that is not writable. Repeating an import writes the same values again.`,
     )
     .action((file: string, flags: ImportFlags, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -158,7 +159,7 @@ async function putLines(
   // An import that was killed may have put this one batch without remembering it.
   let isCompared = isResumed
   try {
-    for await (const batch of batchesOf(lines)) {
+    for await (const batch of batchesOf(lines, warnOncePerField(session))) {
       const puts = isCompared ? await missingOf(session, batch.puts) : batch.puts
       isCompared = false
       const written = await writeBatch(session, puts, ifAbsent)
@@ -185,6 +186,16 @@ async function putLines(
   }
   await checkpoint?.remove()
   return { file, lines: linesDone, keys, skipped }
+}
+
+function warnOncePerField({ context }: Session): (field: string) => void {
+  const reported = new Set<string>()
+  return (field) => {
+    if (reported.has(field) || reported.size === WARNINGS_MAX) return
+    reported.add(field)
+    const hint = field === 'mod_revision' ? '; etcdctl writes base64, so use flotilla migrate etcd instead' : ''
+    context.stderr.write(`warning: the field "${printable(field)}" is not imported${hint}\n`)
+  }
 }
 
 function resumeCommand(file: string): string {

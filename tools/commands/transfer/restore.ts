@@ -1,9 +1,11 @@
 /** `flotilla restore DIR`: puts a backup into a cluster, whatever its stores and shards are. */
+
 import type { Command } from 'commander'
-import { chooseBackup } from '../../backup/folders.ts'
-import { readManifest } from '../../backup/manifest.ts'
+import { backupsIn, type Complete, chooseBackup, readBackup } from '../../backup/folders.ts'
+import { isEmptyBackup, readManifest } from '../../backup/manifest.ts'
 import { type Restored, restoreBackup } from '../../backup/read-backup.ts'
-import { CliError, type Column, EXIT } from '../../cli/index.ts'
+import { CliError, type Column, EXIT, type Session, write } from '../../cli/index.ts'
+import { isReplaced } from '../../transfer/identity.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 interface RestoreFlags {
@@ -41,6 +43,7 @@ export function addRestore(parent: Command, registry: Registry): void {
       withSession(registry, command, async (session) => {
         const backup = await chooseBackup(folder)
         const manifest = await readManifest(backup)
+        await warnAboutChoice(session, folder, { backup, manifest })
         const restored = await restoreBackup(session, {
           backup,
           manifest,
@@ -63,4 +66,21 @@ export function addRestore(parent: Command, registry: Registry): void {
         throw new CliError(EXIT.failed, 'PRECONDITION_FAILED', message, ['flotilla watch'])
       }),
     )
+}
+
+/** The newest backup is the wrong choice if it was taken after the cluster had been emptied or bootstrapped again. */
+async function warnAboutChoice({ context }: Session, folder: string, { backup, manifest }: Complete): Promise<void> {
+  const isEmpty = isEmptyBackup(manifest)
+  if (isEmpty) await write(context.stderr, `warning: ${backup} is empty, so no keys will be restored\n`)
+  for (const other of (await backupsIn(folder)).finished.toReversed()) {
+    const older = (await readBackup(other))?.manifest
+    if (older === undefined || isEmptyBackup(older)) continue
+    const isForeign = isReplaced({ ids: older.cluster ?? [] }, { ids: manifest.cluster ?? [] })
+    if (!isEmpty && !isForeign) continue
+    const origin = isForeign ? ' from a different cluster' : ''
+    return await write(
+      context.stderr,
+      `warning: ${other} has ${older.keys} keys${origin}; name it to restore it instead\n`,
+    )
+  }
 }

@@ -4,10 +4,10 @@
  */
 import { createHash } from 'node:crypto'
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
-import { homedir } from 'node:os'
 import path from 'node:path'
 import { fileFailure, fileFailureCode, isCount } from '../../../src/base/index.ts'
 import { type Context, fileError, UsageError } from '../../cli/index.ts'
+import { stateFolder } from '../../cli/state-folder.ts'
 
 export interface Checkpoint {
   /** Of the file that is imported. */
@@ -29,7 +29,7 @@ export class CheckpointFile {
 
   /** `size` is that of `imported`, in bytes. */
   constructor(imported: string, size: number, env: Context['env']) {
-    const notes = folderForNotes(env)
+    const notes = stateFolder(env)
     const name = createHash('sha256').update(path.resolve(imported)).digest('hex').slice(0, 16)
     this.#places = [
       `${imported}.progress`,
@@ -93,17 +93,6 @@ export class CheckpointFile {
       await rm(temporary, { force: true }).catch(() => {})
       return `${place} cannot be written: ${fileFailure(error)}`
     }
-  }
-}
-
-/** Where programs keep such things (XDG Base Directory); undefined for users without a home. */
-function folderForNotes({ XDG_STATE_HOME: chosen }: Context['env']): string | undefined {
-  if (chosen !== undefined && path.isAbsolute(chosen)) return path.join(chosen, 'flotilla')
-  try {
-    return path.join(homedir(), '.local', 'state', 'flotilla')
-  } catch {
-    // The system knows nobody of this number, as in many containers.
-    return undefined
   }
 }
 

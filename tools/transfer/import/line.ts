@@ -1,5 +1,5 @@
 /** What one line of an import means, and what people are told about one that means nothing. Pure. */
-import { LIMITS } from '../../../src/base/index.ts'
+import { isCount, LIMITS } from '../../../src/base/index.ts'
 import { type Line, LineFault } from './line-file.ts'
 
 export interface Put {
@@ -11,8 +11,11 @@ export interface Put {
   readonly ttl?: number
 }
 
-/** Undefined for an empty line. Throws LineFault. */
-export function putOfLine({ text, number }: Line): Put | undefined {
+const FIELDS = new Set(['key', 'keyEncoding', 'value', 'encoding', 'expiresIn', 'ttl', 'revision'])
+const CONSUL_FIELDS = new Set(['key', 'flags', 'value', 'namespace', 'partition'])
+
+/** Returns undefined for an empty line, and reports each field that is not imported. Throws `LineFault`. */
+export function putOfLine({ text, number }: Line, onIgnored?: (field: string) => void): Put | undefined {
   if (text.trim() === '') return undefined
   const refuse = (why: string): LineFault => new LineFault(number, why)
   const line = parse(text, refuse)
@@ -20,13 +23,18 @@ export function putOfLine({ text, number }: Line): Put | undefined {
   const { key, value } = line
   if (typeof key !== 'string' || key === '') throw refuse('has no key')
   if (typeof value !== 'string') throw refuse('has no value')
+  // `consul kv export` writes exactly these fields, with the value in base64.
+  const isConsul = typeof line.flags === 'number' && Object.keys(line).every((field) => CONSUL_FIELDS.has(field))
+  if (onIgnored !== undefined)
+    for (const [field, content] of Object.entries(line))
+      if (!FIELDS.has(field) && !(isConsul && content === 0)) onIgnored(field)
   const isKeyBase64 = isBase64(line.keyEncoding, key, refuse)
-  const isValueBase64 = isBase64(line.encoding, value, refuse)
+  const isValueBase64 = isBase64(isConsul ? 'base64' : line.encoding, value, refuse)
   if (Buffer.byteLength(key, isKeyBase64 ? 'base64' : 'utf8') > LIMITS.keyBytesMax)
     throw refuse(`has a key of more than ${LIMITS.keyBytesMax} bytes`)
   if (Buffer.byteLength(value, isValueBase64 ? 'base64' : 'utf8') > LIMITS.valueBytesMax)
     throw refuse(`has a value of more than ${LIMITS.valueBytesMax} bytes`)
-  const ttl = ttlOfLine(line.expiresIn, refuse)
+  const ttl = ttlOfLine(line, refuse)
   return {
     op: 'put',
     key,
@@ -37,16 +45,18 @@ export function putOfLine({ text, number }: Line): Put | undefined {
   }
 }
 
-/** The seconds that the key had left when it was exported; a key whose time was up goes soon. */
-function ttlOfLine(expiresIn: unknown, refuse: (why: string) => LineFault): number | undefined {
-  if (expiresIn === undefined) return undefined
-  const isCount = typeof expiresIn === 'number' && Number.isInteger(expiresIn) && expiresIn >= 0
-  if (!isCount || expiresIn > LIMITS.ttlSecondsMax)
-    throw refuse(`has an expiresIn that is no whole number of seconds up to ${LIMITS.ttlSecondsMax}`)
-  return Math.max(1, expiresIn)
+/** `expiresIn` is the remaining TTL at export, where 0 means about to expire. A `ttl` of null, 0 or -1 means none. */
+function ttlOfLine({ expiresIn, ttl }: Fields, refuse: (why: string) => LineFault): number | undefined {
+  if (expiresIn === undefined && (ttl === undefined || ttl === null || ttl === 0 || ttl === -1)) return undefined
+  const [field, seconds] = expiresIn === undefined ? ['ttl', ttl] : ['expiresIn', expiresIn]
+  if (!isCount(seconds) || seconds > LIMITS.ttlSecondsMax)
+    throw refuse(`has an invalid ${field}: it must be a whole number of seconds up to ${LIMITS.ttlSecondsMax}`)
+  return Math.max(1, seconds)
 }
 
-type Fields = Partial<Record<'key' | 'keyEncoding' | 'value' | 'encoding' | 'expiresIn' | 'error', unknown>>
+type Fields = Partial<
+  Record<'key' | 'keyEncoding' | 'value' | 'encoding' | 'expiresIn' | 'ttl' | 'flags' | 'error', unknown>
+>
 
 function parse(text: string, refuse: (why: string) => LineFault): Fields {
   let line: unknown

@@ -1,177 +1,221 @@
-/**
- * How keys move in from another database: a copy of everything, then what changes meanwhile, then a comparison of both sides. Keys that change are only noted, and read again when it is
- * their turn: so nothing gathers but names, and the order in which changes arrive does not matter.
- */
-import { LIMITS } from '../../../src/base/index.ts'
-import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
-import { percentEncode, type Session } from '../../cli/index.ts'
-import { withRetries } from '../../cli/retry.ts'
-import { type Delete, missingOf, splitBatches, textBytesOf, writeBatch } from '../batches.ts'
-import type { Put } from '../import/line.ts'
-import { READ_KEYS_MAX, type Source, type SourceEntry } from '../source.ts'
+/** One run of `flotilla migrate`: copy, follow until stopped, then compare until both sides agree. */
+import type { KeySpan } from '../../../src/protocol/index.ts'
+import { CliError, EXIT, printable, type Session, write } from '../../cli/index.ts'
+import { ProgressLine } from '../../cli/progress.ts'
+import { pause, withRetries } from '../../cli/retry.ts'
+import { StopRequest } from '../../cli/stop-request.ts'
+import { ClusterConnection } from '../cluster-connection.ts'
+import { SourceDataLoss, Transfer } from '../engine.ts'
+import { clusterIds, isReplaced } from '../identity.ts'
+import { displayKey, isUserKey, keyOf, spanOf } from '../keys.ts'
+import { hasKey } from '../scan.ts'
+import type { Source } from '../source.ts'
+import { KeyOwnership } from './key-ownership.ts'
+import { Ledger, type LedgerHeader } from './ledger.ts'
 
 export interface MigrationOptions {
-  /** Only keys that begin so move. */
-  readonly prefix: Uint8Array
-  /** Goes in front of each key. */
-  readonly prepended: Uint8Array
-  /** Whether nobody had keys there before, so that whatever the source does not have may go. */
-  readonly isOwner: boolean
-  readonly onKeys: (keys: number, bytes: number) => Promise<void>
+  /** The address of the source without credentials. */
+  readonly address: string
+  readonly prefix: string
+  readonly addPrefix: string
+  readonly once?: true
+  readonly overwrite?: true
+  readonly resume?: true
+  readonly allowMassDelete?: true
+  /** Following ends after this time without a changed value. */
+  readonly quietMs: number
 }
 
-export interface Comparison {
-  /** That the source has. */
+export interface MigrationResult {
+  readonly source: string
+  /** Keys in the source. */
   readonly keys: number
-  /** That were missing here or had another value, and have been written. */
-  readonly written: number
-  /** That only the cluster had, and that have been deleted. */
-  readonly deleted: number
-  /** That only the cluster has, and that may be somebody else's. */
-  readonly foreign: number
+  /** Keys that only the cluster has under the prefix. */
+  readonly others: number
+  /** Source keys that were changed or deleted only in the cluster, and stay that way. */
+  readonly kept: number
+  /** Keys that changed on both sides and differ. They keep the cluster's state. */
+  readonly conflicts: readonly string[]
+  /** The number of keys that cannot be stored, by reason. */
+  readonly leftOut: Readonly<Record<string, number>>
+  /** Whether the last comparison found nothing to copy, and no conflict. */
+  readonly isEqual: boolean
 }
 
-const CHANGES_MAX = LIMITS.batchOpsMax / 2
+const POLL_MS = 200
+/** With backoff, an outage of about 25 seconds. */
+const ATTEMPTS_MAX = 12
+const COMPARISONS_MAX = 5
+const COMPARE_AGAIN_MS = 500
+const NAMES_SHOWN = 3
 
-interface Page {
-  readonly items: readonly EntryDocument[]
-  readonly next: string | null
-}
-
-export class Migration {
-  readonly #session: Session
-  readonly #source: Source
-  readonly #options: MigrationOptions
-  /** Keys of the source that have changed since they were read, as Latin-1 text of their bytes. */
-  readonly #changed = new Set<string>()
-  #hasGap = false
-  #keys = 0
-  #bytes = 0
-  /** What does not fit into Flotilla: the reason, and the first such keys. */
-  readonly unfit = new Map<string, Set<string>>()
-
-  constructor(session: Session, source: Source, options: MigrationOptions) {
-    this.#session = session
-    this.#source = source
-    this.#options = options
+export async function runMigration(
+  session: Session,
+  source: Source,
+  options: MigrationOptions,
+): Promise<MigrationResult> {
+  const { address, prefix, addPrefix } = options
+  const span = spanOf(Buffer.from(addPrefix + prefix))
+  // Not retried: at startup, a wrong address is more likely than an outage.
+  const current: LedgerHeader = {
+    format: 1,
+    source: await source.identify(),
+    target: { ids: await clusterIds(session) },
   }
-
-  /** Begins to note changes. Before `copy`, or those of its time are missed. */
-  follow(): Promise<void> {
-    return this.#source.follow(
-      (key) => this.#changed.add(Buffer.from(key).toString('latin1')),
-      () => {
-        this.#hasGap = true
-      },
+  if (options.once !== true) await source.changes()
+  const ledger = await Ledger.open(session.context, JSON.stringify([session.endpoints, address, prefix, addPrefix]))
+  let isUnfinished = true
+  try {
+    const target = new ClusterConnection('target', session, () => {}, ATTEMPTS_MAX)
+    const ownership = new KeyOwnership(ledger, target)
+    const stored = await ledger.readHeader()
+    isUnfinished = stored !== undefined
+    const resumed = await resumePoint(
+      session,
+      span,
+      stored && !isReplaced(stored.target, current.target) ? stored : undefined,
+      options,
     )
-  }
-
-  async copy(): Promise<void> {
-    for await (const entries of this.#source.entries()) await this.#write(this.#putsOf(entries))
-  }
-
-  /** Takes over what has changed since the last call; answers how many keys that were. */
-  async catchUp(): Promise<number> {
-    if (this.#hasGap) {
-      this.#hasGap = false
-      const { written, deleted } = await this.compare()
-      return written + deleted
+    if (resumed === undefined) {
+      await ledger.clear()
+      if (options.overwrite === true) await ownership.adoptExisting(span)
+      await ledger.writeHeader(current)
     }
-    const names = [...this.#changed].slice(0, CHANGES_MAX)
-    for (const name of names) this.#changed.delete(name)
-    await this.#takeOver(names.map((name) => Buffer.from(name, 'latin1')))
-    return names.length
-  }
-
-  /** Looks at every key on both sides and mends what differs. */
-  async compare(): Promise<Comparison> {
-    let keys = 0
-    let written = 0
-    for await (const entries of this.#source.entries()) {
-      keys += entries.length
-      for (const batch of splitBatches(this.#putsOf(entries))) {
-        const missing = (await missingOf(this.#session, batch)) as readonly Put[]
-        written += missing.length
-        await this.#write(missing)
-      }
-    }
-    return { keys, written, ...(await this.#compareBack()) }
-  }
-
-  /** Looks for keys that the source does not have. */
-  async #compareBack(): Promise<{ readonly deleted: number; readonly foreign: number }> {
-    let foreign = 0
-    let deleted = 0
-    const { prefix, prepended, isOwner } = this.#options
-    const bounds = `prefix=${percentEncode(Buffer.concat([prepended, prefix]))}&keys_only=true&limit=${LIMITS.scanPageItemsMax}`
-    let cursor: string | null = null
-    do {
-      const place: string = cursor === null ? '' : `&cursor=${percentEncode(Buffer.from(cursor, 'utf8'))}`
-      const page: Page = await withRetries(
-        this.#session,
-        async (untilMs) => (await this.#session.getJson<Page>(`/kv?${bounds}${place}`, untilMs)).document,
-      )
-      const keys = page.items.map(({ key, keyEncoding }) => Buffer.from(key, keyEncoding ?? 'utf8'))
-      for (let from = 0; from < keys.length; from += READ_KEYS_MAX) {
-        const some = keys.slice(from, from + READ_KEYS_MAX)
-        const found = await this.#source.read(some.map((key) => key.subarray(prepended.length)))
-        const extra = some.filter((_, position) => found[position] === undefined)
-        if (isOwner) await this.#write(extra.map(deleteOf))
-        if (isOwner) deleted += extra.length
-        else foreign += extra.length
-      }
-      cursor = page.next
-    } while (cursor !== null)
-    return { deleted, foreign }
-  }
-
-  async #takeOver(keys: readonly Buffer[]): Promise<void> {
-    for (let from = 0; from < keys.length; from += READ_KEYS_MAX) {
-      const some = keys.slice(from, from + READ_KEYS_MAX)
-      const found = await this.#source.read(some)
-      const gone = some.filter((_, position) => found[position] === undefined)
-      const deletes = gone.map((key) => deleteOf(Buffer.concat([this.#options.prepended, key])))
-      await this.#write([...deletes, ...this.#putsOf(found.filter((entry) => entry !== undefined))])
-    }
-  }
-
-  async #write(writes: readonly (Put | Delete)[]): Promise<void> {
-    for (const batch of splitBatches(writes)) {
-      await writeBatch(this.#session, batch, false)
-      this.#keys += batch.length
-      for (const write of batch) this.#bytes += textBytesOf(write)
-      await this.#options.onKeys(this.#keys, this.#bytes)
-    }
-  }
-
-  /** Of those that fit. */
-  #putsOf(entries: readonly SourceEntry[]): Put[] {
-    return entries.flatMap(({ key, value, expiresInMs }) => {
-      const name = Buffer.concat([this.#options.prepended, key])
-      const reason = reasonAgainst(name, value)
-      if (reason !== undefined) {
-        const keys = this.unfit.get(reason) ?? new Set()
-        this.unfit.set(reason, keys.add(name.toString('latin1')))
-        return []
-      }
-      // Never sooner than there. Whole seconds are all that there is.
-      const ttl =
-        expiresInMs === undefined
-          ? undefined
-          : Math.min(LIMITS.ttlSecondsMax, Math.max(1, Math.ceil(expiresInMs / 1000)))
-      const put = { op: 'put', key: name.toString('base64'), keyEncoding: 'base64' } as const
-      const text = Buffer.from(value).toString('base64')
-      return [{ ...put, value: text, encoding: 'base64', ...(ttl === undefined ? {} : { ttl }) }]
+    isUnfinished = true
+    const transfer = new Transfer({
+      source: retrying(session, source),
+      identity: (resumed ?? current).source,
+      target,
+      span,
+      addedPrefix: keyOf({ key: addPrefix }),
+      ownership,
+      isFollowing: options.once !== true,
     })
+    transfer.allowsMassDelete = options.allowMassDelete === true
+    transfer.allowsReplacedSource = transfer.allowsMassDelete
+    const isStable = await copyAndVerify(session, transfer, ownership, options).catch(async (error: unknown) => {
+      // Keeps the old flush count, so that a resumed run audits the source again.
+      const { flushes } = (resumed ?? current).source
+      await ledger.writeHeader({
+        ...current,
+        source: { ...transfer.identity, ...(flushes === undefined ? {} : { flushes }) },
+      })
+      throw withResumeHint(error)
+    })
+    isUnfinished = !isStable
+    return resultOf(source, transfer, ownership, isStable)
+  } finally {
+    await ledger.close(isUnfinished)
   }
 }
 
-function deleteOf(key: Buffer): Delete {
-  return { op: 'delete', key: key.toString('base64'), keyEncoding: 'base64' }
+/** Returns the header to resume from, or undefined to start afresh. Rejects if the target has keys of unknown origin. */
+async function resumePoint(
+  session: Session,
+  span: KeySpan,
+  stored: LedgerHeader | undefined,
+  { resume, overwrite, prefix, addPrefix }: MigrationOptions,
+): Promise<LedgerHeader | undefined> {
+  if (!(await hasKey(session, span, isUserKey))) return undefined
+  // After an interruption, `--overwrite` resumes too: starting afresh would overwrite the writers that have moved.
+  if (overwrite === true || (resume === true && stored !== undefined)) {
+    if (stored !== undefined) await write(session.context.stderr, 'resuming an interrupted migration\n')
+    return stored
+  }
+  const message = `the cluster already has keys${span.start === '' ? '' : ` under ${printable(addPrefix + prefix)}`}`
+  const reason = resume === true ? `${message}, and this machine has no ledger of an interrupted migration` : message
+  throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', reason, [
+    stored === undefined
+      ? 'flotilla migrate ... --overwrite           replace the keys that the source also has'
+      : 'flotilla migrate ... --resume              continue the interrupted migration',
+    'flotilla migrate ... --add-prefix NAME/    copy to another prefix',
+  ])
 }
 
-function reasonAgainst(key: Uint8Array, value: Uint8Array): string | undefined {
-  if (key.length === 0) return 'the empty key'
-  if (key.length > LIMITS.keyBytesMax) return `keys of more than ${LIMITS.keyBytesMax} bytes`
-  return value.length > LIMITS.valueBytesMax ? `values of more than ${LIMITS.valueBytesMax} bytes` : undefined
+/** Returns whether the last comparison found nothing to copy. */
+async function copyAndVerify(
+  { context }: Session,
+  transfer: Transfer,
+  ownership: KeyOwnership,
+  { once, quietMs }: MigrationOptions,
+): Promise<boolean> {
+  const stop = new StopRequest(context)
+  const progress = new ProgressLine(context, 'copied')
+  try {
+    for (transfer.compare(); transfer.isComparing; await transfer.step()) {
+      if (stop.isRequested) throw new CliError(EXIT.interrupted, 'ABORTED', 'interrupted before all keys were copied')
+      await progress.show({ keys: transfer.copied, bytes: transfer.bytes, fraction: undefined })
+    }
+  } finally {
+    await progress.clear()
+  }
+  if (once !== true) {
+    const end = Number.isFinite(quietMs) ? '' : '; when all writers have stopped or moved, press Ctrl-C'
+    await write(context.stderr, `everything is copied, and changes are followed${end}\n`)
+    for (let activeMs = context.clock.nowMs(); !stop.isRequested && context.clock.nowMs() - activeMs < quietMs; ) {
+      const { modified } = transfer
+      const wasBusy = await transfer.step()
+      if (transfer.modified > modified) activeMs = context.clock.nowMs()
+      if (!wasBusy) await pause(context, POLL_MS)
+    }
+  }
+  for (let round = 1; round <= COMPARISONS_MAX; round++) {
+    // Changes that were reported before the comparison must not count against it.
+    await transfer.step()
+    const { modified } = transfer
+    ownership.startCounting()
+    transfer.compare()
+    while (transfer.isComparing) await transfer.step()
+    await transfer.verifySource()
+    if (transfer.modified === modified && !transfer.hasPending && !transfer.isComparing) return true
+    await pause(context, COMPARE_AGAIN_MS)
+  }
+  return false
+}
+
+function retrying(session: Session, source: Source): Source {
+  const retry = <Result>(work: () => Promise<Result>): Promise<Result> => {
+    let failures = 0
+    const failed = ({ message }: CliError): void => {
+      if (++failures === 2) session.context.stderr.write(`warning: ${message}; retrying\n`)
+    }
+    return withRetries(session, work, { attemptsMax: ATTEMPTS_MAX, failed })
+  }
+  return {
+    name: source.name,
+    renewsSilently: source.renewsSilently,
+    identify: () => retry(() => source.identify()),
+    changes: () => retry(() => source.changes()),
+    list: (cursor) => retry(() => source.list(cursor)),
+    read: (keys) => retry(() => source.read(keys)),
+    close: () => source.close(),
+  }
+}
+
+function withResumeHint(error: unknown): unknown {
+  if (!(error instanceof CliError)) return error
+  const next =
+    error instanceof SourceDataLoss
+      ? 'flotilla migrate ... --resume --allow-mass-delete    accept the source as it is now, and delete what it lacks'
+      : 'flotilla migrate ... --resume'
+  return new CliError(error.exitCode, error.code, error.message, [...error.next, next], error.hint)
+}
+
+function resultOf(
+  source: Source,
+  { oversized }: Transfer,
+  ownership: KeyOwnership,
+  isStable: boolean,
+): MigrationResult {
+  const leftOut: Record<string, number> = {}
+  for (const [type, count] of source.unsupported ?? []) leftOut[`${type} keys`] = count
+  for (const reason of new Set(oversized.values())) {
+    const keys = [...oversized.keys()].filter((key) => oversized.get(key) === reason)
+    const shown = keys.slice(0, NAMES_SHOWN).map(displayKey).join(', ')
+    leftOut[`${reason} (${shown}${keys.length > NAMES_SHOWN ? ', ...' : ''})`] = keys.length
+  }
+  const { keys, others, kept } = ownership.counts
+  const conflicts = [...ownership.conflicts].sort().map(displayKey)
+  const isEqual = isStable && conflicts.length === 0
+  return { source: source.name, keys: keys + oversized.size, others, kept, conflicts, leftOut, isEqual }
 }

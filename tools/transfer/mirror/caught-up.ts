@@ -41,6 +41,11 @@ export class CaughtUp {
     return this.#proven?.askedWallMs
   }
 
+  /** Whether a position of the source is waiting to be reached. */
+  get hasGoal(): boolean {
+    return this.#goal !== undefined
+  }
+
   close(): void {
     this.#question.abort()
   }
@@ -76,10 +81,8 @@ export class CaughtUp {
     try {
       this.#question = new AbortController()
       const position = await this.#site.position(this.#span, this.#question)
-      if (position !== undefined) {
-        this.#goal = { position, askedMs, askedWallMs }
-        this.#site.markReachable()
-      }
+      this.#goal = { position, askedMs, askedWallMs }
+      this.#site.markReachable()
     } catch (error) {
       if (!(error instanceof CliError)) throw error
       // Whatever else is wrong, the readers of the source hear of it, too.

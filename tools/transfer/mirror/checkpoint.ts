@@ -9,7 +9,7 @@ import { CliError, EXIT, keyPath, printable } from '../../cli/index.ts'
 import { isGone, type ProcessName, thisProcess } from '../../cli/other-process.ts'
 import { pause } from '../../cli/retry.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
-import type { Entry } from '../keys.ts'
+import type { TargetEntry } from '../plan.ts'
 
 export interface MirrorState {
   /** Where the source was, for people and for comparison. */
@@ -24,12 +24,14 @@ export interface MirrorState {
   readonly writing: readonly string[]
   /** The target's revisions are above this. */
   readonly revisionsAbove: number
-  /** Whether the source has keys that go by themselves. */
-  readonly hasLifetimes: boolean
+  /** The ids of the source cluster. Absent in checkpoints of release 0.2.0. */
+  readonly sourceIds?: readonly string[]
 }
 
 interface CheckpointDocument extends MirrorState {
   readonly format: 1
+  /** Makes release 0.2.0 check TTLs when it resumes. Later releases always do. */
+  readonly hasLifetimes: true
   /** Of the process that has written it; nobody else ever says the same. */
   readonly run: string
   /** Null: nobody writes. */
@@ -63,9 +65,9 @@ export async function readCheckpoint(cluster: ClusterConnection, key: Key): Prom
 }
 
 /** Undefined for what somebody else has written. */
-export function parseCheckpoint({ value, encoding, revision }: Entry): Stored | undefined {
+export function parseCheckpoint({ value, revision }: TargetEntry): Stored | undefined {
   try {
-    const document = JSON.parse(Buffer.from(value, encoding).toString('utf8')) as CheckpointDocument | null
+    const document = JSON.parse(value.toString('utf8')) as CheckpointDocument | null
     return document?.format === 1 ? { document, revision } : undefined
   } catch {
     // The only error of JSON.parse is malformed text.
@@ -172,7 +174,14 @@ export class Checkpoint {
     const { clock } = this.#cluster.session.context
     const sentMs = clock.nowMs()
     const savedAt = new Date(clock.wallMs()).toISOString()
-    const document: CheckpointDocument = { format: 1, run: this.run, ...this.#state, writer, savedAt }
+    const document: CheckpointDocument = {
+      format: 1,
+      hasLifetimes: true,
+      run: this.run,
+      ...this.#state,
+      writer,
+      savedAt,
+    }
     this.#revision = (await this.#put(JSON.stringify(document))) ?? (await this.#resolveOutcome())
     this.#savedMs = sentMs
   }

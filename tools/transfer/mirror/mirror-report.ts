@@ -70,7 +70,8 @@ export class MirrorReport {
 
   line(): MirrorLine {
     const { clock } = this.#context
-    const { copied, differed, changes, caughtUp, isCopying } = this.#mirror
+    const { caughtUp, transfer } = this.#mirror
+    const { copied, differed, changes, isComparing: isCopying } = transfer
     const { provenMs, provenWallMs } = caughtUp
     const nowMs = clock.nowMs()
     const away = this.#sites.find(

@@ -1,9 +1,10 @@
 /** One run of `flotilla mirror`: takes the target, lets the mirror work and tell of itself, and lets go of everything whatever happens. */
-import type { Session } from '../../cli/index.ts'
+import { CliError, type Session } from '../../cli/index.ts'
 import { ClusterConnection } from '../cluster-connection.ts'
+import { SourceDataLoss } from '../engine.ts'
 import { Mirror } from './mirror.ts'
 import { MirrorReport } from './mirror-report.ts'
-import { takeTarget } from './take-target.ts'
+import { REPLACE_HINT, takeTarget } from './take-target.ts'
 
 export interface MirrorSessions {
   readonly source: Session
@@ -23,12 +24,15 @@ export async function runMirror(
     prefix,
   }
   const taken = await takeTarget(ends, replace)
-  const mirror = new Mirror(ends, taken.note)
+  const mirror = new Mirror(ends, taken)
   const report = new MirrorReport(target.context, mirror, [ends.source, ends.target], target.format === 'table')
   report.start()
   try {
-    await mirror.run(taken, () => untilCaughtUp && mirror.isCaughtUp)
+    await mirror.run(replace, () => untilCaughtUp && mirror.isCaughtUp)
     await report.print()
+  } catch (error) {
+    if (!(error instanceof SourceDataLoss)) throw error
+    throw new CliError(error.exitCode, error.code, error.message, [REPLACE_HINT])
   } finally {
     report.close()
     await mirror.close()

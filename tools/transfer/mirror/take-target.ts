@@ -1,126 +1,122 @@
 /**
- * Before a mirror writes anything: whether it may. The target must be empty, or be this mirror's already, or have been given up; nobody else may be mirroring into it, and nothing may go round in a circle.
+ * The checks before a mirror writes. The target must be empty, belong to a mirror of the same source, or be released
+ * with `--replace`. No other process may be mirroring into it, and mirrors must not form a cycle.
  */
-import type { Key } from '../../../shard-map/index.ts'
-import { bytesToLatin1, prefixEnd, utf8Encode } from '../../../src/base/index.ts'
+import { utf8Encode } from '../../../src/base/index.ts'
+import type { KeySpan } from '../../../src/protocol/index.ts'
+import { tokenRevision } from '../../../src/router/index.ts'
 import { CliError, EXIT, printable } from '../../cli/index.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
+import { clusterIds, type Identity, isReplaced } from '../identity.ts'
 import { isUserKey, keyOf, MIRROR_CHECKPOINTS, spanOf } from '../keys.ts'
+import { hasKey } from '../scan.ts'
 import { Checkpoint, hasLiveWriter, type MirrorState, parseCheckpoint, readCheckpoint } from './checkpoint.ts'
 
-export interface Ends {
+export interface MirrorPair {
   readonly source: ClusterConnection
   readonly target: ClusterConnection
-  /** Only keys that begin so are mirrored. */
   readonly prefix: string
 }
 
-export interface Taken {
-  readonly note: Checkpoint
-  /** Whether the note says where to go on. */
-  readonly isResumed: boolean
+export interface AcquiredTarget {
+  readonly checkpoint: Checkpoint
+  /** Of the source. */
+  readonly identity: Identity
 }
 
-/** `replace`: whatever the target has may be replaced. Rejects with CliError for all that is in the way, and has written nothing then. */
-export async function takeTarget({ source, target, prefix }: Ends, replace: boolean): Promise<Taken> {
-  const key = MIRROR_CHECKPOINTS + bytesToLatin1(utf8Encode(prefix))
+export const REPLACE_HINT =
+  'flotilla mirror FROM TO --replace    make the target equal to the source, deleting its other keys'
+
+/** Rejects with `CliError`, without having written user keys, if the mirror must not start. */
+export async function takeTarget({ source, target, prefix }: MirrorPair, replace: boolean): Promise<AcquiredTarget> {
+  const span = spanOf(utf8Encode(prefix))
+  const key = MIRROR_CHECKPOINTS + span.start
   const from = source.session.endpoints
-  // At the beginning a wrong address is more likely than an outage.
+  // Not retried: at startup, a wrong address is more likely than an outage.
   for (const { session } of [source, target]) await session.getJson('/version')
-  const stored = await covered(target, () => readCheckpoint(target, key))
-  const known = stored?.document
-  const isSameSource = known?.from.some((endpoint) => from.includes(endpoint)) === true
-  const isResumed = !replace && isSameSource && known.position !== null && known.guard !== null
-  if (!isResumed && !replace) await refuseKeys(target, prefix, isSameSource ? undefined : known?.from)
-  if (stored !== undefined && (await hasLiveWriter(target, key, stored))) throw busy(stored.document.writer)
+  const stored = await explainingDenial(target, () => readCheckpoint(target, key))
+  const known = stored && stateOf(stored.document)
+  const identity = await source.retry(async () => ({
+    ids: await clusterIds(source.session),
+    revision: tokenRevision(span, await source.position(span)),
+  }))
+  const isSame = known !== undefined && isSameSource(known, identity, from, span)
+  const isResumed = !replace && isSame && known.position !== null && known.guard !== null
+  if (!isResumed && !replace && (await target.retry(() => hasKey(target.session, span, isUserKey)))) {
+    const where = prefix === '' ? '' : ` under ${printable(prefix)}`
+    const origin = known === undefined || isSame ? '' : `, mirrored from a different cluster (${known.from.join(',')})`
+    throw precondition(`the target already has keys${where}${origin}`, REPLACE_HINT)
+  }
+  if (stored !== undefined && (await hasLiveWriter(target, key, stored))) {
+    const { writer } = stored.document
+    throw precondition(`process ${writer?.pid} on ${writer?.host} is already mirroring into the target`)
+  }
   const fresh: MirrorState = {
     from,
+    sourceIds: identity.ids,
     position: null,
     copiedTo: '',
     guard: null,
     writing: [],
     revisionsAbove: known?.revisionsAbove ?? 0,
-    hasLifetimes: false,
   }
-  const note = new Checkpoint(target, key, stateOf(known) ?? fresh, stored?.revision ?? 0)
-  await note.take()
+  const checkpoint = new Checkpoint(target, key, known ?? fresh, stored?.revision ?? 0)
+  await checkpoint.take()
   try {
-    await covered(source, () => refuseCircle(source, prefix, note))
+    await explainingDenial(source, () => rejectCycle(source, key, checkpoint))
   } catch (error) {
-    await (stored === undefined ? note.remove() : note.release())
+    await (stored === undefined ? checkpoint.remove() : checkpoint.release())
     throw error
   }
-  // It may have been started with other gateways of the same cluster.
-  note.update(isResumed ? { from: [...new Set([...known.from, ...from])] } : fresh)
-  return { note, isResumed }
+  checkpoint.update(isResumed ? { from: [...new Set([...known.from, ...from])] } : fresh)
+  return { checkpoint, identity }
 }
 
-/** Without what belongs to the process that wrote it. */
-function stateOf(document: MirrorState | undefined): MirrorState | undefined {
-  if (document === undefined) return undefined
-  const { from, position, copiedTo, guard, writing, revisionsAbove, hasLifetimes } = document
-  return { from, position, copiedTo, guard, writing, revisionsAbove, hasLifetimes }
+function isSameSource(known: MirrorState, now: Identity, from: readonly string[], span: KeySpan): boolean {
+  const { sourceIds: ids = [], position } = known
+  if (isReplaced({ ids, revision: tokenRevision(span, position ?? '') }, now)) return false
+  // Release 0.2.0 neither reports nor saves ids, which leaves the address.
+  return (ids.length > 0 && now.ids.length > 0) || known.from.some((endpoint) => from.includes(endpoint))
 }
 
-async function refuseKeys(
-  target: ClusterConnection,
-  prefix: string,
-  others: readonly string[] | undefined,
-): Promise<void> {
-  const span = spanOf(utf8Encode(prefix))
-  for (let { start } = span; ; ) {
-    const { items, end } = await target.page({ start, end: span.end }, true)
-    if (items.some((item) => isUserKey(keyOf(item)))) break
-    if (end === span.end || end === undefined) return
-    start = end
-  }
-  const which = prefix === '' ? 'keys already' : `keys that begin with ${printable(prefix)}`
-  const whose = others === undefined ? '' : `, and was a mirror of ${others.join(',')}`
-  throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', `the target has ${which}${whose}`, [
-    'flotilla mirror FROM TO --replace    makes it the same as the source: what only the target has is deleted',
-  ])
+/** Drops the fields that belong to the process that wrote the checkpoint. */
+function stateOf({
+  from,
+  sourceIds = [],
+  position,
+  copiedTo,
+  guard,
+  writing,
+  revisionsAbove,
+}: MirrorState): MirrorState {
+  return { from, sourceIds, position, copiedTo, guard, writing, revisionsAbove }
 }
 
-/** A cluster that is mirrored into hands on what it gets, and in a circle that would come back. */
-async function refuseCircle(source: ClusterConnection, prefix: string, note: Checkpoint): Promise<void> {
-  const notes = utf8Encode(MIRROR_CHECKPOINTS)
-  const end = prefixEnd(notes)
-  const { items } = await source.page({ start: MIRROR_CHECKPOINTS, end: end && bytesToLatin1(end) })
-  for (const item of items) {
-    const key = keyOf(item)
-    const stored = parseCheckpoint(item)
-    if (stored === undefined || !overlaps(key.slice(MIRROR_CHECKPOINTS.length), bytesToLatin1(utf8Encode(prefix))))
-      continue
-    const { run, from } = stored.document
-    if (run === note.run)
-      throw new CliError(
-        EXIT.usage,
-        'INVALID_ARGUMENT',
-        'both addresses are of the same cluster, and nothing was copied',
-      )
-    if (!(await hasLiveWriter(source, key, stored))) continue
-    const message = `the source is itself the target of a mirror that runs, from ${from.join(',')}`
-    throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [
-      `flotilla mirror ${from.join(',')} TO    mirrors the cluster that is written`,
-    ])
+/** Rejects if the source is the target of a running mirror with an overlapping prefix. */
+async function rejectCycle(source: ClusterConnection, ownKey: string, checkpoint: Checkpoint): Promise<void> {
+  for await (const { items } of source.scanKeys(spanOf(utf8Encode(MIRROR_CHECKPOINTS)))) {
+    for (const key of items.map(keyOf).filter((each) => each.startsWith(ownKey) || ownKey.startsWith(each))) {
+      const [entry] = await source.read([key])
+      const stored = entry && parseCheckpoint(entry)
+      if (stored?.document.run === checkpoint.run)
+        throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', '<from> and <to> must be different clusters')
+      if (stored === undefined || !(await hasLiveWriter(source, key, stored))) continue
+      const origin = stored.document.from.join(',')
+      throw precondition(`the source is the target of a running mirror from ${origin}`, `flotilla mirror ${origin} TO`)
+    }
   }
 }
 
-function overlaps(one: Key, other: Key): boolean {
-  return one.startsWith(other) || other.startsWith(one)
+function precondition(message: string, ...next: string[]): CliError {
+  return new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, next)
 }
 
-function busy(writer: { readonly pid: number; readonly host: string } | null): CliError {
-  const who = writer === null ? 'another process' : `process ${writer.pid} on ${writer.host}`
-  return new CliError(EXIT.precondition, 'PRECONDITION_FAILED', `${who} mirrors into the target already`)
-}
-
-async function covered<Answer>({ name }: ClusterConnection, work: () => Promise<Answer>): Promise<Answer> {
+async function explainingDenial<Result>({ name }: ClusterConnection, work: () => Promise<Result>): Promise<Result> {
   try {
     return await work()
   } catch (error) {
     if (!(error instanceof CliError) || error.code !== 'PERMISSION_DENIED') throw error
-    const message = `the token of the ${name} may not read the keys that begin with ${MIRROR_CHECKPOINTS}, where mirrors leave notes`
+    const message = `the token of the ${name} must cover ${MIRROR_CHECKPOINTS}, where mirrors keep their checkpoints`
     throw new CliError(
       error.exitCode,
       error.code,

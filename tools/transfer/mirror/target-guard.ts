@@ -8,12 +8,14 @@ import { createHash } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenCoverage } from '../../../src/router/index.ts'
-import { CliError, EXIT, printable } from '../../cli/index.ts'
+import { CliError, EXIT } from '../../cli/index.ts'
 import { pause } from '../../cli/retry.ts'
 import type { OpResult } from '../batches.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { type KeyChange, KeyStream } from '../key-stream.ts'
-import { isUserKey, keyOf, type Write } from '../keys.ts'
+import { displayKey, isUserKey, keyOf } from '../keys.ts'
+import type { Write } from '../plan.ts'
+import { REPLACE_HINT } from './take-target.ts'
 
 export interface GuardOptions {
   readonly target: ClusterConnection
@@ -165,15 +167,13 @@ export class TargetGuard {
     // Nothing asks for the position before this has ended.
     this.#stream = this.#newStream()
     await this.#stream.open(undefined)
-    for (let start: Key | undefined = span.start; start !== undefined; ) {
-      const { items, end } = await target.page({ start, end: span.end }, true)
+    for await (const { items } of target.scanKeys(span)) {
       target.interrupted()
       for (const item of items) {
         const key = keyOf(item)
         if (!isUserKey(key) || wasHeard(key, item.revision)) continue
         if (item.revision > (this.#own.get(key) ?? 0)) this.#classify(key, item.revision)
       }
-      start = end === span.end ? undefined : end
     }
     this.#own.clear()
     this.check()
@@ -185,9 +185,6 @@ export class TargetGuard {
 }
 
 function foreignWrite(key: Key): CliError {
-  const name = printable(Buffer.from(key, 'latin1').toString('base64'), 'base64')
-  const message = `somebody else has written ${name} in the target; the mirror has ended, so that nothing of theirs is lost`
-  return new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [
-    'flotilla mirror FROM TO --replace    makes the target the same as the source again, when nobody writes there any more',
-  ])
+  const message = `another client has written ${displayKey(key)} in the target; the mirror stopped to protect that write`
+  return new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [REPLACE_HINT])
 }

@@ -1,269 +1,128 @@
-/**
- * etcd 3.4 and later, over the JSON gateway that each member has beside gRPC. Keys and values are base64 there, and 64-bit numbers are text. A lease that is kept alive changes no
- * key, so leases are asked for the time that they have left.
- */
-import type { IncomingMessage } from 'node:http'
-import type { Clock, Timer } from '../../../src/base/index.ts'
-import { CliError, type Endpoint, EXIT, Wire } from '../../cli/index.ts'
-import { PageSize } from '../page-size.ts'
-import { READ_KEYS_MAX, type Source, type SourceEntry, type SourceTls } from '../source.ts'
+/** A key prefix of etcd 3.4 or later. The remaining time of a key's lease becomes its TTL. */
+import type { Key } from '../../../shard-map/index.ts'
+import type { Clock } from '../../../src/base/index.ts'
+import type { Identity } from '../identity.ts'
+import { keyFromBase64, keyToBase64, spanOf } from '../keys.ts'
+import { Changes, type Entry, type KeyPage, type Source } from '../source.ts'
+import { type EtcdAccess, EtcdClient } from './etcd-client.ts'
 
-interface Kv {
+interface KeyValue {
   readonly key: string
   readonly value?: string
   readonly lease?: string
+  readonly mod_revision: string
 }
 
-interface Range {
-  readonly header: { readonly revision: string }
-  readonly kvs?: readonly Kv[]
+interface RangeResponse {
+  readonly header: { readonly cluster_id: string; readonly revision: string }
+  readonly kvs?: readonly KeyValue[]
   readonly more?: boolean
 }
 
-interface WatchMessage {
+interface WatchResponse {
   readonly result?: {
-    readonly header: { readonly revision: string }
-    readonly events?: readonly { readonly kv: Kv }[]
+    readonly events?: readonly { readonly type?: string; readonly kv: KeyValue }[]
     readonly canceled?: boolean
   }
 }
 
-interface Lease {
-  /** When it ends, by our clock. */
-  dueMs: number
-  askMs: number
-  readonly keys: Set<string>
-}
-
-const TIMEOUT_MS = 10_000
-const RETRY_MS = 1_000
-const PAGE_BYTES = 2 * 1024 * 1024
-const LEASE_LOOK_MS = 500
-/** Its answer counts in whole seconds. */
-const LEASE_STEP_MS = 1_000
-
-export interface EtcdOptions {
-  readonly endpoint: Endpoint
-  readonly user: string
-  readonly password: string
-  readonly tls: SourceTls
-  readonly prefix: Uint8Array
-  readonly clock: Clock
-}
+/** etcd counts the rest of the range for every page, so pages are long. */
+const PAGE_KEYS = 5_000
+/** Below etcd's default limit of 128 operations per transaction. */
+const TXN_KEYS_MAX = 100
+const REWATCH_MS = 1_000
 
 export class EtcdSource implements Source {
   readonly name = 'etcd'
-  readonly leftOut = new Map<string, number>()
-  readonly #options: EtcdOptions
-  readonly #wire: Wire
+  readonly renewsSilently = true
+  readonly #client: EtcdClient
+  readonly #clock: Clock
   readonly #range: { readonly key: string; readonly range_end: string }
-  readonly #leases = new Map<string, Lease>()
-  #token: string | undefined
-  #watching: IncomingMessage | undefined
-  #leaseTimer: Timer | undefined
-  #isClosed = false
+  #changes = new Changes()
+  /** The revision up to which changes were received; undefined before the first watch and after a compaction. */
+  #revision: number | undefined
+  #isWatching = false
+  #watchedMs: number | undefined
 
-  constructor(options: EtcdOptions) {
-    this.#options = options
-    this.#wire = new Wire(options.tls)
-    const key = options.prefix.length === 0 ? Buffer.of(0) : Buffer.from(options.prefix)
-    this.#range = { key: key.toString('base64'), range_end: rangeEnd(options.prefix).toString('base64') }
+  constructor(access: EtcdAccess, prefix: Uint8Array, clock: Clock) {
+    this.#client = new EtcdClient(access)
+    this.#clock = clock
+    // In etcd, a single zero byte stands for an open bound.
+    const { start, end = '\0' } = spanOf(prefix)
+    this.#range = { key: keyToBase64(start || '\0'), range_end: keyToBase64(end) }
   }
 
-  async follow(onChanged: (key: Uint8Array) => void, onGap: () => void): Promise<void> {
-    const { header } = await this.#ask<Range>('/v3/kv/range', { ...this.#range, limit: 1, keys_only: true })
-    void this.#watch(BigInt(header.revision) + 1n, onChanged, onGap)
-    this.#lookAtLeases(onChanged)
+  /** The cluster id derives from the peer URLs, so only the revision reveals a recreated or restored cluster. */
+  async identify(): Promise<Identity & { readonly revision: number }> {
+    const { header } = await this.#client.call<RangeResponse>('/v3/kv/range', {
+      key: this.#range.key,
+      count_only: true,
+    })
+    return { ids: [header.cluster_id], revision: Number(header.revision) }
   }
 
-  async *entries(): AsyncGenerator<readonly SourceEntry[]> {
-    let { key } = this.#range
-    const size = new PageSize(PAGE_BYTES)
-    for (;;) {
-      const page = await this.#ask<Range>('/v3/kv/range', { ...this.#range, key, limit: size.keys })
-      const kvs = page.kvs ?? []
-      const last = kvs.at(-1)
-      if (last === undefined) return
-      yield await this.#entriesOf(kvs)
-      if (page.more !== true) return
-      key = Buffer.concat([Buffer.from(last.key, 'base64'), Buffer.of(0)]).toString('base64')
-      size.learn(kvs)
+  async changes(): Promise<Changes> {
+    const watchedMs = this.#watchedMs
+    if (!this.#isWatching && (watchedMs === undefined || this.#clock.nowMs() - watchedMs >= REWATCH_MS)) {
+      const { revision } = await this.identify()
+      this.#changes.hasGap = this.#revision === undefined && watchedMs !== undefined
+      this.#revision = Math.min(this.#revision ?? revision, revision)
+      void this.#watch(this.#revision + 1)
     }
+    const changes = this.#changes
+    this.#changes = new Changes()
+    return changes
   }
 
-  async read(keys: readonly Uint8Array[]): Promise<readonly (SourceEntry | undefined)[]> {
-    const found: (SourceEntry | undefined)[] = []
-    for (let from = 0; from < keys.length; from += READ_KEYS_MAX) {
-      const success = keys
-        .slice(from, from + READ_KEYS_MAX)
-        .map((key) => ({ request_range: { key: Buffer.from(key).toString('base64') } }))
-      const { responses } = await this.#ask<{ readonly responses: readonly { readonly response_range: Range }[] }>(
-        '/v3/kv/txn',
-        { success },
-      )
-      const kvs = responses.map(({ response_range }) => response_range.kvs?.[0])
-      const entries = (await this.#entriesOf(kvs.filter((kv) => kv !== undefined))).values()
-      for (const kv of kvs) found.push(kv === undefined ? undefined : entries.next().value)
+  async list(cursor = this.#range.key): Promise<KeyPage> {
+    const request = { ...this.#range, key: cursor, limit: PAGE_KEYS, keys_only: true }
+    const { kvs = [], more } = await this.#client.call<RangeResponse>('/v3/kv/range', request)
+    const keys = kvs.map(({ key }) => keyFromBase64(key))
+    return { keys, next: more === true ? keyToBase64(`${keys.at(-1)}\0`) : undefined }
+  }
+
+  async read(keys: readonly Key[]): Promise<readonly (Entry | undefined)[]> {
+    const entries = new Map<Key, Entry>()
+    const leases = new Map<string, number | undefined>([['0', undefined]])
+    const requests = keys.filter((key) => key !== '').map((key) => ({ request_range: { key: keyToBase64(key) } }))
+    for (let index = 0; index < requests.length; index += TXN_KEYS_MAX) {
+      const { responses } = await this.#client.call<{ responses: { response_range: RangeResponse }[] }>('/v3/kv/txn', {
+        success: requests.slice(index, index + TXN_KEYS_MAX),
+      })
+      for (const { key, value = '', lease = '0' } of responses.flatMap((each) => each.response_range.kvs ?? [])) {
+        if (!leases.has(lease)) leases.set(lease, await this.#leaseExpiry(lease))
+        entries.set(keyFromBase64(key), { value: Buffer.from(value, 'base64'), expiresAtMs: leases.get(lease) })
+      }
     }
-    return found
+    return keys.map((key) => entries.get(key))
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true
-    this.#leaseTimer?.cancel()
-    this.#watching?.destroy()
-    this.#wire.close()
+    this.#client.close()
   }
 
-  async #entriesOf(kvs: readonly Kv[]): Promise<SourceEntry[]> {
-    const ids = new Set(kvs.flatMap(({ lease }) => (lease === undefined || lease === '0' ? [] : [lease])))
-    for (const id of ids) await this.#learnLease(id)
-    const nowMs = this.#options.clock.nowMs()
-    return kvs.map(({ key, value = '', lease }) => {
-      const known = lease === undefined ? undefined : this.#leases.get(lease)
-      known?.keys.add(key)
-      const entry = { key: Buffer.from(key, 'base64'), value: Buffer.from(value, 'base64') }
-      return known === undefined ? entry : { ...entry, expiresInMs: Math.max(0, known.dueMs - nowMs) }
-    })
+  /** etcd rounds down: the TTL is 0 in a lease's last second, and -1 once it has expired. */
+  async #leaseExpiry(id: string): Promise<number> {
+    const { TTL = '0' } = await this.#client.call<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID: id })
+    return this.#clock.nowMs() + (Number(TTL) + 1) * 1000
   }
 
-  /** Answers whether it lasts longer than was known. */
-  async #learnLease(id: string): Promise<boolean> {
-    const sentMs = this.#options.clock.nowMs()
-    const known = this.#leases.get(id)
-    if (known !== undefined && sentMs < known.askMs) return false
-    const { TTL = '0' } = await this.#ask<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID: id })
-    // Not there any more: its keys are gone, which a watch tells.
-    const leftMs = Math.max(0, Number(TTL) * 1000)
-    const lease = known ?? { dueMs: 0, askMs: 0, keys: new Set<string>() }
-    const isLonger = sentMs + leftMs > lease.dueMs + LEASE_STEP_MS
-    if (isLonger || known === undefined) lease.dueMs = sentMs + leftMs
-    lease.askMs = sentMs + Math.max(LEASE_LOOK_MS, leftMs / 4)
-    this.#leases.set(id, lease)
-    if (leftMs === 0) this.#leases.delete(id)
-    return isLonger
-  }
-
-  #lookAtLeases(onChanged: (key: Uint8Array) => void): void {
-    const look = async (): Promise<void> => {
-      const nowMs = this.#options.clock.nowMs()
-      for (const [id, lease] of [...this.#leases]) {
-        if (this.#isClosed) return
-        if (nowMs < lease.askMs) continue
-        // An unreachable etcd is told by the code that reads from it.
-        const isLonger = await this.#learnLease(id).catch(() => false)
-        if (isLonger) for (const key of lease.keys) onChanged(Buffer.from(key, 'base64'))
-      }
-    }
-    this.#leaseTimer = this.#options.clock.after(LEASE_LOOK_MS, () => {
-      void look().finally(() => {
-        if (!this.#isClosed) this.#lookAtLeases(onChanged)
-      })
-    })
-  }
-
-  /** Goes on behind the last revision that it has heard of, until the source is closed. */
-  async #watch(from: bigint, onChanged: (key: Uint8Array) => void, onGap: () => void): Promise<void> {
-    let next = from
-    while (!this.#isClosed) {
-      try {
-        const request = { create_request: { ...this.#range, start_revision: next.toString() } }
-        for await (const { result } of this.#messages(request)) {
-          if (result?.canceled === true) {
-            // What it asked for is compacted away.
-            onGap()
-            next = BigInt(result.header.revision) + 1n
-            break
-          }
-          for (const { kv } of result?.events ?? []) onChanged(Buffer.from(kv.key, 'base64'))
-          if (result?.events !== undefined) next = BigInt(result.header.revision) + 1n
+  async #watch(from: number): Promise<void> {
+    this.#isWatching = true
+    this.#watchedMs = this.#clock.nowMs()
+    try {
+      const request = { create_request: { ...this.#range, start_revision: String(from) } }
+      for await (const { result } of this.#client.stream<WatchResponse>('/v3/watch', request)) {
+        if (result?.canceled === true) this.#revision = undefined
+        if (result === undefined || result.canceled === true) break
+        for (const { type, kv } of result.events ?? []) {
+          this.#changes.add(keyFromBase64(kv.key), type === 'DELETE')
+          this.#revision = Number(kv.mod_revision)
         }
-      } catch (error) {
-        if (!(error instanceof Error)) throw error
-        // The member has gone or restarts; it is asked again until the migration ends.
       }
-      if (!this.#isClosed) await new Promise<void>((resolve) => this.#options.clock.after(RETRY_MS, resolve))
+    } catch {
+      // `changes` resumes the watch, and rejects if etcd is still unreachable.
     }
+    this.#isWatching = false
   }
-
-  async *#messages(request: object): AsyncGenerator<WatchMessage> {
-    const incoming = await this.#send('/v3/watch', request, false)
-    this.#watching = incoming
-    let rest = ''
-    for await (const chunk of incoming.setEncoding('utf8')) {
-      const lines = (rest + String(chunk)).split('\n')
-      rest = lines.pop() ?? ''
-      for (const line of lines) if (line.trim() !== '') yield JSON.parse(line) as WatchMessage
-    }
-  }
-
-  async #ask<Answer>(path: string, body: object): Promise<Answer> {
-    for (let attempt = 1; ; attempt++) {
-      if (this.#token === undefined && this.#options.user !== '' && path !== '/v3/auth/authenticate')
-        await this.#logIn()
-      const incoming = await this.#send(path, body, true)
-      const chunks: Buffer[] = []
-      for await (const chunk of incoming) chunks.push(chunk as Buffer)
-      const text = Buffer.concat(chunks).toString('utf8')
-      if (incoming.statusCode === 200) return JSON.parse(text) as Answer
-      // Tokens end after some minutes.
-      const isOutdated = this.#token !== undefined && text.includes('invalid auth token') && attempt === 1
-      if (!isOutdated) throw refused(text, incoming.statusCode ?? 0)
-      this.#token = undefined
-    }
-  }
-
-  async #logIn(): Promise<void> {
-    const { user, password } = this.#options
-    const { token } = await this.#ask<{ readonly token: string }>('/v3/auth/authenticate', { name: user, password })
-    this.#token = token
-  }
-
-  #send(path: string, body: object, isKept: boolean): Promise<IncomingMessage> {
-    const { endpoint, clock } = this.#options
-    const text = JSON.stringify(body)
-    const headers = {
-      'Content-Type': 'application/json',
-      'Content-Length': Buffer.byteLength(text),
-      ...(this.#token === undefined ? {} : { Authorization: this.#token }),
-    }
-    return new Promise((resolve, reject) => {
-      const outgoing = this.#wire.request(endpoint, { method: 'POST', path, headers }, isKept)
-      const timer = clock.after(TIMEOUT_MS, () => outgoing.destroy(new Error('no answer in time')))
-      outgoing.on('response', (incoming) => {
-        timer.cancel()
-        resolve(incoming)
-      })
-      outgoing.on('error', (error) => {
-        timer.cancel()
-        const sentence = `etcd does not answer at ${endpoint.text} (${error.message})`
-        reject(new CliError(EXIT.unavailable, 'UNAVAILABLE', sentence))
-      })
-      outgoing.end(text)
-    })
-  }
-}
-
-function refused(text: string, status: number): CliError {
-  let message = ''
-  try {
-    message = (JSON.parse(text) as { readonly message?: string }).message ?? ''
-  } catch {
-    // Not of etcd's gateway: something else answers there.
-  }
-  if (message !== '') return new CliError(EXIT.failed, 'UNAVAILABLE', `etcd refuses: ${message}`)
-  const sentence = `what answers there with status ${status} is no etcd of version 3.4 or later`
-  return new CliError(EXIT.failed, 'UNAVAILABLE', sentence)
-}
-
-/** The first key behind all that begin with `prefix`; a zero byte stands for the end of everything. */
-function rangeEnd(prefix: Uint8Array): Buffer {
-  const end = Buffer.from(prefix)
-  for (let at = end.length - 1; at >= 0; at--) {
-    const byte = end[at] as number
-    if (byte === 0xff) continue
-    end[at] = byte + 1
-    return end.subarray(0, at + 1)
-  }
-  return Buffer.of(0)
 }

@@ -1,24 +1,38 @@
-/** A bucket of NATS JetStream KV. Its stream remembers, so that a watch which lost its connection goes on behind what it has told. */
+/**
+ * A NATS JetStream KV bucket. The adapter reads the bucket's stream directly, because the client's KV view hides the
+ * headers that carry per-key TTLs and expiry markers, and does not find the keys of a mirror.
+ */
 import {
+  AckPolicy,
   type ConnectionOptions,
   connect,
   credsAuthenticator,
-  type KV,
-  type KvEntry,
-  KvWatchInclude,
+  DeliverPolicy,
+  type JetStreamManager,
+  type MsgHdrs,
+  millis,
   type NatsConnection,
-  type QueuedIterator,
+  NatsError,
+  nanos,
+  type StoredMsg,
+  type StreamInfo,
 } from 'nats'
-import type { Clock } from '../../../src/base/index.ts'
+import type { Key } from '../../../shard-map/index.ts'
+import { bytesToLatin1, type Clock } from '../../../src/base/index.ts'
 import { CliError, EXIT } from '../../cli/index.ts'
-import { type Source, type SourceEntry, type SourceTls, startsWith } from '../source.ts'
+import type { Identity } from '../identity.ts'
+import { keyOf } from '../keys.ts'
+import { Changes, type Entry, type KeyPage, type Source, type SourceTls } from '../source.ts'
 
-const CONNECT_MS = 5_000
-const RETRY_MS = 1_000
-const ENTRIES_AT_A_TIME = 500
-const MS_PER_NS = 1e-6
-/** What JetStream takes as a key. */
-const KEY = /^[-/=.\w]+$/
+const TIMEOUT_MS = 5_000
+const PAGE_MESSAGES = 5_000
+/** The server drops API requests when too many are queued. */
+const READS_AT_ONCE = 100
+const NO_MESSAGE_FOUND = 10037
+const STREAM_NOT_FOUND = 10059
+/** Dot-separated tokens without wildcards or white space. No other key can exist in a bucket. */
+const VALID_KEY = /^[^\s.*>]+(?:\.[^\s.*>]+)*$/
+const UNIT_MS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1_000, '': 1_000, ms: 1 }
 
 export interface JetStreamOptions {
   readonly servers: string
@@ -35,118 +49,153 @@ export interface JetStreamOptions {
 
 export class JetStreamSource implements Source {
   readonly name: string
-  readonly leftOut = new Map<string, number>()
+  readonly renewsSilently = false
   readonly #options: JetStreamOptions
   readonly #connection: NatsConnection
-  readonly #bucket: KV
-  /** Of each key; 0 for ever. */
-  readonly #ageMsMax: number
-  #isClosed = false
+  readonly #manager: JetStreamManager
+  readonly #stream: string
+  /** The stream sequence up to which changes were returned. */
+  #sequence: number | undefined
 
   static async open(options: JetStreamOptions): Promise<JetStreamSource> {
-    const { servers, bucket } = options
-    let connection: NatsConnection
-    try {
-      connection = await connect(connectionOptions(options))
-    } catch (error) {
-      throw failure(`NATS does not answer at ${servers}`, error)
-    }
-    try {
-      const kv = await connection.jetstream().views.kv(bucket, { bindOnly: true })
-      const { streamInfo } = await kv.status()
-      return new JetStreamSource(options, connection, kv, streamInfo.config.max_age * MS_PER_NS)
-    } catch (error) {
-      await connection.close()
-      throw failure(`there is no bucket ${JSON.stringify(bucket)}`, error, ['nats kv ls    lists them'])
-    }
+    const connection = await connect(connectionOptions(options)).catch(({ message }: Error) => {
+      throw new CliError(EXIT.unavailable, 'UNAVAILABLE', `cannot connect to NATS at ${options.servers} (${message})`)
+    })
+    return new JetStreamSource(options, connection, await connection.jetstreamManager({ checkAPI: false }))
   }
 
-  private constructor(options: JetStreamOptions, connection: NatsConnection, bucket: KV, ageMsMax: number) {
+  private constructor(options: JetStreamOptions, connection: NatsConnection, manager: JetStreamManager) {
     this.name = `the bucket ${options.bucket}`
     this.#options = options
     this.#connection = connection
-    this.#bucket = bucket
-    this.#ageMsMax = ageMsMax
+    this.#manager = manager
+    this.#stream = `KV_${options.bucket}`
   }
 
-  async follow(onChanged: (key: Uint8Array) => void, onGap: () => void): Promise<void> {
-    let changes = await this.#bucket.watch({ include: KvWatchInclude.UpdatesOnly })
-    const goOn = async (): Promise<void> => {
-      while (!this.#isClosed) {
-        try {
-          for await (const { key } of changes) onChanged(Buffer.from(key))
-          if (this.#isClosed) return
-          changes = await this.#bucket.watch({ include: KvWatchInclude.UpdatesOnly })
-          onGap()
-        } catch (error) {
-          if (!(error instanceof Error)) throw error
-          // The stream has no leader for now; the watch begins again, and what it missed is looked for.
-          await new Promise<void>((resolve) => this.#options.clock.after(RETRY_MS, resolve))
-        }
-      }
-    }
-    void goOn()
+  async identify(): Promise<Identity> {
+    const { created, state } = await this.#info()
+    return { ids: [created], revision: state.last_seq }
   }
 
-  async *entries(): AsyncGenerator<readonly SourceEntry[]> {
-    let isAll = false
-    let all: QueuedIterator<KvEntry> | undefined
-    // It may be told before the iterator is here, and what has arrived by then is still delivered.
-    const initializedFn = (): void => {
-      isAll = true
-      all?.stop()
-    }
-    all = await this.#bucket.watch({ initializedFn })
-    if (isAll) all.stop()
-    let entries: SourceEntry[] = []
-    for await (const found of all) {
-      const entry = this.#entryOf(found)
-      if (entry === undefined || !startsWith(entry.key, this.#options.prefix)) continue
-      if (entries.push(entry) < ENTRIES_AT_A_TIME) continue
-      yield entries
-      entries = []
-    }
-    if (entries.length > 0) yield entries
+  async changes(): Promise<Changes> {
+    const { last_seq: last } = (await this.#info()).state
+    this.#sequence = Math.min(this.#sequence ?? last, last)
+    if (this.#sequence === last) return new Changes()
+    const { changes, sequence, hasMore } = await this.#readHeaders(this.#sequence).catch(this.#fail)
+    this.#sequence = hasMore ? sequence : Math.max(sequence, last)
+    return changes
   }
 
-  async read(keys: readonly Uint8Array[]): Promise<readonly (SourceEntry | undefined)[]> {
-    const names = keys.map((key) => Buffer.from(key).toString('utf8'))
-    try {
-      const found = await Promise.all(names.map((name) => (KEY.test(name) ? this.#bucket.get(name) : null)))
-      return found.map((entry) => this.#entryOf(entry))
-    } catch (error) {
-      throw failure('JetStream does not answer', error)
+  async list(cursor = '0'): Promise<KeyPage> {
+    const { changes, sequence, hasMore } = await this.#readHeaders(Number(cursor)).catch(this.#fail)
+    return { keys: [...changes.keys.keys()], next: hasMore ? String(sequence) : undefined }
+  }
+
+  async read(keys: readonly Key[]): Promise<readonly (Entry | undefined)[]> {
+    const { clock, bucket } = this.#options
+    const { config, ts } = await this.#info()
+    // Messages carry the server's time, which servers report from version 2.10.
+    const offsetMs = clock.nowMs() - (ts === undefined ? clock.wallMs() : Date.parse(ts))
+    // Mirrored and sourced messages may keep the subject of their original bucket.
+    const prefix = `$KV.${config.mirror === undefined && config.sources === undefined ? bucket : '*'}.`
+    const messages: (StoredMsg | undefined)[] = []
+    for (let index = 0; index < keys.length; index += READS_AT_ONCE) {
+      const some = keys.slice(index, index + READS_AT_ONCE)
+      messages.push(...(await Promise.all(some.map((key) => this.#lastMessage(prefix, key)))))
     }
+    return messages.map((message) => {
+      if (message === undefined || isTombstone(message.header)) return undefined
+      const ttlMs = ttlMsOf(message.header.get('Nats-TTL'), millis(config.max_age))
+      const expiresAtMs = ttlMs === undefined ? undefined : message.time.getTime() + ttlMs + offsetMs
+      return { value: Buffer.from(message.data), expiresAtMs }
+    })
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true
     await this.#connection.close()
   }
 
-  #entryOf(found: KvEntry | null): SourceEntry | undefined {
-    if (found === null || found.operation !== 'PUT') return undefined
-    const entry = { key: Buffer.from(found.key), value: found.value }
-    if (this.#ageMsMax === 0) return entry
-    const ageMs = this.#options.clock.wallMs() - found.created.getTime()
-    return { ...entry, expiresInMs: Math.max(0, this.#ageMsMax - ageMs) }
+  #info(): Promise<StreamInfo> {
+    return this.#manager.streams.info(this.#stream).catch(this.#fail)
   }
+
+  /** The stream's leader serves this request, whereas a direct get may be stale. */
+  async #lastMessage(prefix: string, key: Key): Promise<StoredMsg | undefined> {
+    const name = Buffer.from(key, 'latin1').toString('utf8')
+    if (!VALID_KEY.test(name)) return undefined
+    return await this.#manager.streams
+      .getMessage(this.#stream, { last_by_subj: prefix + name })
+      .catch((error: Error) => (apiCodeOf(error) === NO_MESSAGE_FOUND ? undefined : this.#fail(error)))
+  }
+
+  /** Reads one page after a stream sequence. Each page uses its own consumer, so a retry depends on no server state. */
+  async #readHeaders(after: number): Promise<{ changes: Changes; sequence: number; hasMore: boolean }> {
+    const info = await this.#manager.consumers.add(this.#stream, {
+      deliver_policy: DeliverPolicy.StartSequence,
+      opt_start_seq: after + 1,
+      ack_policy: AckPolicy.None,
+      headers_only: true,
+      mem_storage: true,
+      num_replicas: 1,
+      inactive_threshold: nanos(TIMEOUT_MS),
+    })
+    const page = { changes: new Changes(), sequence: after, hasMore: info.num_pending > 0 }
+    const prefix = bytesToLatin1(this.#options.prefix)
+    const consumer = this.#connection.jetstream().consumers.getPullConsumerFor(info)
+    const request = { max_messages: Math.min(info.num_pending, PAGE_MESSAGES), expires: 1_000 }
+    let received = 0
+    for await (const message of page.hasMore ? await consumer.fetch(request) : []) {
+      // A reconnect lost messages. The next page starts at the first of them.
+      if (message.info.deliverySequence !== ++received) break
+      const key = keyOf({ key: message.subject.split('.').slice(2).join('.') })
+      if (key.startsWith(prefix)) page.changes.add(key, isTombstone(message.headers))
+      page.sequence = message.seq
+      page.hasMore = received < info.num_pending
+    }
+    // If this fails, the server removes the consumer after its inactivity threshold.
+    consumer.delete().catch(() => {})
+    return page
+  }
+
+  readonly #fail = (error: Error): never => {
+    if (apiCodeOf(error) === STREAM_NOT_FOUND)
+      throw new CliError(EXIT.unavailable, 'UNAVAILABLE', `${this.name} does not exist`, ['nats kv ls'])
+    const message = `cannot read ${this.name} from JetStream (${error.message})`
+    if (error instanceof NatsError && error.isPermissionError())
+      throw new CliError(EXIT.failed, 'PERMISSION_DENIED', message)
+    throw new CliError(EXIT.unavailable, 'UNAVAILABLE', message)
+  }
+}
+
+function apiCodeOf(error: Error): number | undefined {
+  return error instanceof NatsError ? error.api_error?.err_code : undefined
+}
+
+/** Clients mark deletions with `KV-Operation`. The server marks expired and purged keys with `Nats-Marker-Reason`. */
+function isTombstone(headers: MsgHdrs | undefined): boolean {
+  if (headers === undefined) return false
+  return headers.has('Nats-Marker-Reason') || ['DEL', 'PURGE'].includes(headers.get('KV-Operation'))
+}
+
+/** `header` is empty, `never`, a number of seconds, or a Go duration such as `1h30m`. Zero means no limit. */
+function ttlMsOf(header: string, maxAgeMs: number): number | undefined {
+  if (header.toLowerCase() === 'never') return undefined
+  let ownMs = 0
+  for (const [, number, unit = ''] of header.matchAll(/([\d.]+)([^\d.]*)/g))
+    ownMs += Number(number) * (UNIT_MS[unit] ?? (unit === 'ns' ? 1e-6 : 1e-3))
+  const limits = [ownMs, maxAgeMs].filter((ms) => ms > 0)
+  return limits.length === 0 ? undefined : Math.min(...limits)
 }
 
 function connectionOptions({ servers, user, password, credentials, isTls, tls }: JetStreamOptions): ConnectionOptions {
   return {
     servers,
     name: 'flotilla migrate',
-    timeout: CONNECT_MS,
-    // A broker that restarts is waited for, as long as the migration runs.
+    timeout: TIMEOUT_MS,
     maxReconnectAttempts: -1,
+    noAsyncTraces: true,
     ...(user === '' ? {} : { user, pass: password }),
     ...(credentials === undefined ? {} : { authenticator: credsAuthenticator(Buffer.from(credentials)) }),
     ...(isTls ? { tls } : {}),
   }
-}
-
-function failure(sentence: string, error: unknown, next: readonly string[] = []): CliError {
-  if (!(error instanceof Error)) throw error
-  return new CliError(EXIT.unavailable, 'UNAVAILABLE', `${sentence} (${error.message})`, next)
 }

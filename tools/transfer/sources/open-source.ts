@@ -1,6 +1,6 @@
-/** From the words of a command line to the database that they mean. */
+/** Parses the source arguments of `flotilla migrate` and creates the adapter. */
 import type { Clock } from '../../../src/base/index.ts'
-import { type Endpoint, readClientFile, readClientTls, UsageError } from '../../cli/index.ts'
+import { readClientFile, readClientTls, UsageError } from '../../cli/index.ts'
 import type { Source } from '../source.ts'
 import { EtcdSource } from './etcd.ts'
 
@@ -23,6 +23,7 @@ interface Address {
 }
 
 const NATS_PORT = 4222
+const REDIS_PORT = 6379
 const REDIS_DATABASES_MAX = 1_000_000
 
 /** Rejects with CliError where nothing answers, and with UsageError for words that cannot be right. */
@@ -34,13 +35,13 @@ export async function openSource(kind: string, text: string, flags: SourceFlags,
   switch (kind) {
     case 'etcd': {
       const { url, user, password } = addressOf(text, ['http:', 'https:'], 'http://HOST:2379')
-      return new EtcdSource({ endpoint: endpointOf(url), user, password, tls, prefix, clock })
+      return new EtcdSource({ origin: url.origin, user, password, tls }, prefix, clock)
     }
     case 'jetstream-kv': {
       const expected = 'nats://HOST:4222/BUCKET'
       const { url, user, password } = addressOf(text, ['nats:', 'tls:'], expected)
-      const bucket = decodeURIComponent(url.pathname.slice(1))
-      if (!/^[-\w]+$/.test(bucket)) throw new UsageError(`the address names no bucket; expected ${expected}`)
+      const bucket = decode('bucket', url.pathname.slice(1))
+      if (!/^[-\w]+$/.test(bucket)) throw new UsageError(`<url> must name a bucket, as in ${expected}`)
       const credentials =
         flags.sourceCreds === undefined ? undefined : readClientFile('--source-creds', flags.sourceCreds)
       const servers = `${url.hostname}:${url.port === '' ? NATS_PORT : url.port}`
@@ -50,17 +51,21 @@ export async function openSource(kind: string, text: string, flags: SourceFlags,
       return await JetStreamSource.open({ servers, user, password, credentials, isTls, tls, bucket, prefix, clock })
     }
     case 'redis': {
-      const { url, shown } = addressOf(text, ['redis:', 'rediss:'], 'redis://HOST:6379/0')
-      const database = url.pathname.length > 1 ? Number(url.pathname.slice(1)) : 0
+      const { url, user, password, shown } = addressOf(text, ['redis:', 'rediss:'], 'redis://HOST:6379/0')
+      const database = Number(url.pathname.slice(1) || url.searchParams.get('db'))
       if (!Number.isInteger(database) || database < 0 || database > REDIS_DATABASES_MAX)
-        throw new UsageError(`${shown} names no database; expected a number, as in redis://HOST:6379/0`)
+        throw new UsageError(`the database in ${shown} must be a number, as in redis://HOST:6379/0`)
       const { RedisSource } = await import('./redis.ts')
-      return await RedisSource.open({
-        url: url.href,
+      return new RedisSource({
+        host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
+        port: Number(url.port || REDIS_PORT),
+        username: user || (url.searchParams.get('username') ?? ''),
+        password: password || (url.searchParams.get('password') ?? ''),
         shown,
         database,
         tls: url.protocol === 'rediss:' || Object.keys(tls).length > 0 ? tls : undefined,
         prefix,
+        clock,
       })
     }
     default:
@@ -74,19 +79,22 @@ function addressOf(text: string, protocols: readonly string[], expected: string)
     url = new URL(/^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `${protocols[0]}//${text}`)
   } catch {
     // Not shown: a part of it may be a password.
-    throw new UsageError(`that is no address; expected ${expected}`)
+    throw new UsageError(`<url> must have the form ${expected}`)
   }
-  const user = decodeURIComponent(url.username)
-  const password = decodeURIComponent(url.password)
+  const user = decode('user name', url.username)
+  const password = decode('password', url.password)
   const shownUrl = new URL(url)
   shownUrl.password = password === '' ? '' : 'PASSWORD'
+  shownUrl.searchParams.delete('password')
   if (url.hostname === '' || !protocols.includes(url.protocol))
-    throw new UsageError(`${shownUrl.href} is no address for this; expected ${expected}`)
+    throw new UsageError(`${shownUrl.href} must have the form ${expected}`)
   return { url, user, password, shown: shownUrl.href }
 }
 
-function endpointOf(url: URL): Endpoint {
-  const isTls = url.protocol === 'https:'
-  const port = url.port === '' ? (isTls ? 443 : 80) : Number(url.port)
-  return { host: url.hostname.replace(/^\[(.*)\]$/, '$1'), port, isTls, text: url.origin }
+function decode(part: string, text: string): string {
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    throw new UsageError(`the ${part} in <url> must be percent-encoded; write a percent sign as %25`)
+  }
 }

@@ -1,143 +1,154 @@
-/** The strings of one database of Redis or Valkey. Changes come as keyspace notifications, which a server sends only when it is told to. */
-import { Redis } from 'ioredis'
-import { CliError, EXIT } from '../../cli/index.ts'
-import type { Source, SourceEntry, SourceTls } from '../source.ts'
+/** The strings of one Redis or Valkey database, or of a Redis Cluster. Changes arrive as keyspace notifications. */
+import { type Redis, ReplyError } from 'ioredis'
+import type { Key } from '../../../shard-map/index.ts'
+import { type Clock, present } from '../../../src/base/index.ts'
+import { CliError, EXIT, printable } from '../../cli/index.ts'
+import type { Identity } from '../identity.ts'
+import { Changes, type Entry, type KeyPage, type Source } from '../source.ts'
+import { type RedisAccess, RedisConnections } from './redis-connections.ts'
 
-const CONNECT_MS = 5_000
-const SCAN_COUNT = 500
-/** `K`: notifications by key; `A`: of everything that changes one, but for what is evicted or a module's. */
-const EVENTS_WANTED = ['K', 'A']
-const EVENTS_CURE = 'redis-cli config set notify-keyspace-events KA'
+const SCAN_COUNT = 1_000
+const DELETION_EVENTS = new Set(['del', 'expired', 'evicted', 'rename_from', 'move_from'])
+/** These commands remove keys without notifications. */
+const FLUSH_CALLS = /^cmdstat_(?:flushdb|flushall|swapdb):calls=(\d+)/gm
+const TRANSIENT_REPLY = /^(LOADING|BUSY|CLUSTERDOWN|TRYAGAIN|MASTERDOWN)/
+const PTTL_NO_KEY = -2
 
-export interface RedisOptions {
-  /** `redis://` or `rediss://`, with user, password and database. */
-  readonly url: string
-  /** The same without secrets, for people. */
+export interface RedisSourceOptions extends RedisAccess {
+  /** The URL without its password, for messages. */
   readonly shown: string
-  readonly database: number
-  readonly tls: SourceTls | undefined
   readonly prefix: Uint8Array
+  readonly clock: Clock
 }
 
 export class RedisSource implements Source {
   readonly name = 'Redis'
-  readonly leftOut = new Map<string, number>()
-  readonly #options: RedisOptions
-  readonly #client: Redis
-  #subscriber: Redis | undefined
+  readonly renewsSilently = false
+  readonly unsupported = new Map<string, number>()
+  readonly #options: RedisSourceOptions
+  readonly #pattern: string
+  #connections: RedisConnections | undefined
+  /** The connections that carry the subscriptions. */
+  #subscribed: RedisConnections | undefined
+  #changes = new Changes()
 
-  static async open(options: RedisOptions): Promise<RedisSource> {
-    return new RedisSource(options, await connected(options))
-  }
-
-  private constructor(options: RedisOptions, client: Redis) {
+  constructor(options: RedisSourceOptions) {
     this.#options = options
-    this.#client = client
+    this.#pattern = `${Buffer.from(options.prefix)
+      .toString('utf8')
+      .replace(/[*?[\]\\^-]/g, '\\$&')}*`
   }
 
-  async follow(onChanged: (key: Uint8Array) => void, onGap: () => void): Promise<void> {
-    await this.#refuseSilence()
-    const subscriber = await connected(this.#options)
-    this.#subscriber = subscriber
-    const channel = `__keyspace@${this.#options.database}__:`
-    subscriber.on('pmessageBuffer', (_pattern: string, name: Buffer) => onChanged(name.subarray(channel.length)))
-    await subscriber.psubscribe(`${channel}${escapeGlob(this.#options.prefix)}*`)
-    // The client subscribes again by itself, and nobody repeats what happened in between.
-    subscriber.on('ready', onGap)
+  /** `run_id` changes at every restart and failover, either of which can lose writes. INFO may be forbidden. */
+  identify(): Promise<Identity> {
+    return this.#use(async ({ primaries }) => {
+      const sections = primaries.flatMap((node) =>
+        ['server', 'replication', 'commandstats'].map((name) => node.info(name)),
+      )
+      const info = (await Promise.all(sections.map(unlessRejected))).join('\n')
+      if (info.includes('master_link_status:down')) throw new Error('it is a replica that has lost its primary')
+      const runIds = [...info.matchAll(/^run_id:(\w+)/gm)].map(([, id]) => id)
+      const flushes = [...info.matchAll(FLUSH_CALLS)].reduce((sum, [, calls]) => sum + Number(calls), 0)
+      return { ids: runIds.length === 0 ? [] : [runIds.sort().join()], flushes }
+    })
   }
 
-  async *entries(): AsyncGenerator<readonly SourceEntry[]> {
-    this.leftOut.clear()
-    const match = `${escapeGlob(this.#options.prefix)}*`
-    let cursor = '0'
-    do {
-      const [next, keys] = await this.#client.scanBuffer(cursor, 'MATCH', match, 'COUNT', SCAN_COUNT)
-      cursor = next.toString()
-      const found = await this.read(keys)
-      const missing = keys.filter((_, position) => found[position] === undefined)
-      await this.#count(missing)
-      yield found.filter((entry) => entry !== undefined)
-    } while (cursor !== '0')
+  changes(): Promise<Changes> {
+    return this.#use(async (connections) => {
+      if (this.#subscribed !== connections) {
+        for (const node of connections.primaries) await this.#subscribe(connections, node)
+        // Redis does not replay the notifications that a disconnected subscriber missed.
+        this.#changes.hasGap = this.#subscribed !== undefined
+        this.#subscribed = connections
+      }
+      const changes = this.#changes
+      this.#changes = new Changes()
+      return changes
+    })
   }
 
-  async read(keys: readonly Uint8Array[]): Promise<readonly (SourceEntry | undefined)[]> {
-    if (keys.length === 0) return []
-    const names = keys.map((key) => Buffer.from(key))
-    // Of anything but a string it answers with nothing.
-    const values = await this.#client.mgetBuffer(names)
-    const lifetimes = await this.#answers(names, 'pttl')
-    return names.map((key, position) => {
-      const value = values[position]
-      const leftMs = Number(lifetimes[position])
-      if (value === null || value === undefined) return undefined
-      return leftMs < 0 ? { key, value } : { key, value, expiresInMs: leftMs }
+  /** The cursor is the index of a primary and its SCAN cursor. */
+  list(cursor: string | undefined): Promise<KeyPage> {
+    return this.#use(async ({ primaries, cluster }) => {
+      if (cursor === undefined) this.unsupported.clear()
+      const [index = '0', position = '0'] = cursor?.split(' ') ?? []
+      const node = present(primaries[Number(index)], 'the primary of a cursor')
+      const [following, names] = await node.scanBuffer(position, 'MATCH', this.#pattern, 'COUNT', SCAN_COUNT)
+      for (const type of await Promise.all(names.map((name) => (cluster ?? node).type(name))))
+        if (type !== 'none' && type !== 'string') this.unsupported.set(type, (this.unsupported.get(type) ?? 0) + 1)
+      const nextIndex = Number(index) + (following.toString() === '0' ? 1 : 0)
+      const next = nextIndex < primaries.length ? `${nextIndex} ${following}` : undefined
+      return { keys: names.map((name) => name.toString('latin1')), next }
+    })
+  }
+
+  read(keys: readonly Key[]): Promise<readonly (Entry | undefined)[]> {
+    return this.#use(async ({ primaries, cluster }) => {
+      const client = cluster ?? present(primaries[0], 'the connection')
+      const names = keys.map((key) => Buffer.from(key, 'latin1'))
+      // MGET returns null for other types, where GET fails. In a cluster, it cannot span hash slots.
+      const groups = cluster === undefined ? [names] : names.map((name) => [name])
+      const values = (await Promise.all(groups.map((group) => client.mgetBuffer(group)))).flat()
+      const ttls = await Promise.all(names.map((name) => client.pttl(name)))
+      const nowMs = this.#options.clock.nowMs()
+      return values.map((value, index) => {
+        const ttlMs = ttls[index] ?? PTTL_NO_KEY
+        if (value === null || ttlMs === PTTL_NO_KEY) return undefined
+        return { value, expiresAtMs: ttlMs < 0 ? undefined : nowMs + ttlMs }
+      })
     })
   }
 
   async close(): Promise<void> {
-    this.#subscriber?.disconnect()
-    this.#client.disconnect()
+    this.#connections?.close()
+    this.#connections = undefined
   }
 
-  /** Of keys without a string: a hash, a list; or they have gone meanwhile. */
-  async #count(keys: readonly Buffer[]): Promise<void> {
-    for (const type of await this.#answers(keys, 'type')) {
-      if (type === 'none' || type === 'string') continue
-      this.leftOut.set(String(type), (this.leftOut.get(String(type)) ?? 0) + 1)
+  async #subscribe(connections: RedisConnections, node: Redis): Promise<void> {
+    const { shown, database } = this.#options
+    // Managed services often forbid CONFIG. If they send no notifications, the final comparison finds the changes.
+    const setting = await unlessRejected(node.config('GET', 'notify-keyspace-events'))
+    if (Array.isArray(setting) && !['K', 'A'].every((flag) => String(setting[1]).includes(flag)))
+      throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', 'Redis must send keyspace notifications to be followed', [
+        'redis-cli config set notify-keyspace-events KA    on every primary',
+        `flotilla migrate redis ${shown} --once    copy without following`,
+      ])
+    const subscriber = await connections.connect(node.options)
+    const channel = `__keyspace@${database}__:`
+    subscriber.on('pmessageBuffer', (_pattern: string, name: Buffer, event: Buffer) =>
+      this.#changes.add(name.toString('latin1', channel.length), DELETION_EVENTS.has(event.toString())),
+    )
+    await subscriber.psubscribe(channel + this.#pattern)
+  }
+
+  /** Connects if necessary. Any failure closes all connections, so that a retry starts from a known state. */
+  async #use<Result>(work: (connections: RedisConnections) => Promise<Result>): Promise<Result> {
+    try {
+      if (this.#connections?.isBroken === true) await this.close()
+      if (this.#connections === undefined) {
+        this.#connections = new RedisConnections(this.#options)
+        await this.#connections.open()
+      }
+      return await work(this.#connections)
+    } catch (error) {
+      await this.close()
+      throw error instanceof Error && !(error instanceof CliError) ? explain(error, this.#options.shown) : error
     }
   }
-
-  async #answers(keys: readonly Buffer[], command: 'pttl' | 'type'): Promise<unknown[]> {
-    if (keys.length === 0) return []
-    const pipeline = this.#client.pipeline()
-    for (const key of keys) pipeline[command](key)
-    const answers = (await pipeline.exec()) ?? []
-    return answers.map(([error, answer]) => {
-      if (error !== null) throw error
-      return answer
-    })
-  }
-
-  async #refuseSilence(): Promise<void> {
-    // A service that forbids the question may still tell of changes; what it does not tell is found at the end.
-    const answer = await this.#client.config('GET', 'notify-keyspace-events').catch(() => undefined)
-    if (!Array.isArray(answer)) return
-    const events = String(answer[1] ?? '')
-    if (EVENTS_WANTED.every((event) => events.includes(event))) return
-    throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', 'Redis does not tell of changes, so they cannot be followed', [
-      `${EVENTS_CURE}    lets it, and costs it a little`,
-      `flotilla migrate redis ${this.#options.shown} --once    copies what is there now`,
-    ])
-  }
 }
 
-async function connected({ url, shown, tls }: RedisOptions): Promise<Redis> {
-  const client = new Redis(url, {
-    lazyConnect: true,
-    connectTimeout: CONNECT_MS,
-    connectionName: 'flotilla-migrate',
-    ...(tls === undefined ? {} : { tls }),
-  })
-  let reason = 'no answer'
-  // Without a listener an error of the connection would end the process; requests that fail for it tell as well.
-  client.on('error', (error: Error) => {
-    reason = error.message
-  })
-  try {
-    await client.connect()
-    await client.ping()
-    return client
-  } catch (error) {
-    client.disconnect()
-    if (!(error instanceof Error)) throw error
-    const why = error.message.startsWith('Connection is closed') ? reason : error.message
-    throw new CliError(EXIT.unavailable, 'UNAVAILABLE', `Redis does not answer at ${shown} (${why})`)
-  }
+function isRejection(error: Error): boolean {
+  return error instanceof ReplyError && !TRANSIENT_REPLY.test(error.message)
 }
 
-/** So that a prefix means itself where Redis expects a pattern. */
-function escapeGlob(prefix: Uint8Array): string {
-  return Buffer.from(prefix)
-    .toString('utf8')
-    .replace(/[*?[\]\\^-]/g, '\\$&')
+function unlessRejected<Reply>(command: Promise<Reply>): Promise<Reply | undefined> {
+  return command.catch((error: Error) => (isRejection(error) ? undefined : Promise.reject(error)))
+}
+
+function explain(error: Error & { readonly command?: { readonly name: string } }, shown: string): CliError {
+  const reason = printable(error.message)
+  if (!isRejection(error) || /^(NOAUTH|WRONGPASS)/.test(reason))
+    return new CliError(EXIT.unavailable, 'UNAVAILABLE', `cannot read from Redis at ${shown} (${reason})`)
+  const code = reason.startsWith('NOPERM') ? 'PERMISSION_DENIED' : 'INVALID_ARGUMENT'
+  return new CliError(EXIT.failed, code, `Redis at ${shown} rejected ${error.command?.name.toUpperCase()}: ${reason}`)
 }

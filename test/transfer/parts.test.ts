@@ -1,56 +1,70 @@
-/** The parts of `flotilla mirror` that can be judged alone: what differs, when a lifetime has to be asked for again, and what positions say about one another. */
+/** Unit tests of the transfer engine's components. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { LIMITS, revisionFloor } from '../../src/base/index.ts'
 import { tokenCoverage, tokenReaches, tokenRevision } from '../../src/router/index.ts'
 import { encodeToken } from '../../src/router/watch/watch-token.ts'
 import { CliError, EXIT } from '../../tools/cli/index.ts'
 import type { ClusterConnection } from '../../tools/transfer/cluster-connection.ts'
 import { ExpirySchedule } from '../../tools/transfer/expiry-schedule.ts'
 import { inParts } from '../../tools/transfer/in-parts.ts'
-import { differences, type Entry, isUserKey, keyOf, type Write } from '../../tools/transfer/keys.ts'
+import { isUserKey, keyAfter } from '../../tools/transfer/keys.ts'
 import { sentenceOf } from '../../tools/transfer/mirror/mirror-report.ts'
 import { keyDigest, TargetGuard } from '../../tools/transfer/mirror/target-guard.ts'
+import { planWrite, type TargetEntry } from '../../tools/transfer/plan.ts'
 
 const ALL = { start: '', end: undefined }
 
-function entry(key: string, value: string, expiresIn?: number): Entry {
-  const lifetime = expiresIn === undefined ? {} : { expiresIn }
-  return { key, value, encoding: 'utf8', revision: 1, ...lifetime }
+function entry(value: string, ttlSeconds?: number): TargetEntry {
+  return { value: Buffer.from(value), revision: 7, expiresAtMs: ttlSeconds && ttlSeconds * 1000 }
 }
 
-/** What a target with these entries has afterwards. */
-function applied(there: readonly Entry[], writes: readonly Write[]): Map<string, string> {
-  const records = new Map(there.map((each) => [keyOf(each), each.value]))
-  for (const write of writes)
-    if (write.op === 'put') records.set(keyOf(write), write.value)
-    else records.delete(keyOf(write))
-  return records
-}
-
-test('what differs is written, what only the target has is deleted, and nothing else is touched', () => {
-  const entries = fc.uniqueArray(fc.tuple(fc.constantFrom(...'abcdefgh'), fc.constantFrom('1', '2')), {
-    selector: ([key]) => key,
-  })
-  fc.assert(
-    fc.property(entries, entries, (source, target) => {
-      const wanted = source.map(([key, value]) => entry(key, value))
-      const there = target.map(([key, value]) => entry(key, value))
-      const writes = differences(wanted, there)
-      assert.deepEqual(new Map([...applied(there, writes)].sort()), new Map(source.sort()))
-      const same = source.filter(([key, value]) => target.some((other) => other[0] === key && other[1] === value))
-      assert.ok(writes.every((write) => !same.some(([key]) => key === keyOf(write))))
-    }),
-  )
+test('a write is planned only for a difference, and is conditional on the revision that was read', () => {
+  const cases = [
+    [undefined, undefined, undefined],
+    [entry('1'), entry('1'), undefined],
+    [entry('1', 50), entry('1', 52), undefined],
+    [entry('1'), undefined, { op: 'put', ifRevision: 0 }],
+    [entry('1'), entry('2'), { op: 'put', ifRevision: 7 }],
+    [entry('1'), entry('1', 50), { op: 'put', ifRevision: 7 }],
+    [entry('1', 0.2), entry('2'), { op: 'put', ifRevision: 7, ttl: 1 }],
+    [undefined, entry('1'), { op: 'delete', ifRevision: 7 }],
+    [entry('1', 50), entry('1'), { op: 'touch', ifRevision: 7, ttl: 50 }],
+    [entry('1', 50), entry('1', 47), { op: 'touch', ifRevision: 7, ttl: 50 }],
+    [entry('1', 50), entry('1', 500), { op: 'touch', ifRevision: 7, ttl: 50 }],
+  ] as const
+  for (const [source, target, write] of cases) {
+    const value = write?.op === 'put' ? { value: btoa('1'), encoding: 'base64' } : {}
+    const expected = write && { key: btoa('k'), keyEncoding: 'base64', ...write, ...value }
+    assert.deepEqual(planWrite({ key: 'k', source, target }, 0, false), expected)
+  }
+  const renewable = planWrite({ key: 'k', source: entry('1', 2), target: entry('1', 2) }, 0, true)
+  assert.equal(renewable?.op === 'touch' && renewable.ttl, 5)
 })
 
-test('lifetimes that were asked for one after the other are the same, others are not', () => {
-  assert.deepEqual(differences([entry('a', '1', 50)], [entry('a', '1', 52)]), [])
-  assert.equal(differences([entry('a', '1', 50)], [entry('a', '1', 35)]).length, 1, 'it would go too early')
-  const [longer] = differences([entry('a', '1', 500)], [entry('a', '1', 50)])
-  assert.deepEqual(longer, { op: 'put', key: 'a', value: '1', ttl: 501 })
-  assert.deepEqual(differences([entry('a', '1')], [entry('a', '1', 50)]), [{ op: 'put', key: 'a', value: '1' }])
+test('a scan can resume after a key of the maximum length', () => {
+  const stem = 'a'.repeat(LIMITS.keyBytesMax - 2)
+  assert.deepEqual(['a', `${stem}aa`, `${stem}a\xff`, '\xff'.repeat(LIMITS.keyBytesMax)].map(keyAfter), [
+    'a\0',
+    `${stem}ab`,
+    `${stem}b`,
+    undefined,
+  ])
+})
+
+test('a revision floor exceeds every revision issued since an earlier floor', () => {
+  const time = fc.integer({ min: Date.UTC(2026, 0), max: Date.UTC(2150, 0) })
+  fc.assert(
+    fc.property(fc.nat({ max: 2 ** 45 }), time, fc.integer({ min: 1, max: 1e11 }), (known, wallMs, laterMs) => {
+      const issued = revisionFloor(known, wallMs) + 999 * laterMs
+      const floor = revisionFloor(known, wallMs + laterMs)
+      assert.ok(floor > issued && floor <= LIMITS.raisedRevisionMax)
+    }),
+  )
+  const known = revisionFloor(0, Date.UTC(2030, 0))
+  for (const year of [1970, 2029, 9999]) assert.equal(revisionFloor(known, Date.UTC(year, 0)), known + 2 ** 40)
 })
 
 test('what clusters note about themselves is not mirrored', () => {
@@ -65,26 +79,20 @@ test('what clusters note about themselves is not mirrored', () => {
   assert.deepEqual(keys.map(isUserKey), [false, false, false, true, true, true])
 })
 
-test('a key is looked at before the target would delete it, and again as long as it is given time', () => {
-  const lifetimes = new ExpirySchedule(0)
-  lifetimes.has('long', 3_600, 0)
-  lifetimes.has('short', 10, 0)
-  lifetimes.has('stays', 10, 0)
-  lifetimes.forget('stays')
-  assert.deepEqual(lifetimes.take(4_000), [])
-  assert.deepEqual(lifetimes.take(5_000), ['short'])
-  assert.equal(lifetimes.isShort('short', 5, 5_000), false, 'nobody has extended it')
-  assert.deepEqual(lifetimes.take(8_000), ['short'])
-  assert.equal(lifetimes.isShort('short', 9, 8_000), true, 'somebody has')
-  lifetimes.has('short', 9, 8_000)
-  // As if it were written all the time.
-  for (let at = 8_000; at < 12_000; at += 100) lifetimes.has('short', 9, at)
-  assert.deepEqual(lifetimes.take(3_569_000), ['short'])
-  assert.deepEqual(lifetimes.take(3_570_000), ['long'])
-  assert.equal(lifetimes.isShort('unknown', 5, 0), true)
-  const few = new ExpirySchedule(0, 1)
-  few.has('a', 10, 0)
-  assert.throws(() => few.has('b', 10, 0), /too many for one mirror/)
+test('a key is polled before it expires, once however often it is written', () => {
+  const schedule = new ExpirySchedule(0)
+  schedule.set('long', 3_600_000, 0)
+  schedule.set('short', 9_000, 0)
+  schedule.set('persisted', 9_000, 0)
+  schedule.set('persisted', undefined, 0)
+  assert.deepEqual(schedule.take(2_000), [])
+  assert.deepEqual(schedule.take(3_000), ['short'])
+  for (let nowMs = 3_000; nowMs < 12_000; nowMs += 100) schedule.set('short', nowMs + 9_000, nowMs)
+  assert.deepEqual(schedule.take(3_569_000), ['short'])
+  assert.deepEqual(schedule.take(3_570_000), ['long'])
+  const small = new ExpirySchedule(0, 1)
+  small.set('a', 10, 0)
+  assert.throws(() => small.set('b', 10, 0), { code: 'INVALID_ARGUMENT' })
 })
 
 test('a position reaches another one where it is as far in every part of the keys', () => {
@@ -142,13 +150,13 @@ test('a change that is told before its own answer, and could be of the process b
     name: 'target',
     session: { client, context },
     interrupted() {},
-    isWell() {},
+    markReachable() {},
   } as unknown as ClusterConnection
   const doubted: string[] = []
   const guard = new TargetGuard({ target, span: range, onStale: (key) => doubted.push(key) })
   await guard.resume(tokenAt(1), [keyDigest('k')])
   assert.deepEqual(doubted, ['k'])
-  guard.wrote([{ op: 'put', key: 'k', value: 'x' }], [{ ok: true, revision: 5 }])
+  guard.wrote([{ op: 'put', key: 'k', value: 'x', ifRevision: 0 }], [{ ok: true, revision: 5 }])
   await guard.settle()
   assert.ok(guard.isSettled)
   assert.ok(connections > 1)

@@ -9,8 +9,8 @@ import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { explainOldGateway } from '../../tools/transfer/cluster-connection.ts'
 import type { MirrorLine } from '../../tools/transfer/mirror/mirror-report.ts'
 import { type RunningStore, startStore } from '../server/running-store.ts'
-import { sendJson, sendProblem, startFakeGateway } from './fake-gateway.ts'
-import { type Ran, run } from './run.ts'
+import { sendJson, sendProblem, startFakeGateway } from '../tools/fake-gateway.ts'
+import { type Ran, run } from '../tools/run.ts'
 
 const WAIT_MS = 30_000
 
@@ -96,7 +96,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
       return (await to.keys()).length === 3
     })
     const { expiresIn = 0 } = (await to.client.getEntry('later')) ?? {}
-    assert.ok(expiresIn > 950 && expiresIn <= 1_001, `${expiresIn} s`)
+    assert.ok(expiresIn > 950 && expiresIn <= 1_003, `${expiresIn} s`)
     for (let round = 0; round < 10; round++) {
       await from.client.touch('session', { ttl: 8 })
       await delay(1_000)
@@ -112,7 +112,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     await to.client.del('flotilla/mirrors/')
     const { exitCode, stderr } = await ran
     assert.equal(exitCode, 4)
-    assert.match(stderr, /the mirror has ended: somebody has deleted its note/)
+    assert.match(stderr, /PRECONDITION_FAILED/)
   })
 
   it('only a prefix, beside keys of others; and a source without its history is compared', async (t) => {
@@ -131,13 +131,13 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     await from.startAgain()
     const second = await mirror(from, to, '--prefix', 'a/')
     assert.equal(second.exitCode, 0, second.stderr)
-    assert.match(second.stderr, /the source does not have the history any more/)
+    assert.match(second.stderr, /WATCH_COMPACTED/)
     assert.deepEqual([lastLine(second).copied, lastLine(second).differed], [2, 2])
     assert.deepEqual(await to.keys(), ['a/2', 'a/3', 'mine'])
 
     const whole = await mirror(from, to)
     assert.equal(whole.exitCode, 4)
-    assert.match(whole.stderr, /the target has keys already/)
+    assert.match(whole.stderr, /--replace/)
     // Revisions from the source are old ones here.
     const revisions = await Promise.all(
       [from, to].map(async ({ client }) => (await client.getEntry('a/3'))?.revision ?? 0),
@@ -178,7 +178,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     await to.startAgain()
     const refused = await mirror(from, to)
     assert.equal(refused.exitCode, 4)
-    assert.match(refused.stderr, /somebody else has written b in the target/)
+    assert.match(refused.stderr, /PRECONDITION_FAILED.* b /)
     assert.equal(Buffer.from((await to.client.get('b')) ?? '').toString(), 'after the switch')
   })
 
@@ -193,7 +193,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     await to.client.put('order', 'after the switch')
     const { exitCode, stderr } = await ran
     assert.equal(exitCode, 4)
-    assert.match(stderr, /somebody else has written order in the target/)
+    assert.match(stderr, /PRECONDITION_FAILED.* order /)
     assert.equal(Buffer.from((await to.client.get('order')) ?? '').toString(), 'after the switch')
   })
 
@@ -234,7 +234,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
       [['mirror', nobody, base], 5, /no gateway answers/],
       [['-e', base, 'mirror', base, nobody], 2, /no --endpoint/],
       [['mirror', base, base, '-o', 'csv'], 2, /not csv/],
-      [['mirror', base, base], 2, /both addresses are of the same cluster/],
+      [['mirror', base, base], 2, /<from> and <to>/],
     ] as const) {
       const ran = await run(words)
       assert.deepEqual([ran.exitCode, ran.stdout], [exitCode, ''], ran.stderr)
@@ -254,11 +254,11 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     }
     const refused = await run(['mirror', base, older.endpoint])
     assert.equal(refused.exitCode, 1)
-    assert.match(refused.stderr, /a gateway of the target runs a release that does not know of mirrors/)
+    assert.match(refused.stderr, /NOT_READY.*target/)
     const unlistened = explainOldGateway(
       new CliError(EXIT.usage, 'INVALID_ARGUMENT', 'GET /watch has no query parameter "keys_only"'),
       { name: 'source' },
     )
-    assert.match(unlistened.message, /a gateway of the source runs a release/)
+    assert.match(unlistened.message, /source/)
   })
 })

@@ -1,0 +1,108 @@
+/**
+ * `flotilla scan [PREFIX]`: keys and values in key order, page after page. NDJSON, CSV and raw output leave as the pages come; a table and a JSON document
+ * need all of them first.
+ */
+
+import type { Command } from 'commander'
+import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
+import {
+  argumentBytes,
+  csvHeader,
+  csvLine,
+  formatTable,
+  parseWhole,
+  percentEncode,
+  type Session,
+  write,
+} from '../../cli/index.ts'
+import { scanPages } from '../../transfer/scan.ts'
+import { examples, type Registry, withSession } from '../registry.ts'
+import { entryColumns, entryTableColumns } from './entry-columns.ts'
+
+interface ScanFlags {
+  readonly limit?: string
+  readonly reverse?: true
+  readonly start?: string
+  readonly end?: string
+  readonly keysOnly?: true
+  readonly keyBase64?: true
+}
+
+export function addScan(parent: Command, registry: Registry): void {
+  parent
+    .command('scan')
+    .description('list keys and values in key order')
+    .argument('[prefix]', 'only keys that begin with this text')
+    .option('--start <key>', 'from this key on (inclusive)')
+    .option('--end <key>', 'up to this key (exclusive)')
+    .option('--limit <n>', 'at most this many (default: all)')
+    .option('--reverse', 'from the highest key down')
+    .option('--keys-only', 'without values')
+    .option('--key-base64', 'prefix, start and end are given as base64')
+    .addHelpText(
+      'after',
+      `${examples(
+        'flotilla scan user:                     every key that begins with user:',
+        'flotilla scan user: --limit 10 --reverse',
+        'flotilla scan --start a --end b --keys-only',
+        'flotilla scan -o ndjson > backup        as it comes, however much it is',
+      )}\n\nEach page is linearizable; keys that change meanwhile may be seen before or after the change.`,
+    )
+    .action((prefix: string | undefined, flags: ScanFlags, command: Command) => {
+      const parameters = scanParameters(prefix, flags)
+      const limit =
+        flags.limit === undefined
+          ? Number.POSITIVE_INFINITY
+          : parseWhole('--limit', flags.limit, 1, Number.MAX_SAFE_INTEGER)
+      return withSession(registry, command, (session) => scan(session, parameters, limit, flags.keysOnly === true))
+    })
+}
+
+function scanParameters(prefix: string | undefined, flags: ScanFlags): readonly string[] {
+  const bounds = [
+    ['prefix', prefix],
+    ['start', flags.start],
+    ['end', flags.end],
+  ] as const
+  const parameters = bounds.flatMap(([name, text]) =>
+    text === undefined ? [] : [`${name}=${percentEncode(argumentBytes(name, text, flags.keyBase64 === true))}`],
+  )
+  if (flags.reverse === true) parameters.push('reverse=true')
+  if (flags.keysOnly === true) parameters.push('keys_only=true')
+  return parameters
+}
+
+async function scan(session: Session, parameters: readonly string[], limit: number, keysOnly: boolean): Promise<void> {
+  const { stdout } = session.context
+  const columns = entryColumns(keysOnly)
+  const items: EntryDocument[] = []
+  let cursor: string | null = null
+  let isFirst = true
+  // An interactive command reports a failure at once instead of retrying.
+  for await (const page of scanPages(session, { parameters, limit, retry: (request) => request() })) {
+    cursor = page.next
+    switch (session.format) {
+      case 'table':
+      case 'json':
+        items.push(...page.items)
+        break
+      case 'ndjson':
+        await write(stdout, page.items.map((item) => `${JSON.stringify(item)}\n`).join(''))
+        break
+      case 'csv': {
+        const header = isFirst ? `${csvHeader(columns)}\n` : ''
+        await write(stdout, header + page.items.map((item) => `${csvLine(item, columns)}\n`).join(''))
+        break
+      }
+      case 'raw':
+        await write(stdout, `${page.text}\n`)
+        break
+    }
+    isFirst = false
+  }
+  if (session.format === 'json') {
+    await session.print({ document: { items, next: cursor }, items, columns, table: () => '', raw: '' })
+  } else if (session.format === 'table') {
+    await write(stdout, items.length === 0 ? 'no keys\n' : `${formatTable(items, entryTableColumns(keysOnly))}\n`)
+  }
+}
