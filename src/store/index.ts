@@ -1,4 +1,4 @@
-/** One process hosting many groups: the loop, waiting requests, snapshots, compaction, heartbeats. */
+/** The multi-Raft host: the store loop, request handling, replica lifecycle, Raft snapshots and background tasks. */
 export { answerError, type Call, LocalCall } from './replica/call.ts'
 export type { SetBack } from './replica/damage.ts'
 export { INITIAL_INDEX } from './replica/initial-state.ts'

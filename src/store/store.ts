@@ -35,10 +35,11 @@ import { Unfinished } from './upkeep/unfinished.ts'
 import { PinnedViews } from './views/pinned-views.ts'
 
 /**
- * One process hosting many groups. This file composes its parts, starts and stops them, and hands on what arrives. `ReplicaTable` knows the replicas that are
- * here, `Lifecycle` creates, changes and ends them, and the loop does their work.
+ * A store hosts many Raft groups in one process. This class wires its components together, starts and stops them, and
+ * dispatches incoming traffic. `ReplicaTable` tracks replicas, `Lifecycle` creates and destroys them, and `Loop` runs
+ * them.
  *
- * Life: `starting -> running -> stopping -> stopped`, and from anywhere to `failed`, which ends the process.
+ * States: `starting -> running -> stopping -> stopped`. Any state can lead to `failed`, which ends the process.
  */
 export class Store implements RequestContext {
   readonly options: StoreOptions
@@ -49,7 +50,7 @@ export class Store implements RequestContext {
   readonly formats = new Formats(this, () => this.#heartbeats.hurry())
   readonly fence = new IdFence(this, (upTo) => this.#lifecycle.damage.fenced(upTo))
   readonly replicas: ReadonlyMap<number, Replica>
-  /** Groups whose replica here does not run, and why. */
+  /** Quarantined groups and the reasons. */
   readonly damaged: ReadonlyMap<number, string>
   readonly loop: Loop
   readonly shutdown = new Shutdown(this)
@@ -72,9 +73,9 @@ export class Store implements RequestContext {
   #placement: PlacementHandler | undefined
   #state: 'starting' | 'running' | 'stopping' | 'stopped' | 'failed' = 'starting'
   /**
-   * Whether what this store promised earlier is known to be on its disk: it found data there, or founded the cluster, or the placement
-   * driver has registered this very incarnation. Until then it may be one that lost its data, and takes no part in any group: under its old
-   * replica ids it would vote a second time.
+   * Whether this directory is known to hold the store's earlier votes and entries: it contains data, it bootstrapped
+   * the cluster, or the placement driver has registered its incarnation. Until then the store joins no group, because
+   * after data loss it could vote twice under its old replica ids.
    */
   #isConfirmed = false
 
@@ -154,7 +155,6 @@ export class Store implements RequestContext {
     })
   }
 
-  /** What the loop leaves to others. */
   #hooks(): LoopHooks {
     return {
       roused: () => this.#maintenance.roused(),
@@ -176,7 +176,6 @@ export class Store implements RequestContext {
     return this.options.info.id
   }
 
-  /** The shard that took this one in, as far as this store has seen it. */
   mergedInto(shard: number): number | undefined {
     return this.#table.tombstoneOf(shard)?.mergedInto
   }
@@ -189,12 +188,10 @@ export class Store implements RequestContext {
     return Math.floor((this.options.clock.nowMs() - this.#startedMs) / 1000)
   }
 
-  /** False for a moment after the start, until the sizes of its replicas have been estimated. */
   get isSized(): boolean {
     return this.#maintenance.isSized
   }
 
-  /** For how long the placement driver has answered none of this store's heartbeats, in milliseconds. */
   get unansweredMs(): number {
     return this.#heartbeats.unansweredMs
   }
@@ -204,11 +201,11 @@ export class Store implements RequestContext {
   }
 
   /**
-   * Brings back the replicas found on disk and begins to take part. `found` is true where this store may found the cluster; `setBack` is there where the directory was
-   * put back to an earlier state at any time.
+   * Recovers the replicas on disk and starts serving. `found` allows this store to bootstrap the cluster. `setBack` is
+   * defined if the directory was ever rolled back.
    */
   async start(placement: PlacementHandler | undefined, found: boolean, setBack?: SetBack): Promise<void> {
-    assert(this.#state === 'starting', `a store starts once, it is ${this.#state}`)
+    assert(this.#state === 'starting', `a store can be started only once, but is ${this.#state}`)
     this.#placement = placement
     if (!this.#isEmpty()) this.loop.liveness.restarted()
     this.#lifecycle.recover(setBack)
@@ -234,11 +231,11 @@ export class Store implements RequestContext {
     this.shutdown.returned()
   }
 
-  /** It turned out after the start that this store is one of the new founders. */
+  /** Bootstraps the cluster when the store learns only after startup that it is an initial member. */
   found(): void {
     if (this.#state !== 'running' || this.#isConfirmed) return
     this.#isConfirmed = true
-    // It ends with the process if the disk fails, which the data store reports.
+    // The data store reports a disk failure itself, which ends the process.
     void this.#lifecycle.creation.foundPlacement(this.options.placementShard)
   }
 
@@ -247,12 +244,14 @@ export class Store implements RequestContext {
     return [...data.groups()].length === 0 && log.groups().size === 0 && this.damaged.size === 0
   }
 
-  /** Before an orderly stop: gives the leadership of every group away, so that nobody has to wait for an election. Bounded in time. */
+  /**
+   * Transfers all leaderships before a graceful shutdown, so that clients need not wait for elections. Time-limited.
+   */
   async handOver(): Promise<void> {
     if (this.#state === 'running') await this.shutdown.handOver()
   }
 
-  /** Stops taking part. What was acknowledged stays; what was not answered gets an answer that says so. */
+  /** Stops the store. Acknowledged writes are preserved, and pending requests fail with their known outcome. */
   async stop(): Promise<void> {
     if (this.#state !== 'running' && this.#state !== 'failed') return
     const failed = this.#state === 'failed'
@@ -273,12 +272,11 @@ export class Store implements RequestContext {
     this.#state = 'stopped'
   }
 
-  /** This process must not take part any more: nothing that waits is acknowledged, and `onFatal` hears the reason. */
+  /** Stops the loop immediately, without acknowledging pending requests, and calls `onFatal`. */
   fail(reason: Error): void {
     this.#fail(reason)
   }
 
-  /** A request from inside the process. */
   request(request: Request, timeoutMs: number, done: (reply: Reply) => void): void {
     this.submit(new LocalCall(request, this.options.clock.nowMs(), timeoutMs, done))
   }
@@ -290,23 +288,22 @@ export class Store implements RequestContext {
   onRequest(incoming: IncomingRequest): void {
     const call = acceptRemoteCall(incoming, this.options.clock.nowMs())
     if (call === undefined) return
-    // Nobody else tells stores what the cluster goes by.
+    // Only the placement driver sends this request.
     if (call.request.kind === 'learn-settings') this.#heartbeats.driverSpoke(incoming.from)
     this.submit(call)
   }
 
-  /** Messages of another store. */
+  /** Receives messages from another store. */
   onItems(from: PeerAddress, lane: Lane, items: readonly Uint8Array[], incarnation: string): void {
     if (this.#state === 'running' && this.#isConfirmed) this.#inbox.take(from, lane, items, incarnation)
   }
 
-  /** Takes a newer map: remembers it, and creates the replicas that it expects here. */
   learnMap(map: ShardMap, leaders: Readonly<Record<number, string>>): void {
     this.map.learnLeaders(leaders)
     if (this.map.update(map)) this.#takeMap(map)
   }
 
-  /** The replica has left the store, for whatever reason: ends all that waits for it or is kept for it. */
+  /** Fails the pending work and releases the resources of a replica that has left the store. */
   #gone(replica: Replica, reason: string): void {
     this.#sender.stop(replica)
     this.#receiver.stop(replica)
@@ -321,7 +318,7 @@ export class Store implements RequestContext {
       this.#fail(new Error(otherData(this.id)))
       return
     }
-    // Not registered yet: another process with this id could still be the one that is.
+    // Not registered yet. Another process with this id could still register first.
     if (self.incarnation === '') return
     this.#isConfirmed = true
     this.#lifecycle.follow(map)

@@ -1,9 +1,10 @@
 /**
- * The latest changes of one shard, kept by one of its replicas for those who watch. A list of blocks, and for each part of the keys the revision from which on it is complete
- * (its floor): a shard that was merged has two pasts, with revisions that were counted apart. The applier adds what it applies; questions are answered from here
- * (`turn/change-questions.ts`). It knows neither time nor who asks.
+ * The in-memory change history of one watched shard. The applier appends to it, and `ChangePolls` reads it.
  *
- * Invariant: for each key, everything that changed above the floor is in the blocks, in their order.
+ * The history is a list of blocks plus a compaction revision ("floor") per key range. One floor is not enough, because
+ * a merged shard has two histories whose revisions were counted independently.
+ *
+ * Invariant: for every key, the blocks contain all changes above its floor, in order.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { assert } from '../../base/index.ts'
@@ -23,23 +24,23 @@ import {
 } from '../../protocol/index.ts'
 import type { BlockHolder, ChangeBlock, ChangeHistory } from './change-history.ts'
 
-/** The part of a block that concerns this shard: what it holds of other keys belongs to shards that were split off. */
+/** A block and the key range in it that belongs to this shard. Its other keys belong to shards that were split off. */
 interface Run {
   readonly block: ChangeBlock
   readonly span: KeySpan
 }
 
-/** What is asked for; `after` covers all of `spans`. */
+/** `after` must cover all of `spans`. */
 export type Question = Pick<ChangesRequest, 'after' | 'spans' | 'bytesMax' | 'withPrevious'>
 
 export interface Answer {
   readonly sections: readonly ChangesSection[]
   readonly more: boolean
-  /** Whether there is a change among the sections. */
+  /** True if no section contains a change. */
   readonly isEmpty: boolean
 }
 
-/** Where nothing is kept. */
+/** The floor of a range for which nothing is retained. */
 const NEVER = Number.POSITIVE_INFINITY
 const NOTHING = new Uint8Array(0)
 
@@ -48,13 +49,13 @@ export class ChangeBuffer implements BlockHolder {
   readonly #scan = new ChangeScan()
   #span: KeySpan
   #runs: Run[] = []
-  /** Where nothing is missing above: as positions, each revision a floor. */
+  /** Per key range, the revision above which the history is complete. */
   #floors: Positions
-  /** The same for what was there before each change; `NEVER` where that is not kept. */
+  /** The floors for previous values; `NEVER` where they are not retained. */
   #previousFloors: Positions
   #revision: number
 
-  /** Begins after `revision`. */
+  /** The history starts after `revision`. */
   constructor(history: ChangeHistory, span: KeySpan, revision: number) {
     this.#history = history
     this.#span = { start: span.start, end: span.end }
@@ -63,9 +64,9 @@ export class ChangeBuffer implements BlockHolder {
     this.#previousFloors = [{ start: span.start, revision: NEVER }]
   }
 
-  // ---- what is kept --------------------------------------------------------------------------------------------------
+  // Retention
 
-  /** Of the newest change. */
+  /** The revision of the newest change. */
   get revision(): number {
     return this.#revision
   }
@@ -74,7 +75,7 @@ export class ChangeBuffer implements BlockHolder {
     return this.#previousFloors.some(({ revision }) => revision !== NEVER)
   }
 
-  /** From `revision` on, what was there before each change is kept, too. */
+  /** Also retains previous values for changes after `revision`. */
   keepPrevious(revision: number): void {
     this.#previousFloors = changeWithin(
       this.#previousFloors,
@@ -88,7 +89,10 @@ export class ChangeBuffer implements BlockHolder {
     this.#previousFloors = [{ start: this.#span.start, revision: NEVER }]
   }
 
-  /** The next change. Invariant: its revision is above all before. `isPreviousKnown`: what was there before was looked for. */
+  /**
+   * Appends a change, whose revision must exceed all earlier ones. `isPreviousKnown` is false if the previous value was
+   * not read.
+   */
   add(change: Change, isPreviousKnown: boolean): void {
     const bytes = encodeChange(change)
     const { revision } = change
@@ -99,13 +103,13 @@ export class ChangeBuffer implements BlockHolder {
       block = this.#history.open(bytes.length, before)
       this.#hold(block, this.#span)
     }
-    assert(revision > this.#revision, `revision ${revision} changed after ${this.#revision}`)
+    assert(revision > this.#revision, `change at revision ${revision} must be newer than ${this.#revision}`)
     block.add(bytes, revision)
     this.#revision = revision
     if (!isPreviousKnown && this.keepsPrevious) this.#raisePrevious(this.#span, revision)
   }
 
-  /** Nothing before `revision` is known any more, and the keys may be others. */
+  /** Discards the history and restarts it after `revision`, possibly for a different range. */
   reset(span: KeySpan, revision: number): void {
     const keepsPrevious = this.keepsPrevious
     this.close()
@@ -115,23 +119,23 @@ export class ChangeBuffer implements BlockHolder {
     this.#previousFloors = [{ start: span.start, revision: keepsPrevious ? revision : NEVER }]
   }
 
-  /** It is not needed any more. */
+  /** Releases all blocks. */
   close(): void {
     const runs = this.#runs
     this.#runs = []
     for (const { block } of runs) this.#letGo(block)
   }
 
-  // ---- shards change -------------------------------------------------------------------------------------------------
+  // Splits and merges
 
-  /** Splits the part from `start` to `end` off, with its past. */
+  /** Returns the history of a child shard. The blocks are shared, not copied. */
   splitOff(part: KeySpan): ChangeBuffer {
     const split = new ChangeBuffer(this.#history, part, this.#revision)
     split.#takeOver(this, part)
     return split
   }
 
-  /** Only this part of the shard is left. */
+  /** Restricts the history to the range that remains after a split. */
   shrink(part: KeySpan): void {
     const runs = this.#runs
     const whole = { floors: this.#floors, previousFloors: this.#previousFloors }
@@ -144,13 +148,13 @@ export class ChangeBuffer implements BlockHolder {
       if (common !== undefined) this.#hold(block, common)
     }
     for (const { block } of runs) {
-      // The buffer of the other part goes on in a block of its own.
+      // A shared block must not grow; each shard continues in a new one.
       block.isSealed = true
       this.#letGo(block)
     }
   }
 
-  /** The right neighbour is taken in, with a past of its own. From now on revisions are above those of both. */
+  /** Takes over the history of the right neighbour in a merge. Later revisions exceed those of both shards. */
   join(right: ChangeBuffer): void {
     const last = this.#runs[this.#runs.length - 1]
     if (last !== undefined) last.block.isSealed = true
@@ -187,7 +191,7 @@ export class ChangeBuffer implements BlockHolder {
     if (block.holders.size === 0) this.#history.free(block)
   }
 
-  /** The history had no room for it any more: what it held is gone, and so is what stood before it. */
+  /** Raises the floors past a block that was evicted. */
   dropped(block: ChangeBlock): void {
     for (const run of this.#runs) {
       if (run.block !== block) continue
@@ -211,13 +215,13 @@ export class ChangeBuffer implements BlockHolder {
     )
   }
 
-  // ---- reading -------------------------------------------------------------------------------------------------------
+  // Reading
 
-  /** Whether all that came after the positions is here. One at the floor has seen everything that is not. */
+  /** Whether all changes after the requested positions are retained. A position equal to the floor qualifies. */
   reaches({ after, spans, withPrevious }: Question): boolean {
     const floors = withPrevious ? this.#previousFloors : this.#floors
     const lowest = lowestWithin(after, this.#span)
-    // So it is for all who wait, and they are looked at after each write.
+    // Fast path for waiting polls, which are checked after every write.
     if (floors.every(({ revision }) => revision <= lowest)) return true
     return spans.every((span) =>
       floors.every(({ start, revision }, place) => {
@@ -227,7 +231,7 @@ export class ChangeBuffer implements BlockHolder {
     )
   }
 
-  /** What came after the positions, up to `present`, the shard's revision now. Invariant: the buffer reaches them. */
+  /** Returns the changes after the requested positions, up to the current revision `present`. Requires `reaches`. */
   read(question: Question, present: number): Answer {
     const sections: Section[] = []
     let bytes = 0
@@ -252,8 +256,8 @@ export class ChangeBuffer implements BlockHolder {
   }
 
   /**
-   * The first block that somebody may need who has seen everything up to `revision`. What stands before a block with changes of the whole shard is older than they are; so who is up to date pays
-   * nothing for the past that is kept.
+   * Finds the first block needed by a reader at `revision`. All blocks before one that spans the whole shard are older
+   * than it, so the cost for an up-to-date reader does not depend on the length of the history.
    */
   #firstAfter(revision: number): number {
     const { start, end } = this.#span
@@ -264,7 +268,7 @@ export class ChangeBuffer implements BlockHolder {
     return 0
   }
 
-  /** Answers how many bytes there are now. */
+  /** Adds matching changes to `section` and returns the new total size in bytes. */
   #readBlock(question: Question, block: ChangeBlock, section: Section, lowest: number, before: number): number {
     const { after, spans, bytesMax } = question
     const scan = this.#scan
@@ -286,7 +290,7 @@ export class ChangeBuffer implements BlockHolder {
   }
 }
 
-/** A section as it is put together: pieces of blocks, of which neighbours are one. */
+/** Builds one response section from slices of blocks, coalescing adjacent slices. */
 class Section {
   readonly span: KeySpan
   revision: number
@@ -315,7 +319,7 @@ class Section {
   finish(): ChangesSection {
     this.#finishPiece()
     const { start, end } = this.span
-    // A copy: the block must be free to go.
+    // Copy, so that the response does not retain the block.
     const changes = this.#pieces.length === 0 ? NOTHING : Buffer.concat(this.#pieces)
     return { start, end, revision: this.revision, changes }
   }
@@ -335,7 +339,7 @@ function isWithin(key: Key, { start, end }: KeySpan): boolean {
   return key >= start && (end === undefined || key < end)
 }
 
-/** The spans are ascending and apart. */
+/** `spans` must be sorted and disjoint. */
 function isWanted(key: Key, spans: readonly KeySpan[]): boolean {
   let low = 0
   let high = spans.length - 1
@@ -351,6 +355,6 @@ function isWanted(key: Key, spans: readonly KeySpan[]): boolean {
 
 function joined(left: Positions, right: Positions): Positions {
   const [first] = right
-  // Two pasts with the same floor are complete from there on.
+  // Adjacent ranges with the same floor are coalesced.
   return left[left.length - 1]?.revision === first?.revision ? [...left, ...right.slice(1)] : [...left, ...right]
 }

@@ -1,27 +1,26 @@
 /**
- * The memory that a store has for the changes of watched shards: blocks of bytes, shared by all its replicas and bounded together. Where a new block does not fit, the oldest
- * one goes, whatever shard it belongs to. Knows nothing of keys; `ChangeBuffer` fills and reads the blocks.
+ * A bounded pool of memory blocks for the change histories of all watched shards of a store. When it is full, the
+ * oldest block of any shard is evicted. `ChangeBuffer` writes and interprets the contents.
  */
 import { present } from '../../base/index.ts'
 
-/** Some hundred small changes; a shard where little happens begins with less. */
+/** A full block holds several hundred small changes. A shard starts with a smaller block. */
 const BLOCK_BYTES = 64 * 1024
 const BLOCK_BYTES_FIRST = 4 * 1024
-/** How many bytes of a block may have to be gone through to find a revision. */
+/** Spacing of the sparse revision index, which bounds the bytes scanned to find a revision. */
 const MARK_EVERY_BYTES = 4 * 1024
 
-/** Changes in the order of the log, one after the other. Parts of a shard that was split share the blocks that it had. */
+/** Encoded changes in log order. After a split, the resulting shards share the existing blocks. */
 export class ChangeBlock {
   readonly bytes: Uint8Array
   readonly holders = new Set<BlockHolder>()
   used = 0
-  /** Of the newest change in it. */
   lastRevision = 0
-  /** Something was added since the history last looked at it. */
+  /** Whether the block was appended to since eviction last considered it. */
   isFresh = true
-  /** Nothing is added any more. */
+  /** A sealed block accepts no more changes. */
   isSealed = false
-  /** Revision, and where the changes after it begin, ascending. */
+  /** Sparse index of ascending pairs: a revision, and the offset of the changes that follow it. */
   readonly #marks: number[] = []
   #markedAt = 0
 
@@ -44,7 +43,7 @@ export class ChangeBlock {
     this.isFresh = true
   }
 
-  /** A place before which there is nothing that is newer than `revision`. */
+  /** Returns an offset before which no change is newer than `revision`. */
   offsetAfter(revision: number): number {
     for (let i = this.#marks.length - 2; i >= 0; i -= 2)
       if ((this.#marks[i] as number) <= revision) return this.#marks[i + 1] as number
@@ -52,7 +51,7 @@ export class ChangeBlock {
   }
 }
 
-/** A user of blocks, which must hear when one goes. */
+/** Notified when a block that it references is evicted. */
 export interface BlockHolder {
   dropped(block: ChangeBlock): void
 }
@@ -72,12 +71,12 @@ export class ChangeHistory {
     return this.#bytes
   }
 
-  /** Blocks that had to make room for newer ones. */
+  /** The number of evicted blocks. */
   get dropped(): number {
     return this.#dropped
   }
 
-  /** An empty block with room for `bytes` at least, after one of the same holder with `before` bytes. */
+  /** Allocates a block of at least `bytes`. `before` is the size of the holder's previous block, which is doubled. */
   open(bytes: number, before: number): ChangeBlock {
     const size = Math.max(bytes, Math.min(BLOCK_BYTES, Math.max(BLOCK_BYTES_FIRST, 2 * before)))
     while (this.#blocks.length > 0 && this.#bytes + size > this.#bytesMax) this.#dropOldest()
@@ -87,7 +86,7 @@ export class ChangeHistory {
     return block
   }
 
-  /** Nobody refers to the block any more. */
+  /** Releases a block that has no holders left. */
   free(block: ChangeBlock): void {
     const place = this.#blocks.indexOf(block)
     if (place < 0) return
@@ -98,7 +97,7 @@ export class ChangeHistory {
   #dropOldest(): void {
     const block = present(this.#blocks.shift(), 'the oldest block')
     if (!block.isSealed && block.isFresh) {
-      // It was begun long ago and still gets what is new: it is as young as that.
+      // Second chance: an old block that is still being appended to contains recent changes.
       block.isFresh = false
       this.#blocks.push(block)
       return

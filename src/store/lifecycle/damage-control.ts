@@ -9,17 +9,18 @@ import type { ReplicaTable } from '../replica/replica-table.ts'
 import { damageOnDisk, keepDamage, overtaken } from './damaged-replicas.ts'
 
 /**
- * Takes replicas out of service whose log or data can no longer be trusted, whenever that is found out: at the start, by a read, by the search for damage, or from a leader
- * that remembers entries which this store has lost. The others go on. It deletes nothing; `DamagedReplicas` does, once their groups have removed them.
+ * Takes replicas out of service whose log or data is corrupt, lost or rolled back, while the others keep running. Such
+ * faults are detected at startup, by reads, by the scrubber, or when a leader refers to entries that this store has
+ * lost. Nothing is deleted here; `CorruptReplicaCleanup` does that after the group has removed the replica.
  */
 export interface DamageControlOptions {
   readonly log: LogStore
   readonly data: DataStore
   readonly events: EventSink
   readonly table: ReplicaTable
-  /** Keeps, for later starts, what was found out about the directory having been put back. */
+  /** Persists a detected directory rollback for later starts. */
   readonly onSetBack?: (setBack: SetBack) => void
-  /** The replica has ended: all that waits for it must end, too. */
+  /** Fails all pending work of a replica that has stopped. */
   readonly gone: (replica: Replica, reason: string) => void
 }
 
@@ -31,17 +32,22 @@ export class DamageControl {
     this.#options = options
   }
 
-  /** Before any replica is brought back: what log and data found when they were opened. `setBack` is there where the directory was put back at any time. */
+  /**
+   * Records the corruption found while opening the log and data. Must run before replicas are recovered. `setBack` is
+   * defined if the directory was ever rolled back.
+   */
   begin(setBack: SetBack | undefined): void {
     this.#setBack = setBack
     for (const [group, reason] of damageOnDisk(this.#options, setBack)) this.#options.table.markDamaged(group, reason)
   }
 
-  /** After they were brought back: those that a damaged one has overtaken. From here on the data store tells of damage that nobody has asked for. */
+  /**
+   * After recovery, stops replicas that have ceded keys to a corrupt one, and subscribes to the scrubber's findings.
+   */
   watch(): void {
     const { data, events, table } = this.#options
     for (const replica of overtaken(data, table.damaged.keys(), table.replicas))
-      this.retire(replica, 'keys of it had passed to a replica here that is damaged')
+      this.retire(replica, 'some of its keys had moved to a damaged replica on this store')
     data.watchLosses({
       lost: (range, reason) => this.#lose(range, reason),
       found: (reason) => events.emit({ type: 'damage_found', data: { reason } }),
@@ -52,34 +58,37 @@ export class DamageControl {
     })
   }
 
-  /** A running replica met damage: it takes no further part. The others go on, and so does the group while it has a quorum. */
+  /** Stops a running replica that has encountered corruption. Its group continues if it still has a quorum. */
   retire(replica: Replica, reason: string): void {
     const { data, events, table, gone } = this.#options
-    // Several reads may meet the same damage.
+    // Several reads may report the same corruption.
     if (!table.retire(replica)) return
     keepDamage(data, replica)
-    // What one read has met is seldom alone, and whatever the engine cannot read it cannot delete either.
+    // Scrub the whole range: corruption is rarely isolated, and the engine cannot delete what it cannot read.
     if (replica.isInitialised) data.examine(dataRange(replica.shard))
     events.emit({ type: 'replica_damaged', group: replica.group, data: { reason } })
     table.markDamaged(replica.group, reason)
     gone(replica, reason)
   }
 
-  /** Retires the replicas that have keys in the range. False while another one is about to get such keys. */
+  /** Stops the replicas that overlap the range. Returns false while another replica has a pending claim on it. */
   #lose(range: KeyRange, reason: string): boolean {
     const { table } = this.#options
     for (const owner of table.ownersOf(range, PLACEMENT_SHARD)) if (!owner.installing) this.retire(owner, reason)
     return !table.isAwaited(range, PLACEMENT_SHARD)
   }
 
-  /** The leader of a group knows of entries that the log here had. All groups share it, so all have forgotten what they promised since. */
+  /**
+   * Stops all replicas after a leader has referred to entries that this store acknowledged but no longer has. The log
+   * is shared, so every group may have lost votes and entries.
+   */
   goBack(reason: string): void {
     const { data, table } = this.#options
-    const setBack = { reason: `the data directory was put back to an earlier state: ${reason}`, upTo: undefined }
+    const setBack = { reason: `the data directory was rolled back to an earlier state: ${reason}`, upTo: undefined }
     this.#keep(setBack)
     table.distrustTombstones()
     for (const replica of [...table.replicas.values()]) this.retire(replica, setBack.reason)
-    // Shards that were split off a moment ago: they may have been here, and have voted, before the directory was put back.
+    // Children of a split in progress may already have existed here, and voted, before the rollback.
     for (const group of table.arriving) {
       if (table.damaged.has(group)) continue
       keepDamage(data, { group, installing: false })
@@ -88,7 +97,7 @@ export class DamageControl {
     table.markDamaged(UNKNOWN_GROUP, setBack.reason)
   }
 
-  /** It is known which replicas may have lived here without a trace: none above this id. */
+  /** Records that no replica with an id above `upTo` can be affected by the loss (see `IdFence`). */
   fenced(upTo: ReplicaId): void {
     this.#options.table.forgetDamage(UNKNOWN_GROUP)
     if (this.#setBack !== undefined && this.#setBack.upTo === undefined) this.#keep({ ...this.#setBack, upTo })

@@ -14,9 +14,10 @@ import type { IdFence } from './id-fence.ts'
 import type { ReplicaDestruction } from './replica-destruction.ts'
 
 /**
- * Deletes the replicas of this store that were damaged and do not run, once the placement driver has had them removed from their groups. It asks each
- * group's leader whether that has happened, with a linearizable read. After that a new replica of the group can begin here. Without that answer it deletes
- * nothing, nor where it does not know the replica's id: it could take a new replica for the old one.
+ * Deletes quarantined replicas once their groups have removed them, so that a new replica can be created here.
+ *
+ * The removal must be confirmed by a linearizable read at the group's leader. A replica whose id is unknown is never
+ * deleted, because it could be confused with its successor.
  */
 export interface DamagedReplicasOptions {
   readonly storeId: StoreId
@@ -27,11 +28,11 @@ export interface DamagedReplicasOptions {
   readonly destruction: ReplicaDestruction
   readonly map: () => ShardMap
   readonly leaderOf: (group: number) => StoreId | undefined
-  /** Knows which replicas may have lived here without a trace. */
+  /** Identifies replicas that may have existed here without leaving a trace. */
   readonly fence: Pick<IdFence, 'lossOf'>
 }
 
-/** What log and data found damaged when they were opened, and what is concerned when the directory was put back, and why. */
+/** Lists the groups affected by a directory rollback or by corruption found while opening the log and data. */
 export function damageOnDisk(
   { log, data }: Pick<DamagedReplicasOptions, 'log' | 'data'>,
   setBack: SetBack | undefined,
@@ -55,17 +56,18 @@ function forgetfulOf(
     const replica = group === UNKNOWN_GROUP ? undefined : replicaOnDisk(disk, group)
     return replica !== undefined && replica <= upTo
   })
-  // Others may have lived here without a trace, until the log knows the id that parts them from their successors.
+  // Unknown groups remain affected until the id fence is stored in the log.
   const isParted = (disk.log.groups().get(UNKNOWN_GROUP)?.replica ?? 0) >= upTo
   return [...groups, ...(isParted ? [] : [UNKNOWN_GROUP])].map((group) => [group, reason])
 }
 
 /**
- * Replicas here that are behind a damaged one which has keys of theirs. Whose keys they are is then in what was lost: replaying its log over the other's data, such a
- * replica would come to another state than its peers. Along the life of a key, range epochs only grow, so a shard that got keys of a damaged replica later has a higher one.
+ * Finds replicas that overlap a corrupt replica with a higher range epoch. Range epochs only grow for any key, so such
+ * a replica has lost the write that transferred those keys. Replaying its log over the new owner's data would make it
+ * diverge from its peers.
  *
- * Story: 1. the flush with a split is missing from the data, later ones of the new shard are there; 2. the chain of the new shard says so, but its parent, which
- * was quiet since, looks like one that has yet to apply the split.
+ * Example: the flush containing a split is lost, but later flushes of the child survive. The child's batch sequence
+ * reveals the gap, while its idle parent merely appears not to have applied the split yet.
  */
 export function overtaken(
   data: DataStore,
@@ -81,7 +83,7 @@ export function overtaken(
   })
 }
 
-/** The id of the replica that log or data tell of. */
+/** Returns the highest replica id recorded for the group in the log or the data. */
 function replicaOnDisk(
   { log, data }: Pick<DamagedReplicasOptions, 'log' | 'data'>,
   group: ShardId,
@@ -90,23 +92,25 @@ function replicaOnDisk(
   return ids.length === 0 ? undefined : Math.max(...ids)
 }
 
-/** What the state record of a damaged replica says of it, if it can be read. */
+/** Decodes the state record of a corrupt replica, if it is readable. */
 function recordOf(data: DataStore, group: ShardId): StateRecord | undefined {
   const state = hasState(data, group) ? data.state(group) : undefined
   const record = state === undefined ? 'none' : decodeStateRecord(withoutDamageMark(state))
   return typeof record === 'string' ? undefined : record
 }
 
-/** Damage that a running replica met is kept with its state, so that the next start knows of it. Durable with the data store's next flush. */
+/**
+ * Marks the replica's state record as corrupt, so that it stays stopped after a restart. Durable with the next flush.
+ */
 export function keepDamage(data: DataStore, { group, installing }: Pick<Replica, 'group' | 'installing'>): void {
-  // What is being installed is marked as such, and a replica without state has only a log, in which damage is found again.
+  // An installation has its own marker. A replica without state has only a log, whose corruption is detected again.
   const state = installing || !hasState(data, group) ? undefined : data.state(group)
   if (state !== undefined) data.setLastState(group, withDamageMark(state))
 }
 
 const ANSWER_TIMEOUT_MS = 3_000
 
-/** The store to ask about a group: every second time the last known leader, else the others in turn, because it may lead no more. */
+/** Alternates between the last known leader and the other stores in rotation, since the leader may have changed. */
 export function whomToAsk(
   round: number,
   storeId: StoreId,
@@ -120,7 +124,7 @@ export function whomToAsk(
 export class DamagedReplicas {
   readonly #options: DamagedReplicasOptions
   readonly #asking = new Set<number>()
-  /** Replica ids as the map had them while the damaged replica was still a member. */
+  /** The ids that the shard map listed for quarantined replicas while they were still members. */
   readonly #mapped = new Map<number, ReplicaId>()
   #round = 0
 
@@ -128,7 +132,7 @@ export class DamagedReplicas {
     this.#options = options
   }
 
-  /** Asks about every damaged replica that the map does not list any more. */
+  /** Queries the group of every quarantined replica that the map no longer lists. */
   look(): void {
     this.#findLost()
     const { table, map, storeId } = this.#options
@@ -141,32 +145,35 @@ export class DamagedReplicas {
       const shard = placement?.id === group ? placement : shards.find(({ id }) => id === group)
       const own = shard?.replicas.find(({ store }) => store === storeId)
       const id = this.#idOf(group)
-      // A later replica that was lost as well has to go first, too: a new one could be taken for it.
+      // A successor that was also lost must be removed first, or a new replica could assume its identity.
       if (own !== undefined && (id === undefined || own.id <= id || this.#isLost(own.id)))
         this.#mapped.set(group, own.id)
       else if (id !== undefined) this.#ask(group, id, shard, map())
     }
   }
 
-  /** Replicas that the map expects here and that were lost without a trace: they must not begin again, and their groups wait for them in vain. */
+  /**
+   * Marks replicas as corrupt that the map expects here but that were lost without a trace. They must not be recreated,
+   * and their groups would otherwise wait for them forever.
+   */
   #findLost(): void {
     const { log, table, storeId, fence, map } = this.#options
     const { damaged, replicas } = table
-    // Without an id that parts them from later ones, nobody knows which they are.
+    // Without an id fence, lost replicas cannot be distinguished from new ones.
     if (damaged.has(UNKNOWN_GROUP) || !log.groups().has(UNKNOWN_GROUP)) return
     const { placement, shards } = map()
     for (const { id: group, replicas: members } of placement === undefined ? shards : [placement, ...shards]) {
       const own = members.find(({ store }) => store === storeId)
       if (own === undefined || replicas.has(group) || damaged.has(group) || table.isBuried(group, own.id)) continue
       const loss = fence.lossOf(own.id)
-      if (loss !== undefined) table.markDamaged(group, `it was here before: ${loss}`)
+      if (loss !== undefined) table.markDamaged(group, `it previously existed on this store: ${loss}`)
     }
   }
 
-  /** The highest id that the replica can have had. */
+  /** Returns the highest id that the replica may have had. */
   #idOf(group: number): ReplicaId | undefined {
     const onDisk = replicaOnDisk(this.#options, group)
-    // Where the process died when all was deleted, and before it had noted that.
+    // Only the tombstone remains if the process crashed at the end of the deletion.
     const buried = this.#options.table.tombstoneOf(group)?.replica
     const ids = [onDisk, buried, this.#mapped.get(group)].filter((id) => id !== undefined)
     return ids.length === 0 ? undefined : Math.max(...ids)
@@ -199,8 +206,8 @@ export class DamagedReplicas {
     const isGone = reply.kind === 'merged' || (shard?.id === group && !shard.replicas.some(isStill))
     if (!isGone) return
     const record = recordOf(this.#options.data, group)
-    // Keys that another replica has by now, or will have in a moment, are not deleted, also not those that only lie beside its own: the replica that comes to own
-    // them replaces everything in its range. What nobody has is deleted for its room's sake.
+    // If another replica owns or has claimed any of the range, delete none of it; a future owner replaces its whole
+    // range anyway. Otherwise delete the data to reclaim space.
     const range = record === undefined || this.#isOwned(record.shard) ? undefined : record.shard
     const membership = shard?.epoch.membership ?? record?.shard.epoch.membership ?? 0
     const mergedInto = reply.kind === 'merged' ? reply.into : undefined
@@ -208,7 +215,7 @@ export class DamagedReplicas {
     destruction.destroyDamaged(group, range, { replica: id, membership, mergedInto }, hasLog)
   }
 
-  /** Whether another replica here has keys of the shard, or is about to. */
+  /** Whether another local replica owns or has claimed keys of the shard. */
   #isOwned(shard: Shard): boolean {
     const { table } = this.#options
     const keys = dataRange(shard)

@@ -6,9 +6,11 @@ import { isWholeRound, type LivelyReplicas } from '../turn/lively-replicas.ts'
 import { DamagedReplicas, type DamagedReplicasOptions, whomToAsk } from './damaged-replicas.ts'
 
 /**
- * Finds replicas that do not belong here any more and could not hear of it: a member that was removed gets no more messages, and a shard that was
- * merged away has no members left to send any. The map only says which replicas to ask about. The group's leader decides, by a linearizable read,
- * or a store that has seen the shard merged away. Without such an answer nothing is deleted.
+ * Replica garbage collection. A removed member receives no more messages, and a merged shard has no members left to
+ * send any, so a replica may never learn that it is obsolete.
+ *
+ * The shard map only selects candidates. Deletion requires a linearizable read at the group's leader, or confirmation
+ * from a store that has seen the merge.
  */
 export interface GarbageCollectionOptions extends DamagedReplicasOptions {
   readonly clock: Clock
@@ -17,19 +19,18 @@ export interface GarbageCollectionOptions extends DamagedReplicasOptions {
 
 const INTERVAL_MS = 1_000
 const ANSWER_TIMEOUT_MS = 3_000
-/** Questions at the same time: where thousands have no leader, that is not because they were forgotten. */
+/** Limits concurrent queries. Thousands of leaderless replicas indicate an outage rather than garbage. */
 const ASKED_AT_ONCE = 32
-/** A replica without a leader, or without a state, for this long is asked about although the map says nothing against it. */
+/** A replica that has had no leader or no state for this long is a candidate regardless of the map. */
 const FORLORN_AFTER_MS = 5_000
 
 export class GarbageCollection {
   readonly #options: GarbageCollectionOptions
-  /** Replicas that cannot ask for themselves any more. */
   readonly #damaged: DamagedReplicas
   readonly #asking = new Set<number>()
   #timer: Timer | undefined
   #round = 0
-  /** Of the last look. Invariant: all replicas were looked at with this map. */
+  /** Candidates from the last pass. Every replica has been checked against `#checkedMap`. */
   #suspects: Replica[] = []
   #lookedAt: ShardMap | undefined
 
@@ -51,7 +52,7 @@ export class GarbageCollection {
     this.#timer?.cancel()
   }
 
-  /** Asks about every replica that looks superfluous. */
+  /** Queries the group of every replica that appears to be obsolete. */
   look(): void {
     const map = this.#options.map()
     if (!isBootstrapped(map)) return
@@ -75,7 +76,7 @@ export class GarbageCollection {
     const nowMs = this.#options.clock.nowMs()
     if (nowMs - (replica.isInitialised ? (leaderlessSinceMs ?? nowMs) : bornMs) > FORLORN_AFTER_MS) return true
     if (mapped === undefined) {
-      // A learner never notices that its leader is gone. One that was removed, and whose shard was merged away before it heard of that, has no other sign.
+      // A learner never notices a missing leader. If it was removed and its shard then merged, age is the only sign.
       const isOld = nowMs - bornMs > FORLORN_AFTER_MS
       return isOld || (leaderlessSinceMs !== undefined && nowMs - leaderlessSinceMs > INTERVAL_MS)
     }
@@ -87,12 +88,11 @@ export class GarbageCollection {
     const { group } = replica
     const { transport, storeId, leaderOf } = this.#options
     const map = this.#options.map()
-    // Where the shard was merged away, only those know who were members then. They need not be the ones that this replica knew.
+    // Only the members at the time of a merge know of it, and they may differ from those this replica knows.
     const likely = mapped ?? locate(map, replica.shard.start)
     const stores = new Set([...(likely?.replicas ?? []), ...replica.shard.replicas].map((member) => member.store))
     if (mapped === undefined) for (const { id } of map.stores) stores.add(id)
     stores.delete(storeId)
-    // The leader first; when that leads nowhere, the other stores that may know, one after the other.
     const target = whomToAsk(this.#round, storeId, leaderOf(group), [...stores])
     if (target === undefined) return
     this.#asking.add(group)
@@ -111,15 +111,15 @@ export class GarbageCollection {
     }
     const [shard] = reply.kind === 'shards' ? reply.shards : []
     if (shard === undefined) return
-    // Ids are used once: what is not a member in a newer epoch than its own will never be one again.
+    // Replica ids are never reused, so a replica absent from an equal or newer epoch can never be a member again.
     const isNewer = shard.epoch.membership >= replica.shard.epoch.membership
     if (shard.id !== replica.group || !isNewer || shard.replicas.some((member) => member.id === replica.id)) return
     this.#options.destruction.destroy(replica, shard.epoch.membership, 'the group has removed it')
   }
 
   /**
-   * The replica here of the shard that took this one in may be behind, and then needs it to apply that; so does the one that it was split off, where even
-   * that is not applied yet: the left neighbour.
+   * Whether a merge source can be deleted. A lagging local replica of the target still needs it to apply the merge. So
+   * does the left neighbour, if the target has yet to be split off from it.
    */
   #mayForget({ group, shard, isInitialised }: Replica, into: number): boolean {
     for (const other of this.#options.table.replicas.values()) {

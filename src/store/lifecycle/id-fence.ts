@@ -5,17 +5,20 @@ import { UNKNOWN_GROUP } from '../../storage/index.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
 /**
- * Tells which replicas may have lost votes or entries that they had stored here, and so must not begin again. The question arises where the log lost
- * records of an unknown group: they may have been the votes of any replica that has no log here now. It arises as well where the whole data engine was
- * lost, and with it the tombstones of replicas that were here once.
+ * Fences off the replica ids that may have lost votes or entries on this store and must never be recreated. This is
+ * needed after a directory rollback, when the log has lost records of an unknown group, or when the whole engine was
+ * lost together with its tombstones.
  *
- * The placement driver gives out replica ids in ascending order, through the log of group 1. So the store asks it for one id after the damage was found, the
- * fence: a replica with a higher id was created later and cannot have lost anything. No replica gets the fence itself. A store whose log is sound and was
- * not put back (`SetBack`) asks for nothing. The heartbeat sender calls `ask`; `ReplicaCreation` and others ask `lossOf`.
+ * The placement driver allocates ids in ascending order through the log of group 1. After detecting a loss, the store
+ * requests one id, the fence, which no replica receives. Any replica with a higher id was created later and is
+ * unaffected. A healthy store requests nothing.
  *
- * The fence is kept as the replica id of a log of its own, that of `UNKNOWN_GROUP`. So its position in the store's log tells which damage it covers:
- * 1. what was lost before that log began is covered, because a new log makes all older damage of its group harmless; 2. the log of a replica with a higher
- * id begins after it; 3. damage after it counts as damage of that log too, so the next process finds no fence and asks anew.
+ * The fence is stored as the replica id of the log of `UNKNOWN_GROUP`, so its position in the shared log defines which
+ * corruption it covers:
+ *
+ * 1. Earlier corruption is covered, because creating a group's log supersedes all older corruption of that group.
+ * 2. The log of any replica with a higher id starts after the fence.
+ * 3. Later corruption also affects the fence's log, so the next process finds no fence and requests a new one.
  */
 type Host = Pick<StoreContext, 'id' | 'state' | 'damaged' | 'options' | 'request' | 'loop'>
 
@@ -27,23 +30,23 @@ export class IdFence {
   readonly #settled: (upTo: ReplicaId) => void
   #isAsking = false
 
-  /** `settled`: the damage of an unknown group concerns no replica above this id, and is not to be shown as damage any more. */
+  /** `settled` receives the fence. From then on, the loss is no longer reported as corruption of an unknown group. */
   constructor(host: Host, settled: (upTo: ReplicaId) => void) {
     this.#host = host
     this.#settled = settled
   }
 
-  /** Why a replica without a log may have had one here; undefined when it cannot. */
+  /** Returns why a replica without a log may have lost one here, or undefined if it cannot have. */
   lossOf(replica: ReplicaId): string | undefined {
     const { damaged, options } = this.#host
     const unknown = damaged.get(UNKNOWN_GROUP)
     if (unknown !== undefined) return unknown
     const fence = options.log.groups().get(UNKNOWN_GROUP)?.replica
     if (fence === undefined || replica > fence) return undefined
-    return `the log lost something before replica id ${fence} was given out, and nothing says whose it was`
+    return `the log lost records of an unknown group before replica id ${fence} was allocated`
   }
 
-  /** Asks the store that acts as the placement driver for the id, where one is needed and there is none yet. */
+  /** Requests a fence from the placement driver if one is needed. Called after each successful heartbeat. */
   ask(driver: StoreId): void {
     const { id, damaged, options } = this.#host
     if (this.#isAsking || !damaged.has(UNKNOWN_GROUP)) return
@@ -61,13 +64,13 @@ export class IdFence {
     const { state, damaged, options, loop } = this.#host
     if (reply?.kind !== 'allocate-ids' || state !== 'running' || !damaged.has(UNKNOWN_GROUP)) return
     const { data, log, logger } = options
-    // There is none where nothing in the log is damaged: the directory was put back, or the data engine was lost.
+    // After a directory rollback or a lost engine, the log itself is intact and may have no such group.
     if (log.groups().has(UNKNOWN_GROUP) || log.damaged().some(({ group }) => group === UNKNOWN_GROUP))
       log.destroy(UNKNOWN_GROUP)
     log.create(UNKNOWN_GROUP, reply.first, { index: 0, term: 0 })
     this.#settled(reply.first)
-    // The log covers what the data lost only once it can say so after a crash.
+    // The lost-engine marker may be cleared only once the fence is durable.
     loop.writeSoon(() => data.forgetLostEngine())
-    logger.log('info', `what the log lost can concern replicas up to id ${reply.first} only`, { replica: reply.first })
+    logger.log('info', `the lost log records can only affect replicas up to id ${reply.first}`, { replica: reply.first })
   }
 }

@@ -18,8 +18,8 @@ import type { TracedWrites } from '../turn/traced-writes.ts'
 import type { ReplicaCreation } from './replica-creation.ts'
 
 /**
- * Decodes the messages of other stores and hands each to the replica, the snapshot transfer or the replica creation that it concerns. It decides which senders are
- * heard, not what is done about a message; requests go to `RequestHandler` instead. Called by the store.
+ * Validates the sender of each message from another store, decodes it, and dispatches it to a replica, a snapshot
+ * transfer or replica creation. Requests go to `RequestHandler` instead.
  */
 export interface InboxOptions {
   readonly map: HeardMap
@@ -41,7 +41,7 @@ export class Inbox {
     this.#options = options
   }
 
-  /** `incarnation` tells a store that lost its data from the one that had it; its messages could undo promises, so they are refused. */
+  /** Drops messages from a different incarnation of a known store, which may have forgotten its votes and entries. */
   take(from: PeerAddress, lane: Lane, items: readonly Uint8Array[], incarnation: string): void {
     if (this.#isImpostor(from, incarnation)) return
     const { liveness } = this.#options
@@ -61,7 +61,7 @@ export class Inbox {
   #isImpostor(from: PeerAddress, incarnation: string): boolean {
     const known = this.#options.map.map.stores.find((store) => store.id === from)
     if (known === undefined || known.incarnation === '' || known.incarnation === incarnation) return false
-    this.#options.logger.log('error', `store ${from} has lost the data it had: its messages are refused`, {
+    this.#options.logger.log('error', `rejecting messages from store ${from}: it has lost its data`, {
       store: from,
     })
     return true
@@ -83,17 +83,17 @@ export class Inbox {
     const { group, message } = decoded.value
     const replica = replicas.get(group) ?? this.#call(from, group, message)
     if (replica === undefined || replica.id !== message.to) return
-    // A member that was added while this replica was behind, or that an uninitialised one cannot know, must get its answers.
+    // Replies must also reach members that this lagging or uninitialised replica does not know yet.
     if (replica.storeOf(message.from) === undefined) replica.learnStore(message.from, from)
     receive(replica, message)
   }
 
-  /** A message for a group that is not here: it may have made this store a member. Strangers cannot say so. */
+  /** Creates a replica for an unknown group, which may have added this store. The sender must be in the map. */
   #call(from: PeerAddress, group: number, message: Message): Replica | undefined {
     const { map } = this.#options.map
     if (!map.stores.some((store) => store.id === from)) return undefined
-    // A member of the bootstrap founds its replicas by itself when the map tells it to. Called before that, it would ask for a snapshot of what
-    // needs none, and its group would have no quorum until that has failed.
+    // Initial members create their replicas from the map. Creating one here first would require an unnecessary
+    // snapshot, and the group would lack a quorum until that attempt had failed.
     if (map.shards.length === 0) return undefined
     const shard = group === PLACEMENT_SHARD ? undefined : shardsById(map).get(group)
     const expected = shard !== undefined && isFoundingShard(shard) && shard.replicas.some(({ id }) => id === message.to)

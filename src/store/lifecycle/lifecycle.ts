@@ -14,17 +14,17 @@ import { ReplicaDestruction } from './replica-destruction.ts'
 import { ShardChanges } from './shard-changes.ts'
 
 /**
- * Composes the parts of this folder, by which the replicas of one store begin, change their range and end. It decides only in which order the parts do
- * their work. The store owns it and passes on what comes from the loop, the map and other stores.
+ * Wires together and sequences replica creation, splits, merges, quarantine and destruction. The store forwards events
+ * from the loop, the shard map and other stores to it.
  */
 export interface LifecycleOptions {
   readonly table: ReplicaTable
   readonly fence: Pick<IdFence, 'lossOf'>
-  /** The replica has left the store, for whatever reason: all that waits for it or is kept for it must end. */
+  /** Fails the pending work and releases the resources of a replica that has left the store. */
   readonly gone: (replica: Replica, reason: string) => void
-  /** The shard is another: the placement driver should hear of it. */
+  /** Reports a changed shard descriptor to the placement driver. */
   readonly changed: (replica: Replica) => void
-  /** The cluster's, as this store goes by them. */
+  /** The cluster settings in effect on this store. */
   readonly settings: () => ClusterConfig
 }
 
@@ -58,22 +58,22 @@ export class Lifecycle {
     })
   }
 
-  /** Brings back the replicas found on disk, but for those that are damaged. */
+  /** Recovers all replicas on disk that are not corrupt. */
   recover(setBack: SetBack | undefined): void {
     this.damage.begin(setBack)
     this.creation.recover()
     this.damage.watch()
   }
 
-  /** The store runs: finishes what the process before it left undone, and begins to look for replicas that do not belong here any more. */
+  /** Completes work interrupted by the last shutdown or crash, and starts replica garbage collection. */
   start(): void {
     this.destruction.settleMerges()
-    // It died after it had applied that it does not belong to these groups any more.
+    // The process may have crashed between applying a replica's removal and destroying it.
     for (const replica of [...this.#table.replicas.values()]) if (replica.isInitialised) this.leaveIfRemoved(replica)
     this.#garbage.start()
   }
 
-  /** Resolves when no replica is being made or deleted any more. */
+  /** Resolves when no creation or deletion is in progress. */
   async stop(): Promise<void> {
     this.#garbage.stop()
     await this.creation.settled()
@@ -81,8 +81,8 @@ export class Lifecycle {
   }
 
   /**
-   * The replica has applied another membership: if that is without it, it ends. Where stores were given up for lost, it may be the last that has the data, and nobody may be left who has
-   * removed it: then it goes when a leader of its group says so (`GarbageCollection`).
+   * Destroys a replica that has applied its own removal. During unsafe recovery, a leaderless replica may hold the last
+   * copy of the data, so it is left for `GarbageCollection`, which requires a leader's confirmation.
    */
   leaveIfRemoved(replica: Replica): void {
     if (this.recovery.isUnderWay && replica.leaderStore === undefined) return
@@ -90,12 +90,12 @@ export class Lifecycle {
   }
 
   /**
-   * A snapshot of the group is about to be put in place over `covered`: see `ReplicaDestruction.displace`. A replica that is to make room may have split a shard off a moment ago,
-   * whose replica has to begin before it can make room as well. Otherwise it would begin later, over keys that are the snapshot's.
+   * Clears `covered` for a snapshot installation (see `ReplicaDestruction.displace`). First waits for children of
+   * recent splits in that range to start, since they would otherwise start later on top of the snapshot's keys.
    */
   async displace(group: ShardId, covered: KeyRange): Promise<() => void> {
     let waitedFor: Promise<unknown> | undefined
-    // Who arrives still, after all of them have settled, could not be made durable: then the store ends.
+    // A claim that outlives all pending creations means that the flush failed and the store is stopping.
     while (this.#table.isArrivingIn(covered, group) && waitedFor !== this.creation.settled()) {
       waitedFor = this.creation.settled()
       await waitedFor
@@ -103,7 +103,7 @@ export class Lifecycle {
     return this.destruction.displace(group, covered)
   }
 
-  /** A newer map, on which this store is known by the data that it has. */
+  /** Acts on a newer shard map in which this store's incarnation is registered. */
   follow(map: ShardMap): void {
     this.creation.foundExpected(map)
     this.#garbage.look()

@@ -1,21 +1,21 @@
 import type { DataKey, DataStore, KeyRange } from '../../storage/index.ts'
 
 /**
- * Finds the key that cuts a range into halves of about equal size, without holding the loop: large ranges are narrowed with the engine's own estimates,
- * and only what is left is read, page by page. The request handler calls it for a split by size.
+ * Finds the split key that divides a range into halves of similar size, without blocking the loop. A binary search over
+ * the engine's size estimates narrows the range to a window, which is then scanned page by page.
  */
 
-/** What is read at the end; small enough to take a few dozen pages. */
+/** Target size of the window, a few dozen pages. */
 const WINDOW_BYTES = 8 * 1024 * 1024
 const PAGE_BYTES = 256 * 1024
 const PAGE_ITEMS = 1_000
-/** Each halves the space of keys; keys that differ late need many. What is left then is read, however large. */
+/** Each step halves the key space, so long common prefixes need many. The remaining window is scanned at any size. */
 const NARROWINGS_MAX = 200
 const PLACES_MAX = 100_000
-/** Of a key, looked at in one step. */
+/** Key bytes considered in one bisection step. */
 const DIGITS = 6
 
-/** Undefined when the range has fewer than two keys. Otherwise never the range's first key, so that both halves have one. */
+/** Returns undefined if the range has fewer than two keys. Never returns the first key, so neither half is empty. */
 export async function findMiddleKey(data: DataStore, range: KeyRange): Promise<DataKey | undefined> {
   const first = await endKey(data, range, false)
   const last = await endKey(data, range, true)
@@ -23,10 +23,10 @@ export async function findMiddleKey(data: DataStore, range: KeyRange): Promise<D
   const bytesOf = async (start: DataKey, end: DataKey): Promise<number> =>
     (await data.approximateSize({ start, end })).bytes
   let low = first
-  // The key right after the last one.
+  // The immediate successor of the last key.
   const end = `${last}\0`
   let high = end
-  // Estimates change while the engine compacts, so that only figures taken together are compared.
+  // Compaction changes the estimates, so only estimates taken together are compared.
   let within = await bytesOf(low, high)
   for (let i = 0; i < NARROWINGS_MAX && within > WINDOW_BYTES; i++) {
     const middle = keyBetween(low, high)
@@ -42,7 +42,7 @@ export async function findMiddleKey(data: DataStore, range: KeyRange): Promise<D
   return await walk(data, { start: low, end: high }, first, part)
 }
 
-/** The first key in the range that has this part of its bytes before it, or else the last one; never `first`. */
+/** Returns the first key preceded by the fraction `part` of the range's bytes, or the last key; never `first`. */
 async function walk(data: DataStore, range: KeyRange, first: DataKey, part: number): Promise<DataKey> {
   let sizes: { readonly key: DataKey; readonly before: number }[] = []
   let total = 0
@@ -64,7 +64,7 @@ async function walk(data: DataStore, range: KeyRange, first: DataKey, part: numb
     const end = page.items.at(-1)?.key
     if (!page.more || end === undefined) break
     start = `${end}\0`
-    // A window that could not be made small: every other place is good enough.
+    // Bound memory in an oversized window by dropping every second candidate.
     if (sizes.length > PLACES_MAX) sizes = sizes.filter((_, place) => place % 2 === 0)
   }
   return (sizes.find(({ before }) => before >= part * total) ?? sizes.at(-1))?.key ?? range.start
@@ -75,7 +75,7 @@ async function endKey(data: DataStore, range: KeyRange, reverse: boolean): Promi
   return page.items[0]?.key
 }
 
-/** A key about halfway between two, which need not exist; undefined when none was found in one step. */
+/** Returns a key, not necessarily stored, about halfway between two keys; undefined if one step finds none. */
 function keyBetween(low: DataKey, high: DataKey): DataKey | undefined {
   let common = 0
   while (common < low.length && low.charCodeAt(common) === high.charCodeAt(common)) common++

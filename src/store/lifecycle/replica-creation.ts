@@ -19,12 +19,12 @@ import type { ChangeKeeper } from '../turn/change-keeper.ts'
 import type { IdFence } from './id-fence.ts'
 
 /**
- * Creates replicas: those found on disk at the start, those of a new cluster, those of a split, and those that a first message asks for,
- * from a group that has added this store. The last kind begins without state ("uninitialised"): it has a log, so that it can vote and
- * remember its vote, and gets its shard by snapshot, or from its parent's split when that is applied here.
+ * Creates replicas: from disk at startup, at cluster bootstrap, in a split, or on the first message from a group that
+ * has added this store. The last kind is uninitialised: it has a log, so that it can vote durably, and obtains its
+ * state from a snapshot or when its parent applies the split here.
  *
- * Order on disk: a replica's state is durable before its log exists, so that a crash in between is told apart from a lost log. An
- * uninitialised one has a log that begins at 0, and no state.
+ * A replica's state is made durable before its log is created, which distinguishes a crash in between from a lost log.
+ * An uninitialised replica has no state and a log that starts at index 0.
  */
 export interface CreationOptions {
   readonly storeId: StoreId
@@ -38,7 +38,7 @@ export interface CreationOptions {
   readonly table: ReplicaTable
   readonly fence: Pick<IdFence, 'lossOf'>
   readonly wake: (replica: Replica) => void
-  /** Another object takes this replica's place: all that waits for it must end. */
+  /** Fails the pending work of a replica object that is being replaced. */
   readonly gone: (replica: Replica, reason: string) => void
   readonly isStopping: () => boolean
   readonly liveness: Pick<StoreLiveness, 'mayHavePledged' | 'membershipChanged'>
@@ -47,7 +47,7 @@ export interface CreationOptions {
 
 const FIRST_CAMPAIGNS = 4
 const FIRST_CAMPAIGN_INTERVAL_MS = 100
-/** A store that founds more leaves their elections to `CampaignPace`: begun all at once, they take longer than their time-outs and begin again. */
+/** Above this many bootstrap shards, `ElectionLimiter` paces the elections. Started together, they would time out. */
 const UNPACED_SHARDS_MAX = 256
 
 export class ReplicaCreation {
@@ -58,12 +58,12 @@ export class ReplicaCreation {
     this.#options = options
   }
 
-  /** Resolves when no replica is being made. */
+  /** Resolves when all creations started so far have finished. */
   settled(): Promise<unknown> {
     return this.#founding
   }
 
-  /** Brings back what the disk holds. */
+  /** Recovers replicas and tombstones from disk. */
   recover(): void {
     const { data, log, table } = this.#options
     for (const group of [...data.groups()]) {
@@ -98,7 +98,7 @@ export class ReplicaCreation {
     const groupLog = log.groups().get(group)
     if (groupLog === undefined) {
       if (record.appliedIndex === INITIAL_INDEX && fence.lossOf(record.replica) === undefined) {
-        // The process died between giving the replica its first state and its first vote: nothing was promised yet.
+        // The process crashed between writing the initial state and creating the log, so it has cast no vote.
         this.#add(group, record)
       } else {
         table.markDamaged(group, 'its log is missing although it has applied entries')
@@ -108,32 +108,32 @@ export class ReplicaCreation {
     const { appliedIndex, appliedTerm } = record
     const termThere = groupLog.term(appliedIndex)
     if (termThere === 'unavailable' || (termThere !== 'compacted' && termThere !== appliedTerm)) {
-      // It died between putting a snapshot in place and noting that in the log, which is shorter, or goes on with what a deposed leader wrote.
-      // The snapshot is committed, so the log begins there.
+      // The process crashed between installing a snapshot and resetting the log, which is too short or holds a deposed
+      // leader's entries. The snapshot is committed, so the log restarts there.
       groupLog.reset(appliedIndex, appliedTerm)
     } else if (groupLog.firstIndex() > appliedIndex + 1) {
       table.markDamaged(
         group,
-        `its log begins at ${groupLog.firstIndex()}, after what its data holds (${appliedIndex})`,
+        `its log starts at index ${groupLog.firstIndex()}, but its data ends at index ${appliedIndex}`,
       )
       return
     }
     const replica = this.#add(group, record)
-    // Nobody else can be elected, or was promised anything.
+    // A sole member cannot have fortified another leader, so it can campaign immediately.
     if (isAlone(record) && groupLog.lastIndex() === appliedIndex) {
       replica.raft.settlePledge(0)
       replica.raft.campaign()
     }
   }
 
-  /** Founds the placement driver's replica together with the cluster. */
+  /** Creates this store's replica of the placement group at cluster bootstrap. */
   async foundPlacement(shard: Shard): Promise<void> {
     const own = shard.replicas.find((replica) => replica.store === this.#options.storeId)
     if (own === undefined || this.#options.table.damaged.has(shard.id)) return
     await this.#initialise([initialRecord(shard, own.id)])
   }
 
-  /** Founds the replicas that a map expects here and that have never existed anywhere: those of the bootstrap. All others are called. */
+  /** Creates the bootstrap replicas that the map assigns to this store. Later members use `createOnMessage`. */
   foundExpected(map: ShardMap): void {
     this.#founding = this.#founding.then(() => this.#foundExpected(map))
   }
@@ -146,11 +146,11 @@ export class ReplicaCreation {
     for (const shard of map.placement === undefined ? map.shards : [map.placement, ...map.shards]) {
       const own = shard.replicas.find((replica) => replica.store === storeId)
       if (own === undefined || !isFoundingShard(shard)) continue
-      // It may have been here before; `DamagedReplicas` sees to it.
+      // The replica may have existed here before; `CorruptReplicaCleanup` handles it.
       if (fence.lossOf(own.id) !== undefined) continue
       const present = table.replicas.get(shard.id)
       if (present?.isInitialised === true || present?.installing === true) continue
-      // The map may be older than what is here: then it has been here and is gone, or somebody has these keys already.
+      // The map may be stale: the replica was already destroyed, or its keys have another owner.
       if (table.whyNot({ group: shard.id, replica: own.id, keys: dataRange(shard) }) !== undefined) continue
       founded.push(shard)
       records.push(initialRecord(shard, own.id))
@@ -159,7 +159,7 @@ export class ReplicaCreation {
     events.emit({ type: 'replicas_creating', data: { mapVersion: map.version } })
     const replicas = await this.#initialise(records)
     if (founded.length > UNPACED_SHARDS_MAX) return
-    // The first named replica begins, so that leaders are spread from the start and nobody waits for a time-out.
+    // The first listed replica campaigns, which spreads leaders and avoids waiting for an election timeout.
     for (const shard of founded) {
       const replica = replicas.get(shard.id)
       if (replica !== undefined && shard.replicas[0]?.store === storeId) this.campaignUntilLed(replica)
@@ -167,8 +167,8 @@ export class ReplicaCreation {
   }
 
   /**
-   * The children of a split that was just applied here. All their states go to the data store together, in the same turn as their parent's, so that
-   * a crash leaves all of them or none; they begin once that is durable. `lead`: they campaign at once. `begin` is called with each.
+   * Creates the children of a split. Their states are written in the same turn as the parent's, so the split is atomic
+   * across a crash. Once that is durable, each child is passed to `begin`, and campaigns if `lead` is set.
    */
   createChildren(records: readonly StateRecord[], lead: boolean, begin: (child: Replica) => void): void {
     if (records.length === 0) return
@@ -181,7 +181,7 @@ export class ReplicaCreation {
     this.#founding = Promise.all([this.#founding, created])
   }
 
-  /** A message for a group that has no replica here. Answers the uninitialised replica that it calls into being, if it may. */
+  /** Creates an uninitialised replica for a message to an unknown group. Returns undefined if that is not allowed. */
   call(group: number, message: Message): Replica | undefined {
     switch (message.type) {
       case 'AppendEntries':
@@ -197,7 +197,7 @@ export class ReplicaCreation {
     return this.#add(group, uninitialisedRecord(group, message.to))
   }
 
-  /** Asks for leadership again for a while, because the other members may not exist yet. */
+  /** Campaigns several times, because the other members may not exist yet. */
   campaignUntilLed(replica: Replica, attempts: number = FIRST_CAMPAIGNS): void {
     if (replica.leader !== 0 || replica.isRetired || attempts === 0 || this.#options.isStopping()) return
     replica.raft.campaign()
@@ -205,12 +205,12 @@ export class ReplicaCreation {
     this.#options.clock.after(FIRST_CAMPAIGN_INTERVAL_MS, () => this.campaignUntilLed(replica, attempts - 1))
   }
 
-  /** A group of which no replica is left anywhere begins here, without data. Rejects when the disk fails. */
+  /** Recreates, without data, a group that has no surviving replica. Rejects if the disk fails. */
   found(record: StateRecord): Promise<void> {
     const { data, table } = this.#options
     const { shard, replica } = record
     const found = async (): Promise<void> => {
-      // What lies there is left over from replicas that went without it.
+      // Earlier replicas may have left data in the range.
       const claim = table.claim('deletion', shard.id, dataRange(shard))
       await data.destroyGroup(shard.id, dataRange(shard))
       table.release(claim)
@@ -221,11 +221,13 @@ export class ReplicaCreation {
   }
 
   /**
-   * The group begins anew from what `replica` has: another object with the state of `record` takes its place, and its log goes on from there. `written` resolves when all that the log was given is
-   * durable. Rejects when the disk fails.
+   * Forces a new configuration in unsafe recovery: replaces `replica` with one that starts from `record`. `written`
+   * must resolve once everything appended to the log is durable. Rejects if the disk fails.
    *
-   * A crash, step by step: 1. the log says that the replica has voted for itself in the new term: until the state is durable it is still what it was; 2. with the new state, the next start
-   * lets the log begin behind it (`#recoverInitialised`). The other way round it could lead in a term below that of its last entry.
+   * 1. The log records a vote for itself in the new term. After a crash here, the replica keeps its old state.
+   * 2. The new state is flushed. After a crash here, `#recoverInitialised` resets the log to follow that state.
+   *
+   * In the opposite order, the replica could lead in a term lower than that of its last entry.
    */
   renew(replica: Replica, record: StateRecord, written: () => Promise<void>): Promise<void> {
     const { data, table, gone, isStopping } = this.#options
@@ -234,7 +236,7 @@ export class ReplicaCreation {
     const renewed = async (): Promise<void> => {
       const claim = table.claim('arrival', group, dataRange(record.shard))
       table.retire(replica)
-      gone(replica, 'its group begins anew')
+      gone(replica, 'its group is being recovered with a new configuration')
       log.append([], { term: record.appliedTerm, votedFor: id, commitIndex: raft.commitIndex })
       await written()
       const { appliedIndex, appliedTerm } = record
@@ -251,12 +253,12 @@ export class ReplicaCreation {
   }
 
   #keepBusy(work: Promise<void>): Promise<void> {
-    // The caller hears of a failure.
+    // The caller receives any failure through the returned promise.
     this.#founding = Promise.all([this.#founding, work.catch(() => {})])
     return work
   }
 
-  /** Gives groups their first state, makes it durable, and lets their replicas begin. */
+  /** Writes and flushes the initial states, then starts the replicas. */
   async #initialise(records: readonly StateRecord[]): Promise<ReadonlyMap<number, Replica>> {
     const { data, table, createMachine } = this.#options
     const arrivals = records.map((record) => {
@@ -270,7 +272,7 @@ export class ReplicaCreation {
     try {
       await data.flush()
     } catch {
-      // The data store has told its owner that durability is lost; the process ends.
+      // The data store has already reported the failure, and the process is exiting.
       return begun
     }
     for (const { record, claim } of arrivals) {
@@ -281,7 +283,10 @@ export class ReplicaCreation {
     return begun
   }
 
-  /** The replica's first state is durable. Undefined where it must not begin any more: another one of its group has a state, or what it promised earlier was lost. */
+  /**
+   * Starts a replica whose initial state is durable. Returns undefined if the store is stopping, or if the group has
+   * meanwhile been initialised here or marked as corrupt.
+   */
   #begin(record: StateRecord): Replica | undefined {
     const { table, isStopping, gone } = this.#options
     const { id: group } = record.shard
@@ -289,9 +294,9 @@ export class ReplicaCreation {
     if (table.damaged.has(group)) return undefined
     if (isStopping() || uninitialised?.isInitialised === true || uninitialised?.installing === true) return undefined
     if (uninitialised !== undefined) {
-      // It was called by a message before its shard was split off here. What it promised by then is in its log's hard state, and stays.
+      // A message created this replica before the split was applied here. Its hard state, including any vote, is kept.
       table.retire(uninitialised)
-      gone(uninitialised, 'its shard was split off here')
+      gone(uninitialised, 'it is being initialised by a split')
       uninitialised.log.log.reset(record.appliedIndex, record.appliedTerm)
     }
     return this.#add(group, record)
@@ -309,13 +314,13 @@ export class ReplicaCreation {
     this.#options.liveness.membershipChanged()
     this.#options.keeper.recall(replica)
     events.emit({ type: 'replica_created', group, index: record.appliedIndex, data: { replica: replica.id } })
-    // A restarted replica may have committed entries to apply before anything else happens.
+    // A recovered replica may already have committed entries to apply.
     this.#options.wake(replica)
     return replica
   }
 }
 
-/** Whether the replica is its group's only member, as far as it has applied. */
+/** Whether the replica is the only member in its applied configuration. */
 function isAlone({ replica, membership }: StateRecord): boolean {
   const { voters, votersOutgoing, learners, learnersNext } = membership
   return (

@@ -8,11 +8,11 @@ import type { Claim, ReplicaTable } from '../replica/replica-table.ts'
 import { encodeTombstone, type Tombstone } from '../replica/tombstone.ts'
 
 /**
- * Ends replicas that do not belong here any more: their data is deleted in slices, a tombstone takes the place of their state, their log goes last.
- * `Lifecycle` decides which, from an applied membership, and `GarbageCollection`, from an answer of the group.
+ * Destroys obsolete replicas for `Lifecycle` and `GarbageCollection`. A tombstone replaces the state record, the data
+ * is deleted in slices, and the log is destroyed last.
  *
- * A crash, step by step: before the tombstone is durable, the replica comes back at the next start and is found superfluous again. After it, the
- * data store finishes deleting before it opens, and the log without a state is destroyed at the start.
+ * After a crash before the tombstone is durable, the replica is recovered and found obsolete again. After a later
+ * crash, the data store completes the deletion while opening, and the orphaned log is destroyed at startup.
  */
 export interface DestructionOptions {
   readonly clock: Clock
@@ -20,9 +20,9 @@ export interface DestructionOptions {
   readonly data: DataStore
   readonly log: LogStore
   readonly table: ReplicaTable
-  /** The replica has ended: all that waits for it must end, too. */
+  /** Fails all pending work of a replica that has stopped. */
   readonly gone: (replica: Replica, reason: string) => void
-  /** The log has something to write. `written` is called when that is durable, and never where the store ends before. */
+  /** Schedules a log write. `written` is called once it is durable, and never if the store stops first. */
   readonly writeSoon: (written?: () => void) => void
 }
 
@@ -30,7 +30,9 @@ const NO_KEYS: KeyRange = { start: '', end: '' }
 
 export class ReplicaDestruction {
   readonly #options: DestructionOptions
-  /** The deletions that were asked for, with what ends with each. Those of replicas that a snapshot displaces have their claim before. */
+  /**
+   * Scheduled deletions and their completion. A replica displaced by a snapshot has its claim before it appears here.
+   */
   readonly #running = new Map<Claim, Promise<unknown>>()
   #work: Promise<unknown> = Promise.resolve()
 
@@ -38,12 +40,14 @@ export class ReplicaDestruction {
     this.#options = options
   }
 
-  /** Takes the replica out of service now and deletes what it has. A replica that is being installed is left alone; ask again later. */
+  /**
+   * Stops the replica and schedules its deletion. Does nothing during a snapshot installation; the caller must retry.
+   */
   destroy(replica: Replica, membership: number, reason: string): void {
     this.#destroy(replica, { replica: replica.id, membership, mergedInto: undefined }, reason)
   }
 
-  /** The group is gone everywhere, and no replica here needs this one to apply the merge. */
+  /** Destroys a merge source. No local replica may still need it to apply the merge. */
   buryMerged(replica: Replica, into: ShardId): void {
     const { membership } = replica.shard.epoch
     this.#destroy(
@@ -59,7 +63,7 @@ export class ReplicaDestruction {
     const range = dataRange(replica.shard)
     this.#options.events.emit({ type: 'replica_removed', group, data: { replica: replica.id, reason } })
     this.#options.gone(replica, reason)
-    // The turn that found out may still be applying entries of this replica.
+    // The current turn may still be applying this replica's entries.
     const over = this.#soon().then(() => replica.queue.clear())
     this.#run(group, range, async () => {
       await over
@@ -69,8 +73,8 @@ export class ReplicaDestruction {
   }
 
   /**
-   * A shard was split off here whose replica had been removed before: its part of the data goes. The parent's state, which must be in the data store
-   * by now, becomes durable first, or a crash would bring back a parent with a hole.
+   * Deletes the data of a split child whose local replica has already been removed from its group. The parent's new
+   * state must have been written; it is flushed first, or a crash would recover the parent with missing keys.
    */
   dispose(shard: Shard, replica: ReplicaId): void {
     const { id: group } = shard
@@ -84,8 +88,8 @@ export class ReplicaDestruction {
   }
 
   /**
-   * What is left of a replica that does not run because it was damaged. After that, another may begin. It counts as damaged until its log is durably
-   * gone, too: otherwise a store that has said that it is ready would find the same damage again after a crash.
+   * Deletes a quarantined replica, so that a new one can be created. It is reported as corrupt until the destruction of
+   * its log is durable; otherwise a store that had become ready could find the same corruption after a crash.
    */
   destroyDamaged(group: ShardId, shard: Shard | undefined, tombstone: Tombstone, hasLog: boolean): void {
     const { events, log, table, writeSoon } = this.#options
@@ -93,7 +97,7 @@ export class ReplicaDestruction {
     this.#run(group, range, async () => {
       await this.#delete(group, range, tombstone)
       if (hasLog) log.destroy(group)
-      // Not awaited: a shutdown waits for deletions, and a log that has failed never answers.
+      // Not awaited: shutdown waits for deletions, and a failed log never calls back.
       const unwritten = table.claim('deletion', group, NO_KEYS)
       writeSoon(() => {
         events.emit({ type: 'replica_removed', group, data: { replica: tombstone.replica, reason: 'it was damaged' } })
@@ -104,8 +108,8 @@ export class ReplicaDestruction {
   }
 
   /**
-   * Another group's replica has taken this one's data in, and the data store has a tombstone in the place of its state already: only the log is
-   * left to go, once the state of both is durable.
+   * Retires a merge source whose data now belongs to the local target. Writes its tombstone, and destroys its log once
+   * the states of both are durable.
    */
   forgetMerged(replica: Replica, into: ShardId): void {
     const { group } = replica
@@ -118,23 +122,21 @@ export class ReplicaDestruction {
   }
 
   /**
-   * A snapshot of shard `into` is about to be put in place here, over the data of `covered`. The replicas that have keys there, and were merged into it, stop at once; what they wrote becomes
-   * durable, so that a crash before the snapshot is in place finds them whole. The answer is to be called once it is: it buries what is left.
+   * Clears the way for a snapshot of shard `into` that will replace `covered`. Returns a function to call after the
+   * installation, which deletes the remains of the displaced replicas.
    *
-   * What they had beyond `covered` counts as being deleted from the start. Story: 1. the replica here of a shard that was split elsewhere has the keys of
-   * both halves; 2. a snapshot of the shard that took in the left half displaces it; 3. meanwhile a snapshot of the right half finds its range free and is
-   * put in place; 4. what was left to delete would be that one's data.
-   *
-   * That a replica here is damaged is durable before others get its keys, too: it would come back to life with what is theirs.
-   *
-   * What is being deleted already under the snapshot is gone when the promise resolves: its replica may have been found not to belong here after the
-   * snapshot had been accepted.
+   * - Overlapping replicas, which have been merged into `into`, stop immediately. Their writes are flushed, so that a
+   *   crash before the installation finds them intact.
+   * - Their keys beyond `covered` are claimed for deletion immediately. Otherwise, if a displaced shard had been split
+   *   elsewhere, a snapshot of its right half could be installed there and then be deleted.
+   * - Corruption marks are flushed too, or a corrupt replica could restart on top of the snapshot's data.
+   * - Deletions already scheduled in `covered` complete first. They may have started after the snapshot was accepted.
    */
   async displace(into: ShardId, covered: KeyRange): Promise<() => void> {
     const { data, log, table } = this.#options
     const displaced = table.ownersOf(covered, into).map((replica) => {
       const { group, shard } = replica
-      // What it had beyond, it had given away without knowing, and the replica that has that gets it whole.
+      // These keys were ceded in a split that this replica never applied. Their owner receives a full snapshot.
       const rest = covered.end === undefined ? NO_KEYS : { start: covered.end, end: shard.end }
       return {
         deletion: table.claim('deletion', group, rest),
@@ -153,7 +155,7 @@ export class ReplicaDestruction {
     }
   }
 
-  /** At the start: the process died after a snapshot was put in place and before those that it displaced had their tombstones. */
+  /** At startup, retires replicas that a snapshot displaced just before a crash and that have no tombstone yet. */
   settleMerges(): void {
     const { replicas } = this.#options.table
     for (const taker of [...replicas.values()]) {
@@ -165,12 +167,12 @@ export class ReplicaDestruction {
     }
   }
 
-  /** Ends a replica whose shard was taken in by another; the answer is what is to stand in the place of its state. */
+  /** Stops a merge source and returns its tombstone, which the caller must persist. */
   #takenIn(replica: Replica, into: ShardId): Tombstone {
     const { group } = replica
     const { table } = this.#options
     const wasHere = table.retire(replica)
-    assert(wasHere, `group ${group} was merged and is not here`)
+    assert(wasHere, `merged group ${group} must have a replica on this store`)
     const tombstone = { replica: replica.id, membership: replica.shard.epoch.membership, mergedInto: into }
     replica.queue.clear()
     table.bury(group, tombstone)
@@ -178,7 +180,7 @@ export class ReplicaDestruction {
     return tombstone
   }
 
-  /** Resolves when nothing is being deleted any more. */
+  /** Resolves when all deletions scheduled so far have finished. */
   settled(): Promise<unknown> {
     return this.#work
   }
@@ -187,7 +189,7 @@ export class ReplicaDestruction {
     this.#perform(this.#options.table.claim('deletion', group, range), work)
   }
 
-  /** One after the other: deletion is for later anyway, and a group may have to be deleted here twice. */
+  /** Deletions run sequentially: they are not urgent, and the same group may be deleted twice. */
   #perform(deletion: Claim, work: () => Promise<void>): void {
     this.#work = this.#work.then(work).then(
       () => {
@@ -196,13 +198,13 @@ export class ReplicaDestruction {
         this.#options.table.release(deletion)
       },
       () => {
-        // The data store or the log has told its owner that durability is lost, or is closing: the next start goes on from the tombstone.
+        // The storage is closing or has already reported a fatal error. The next start resumes from the tombstone.
       },
     )
     this.#running.set(deletion, this.#work)
   }
 
-  /** Resolves when no deletion that was asked for touches the range any more. */
+  /** Resolves when all scheduled deletions that overlap the range have finished. */
   async #whenFree(range: KeyRange): Promise<void> {
     await Promise.all([...this.#running].filter(([{ keys }]) => rangesOverlap(keys, range)).map(([, work]) => work))
   }

@@ -16,9 +16,8 @@ import type { ReplicaDestruction } from './replica-destruction.ts'
 import { isAt, planSplit } from './split-plan.ts'
 
 /**
- * Applies the entries that change a shard: splits and the steps of merges. Each is atomic on each replica: everything it changes goes to the
- * data store in one turn, so that a crash leaves all of it or nothing. A command made for another epoch than the shard has does
- * nothing, on every replica alike. The applier calls it, in the order of the log.
+ * Applies split and merge entries, in log order. Each entry writes all its changes to the data store in one turn, which
+ * makes it atomic across a crash. An entry proposed for a different epoch is a no-op on every replica.
  */
 export interface ShardChangesOptions {
   readonly storeId: string
@@ -31,30 +30,30 @@ export interface ShardChangesOptions {
   readonly keeper: ChangeKeeper
   readonly createMachine: (shard: Shard, saved: Uint8Array) => StateMachine
   readonly wake: (replica: Replica) => void
-  /** The shard is another: the placement driver should hear of it. */
+  /** Reports a changed shard descriptor to the placement driver. */
   readonly changed: (replica: Replica) => void
-  /** This replica can never apply what it must: it has to be made anew. */
+  /** Reports a replica that can never apply its next entry and must be rebuilt. */
   readonly broken: (replica: Replica, reason: string) => void
 }
 
-/** How many of the shards that were split off a shard, or taken in by it, are remembered. */
+/** How many recent split children and merge sources a replica remembers. */
 const SPLIT_OFF_MAX = 64
 const ABSORBED_MAX = 64
 const WAIT_MS = 20
 
 export class ShardChanges {
   readonly #options: ShardChangesOptions
-  /** Those that wait for the replica that they take in. */
+  /** Merge targets that are waiting for their source replica. */
   readonly #waiting = new Set<Replica>()
 
   constructor(options: ShardChangesOptions) {
     this.#options = options
   }
 
-  /** The answer to the request for the change; undefined when it has to wait for another replica of this store. */
+  /** Returns the response for the proposer, or undefined if the entry must wait for another local replica. */
   apply(replica: Replica, entry: Entry): Reply | undefined {
     const command = decodeShardCommand(entry.data)
-    // Going on without it would make this replica differ from those of the version that wrote it.
+    // Skipping the entry would diverge from replicas that understand it.
     assert(typeof command !== 'string', `group ${replica.group}: entry ${entry.index}: ${String(command)}`)
     if (!isAt(replica.shard, command.epoch)) {
       this.#applied(replica, entry)
@@ -84,11 +83,13 @@ export class ShardChanges {
   }
 
   /**
-   * Whether ids of the cuts were used before is not asked here, although a child that was destroyed everywhere takes its part of the data along. What this store has
-   * destroyed says nothing: another one, which joined later, has no such tombstone, and the replicas would differ. What the shard has taken in (`absorbed`) is the same
-   * on every replica, but it changes only together with the range epoch, which every replica compares: so what the leader refused for it before it proposed
-   * (`shard-requests.ts`) is refused for all, and a second look could differ only from replicas of releases without it. Ids that were used and taken in
-   * elsewhere, or too long ago to be remembered, are the driver's to bind to the range that they were given for (`askedEpoch` in `src/placement/`).
+   * Deliberately does not check for reused child ids, although reusing the id of a destroyed shard loses the child's
+   * data:
+   *
+   * - Tombstones differ between stores, so checking them would make replicas diverge.
+   * - `absorbed` changes only with the range epoch, so the leader's check in `shard-requests.ts` holds for all
+   *   replicas. Repeating it could only diverge from releases that lack it.
+   * - For ids merged elsewhere or long ago, the placement driver binds each id to the range it was allocated for.
    */
   #split(replica: Replica, entry: Entry, command: ShardCommand & { kind: 'split' }): Reply {
     const { group, shard, isLeader } = replica
@@ -103,7 +104,7 @@ export class ShardChanges {
     const pasts = keeper.split(replica, left, children)
     replica.machine = createMachine(left, saved)
     replica.reshape(left, undefined, replica.absorbed)
-    // Until the next estimate: without it the parent would look as large as before, and be split again, and its children would look empty.
+    // Divide the size until the next estimate. Otherwise the parent would be split again and the children look empty.
     const size = {
       bytes: Math.ceil(replica.bytes / plan.parts.length),
       keys: Math.ceil(replica.keys / plan.parts.length),
@@ -111,7 +112,7 @@ export class ShardChanges {
     }
     Object.assign(replica, size)
     replica.splitOff = [...children, ...replica.splitOff].slice(0, SPLIT_OFF_MAX)
-    // Covers everything that this replica has written so far, in the range of the children too; theirs follow in the same turn.
+    // This state covers all earlier writes, including those in the children's ranges. Their states follow in this turn.
     this.#applied(replica, entry)
     this.#options.data.passOn()
     const loads = replica.load.divide(children.map(({ start }) => start))
@@ -140,8 +141,8 @@ export class ShardChanges {
   }
 
   /**
-   * Whether the child's replica here was removed, or replaced by another, before the split was applied here: this store was behind, and the child's
-   * group has gone on without it. Then its part of the data is of no use.
+   * Whether the child's local replica was removed or replaced before this lagging store applied the split. Its share of
+   * the data is then obsolete.
    */
   #isSuperseded(child: Shard, replica: number): boolean {
     const { table } = this.#options
@@ -155,14 +156,14 @@ export class ShardChanges {
         return true
       default: {
         const isHere = hindrance?.kind === 'arrival' || table.replicas.get(child.id)?.isInitialised === true
-        assert(!isHere, `shard ${child.id} lives here before it was split off`)
+        assert(!isHere, `shard ${child.id} exists on this store before its split was applied`)
         return hindrance !== undefined
       }
     }
   }
 
   #dispose(parent: Replica, child: Shard, replica: ReplicaId): void {
-    // Reads of the parent that are under way would see its data go.
+    // Invalidate the parent's in-flight reads, which would observe the deletion.
     parent.dataGeneration++
     this.#options.destruction.dispose(child, replica)
   }
@@ -185,7 +186,7 @@ export class ShardChanges {
     return { kind: 'shards', shards: [stopped] }
   }
 
-  /** The replica that waits to take this one in, if it does, may go on now. */
+  /** Wakes the local merge target, which may be waiting for `source`. */
   wakeTarget(source: Replica): void {
     const { table, wake } = this.#options
     const target = source.merging === undefined ? undefined : table.replicas.get(source.merging.target.id)
@@ -205,27 +206,28 @@ export class ShardChanges {
     if (neighbour === undefined) {
       const isGoing = table.isBeingDeleted(source.id) && table.tombstoneOf(source.id) === undefined
       if (table.isArriving(source.id) || isGoing) return this.#wait(replica)
-      this.#options.broken(replica, `it must take in shard ${source.id}, whose replica is not here`)
+      this.#options.broken(replica, `it must absorb shard ${source.id}, which has no replica on this store`)
       return undefined
     }
     const prepared = entries.at(-1)
-    assert(prepared !== undefined, `group ${group}: a merge without the entry that prepared it`)
+    assert(prepared !== undefined, `group ${group}: commit-merge must carry the prepare-merge entry`)
     if (neighbour.installing || !neighbour.isInitialised) return this.#wait(replica)
     if (neighbour.appliedIndex < prepared.index) {
       const first = entries[0] ?? prepared
-      // Every replica of the source had what comes before these when the merge was prepared, and nobody else has the shard any more.
+      // Every source replica had the earlier entries at prepare time, and no other store can supply them now.
       if (neighbour.raft.lastIndex < first.index - 1) {
-        this.#options.broken(replica, `it must take in shard ${source.id}, whose replica here has lost entries`)
+        this.#options.broken(replica, `it must absorb shard ${source.id}, whose local replica has lost entries`)
         return undefined
       }
-      // What it lacks is written to its log like anything that its leader would send; when it has applied that, it wakes us.
+      // The source appends the missing entries as if its leader had sent them, and wakes the target after applying
+      // them.
       if (neighbour.raft.adoptCommitted(first.index - 1, command.previousTerm, entries)) this.#options.wake(neighbour)
       return this.#wait(replica)
     }
     const { merging } = neighbour
     assert(
       merging?.index === prepared.index && isAt(neighbour.shard, source.epoch),
-      `group ${group} takes in shard ${source.id} at ${prepared.index}, which stands at ${merging?.index}`,
+      `group ${group} expects shard ${source.id} to be prepared at index ${prepared.index}, not ${merging?.index}`,
     )
     const absorb = replica.machine.absorb?.bind(replica.machine)
     assert(absorb !== undefined, `group ${group}: its machine cannot be merged`)
@@ -240,14 +242,14 @@ export class ShardChanges {
     replica.keys += neighbour.keys
     replica.isSized &&= neighbour.isSized
     const reply = this.#newShard(replica, entry, fit.merged, absorbed.slice(-ABSORBED_MAX))
-    // In the same turn: a crash leaves both shards or the one.
+    // In the same turn, so that a crash leaves either both shards or the merged one.
     destruction.forgetMerged(neighbour, group)
     this.#options.data.passOn()
     events.emit({ type: 'merge_committed', group, index: entry.index, data: { source: source.id } })
     return reply
   }
 
-  /** It is woken when what it waits for has happened; but nobody knows all the ways in which that can be. */
+  /** Polls as a fallback, since not every event that unblocks a merge wakes its target. */
   #wait(replica: Replica): undefined {
     if (this.#waiting.has(replica)) return
     this.#waiting.add(replica)
@@ -257,12 +259,12 @@ export class ShardChanges {
     })
   }
 
-  /** The next range epoch, with everything else as it is: whatever was bound to the old one is void. */
+  /** Increments the range epoch, which invalidates every request and entry bound to the old one. */
   #newRange(replica: Replica, entry: Entry, fits: boolean): Reply {
     const { shard, group } = replica
     if (!fits) {
       this.#applied(replica, entry)
-      return { kind: 'error', error: impossible(group, `shard ${group} is not in the state that this is for`) }
+      return { kind: 'error', error: impossible(group, `the merge state of shard ${group} does not allow this step`) }
     }
     const next: Shard = { ...shard, epoch: { ...shard.epoch, range: shard.epoch.range + 1 } }
     return this.#newShard(replica, entry, next, replica.absorbed)
@@ -271,7 +273,7 @@ export class ShardChanges {
   #newShard(replica: Replica, entry: Entry, shard: Shard, absorbed: readonly Absorbed[]): Reply {
     replica.machine = this.#options.createMachine(shard, replica.machine.save())
     replica.reshape(shard, undefined, absorbed)
-    // A shard that was split off and came back is part of this one again.
+    // Forget split children that have been merged back.
     replica.splitOff = replica.splitOff.filter(({ start }) => shard.end !== undefined && start >= shard.end)
     this.#applied(replica, entry)
     this.#options.changed(replica)

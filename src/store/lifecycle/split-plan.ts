@@ -2,8 +2,8 @@ import { compareEpochs, type Refusal, type Shard, splitShard } from '../../../sh
 import type { ShardCut } from '../../protocol/index.ts'
 
 /**
- * The parts that a split makes of a shard, the one that keeps the id first. Pure: the leader asks before it proposes, and every replica asks again
- * when it applies, so all of them decide alike.
+ * Computes the shards that result from a split, starting with the one that keeps the id. The function is pure, so the
+ * leader's check before proposing agrees with every replica's result when applying.
  */
 export function planSplit(
   shard: Shard,
@@ -18,11 +18,11 @@ export function planSplit(
     parts.unshift(split.right)
   }
   const ids = [shard.id, ...parts.map((part) => part.id)]
-  if (new Set(ids).size !== ids.length) return { ok: false, reason: 'invalid', message: 'two parts have the same id' }
+  if (new Set(ids).size !== ids.length) return { ok: false, reason: 'invalid', message: 'the resulting shards must have distinct ids' }
   return { ok: true, parts: [left, ...parts] }
 }
 
-/** Whether the shard has the very epoch that a change was made for. */
+/** Whether the shard is at exactly this epoch. */
 export function isAt(shard: Shard, epoch: Shard['epoch']): boolean {
   return compareEpochs(shard.epoch, epoch) === 'same'
 }

@@ -5,9 +5,9 @@ import type { RecoveryNotes } from '../replica/recovery-notes.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
-/** Says what this store has, for the recovery, which must find out what is left of shards whose quorum was lost. Read-only. */
+/** Builds the replica inventory from which unsafe recovery determines what survives of shards without a quorum. */
 
-/** In one answer, which then has a few megabytes at most. */
+/** Page size, which limits a response to a few megabytes. */
 const REPLICAS_MAX = 10_000
 
 export function surveyOf(
@@ -38,7 +38,7 @@ function knownStores({ map, replicas }: StoreContext, notes: RecoveryNotes): Giv
   const known = new Map<string, string>()
   for (const { shard } of replicas.values()) for (const { store } of shard.replicas) known.set(store, '')
   for (const { store, incarnation } of notes.known) known.set(store, incarnation)
-  // One that has left, or is only expected, cannot have anything.
+  // A store that was decommissioned or has never registered holds no data.
   for (const { id, incarnation, state } of map.map.stores) {
     if (state === 'gone') known.delete(id)
     else if (incarnation !== '') known.set(id, incarnation)

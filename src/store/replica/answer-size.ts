@@ -1,13 +1,13 @@
 /**
- * Keeps answers small enough to be encoded and sent: a request of a few kilobytes can name one large value a thousand times. Each `Call` passes its
- * answer through it before encoding; for a write of one key that costs a look at the kind of its result.
+ * Enforces the response size limit before encoding. A request of a few kilobytes can name one large value a thousand
+ * times. Every `Call` passes its response through this check.
  */
 import { LIMITS } from '../../base/index.ts'
 import type { KvResult } from '../../machine/index.ts'
 import type { Found, Reply } from '../../protocol/index.ts'
 import { answerTooLarge } from './refusals.ts'
 
-/** The reply, or in its place an error that says that it is too large. Pages of scans are bounded where they are read. */
+/** Replaces an oversized reply with an error. Scan pages are already bounded when they are read. */
 export function withinLimits(reply: Reply): Reply {
   switch (reply.kind) {
     case 'get':

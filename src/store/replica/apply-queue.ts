@@ -1,6 +1,6 @@
 /**
- * Committed entries of one replica that wait to be applied, in order. `epoch` changes when the queue is cleared, so that what
- * a fetch for the old entries brings later is ignored.
+ * A replica's committed entries that have not been applied yet. Clearing the queue increments `epoch`, which
+ * invalidates fetches still running for the old entries.
  */
 import type { Entry } from '../../raft/index.ts'
 
@@ -10,7 +10,7 @@ export class ApplyQueue {
   #entries = NO_ENTRIES
   #head = 0
   #committedMs = 0
-  /** A fetch for the entries at the head is under way. */
+  /** Whether a fetch for the entries at the head is in progress. */
   fetching = false
   epoch = 0
 
@@ -33,7 +33,7 @@ export class ApplyQueue {
     return this.#entries.length - this.#head
   }
 
-  /** When the newest entries were handed out as committed. */
+  /** When the core reported the newest entries as committed. */
   get committedMs(): number {
     return this.#committedMs
   }
@@ -45,7 +45,7 @@ export class ApplyQueue {
   drop(count: number): void {
     this.#head += count
     if (this.#head < this.#entries.length) return
-    // Entries point into the frames that brought them, which a shard that goes quiet would keep for ever.
+    // Entries reference their network frames, which an idle shard would otherwise retain indefinitely.
     this.#entries = NO_ENTRIES
     this.#head = 0
   }

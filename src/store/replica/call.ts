@@ -3,26 +3,25 @@ import type { IncomingRequest } from '../../transport/index.ts'
 import { withinLimits } from './answer-size.ts'
 
 /**
- * A request that this store has accepted and will answer exactly once, wherever it came from: a router in this process or a frame
- * from another one. Deadlines are on the store's own clock.
+ * An accepted local or remote request, which must receive exactly one response. Times use the store's monotonic clock.
  */
 export interface Call {
   readonly request: Request
   readonly arrivedMs: number
   readonly deadlineMs: number
-  /** The write of the log that its entry went with, once it was proposed. */
+  /** The log write that contains its entry; set when the entry is proposed. */
   logWrite?: LogWrite | undefined
   answer(reply: Reply): void
 }
 
-/** One write of the store's log. Everything that was proposed since the one before goes with it. */
+/** Timing of one write to the shared log, which contains all entries proposed since the previous write. */
 export interface LogWrite {
-  /** On the store's clock; undefined until then, as below. */
+  /** Both times use the store's clock, and are undefined until they are reached. */
   startedMs: number | undefined
   durableMs: number | undefined
 }
 
-/** A call from inside the process: no bytes are made. */
+/** A call from this process, which needs no encoding. */
 export class LocalCall implements Call {
   readonly request: Request
   readonly arrivedMs: number
@@ -42,7 +41,7 @@ export class LocalCall implements Call {
   }
 }
 
-/** A call from another process; its answer leaves with the next frame to that process. */
+/** A call from another process. The response is sent in the next frame to that process. */
 export class RemoteCall implements Call {
   readonly request: Request
   readonly arrivedMs: number
@@ -62,7 +61,7 @@ export class RemoteCall implements Call {
   }
 }
 
-/** Decodes an incoming request, answering at once when it makes no sense. */
+/** Decodes an incoming request. If it is malformed, responds with an error and returns undefined. */
 export function acceptRemoteCall(incoming: IncomingRequest, nowMs: number): RemoteCall | undefined {
   const request = decodeRequest(incoming.body)
   if (request.ok) return new RemoteCall(request.value, incoming, nowMs)

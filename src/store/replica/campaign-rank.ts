@@ -1,14 +1,16 @@
-/** The order in which the voters of a group campaign. Each works it out alone, and all get the same one, so that votes are not split. */
+/**
+ * The order in which a group's voters campaign. Every voter computes the same order locally, which avoids split votes.
+ */
 import type { ReplicaId } from '../../raft/index.ts'
 
-/** 2^32 divided by the golden ratio: its multiples fall evenly over the 32-bit numbers, also every third or fourth of them. */
+/** Fibonacci hashing constant (2^32 divided by the golden ratio). It also spreads every third or fourth id evenly. */
 const GOLDEN = 0x9e3779b9
 
 /**
- * The place of `own` among the voters, from 0. Nobody waits for `leader`, who is to be replaced.
+ * Returns the zero-based rank of `own` among the voters, skipping the `leader` that is being replaced.
  *
- * Another voter goes first in each group, so that leaders are spread. The group's id is scattered for that: a new cluster deals its replicas out in turn, and
- * taking turns by the plain id would undo it, so that one store went first everywhere.
+ * The order is rotated per group to spread leaders. The group id is hashed because bootstrap assigns replicas
+ * round-robin; rotating by the plain id would cancel that out and rank the same store first everywhere.
  */
 export function campaignRank(group: number, voters: readonly ReplicaId[], own: ReplicaId, leader: ReplicaId): number {
   const standing = voters.filter((voter) => voter === own || voter !== leader)

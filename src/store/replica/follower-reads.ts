@@ -3,20 +3,23 @@ import type { Request, Voucher } from '../../protocol/index.ts'
 import type { ReplicaId } from '../../raft/index.ts'
 
 /**
- * Linearizable reads that a replica answers although it does not lead: it asks the leader what is committed, once for all that wait (Thesis §6.4), and reads
- * from its own data when that is applied. Only for requests of this store's own gateway, which would otherwise travel to the leader one by one. Decided here is
- * which reads a follower answers, and which go to the leader all the same, so that it knows the load of its shard. `WaitingReads` holds those that wait.
+ * Policy for linearizable follower reads (Thesis §6.4). The follower obtains one ReadIndex for all its `WaitingReads`
+ * and serves them locally once that index is applied. Only requests from this process qualify; they would otherwise
+ * each travel to the leader. A sample is still forwarded, so that the leader knows the shard's load.
  */
 
-/** One read in this time, and one of so many, goes to the leader and says how many were answered here. */
+/** One read per interval, and one in `FORWARD_ONE_IN`, is forwarded with the count of reads served locally. */
 const PASSED_ON_EVERY_MS = 200
 const PASSED_ON_OF = 64
-/** A read that waits longer goes to the leader: the ReadIndex was lost, or this replica is behind. A round trip on a very busy machine is shorter. */
+/**
+ * A read that waits this long is redirected to the leader: the ReadIndex was lost or this replica lags. The value
+ * exceeds a round trip on a heavily loaded machine.
+ */
 const PATIENCE_MS = 200
-/** After that all reads go to the leader for so long. */
+/** After such a timeout, all reads go to the leader for this long. */
 const REST_MS = 5_000
 
-/** What is looked at of a replica. */
+/** The subset of `Replica` used here. */
 interface Reader {
   readonly id: ReplicaId
   readonly shard: Shard
@@ -33,19 +36,19 @@ export class FollowerReads {
   #passedOnMs = Number.NEGATIVE_INFINITY
   #restsUntilMs = Number.NEGATIVE_INFINITY
 
-  /** Whether a read that is asked for now had better be answered here. */
+  /** Whether the router should send the next read to this follower. */
   suits(replica: Reader, nowMs: number): boolean {
     return (
       this.#unseen < PASSED_ON_OF - 1 &&
       nowMs - this.#passedOnMs < PASSED_ON_EVERY_MS &&
       nowMs >= this.#restsUntilMs &&
       isAble(replica) &&
-      // It would have to wait for the disk; the leader has applied it by now.
+      // The read would wait for the local disk, while the leader has probably applied the entries already.
       !replica.raft.isWriting
     )
   }
 
-  /** Whether this one may wait here. What is irregular is the leader's business. */
+  /** Accepts and counts a read that this follower can serve. All special cases are left to the leader. */
   takes(replica: Reader, request: Request): boolean {
     if ((request.kind !== 'get' && request.kind !== 'scan') || request.consistency !== 'linearizable') return false
     if (!isAble(replica) || request.rangeEpoch !== replica.shard.epoch.range) return false
@@ -53,7 +56,7 @@ export class FollowerReads {
     return true
   }
 
-  /** A read goes to the leader, with this. */
+  /** Returns the voucher for a read that is forwarded to the leader, and resets the local count. */
   passOn(replica: Reader, nowMs: number): Voucher {
     const unseen = this.#unseen
     this.#unseen = 0
@@ -62,7 +65,7 @@ export class FollowerReads {
     return unseen === 0 ? { replica: id, term: raft.vouchingTerm } : { replica: id, term: raft.vouchingTerm, unseen }
   }
 
-  /** Whether a read that came at `arrivedMs` has waited here for too long. */
+  /** Whether a read has timed out here. If so, starts the cooldown. */
   isOverdue(arrivedMs: number, nowMs: number): boolean {
     if (nowMs - arrivedMs < PATIENCE_MS) return false
     this.#restsUntilMs = nowMs + REST_MS

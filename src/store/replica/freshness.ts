@@ -1,27 +1,28 @@
 /**
- * How old the data of one replica may be: it remembers the latest moment of which it is certain that everything committed by then is applied here. That
- * takes a ReadIndex round (Raft §8, Thesis §6.4): the commit index that the leader returns, confirmed by a quorum, is at least that of the moment when
- * the round began. A message of the leader proves nothing: it may be old, its sender deposed, and a replica that is far behind gets it all the same.
- * Rounds are begun only for stale reads (`StaleReads`) and while a started store catches up (`Readiness`).
+ * Bounds a replica's staleness: tracks the latest time by which everything committed is known to be applied here.
+ *
+ * The proof is a ReadIndex round (Raft §8, Thesis §6.4), whose index covers everything committed before the round
+ * began. An ordinary message from the leader proves nothing: it may be delayed or come from a deposed leader, and a
+ * lagging replica receives it too. Only `StaleReads` and `Readiness` start such rounds.
  */
 
-/** A round that brought no answer for so long is given up: its messages, or its leader, are gone. */
+/** A round without a response is abandoned after this long. */
 const ROUND_LOST_MS = 500
-/** Not more often than this, however many read. */
+/** Minimum interval between rounds, regardless of the read rate. */
 const ROUND_INTERVAL_MS = 20
 
-/** What is said where nothing is known: the largest number that JSON carries exactly. */
+/** Reported when the age is unknown. It is the largest integer that survives JSON exactly. */
 const AGE_UNKNOWN_MS = Number.MAX_SAFE_INTEGER
 
 export class Freshness {
   #asOfMs = Number.NEGATIVE_INFINITY
   #begunMs = Number.NEGATIVE_INFINITY
-  /** Of the round under way; undefined when none is. */
+  /** The id of the round in progress, if any. */
   #readId: number | undefined
-  /** A round was answered, and `index` is not applied yet. */
+  /** A confirmed round whose index has not been applied yet. */
   #confirmed: { readonly index: number; readonly begunMs: number } | undefined
 
-  /** Everything that was committed at this moment, on the store's clock, is applied here; minus infinity where nothing is known. */
+  /** Everything committed by this local time is applied here. Negative infinity if unknown. */
   get asOfMs(): number {
     return this.#asOfMs
   }
@@ -36,7 +37,7 @@ export class Freshness {
     this.#begunMs = nowMs
   }
 
-  /** False when the answer belongs to another round than ours. */
+  /** Returns false if `readId` belongs to a different round. */
   roundConfirmed(readId: number, index: number): boolean {
     if (readId !== this.#readId) return false
     this.#readId = undefined
@@ -44,7 +45,7 @@ export class Freshness {
     return true
   }
 
-  /** Whether more is certain now that `appliedIndex` is applied. */
+  /** Advances `asOfMs` if the confirmed index has been applied, and returns whether it did. */
   settle(appliedIndex: number): boolean {
     const confirmed = this.#confirmed
     if (confirmed === undefined || confirmed.index > appliedIndex) return false
@@ -54,7 +55,7 @@ export class Freshness {
   }
 }
 
-/** The age, in whole milliseconds, that data as of `asOfMs` has at most. */
+/** Returns an upper bound on the data's age in whole milliseconds. */
 export function ageMs(asOfMs: number, nowMs: number): number {
   return Number.isFinite(asOfMs) ? Math.ceil(nowMs - asOfMs) : AGE_UNKNOWN_MS
 }

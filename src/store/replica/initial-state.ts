@@ -5,13 +5,13 @@ import type { KeyRange } from '../../storage/index.ts'
 import type { Absorbed, StateRecord, Watched } from './state-record.ts'
 
 /**
- * How a group begins. Every first member starts from the same state, without a message: an empty shard, or the child of a split, applied
- * at a fixed position of the log, with the members that the shard's first description names. So it does not matter which of them starts first.
+ * The initial state of a group, either an empty shard or a split child. Every initial member derives the same state at
+ * a fixed log position from the shard descriptor, so members can start in any order without communicating.
  */
 export const INITIAL_INDEX = 5
 const INITIAL_TERM = 1
 
-/** The last three are what a child takes over from its parent. */
+/** A split child inherits `machine`, `absorbed` and `watched` from its parent. */
 export function initialRecord(
   shard: Shard,
   replica: number,
@@ -37,7 +37,7 @@ export function initialRecord(
   }
 }
 
-/** A member that knows nothing yet but its own number: it covers no key and waits for a snapshot. */
+/** The state of a replica that knows only its id. It covers no keys and waits for a snapshot. */
 export function uninitialisedRecord(group: number, replica: number): StateRecord {
   return {
     appliedIndex: 0,
@@ -51,12 +51,12 @@ export function uninitialisedRecord(group: number, replica: number): StateRecord
   }
 }
 
-/** Whether a shard is as the bootstrap made it, so that its first members begin by themselves. A cut leftover of one has another epoch. */
+/** Whether the shard is unchanged since bootstrap, in which case its members create their own replicas. */
 export function isFoundingShard(shard: Shard): boolean {
   return shard.epoch.membership === 1 && shard.epoch.range === 1
 }
 
-/** The user keys that belong to a shard's group: those in its range, and none for the placement driver's. */
+/** The user keys that a group owns. The placement group owns none. */
 export function dataRange(shard: Shard): KeyRange {
   return shard.id === PLACEMENT_SHARD ? { start: '', end: '' } : { start: shard.start, end: shard.end }
 }

@@ -3,32 +3,35 @@ import type { Random } from '../../base/index.ts'
 import type { HotKey } from '../../protocol/index.ts'
 
 /**
- * A sample of the requests of one busy shard: which keys they asked for, the last few seconds over all others. From it come the keys at which the
- * load could be cut, and the keys that are hot. It costs a counter per request and, about 64 times a second, the replacement of one slot,
- * however busy the shard is; it holds at most `SLOTS` keys. The load meter owns it and tells it the rate of requests; it has no clock.
+ * Biased reservoir sampling of the keys requested in a busy shard, used to find load-based split keys and hot keys. It
+ * costs one counter update per request and about 64 slot replacements per second at any load. `LoadMeter` owns the
+ * sampler and supplies the request rate.
  *
- * Every sampled request replaces a slot drawn at random, so what a slot holds fades exponentially with what came after it (Aggarwal 2006,
- * "On biased reservoir sampling in the presence of stream evolution"): no window has to be kept.
+ * Each sample replaces a random slot, so old samples decay exponentially and no sliding window is needed (Aggarwal
+ * 2006, "On biased reservoir sampling in the presence of stream evolution").
  */
 
-/** The share of a key is off by 3 % at most two times out of three. */
+/** Gives a standard error of at most about 3 percentage points for a key's share. */
 const SLOTS = 256
 const SAMPLES_PER_SECOND = 64
-/** Fewer say too little to act by themselves. */
+/** Minimum sample size for automatic decisions. */
 export const SAMPLES_MIN = 64
-/** Parts of equal load that a shard's samples are told as; a cut between them is off by no more than one of them. */
+/** Samples are reported as this many buckets of equal load. A split key is off by at most one bucket. */
 const PARTS = 32
-/** A key is hot that has this share of its shard's requests, of one kind. */
+/** A key is hot if it receives this share of its shard's reads or writes. */
 const HOT_SHARE_MIN = 0.04
 const HOT_SAMPLES_MIN = 5
 const HOT_KEYS_MAX = 8
-/** Where more of the requests on the smaller side would be cut in two, a cut costs more than it brings: a transaction over two shards takes the work of three. */
+/**
+ * A split key is rejected if the requests spanning it exceed this share of the smaller side, because a two-shard
+ * transaction costs as much as three writes.
+ */
 const CUT_SHARE_MAX = 0.25
 
-/** A scan is sampled by where it begins; that key is not hot for it. */
+/** A scan is sampled by its start key, but does not make that key hot. */
 export type SampleKind = 'read' | 'write' | 'scan'
 
-/** Where a cut would make a transaction over two shards of what is one write now. */
+/** The key range of an atomic write. A split inside it would turn the write into a cross-shard transaction. */
 export interface SampleSpan {
   readonly first: Key
   readonly last: Key
@@ -43,7 +46,7 @@ interface Slot {
 export class KeySampler {
   readonly #random: Random
   readonly #slots: Slot[]
-  /** One request in so many is taken. */
+  /** On average, one in this many requests is sampled. */
   #period = 1
   #skip = 0
 
@@ -52,36 +55,35 @@ export class KeySampler {
     this.#slots = [...slots]
   }
 
-  /** Samples there are. */
   get size(): number {
     return this.#slots.length
   }
 
-  /** How many requests come from now on, as far as the last second tells. */
+  /** Adapts the sampling period to the recent request rate. */
   expect(requestsPerSecond: number): void {
     this.#period = Math.max(1, Math.round(requestsPerSecond / SAMPLES_PER_SECOND))
     this.#skip = Math.min(this.#skip, 2 * this.#period)
   }
 
-  /** Counts a request, or one that stands for several. True when it is one to be taken. */
+  /** Counts `count` requests and returns whether the current one should be sampled. */
   isDue(count = 1): boolean {
     this.#skip -= count
     return this.#skip < 0
   }
 
   take(key: Key, kind: SampleKind, span?: SampleSpan): void {
-    // Uniform around the period, so that requests that come in a rhythm are not all of one kind.
+    // Randomise the interval to avoid aliasing with periodic workloads.
     this.#skip = this.#period === 1 ? 0 : this.#random.below(2 * this.#period - 1)
     if (this.#slots.length < SLOTS) this.#slots.push({ key, kind, span })
     else this.#slots[this.#random.below(SLOTS)] = { key, kind, span }
   }
 
-  /** Any of a request's keys; undefined of none. */
+  /** Picks a random element, or undefined from an empty list. */
   anyOf<T>(keys: readonly T[]): T | undefined {
     return keys.length <= 1 ? keys[0] : keys[this.#random.below(keys.length)]
   }
 
-  /** The shard is cut at these keys, which ascend: each part's own samples, this one's own first. */
+  /** Partitions the samples at the ascending split keys, and returns one sampler per resulting shard. */
   divided(cuts: readonly Key[]): KeySampler[] {
     return [...cuts, undefined].map((end, place) => {
       const start = cuts[place - 1] ?? ''
@@ -91,8 +93,8 @@ export class KeySampler {
   }
 
   /**
-   * The samples in key order, neighbours added up to about 32 parts of equal load; each part is named by its first key. A key that is hot by
-   * itself is a part of its own, and what transactions need together is one. Empty when there are fewer than `samplesMin`.
+   * Groups the samples into about 32 buckets of equal load, each identified by its first key. A hot key gets its own
+   * bucket, and keys that transactions use together share one. Returns nothing below `samplesMin` samples.
    */
   parts(samplesMin: number): readonly KeySample[] {
     if (this.#slots.length < Math.max(1, samplesMin)) return []
@@ -111,7 +113,7 @@ export class KeySampler {
     return parts
   }
 
-  /** Whether a cut at a key is worth while, `left` of its samples being below. Keys ascend from call to call. */
+  /** Returns a predicate for acceptable split keys. `left` counts the samples below the key. Keys must ascend. */
   #cuts(): (key: Key, left: number) => boolean {
     const spans = this.#slots.flatMap(({ span }) => span ?? [])
     const firsts = spans.map(({ first }) => first).sort()
@@ -125,7 +127,7 @@ export class KeySampler {
     }
   }
 
-  /** Keys with a large share of all reads or of all writes, the largest first; rates as the shard's own are given. */
+  /** Returns the hot keys, hottest first, with rates scaled to the shard's `load`. */
   hotKeys(load: { readonly readsPerSecond: number; readonly writesPerSecond: number }): readonly HotKey[] {
     if (this.#slots.length < SAMPLES_MIN) return []
     const reads = this.#slots.filter(({ kind }) => kind === 'read')
@@ -149,7 +151,7 @@ export class KeySampler {
   }
 }
 
-/** How often each key was sampled, in key order. */
+/** Counts the samples per key, in key order. */
 function countKeys(slots: readonly Slot[]): KeySample[] {
   const hits = new Map<Key, number>()
   for (const { key } of slots) hits.set(key, (hits.get(key) ?? 0) + 1)

@@ -5,20 +5,26 @@ import type { Load } from '../../protocol/index.ts'
 import { KeySampler } from './key-sampler.ts'
 
 /**
- * Reads and writes per second of one shard, smoothed over about ten seconds, and a sample of its keys while it is busy. Counting is one addition and,
- * for a busy shard, one more; `roll` is called by the store about once a second.
+ * Measures a shard's read and write rates as exponential moving averages over about ten seconds, and samples its keys
+ * while it is busy. Recording a request only updates counters; the store calls `roll` about once per second.
  */
 
 const SMOOTHING_MS = 5_000
-/** A roll comes later than this only when the process has stalled. That says little of the demand, and a busy shard must not look cold enough to be merged. */
+/**
+ * Caps the weight of one interval. A longer one means that the process stalled, which must not make a busy shard look
+ * cold enough to merge.
+ */
 const WEIGHED_MS_MAX = 1_500
 const SAMPLED_FROM_LEAST = 10
-/** Requests a second that count as none. */
+/** Below this many requests per second, a shard is idle. */
 const STILL = 0.01
-/** Shards of one store that are sampled at the same time: more would be told to nobody, and their keys cost memory. */
+/** Target limit on sampled shards per store. Further samples would use memory without being reported. */
 const SAMPLED_SHARDS_MAX = 64
 
-/** From how many requests a second a shard is sampled, and until it has less than half of that: more while too many shards are. */
+/**
+ * The request rate at which sampling of a shard starts; it stops at half that rate. The threshold rises while too many
+ * shards are sampled.
+ */
 export class SamplingThreshold {
   #requestsPerSecond = SAMPLED_FROM_LEAST
 
@@ -26,7 +32,7 @@ export class SamplingThreshold {
     return this.#requestsPerSecond
   }
 
-  /** `sampled`: how many shards are sampled now. Called once a second. */
+  /** Called once per second with the number of shards being sampled. */
   adapt(sampled: number): void {
     if (sampled > SAMPLED_SHARDS_MAX) this.#requestsPerSecond *= 2
     else if (sampled < SAMPLED_SHARDS_MAX / 4)
@@ -43,7 +49,7 @@ export class LoadMeter {
   #elsewherePerSecond = 0
   #writesPerSecond = 0
   #sampler: KeySampler | undefined
-  /** For how long the rates have yet to rise to the truth. */
+  /** Time left until the averages are representative. */
   #warmUpMs = 0
 
   constructor(random: Random) {
@@ -55,7 +61,7 @@ export class LoadMeter {
     return this.#sampler
   }
 
-  /** The replica has become leader. Until now it counted few of the shard's requests, or none. */
+  /** Starts the warm-up period. As a follower, the replica saw few or none of the shard's requests. */
   beginsToLead(): void {
     this.#warmUpMs = SMOOTHING_MS
   }
@@ -64,7 +70,7 @@ export class LoadMeter {
     return this.#warmUpMs > 0
   }
 
-  /** `elsewhere`: reads that other stores answered and tell with this one. */
+  /** `elsewhere` is the number of follower reads reported with this one. */
   read(keys: readonly Key[], elsewhere = 0): void {
     this.#reads += 1 + elsewhere
     this.#elsewhere += elsewhere
@@ -86,7 +92,7 @@ export class LoadMeter {
     if (key !== undefined) this.#sampler.take(key, 'write', commandSpan(command))
   }
 
-  /** Folds what was counted in the last `elapsedMs` into the rates. The shard is sampled from so many requests a second on. */
+  /** Folds the counts of the last `elapsedMs` into the averages. `sampledFrom` is the sampling threshold. */
   roll(elapsedMs: number, sampledFrom = SAMPLED_FROM_LEAST): void {
     if (elapsedMs <= 0 || this.isStill) return
     const weighedMs = Math.min(elapsedMs, WEIGHED_MS_MAX)
@@ -106,7 +112,7 @@ export class LoadMeter {
     this.#sampler?.expect(Math.max(reads + writes, smoothed))
   }
 
-  /** Nothing was asked for, for so long that nothing is left of what was before. */
+  /** Whether there are no new requests and the averages have decayed to zero. */
   get isStill(): boolean {
     return (
       !this.isWarmingUp &&
@@ -116,20 +122,20 @@ export class LoadMeter {
     )
   }
 
-  /** Whole requests: what only fades away counts as nothing. */
+  /** Rounded to whole requests, so that a decaying average reaches zero. */
   get rates(): Load {
     return { readsPerSecond: Math.round(this.#readsPerSecond), writesPerSecond: Math.round(this.#writesPerSecond) }
   }
 
-  /** Without what other stores answered. */
+  /** The rates without reads served by other stores. */
   get servedHere(): Load {
     const { readsPerSecond, writesPerSecond } = this.rates
     return { readsPerSecond: Math.max(0, readsPerSecond - Math.round(this.#elsewherePerSecond)), writesPerSecond }
   }
 
   /**
-   * The shard is cut at these keys. This meter goes on with the left part's share of the load, and the meters of the others are returned, in
-   * order: without that, what was one busy shard would look like one as busy and several idle ones, and be cut again for nothing.
+   * Divides the load at a split. This meter keeps the left share, and the children's meters are returned in key order.
+   * Otherwise the parent would appear as busy as before and be split again.
    */
   divide(cuts: readonly Key[]): LoadMeter[] {
     const samplers = this.#sampler?.divided(cuts)

@@ -3,13 +3,13 @@ import type { SilentMember } from '../../protocol/index.ts'
 import type { RaftNode, ReplicaId } from '../../raft/index.ts'
 
 /**
- * What a leader knows of its group's other members that the placement driver cannot know: which have not answered for long although their store may
- * live, and which are far behind. Maintenance updates it every few seconds, and heartbeats to the driver carry it.
+ * A leader's view of which members are unresponsive or far behind. The placement driver cannot see this, because their
+ * stores may be healthy. `Maintenance` updates it every few seconds, and heartbeats report it.
  */
 
-/** Shorter silences are pauses, elections and lost messages. */
+/** Long enough to ignore pauses, elections and lost messages. */
 const SILENT_AFTER_MS = 10_000
-/** What a busy shard writes in about a second; a leader that is transferred there would make everybody wait. */
+/** About one second of writes to a busy shard. Transferring leadership to such a member would stall clients. */
 const BEHIND_ENTRIES = 8_192
 
 interface Activity {
@@ -17,7 +17,7 @@ interface Activity {
   readonly heardOrder: number
 }
 
-/** What is looked at of a replica. */
+/** The subset of `Replica` used here. */
 interface Member {
   readonly isLeader: boolean
   readonly isTicking: boolean
@@ -27,7 +27,7 @@ interface Member {
 }
 
 export class MemberHealth {
-  /** When each was last known to be active, by store, and which of its answers was the last one then; filled while this replica leads. */
+  /** Per store, when its member was last active and the sequence number of its last response. Empty on followers. */
   readonly #active = new Map<StoreId, Activity>()
   #silent: readonly SilentMember[] = []
   #behind: readonly StoreId[] = []
@@ -43,7 +43,7 @@ export class MemberHealth {
   observe(replica: Member, storeId: StoreId, nowMs: number): void {
     const silent: SilentMember[] = []
     const behind: StoreId[] = []
-    // Where a group rests and everybody watches, everybody has everything and is heard.
+    // In a quiescent group where all followers fortify the leader, all are reachable and up to date.
     const isCalm = !replica.isTicking && replica.watchers.size === replica.shard.replicas.length - 1
     if (!replica.isLeader || isCalm) this.#active.clear()
     else {
@@ -51,7 +51,8 @@ export class MemberHealth {
       for (const { id, store } of replica.shard.replicas) {
         const seen = progress.get(id)
         if (store === storeId || seen === undefined) continue
-        // Not `recentlyActive`: looks come at the same pace as the checks that clear it, so that all of them may fall between a check and the next answer.
+        // `recentlyActive` is unsuitable: CheckQuorum clears it periodically, so this periodic sample could always fall
+        // between a reset and the next response.
         const known = this.#active.get(store)
         const isHeard = replica.isTicking ? seen.heardLately : replica.watchers.has(id)
         const isActive = known === undefined || isHeard || seen.heardOrder !== known.heardOrder

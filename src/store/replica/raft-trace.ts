@@ -1,17 +1,16 @@
 /**
- * Translates what a Raft core tells its observer into events: replica ids become stores, and what an event of the store says already is left out. One
- * function per replica; the core builds nothing for it on the path of a write.
+ * Translates a Raft core's trace callbacks into store events, mapping replica ids to store ids. The core emits none of
+ * these on the normal write path.
  */
 import type { EventRecord, EventSink } from '../../base/index.ts'
 import type { ReplicaId, TraceEvent } from '../../raft/index.ts'
 
 export interface TracedReplica {
   readonly group: number
-  /** The store of a member. */
   storeOf(replica: ReplicaId): string | undefined
 }
 
-/** The group, and the store of the member that the event names. */
+/** Returns the event's group, and the store of `member` as its peer. */
 type Where = (member?: ReplicaId) => { readonly group: number; readonly peer?: string }
 
 type Told<Kind extends TraceEvent['kind']> = (
@@ -19,7 +18,7 @@ type Told<Kind extends TraceEvent['kind']> = (
   at: Where,
 ) => EventRecord
 
-/** Roles, members and snapshots have events of the store's own, which knows more about them. */
+/** Omitted because the store emits more detailed events for roles, membership and snapshots. */
 type Untold =
   | 'membership-switched'
   | 'became-follower'

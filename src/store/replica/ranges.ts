@@ -1,6 +1,6 @@
 import type { KeyRange } from '../../storage/index.ts'
 
-/** Arithmetic of key ranges, as the replicas of one store need it so that no key ever has two owners. */
+/** Key-range arithmetic, used to ensure that no key has two owners on one store. */
 export function rangesOverlap(a: KeyRange, b: KeyRange): boolean {
   if (isEmpty(a) || isEmpty(b)) return false
   return (a.end === undefined || b.start < a.end) && (b.end === undefined || a.start < b.end)

@@ -1,19 +1,19 @@
 import type { GivenUpStore } from '../../protocol/index.ts'
 
-/** What a store keeps of recoveries beside its data; the composition root has the files. */
+/** The port for persistent records of unsafe recoveries. The composition root supplies the file-based adapter. */
 export interface RecoveryNotes {
-  /** The data of stores that were given up for lost here. */
+  /** The incarnations that this store has permanently fenced. */
   readonly givenUp: readonly string[]
-  /** Stores of which this one has heard, with the data that they had. */
+  /** The stores known to this one, with their incarnations. */
   readonly known: readonly GivenUpStore[]
-  /** The last ones, oldest first. */
+  /** The most recent recovery reports, oldest first. */
   readonly reports: readonly string[]
-  /** From when it resolves nothing of them is listened to any more. */
+  /** Fences the stores permanently. Once this resolves, their messages are rejected. */
   giveUp(stores: readonly GivenUpStore[], atMs: number): Promise<void>
   note(report: string): Promise<void>
 }
 
-/** For stores that cannot be taken for others, and keep nothing. */
+/** An in-memory adapter for stores without a persistent identity. */
 export class MemoryNotes implements RecoveryNotes {
   givenUp: readonly string[] = []
   readonly known: readonly GivenUpStore[] = []

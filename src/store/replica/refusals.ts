@@ -4,82 +4,82 @@ import type { Met } from '../../machine/index.ts'
 import { draining, type ErrorValue, errorValue, overloaded as overloadedError, timeout } from '../../protocol/index.ts'
 
 /**
- * What a store says when it does not do what it was asked, each with the cure. Outcome `none` is a promise: the write has not
- * happened and, as far as this request goes, never will.
+ * The errors that a store returns, with the hints and routing information needed to recover from them. Outcome `none`
+ * guarantees that the request has not been applied and never will be.
  */
 export { notLeader, staleEpoch } from '../../protocol/index.ts'
 
 export function quorumLost(shard: number, outcome: 'none' | 'unknown', leaderlessMs: number): ErrorValue {
   const seconds = Math.round(leaderlessMs / 100) / 10
-  const message = `shard ${shard} has had no leader for ${seconds} s: most of its replicas do not answer`
+  const message = `shard ${shard} has had no leader for ${seconds} s: a majority of its replicas is unreachable`
   return errorValue('QUORUM_LOST', message, { shard, outcome })
 }
 
-/** Somebody asked for the past, and does without this store's part of it. */
+/** A diagnostics query failed. The caller continues without this store's contribution. */
 export function unremembered(store: StoreId, why: string): ErrorValue {
-  return errorValue('INVALID_ARGUMENT', `store ${store} cannot tell what was: ${why}`, {})
+  return errorValue('INVALID_ARGUMENT', `store ${store} cannot serve the diagnostics query: ${why}`, {})
 }
 
-/** This store holds no replica of the shard; `shards` says where it is, as far as known. */
+/** `shards` is this store's best knowledge of where the keys are. */
 export function shardNotHere(shard: number, shards: readonly Shard[]): ErrorValue {
   const message = `this store holds no replica of shard ${shard}`
   return errorValue('SHARD_NOT_FOUND', message, { shard, shards, retryable: true })
 }
 
-/** Another directory was registered under this id: this one has none of what that store promised. */
+/** The store id is registered with another incarnation, whose votes and entries this directory lacks. */
 export function otherData(store: StoreId): string {
   return (
-    `the cluster knows store ${store} with other data than this directory holds. Start it with the directory that it had; if that one is lost, start with an empty one under a ` +
-    `new store.id, and take the old store out of the cluster: flotilla store decommission ${store}. Where the id is given, as on Kubernetes, have it forgotten after that, and start again: ` +
+    `store ${store} is registered with a different data directory. Start it with its original directory. If that is lost, start with an empty directory and a ` +
+    `new store.id, and remove the old store: flotilla store decommission ${store}. If the id is fixed, as on Kubernetes, decommission the store, run this command and restart: ` +
     `flotilla store forget ${store}`
   )
 }
 
 export function replicaDamaged(shard: number, reason: string): ErrorValue {
-  return errorValue('NOT_READY', `this store's replica of shard ${shard} does not run: ${reason}`, {
+  return errorValue('NOT_READY', `this store's replica of shard ${shard} is not running: ${reason}`, {
     shard,
-    hint: 'ask another replica; see /readyz of this store',
+    hint: 'retry on another replica, and check /readyz of this store',
   })
 }
 
-/** The data of this replica is being replaced by a snapshot or deleted; reading from it would show holes. */
+/** The replica's data is being replaced by a snapshot or deleted, so a read could miss keys. */
 export function replicaReplaced(shard: number): ErrorValue {
   return errorValue('NOT_READY', `this store's replica of shard ${shard} is being replaced`, {
     shard,
-    hint: 'ask another replica, or again after a moment',
+    hint: 'retry shortly, or on another replica',
   })
 }
 
-/** The shard is not in the state that a change of it needs; `what` says why, with the numbers. */
+/** A temporary condition, described by `what`, prevents the request. */
 export function notYet(shard: number, what: string): ErrorValue {
-  return errorValue('NOT_READY', what, { shard, hint: 'ask again after a moment' })
+  return errorValue('NOT_READY', what, { shard, hint: 'retry shortly' })
 }
 
-/** The cluster has to prepare for what the command needs; `leader` will take it then, so asking others is of no use. */
+/** The command needs a cluster format upgrade. Naming `leader` keeps the router from trying other replicas. */
 export function formatNotInUse(shard: number, leader: StoreId, why: string): ErrorValue {
   return { ...notYet(shard, why), leader }
 }
 
-/** Lifetimes, and what is remembered of named writes, begin at a moment that this store cannot name. */
+/** The store cannot timestamp a TTL or a deduplication record. */
 export function timeUnknown(shard: number, leader: StoreId | undefined): ErrorValue {
   const refusal = notYet(
     shard,
-    'this store has not heard the time from the placement driver yet, and lifetimes and idempotency keys count by it',
+    'this store has not yet received the cluster time from the placement driver; TTLs and idempotency keys require it',
   )
   return leader === undefined ? refusal : { ...refusal, leader }
 }
 
-/** The shard serves no request until its merge is done, or given up. `leader` leads it until then: asking others is of no use. */
+/** A merge source serves no requests until the merge commits or is rolled back. The router should retry at `leader`. */
 export function stopped(shard: number, leader: StoreId): ErrorValue {
   return { ...notYet(shard, `shard ${shard} is being merged into its neighbour`), leader }
 }
 
-/** It did not happen, and will not before somebody has ended what holds the key. `leader` knows when that is so: asking others is of no use. */
+/** The request had no effect because of a lock conflict. The router should resolve `lock` and retry at `leader`. */
 export function locked(shard: number, leader: StoreId, lock: Met): ErrorValue {
-  return { ...notYet(shard, 'a transaction that is not finished yet holds the key'), leader, lock }
+  return { ...notYet(shard, 'the key is locked by an unresolved transaction'), leader, lock }
 }
 
-/** `behind` entries; Infinity for a replica that is being sent everything. */
+/** `behind` is the lag in entries, or Infinity while the replica receives a snapshot. */
 export function lagging(shard: number, store: StoreId, behind: number): ErrorValue {
   const lag = Number.isFinite(behind)
     ? `is ${behind} entries behind, and at most ${LIMITS.transferLagEntriesMax} are allowed`
@@ -91,48 +91,47 @@ export function lagging(shard: number, store: StoreId, behind: number): ErrorVal
   })
 }
 
-/** Leadership would have to leave that store again at once. */
 export function leavingStore(shard: number, store: StoreId): ErrorValue {
   const hint = 'choose another store, or try again when it is back: flotilla store ls'
-  return errorValue('OPERATOR_CONFLICT', `store ${store} is stopping and takes no leadership`, { shard, hint })
+  return errorValue('OPERATOR_CONFLICT', `store ${store} is stopping and cannot accept leadership`, { shard, hint })
 }
 
-/** A change that makes no sense for the shard as it is, and will not make sense later. */
+/** A shard change that is invalid, and for which a retry cannot help. */
 export function impossible(shard: number, what: string): ErrorValue {
-  return errorValue('INVALID_ARGUMENT', what, { shard, hint: 'see the shard as it is: flotilla shard show' })
+  return errorValue('INVALID_ARGUMENT', what, { shard, hint: 'check the current state of the shard: flotilla shard show' })
 }
 
-/** What was pinned is not here, or not any more; `why` is a sentence about it. */
+/** The pinned view does not exist on this store, or has been released. */
 export function snapshotLost(store: StoreId, why: string): ErrorValue {
   return errorValue('SNAPSHOT_LOST', `store ${store} does not have its part of the snapshot: ${why}`)
 }
 
-/** `stores` have less free than their reserve, and the shard has no quorum without them. */
+/** The shard depends on `stores`, whose free space is below their reserve. */
 export function noRoom(shard: number, stores: readonly StoreId[]): ErrorValue {
   const disks =
     stores.length === 1 ? `the disk of store ${stores[0]} is` : `the disks of stores ${stores.join(', ')} are`
-  return errorValue('DISK_FULL', `shard ${shard} takes no writes that grow data: ${disks} nearly full`, { shard })
+  return errorValue('DISK_FULL', `shard ${shard} rejects writes that add data: ${disks} nearly full`, { shard })
 }
 
-/** The command is of a release that this store is not; `what` names the format. */
+/** The command comes from a newer release; `what` names its format. */
 export function unknownCommand(shard: number, what: string): ErrorValue {
-  return errorValue('INVALID_ARGUMENT', what, { shard, hint: 'upgrade the stores before those who ask them' })
+  return errorValue('INVALID_ARGUMENT', what, { shard, hint: 'upgrade stores before gateways and clients' })
 }
 
 export function overloaded(shard: number): ErrorValue {
   return overloadedError(`shard ${shard} has too many writes waiting`, shard)
 }
 
-/** What was read is more than one answer carries; `outcome` is what became of the writes that came with it. */
+/** `outcome` describes the writes in the same request. */
 export function answerTooLarge(outcome: 'none' | 'applied'): ErrorValue {
-  const message = `the values that were asked for have more than ${LIMITS.answerValuesBytesMax} bytes together`
-  return errorValue('BATCH_TOO_LARGE', message, { outcome, hint: 'ask for fewer keys at once' })
+  const message = `the requested values must total at most ${LIMITS.answerValuesBytesMax} bytes`
+  return errorValue('BATCH_TOO_LARGE', message, { outcome, hint: 'request fewer keys at once' })
 }
 
 export function deadlinePassed(shard: number, outcome: 'none' | 'unknown'): ErrorValue {
   const message =
     outcome === 'none'
-      ? `shard ${shard} did not answer in time`
+      ? `shard ${shard} did not respond in time`
       : `shard ${shard} did not confirm the write in time; it may still be applied`
   return timeout(message, outcome, shard)
 }
@@ -141,8 +140,8 @@ export function closing(outcome: 'none' | 'unknown'): ErrorValue {
   return draining(outcome)
 }
 
-/** Leadership moved while the write was under way, and this store cannot learn what became of it. */
+/** This store can no longer determine whether a proposed write was committed. */
 export function outcomeUnknown(shard: number): ErrorValue {
-  const message = `shard ${shard} changed its leader while the write was under way; it may have been applied`
+  const message = `the leader of shard ${shard} changed during the write; it may have been applied`
   return timeout(message, 'unknown', shard)
 }

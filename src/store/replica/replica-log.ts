@@ -3,8 +3,8 @@ import type { Entry, MembershipState, SnapshotMeta, StableLog } from '../../raft
 import type { GroupLog } from '../../storage/index.ts'
 
 /**
- * The log of one replica as its Raft core sees it: the group's part of the shared log, plus the description of the snapshot that
- * a follower could be given. That snapshot is the state the data store has flushed; the log never forgets anything after it.
+ * The Raft core's view of stable storage: the group's part of the shared log, plus snapshot metadata. The snapshot is
+ * the state that the data store has flushed, and the log is never compacted beyond it.
  */
 export class ReplicaLog implements StableLog {
   readonly log: GroupLog
@@ -24,7 +24,7 @@ export class ReplicaLog implements StableLog {
     this.#flushed = { index, term, membership }
   }
 
-  /** Forgets entries up to and including `index`. Invariant: all of them are durable in the data store, or a crash could not replay them. */
+  /** Discards entries up to and including `index`. They must be flushed, since they can no longer be replayed. */
   compact(index: number): void {
     const flushed = this.#flushed.index
     if (index > flushed) assert(false, `group ${this.log.group}: compact at ${index}, flushed is ${flushed}`)

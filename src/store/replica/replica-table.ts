@@ -8,64 +8,64 @@ import type { Absorbed } from './state-record.ts'
 import { hasState, type Tombstone } from './tombstone.ts'
 
 /**
- * The replicas of this store: those that run, those that are damaged, the tombstones of those that were destroyed, and claims on keys. It is the only writer of all that.
- * The other parts read it, tell it what has happened, and ask `whyNot` before a replica begins or gets other keys. It writes nothing to the disk and stops no replica:
- * that is done by `ReplicaCreation`, `ReplicaDestruction`, `DamageControl` and `SnapshotReceiver`.
+ * The in-memory registry, and only writer, of a store's running replicas, corrupt groups, tombstones and key-range
+ * claims. Callers must consult `findConflict` before creating a replica or changing its range. Disk writes and cleanup
+ * are left to `ReplicaCreation`, `ReplicaDestruction`, `Quarantine` and `SnapshotReceiver`.
  */
 export interface TableOptions {
   readonly log: Pick<LogStore, 'groups'>
   readonly data: Pick<DataStore, 'state'>
   readonly events: EventSink
   readonly logger: Logger
-  /** Why a replica without a log may have had one here; undefined when it cannot (`IdFence`). */
+  /** See `IdFence.lossOf`. */
   readonly lossOf: (replica: ReplicaId) => string | undefined
 }
 
-/** Keys that are reserved for a group whose replica here does not have them yet, or had them until now. */
+/** Reserves a key range for a group that is about to own it, or whose data there is being deleted. */
 export interface Claim {
   /**
-   * - `arrival`: the group's first state here is being made durable.
-   * - `snapshot`: a whole snapshot was accepted for the group's replica and is not in place yet.
-   * - `deletion`: what a former replica of the group had is being deleted, or will be.
+   * - `arrival`: the group's initial state is being flushed.
+   * - `snapshot`: a complete snapshot has been accepted but not yet installed.
+   * - `deletion`: the deletion of a former replica is scheduled or in progress.
    */
   readonly purpose: 'arrival' | 'snapshot' | 'deletion'
   readonly group: ShardId
   readonly keys: KeyRange
 }
 
-/** A replica that is to live here, or to go on with other keys. */
+/** A replica that is about to be created or to change its range. */
 export interface Candidate {
   readonly group: ShardId
   readonly replica: ReplicaId
-  /** The keys that it would have from now on. Absent where no other group can claim them: it does not know them yet, or gets those of its parent here. */
+  /** Its new range. Omitted if no conflict is possible: the replica is uninitialised or inherits its parent's keys. */
   readonly keys?: KeyRange
-  /** The shards that it took in elsewhere: it brings what they have, and more. */
+  /** Shards that it has absorbed elsewhere, whose local data it supersedes. */
   readonly absorbed?: readonly Absorbed[]
 }
 
 export interface Hindrance {
-  /** What stands in the way: of the group, in this order of importance, or only of the keys. */
+  /** In order of precedence. All kinds except `keys` concern the group itself. */
   readonly kind: 'tombstone' | 'deletion' | 'arrival' | 'damage' | 'successor' | 'keys'
-  /** A clause for people and other stores. */
+  /** A human-readable clause, which may be sent to other stores. */
   readonly reason: string
 }
 
-const DELETING = 'another replica with keys of this range is being deleted here'
+const DELETING = 'an overlapping replica is being deleted here'
 
 export class ReplicaTable {
   readonly #options: TableOptions
-  /** The replicas that run, by group. Invariant: none of them is retired, and at the end of a turn no two have a key in common. */
+  /** Running replicas by group. None is retired, and their ranges are disjoint at the end of every turn. */
   readonly #replicas = new Map<ShardId, Replica>()
   /**
-   * Groups whose replica here does not run, and why. `UNKNOWN_GROUP` stands for groups that are not known. An entry goes only when what was left of the replica is deleted,
-   * or when it is known that the damage concerns none.
+   * Quarantined groups and the reasons. `UNKNOWN_GROUP` represents losses that cannot be attributed. An entry is
+   * removed only when the replica's remains are deleted or the loss is known to affect no replica.
    */
   readonly #damaged = new Map<ShardId, string>()
-  /** Groups of which this store had a replica that was destroyed. Invariant: `replica` of a tombstone never falls. */
+  /** Groups whose local replica was destroyed. A tombstone's replica id never decreases. */
   readonly #tombstones = new Map<ShardId, Tombstone>()
-  /** Those whose replica was destroyed by this process. Invariant: each has a tombstone. */
+  /** The subset of `#tombstones` written by this process. */
   readonly #fresh = new Set<ShardId>()
-  /** Invariant: each ends with the work that it stands for; where that failed the store ends, and the claim stays. */
+  /** A claim is released when its work completes. If the work fails, the claim remains and the store stops. */
   readonly #claims = new Set<Claim>()
 
   constructor(options: TableOptions) {
@@ -80,14 +80,14 @@ export class ReplicaTable {
     return this.#damaged
   }
 
-  /** A replica begins. The caller has asked `whyNot`. */
+  /** The caller must have checked `findConflict`. */
   add(replica: Replica): void {
     const { group } = replica
     assert(!this.#replicas.has(group), `group ${group} has a replica here already`)
     this.#replicas.set(group, replica)
   }
 
-  /** The replica ends, whatever the reason. False when it had ended before: then the caller has nothing to do. */
+  /** Removes and retires the replica. Returns false if that has already happened. */
   retire(replica: Replica): boolean {
     if (this.#replicas.get(replica.group) !== replica) return false
     this.#replicas.delete(replica.group)
@@ -95,32 +95,32 @@ export class ReplicaTable {
     return true
   }
 
-  /** The group's replica here cannot take part. */
+  /** Quarantines the group on this store. */
   markDamaged(group: ShardId, reason: string): void {
     const { events, logger } = this.#options
     this.#damaged.set(group, reason)
     events.emit({ type: 'corruption_detected', group, data: { reason } })
-    logger.log('error', `group ${group} does not start: ${reason}`, { group })
+    logger.log('error', `group ${group} cannot run on this store: ${reason}`, { group })
   }
 
-  /** Nothing is left of the damaged replica: another one may begin. */
+  /** Lifts the quarantine after the replica's remains have been deleted. */
   forgetDamage(group: ShardId): void {
     this.#damaged.delete(group)
   }
 
-  /** The group's replica was destroyed just now. */
+  /** Records a tombstone written by this process. */
   bury(group: ShardId, tombstone: Tombstone): void {
     this.#tombstones.set(group, tombstone)
     this.#fresh.add(group)
   }
 
-  /** The disk has this tombstone from before this process. */
+  /** Records a tombstone found on disk at startup. */
   recallTombstone(group: ShardId, tombstone: Tombstone): void {
     this.#tombstones.set(group, tombstone)
     this.#fresh.delete(group)
   }
 
-  /** This process has found out that its disk was put back: also of what it has seen itself, later things may be forgotten. */
+  /** After a rollback of the running process, even its own tombstones may predate replicas that it has forgotten. */
   distrustTombstones(): void {
     this.#fresh.clear()
   }
@@ -129,14 +129,14 @@ export class ReplicaTable {
     return this.#tombstones.get(group)
   }
 
-  /** Whether this replica, or a later one of its group, was destroyed here: it must not come (back) to life. */
+  /** Whether a tombstone forbids creating this replica. */
   isBuried(group: ShardId, replica: ReplicaId): boolean {
     const tombstone = this.#tombstones.get(group)
     if (tombstone === undefined) return false
     return tombstone.mergedInto !== undefined || replica <= tombstone.replica
   }
 
-  /** From here on no other replica of the group may begin, and none of another group with any of the keys, until the claim is released. */
+  /** Until the claim is released, it blocks other replicas of the group and overlapping replicas of other groups. */
   claim(purpose: Claim['purpose'], group: ShardId, keys: KeyRange): Claim {
     const claim: Claim = { purpose, group, keys }
     this.#claims.add(claim)
@@ -147,17 +147,17 @@ export class ReplicaTable {
     this.#claims.delete(claim)
   }
 
-  /** Whether the group's first state here is being made durable: it has no initialised replica yet, and nobody else may give it a state. */
+  /** Whether the group's initial state is being flushed. Nothing else may initialise the group meanwhile. */
   isArriving(group: ShardId): boolean {
     return this.#hasClaim('arrival', group)
   }
 
-  /** Whether a former replica of the group is being deleted here: until that ends, no other may begin. */
+  /** Whether a former replica of the group is being deleted. No new one may be created meanwhile. */
   isBeingDeleted(group: ShardId): boolean {
     return this.#hasClaim('deletion', group)
   }
 
-  /** The groups whose first state is being made durable. */
+  /** The groups whose initial state is being flushed. */
   get arriving(): readonly ShardId[] {
     return [...this.#claims].filter(({ purpose }) => purpose === 'arrival').map(({ group }) => group)
   }
@@ -167,7 +167,7 @@ export class ReplicaTable {
     return false
   }
 
-  /** The initialised replicas of other groups that have keys of the range. */
+  /** Returns the initialised replicas of other groups that overlap `keys`. */
   ownersOf(keys: KeyRange, except: ShardId): Replica[] {
     return [...this.#replicas.values()].filter(
       ({ group, shard, isInitialised }) =>
@@ -175,12 +175,12 @@ export class ReplicaTable {
     )
   }
 
-  /** Whether a replica of another group is about to have keys of the range. */
+  /** Whether another group has an arrival or snapshot claim that overlaps `keys`. */
   isAwaited(keys: KeyRange, except: ShardId): boolean {
     return this.isArrivingIn(keys, except) || this.#claimOn(keys, 'snapshot', except) !== undefined
   }
 
-  /** The same, as far as its first state is being made durable. */
+  /** Whether another group has an arrival claim that overlaps `keys`. */
   isArrivingIn(keys: KeyRange, except: ShardId): boolean {
     return this.#claimOn(keys, 'arrival', except) !== undefined
   }
@@ -192,13 +192,13 @@ export class ReplicaTable {
   }
 
   /**
-   * May this replica live here now, with these keys? Undefined when it may, else what stands in the way. A running replica with this very id does not: the caller checks
-   * whether it would create it a second time.
+   * Returns what prevents the candidate from existing here with its range, or undefined if nothing does. A running
+   * replica with the same id is not a conflict; the caller must avoid creating it twice.
    */
   whyNot({ group, replica, keys, absorbed = [] }: Candidate): Hindrance | undefined {
     if (this.isBuried(group, replica)) return { kind: 'tombstone', reason: `replica ${replica} was destroyed here` }
     if (this.isBeingDeleted(group)) return { kind: 'deletion', reason: DELETING }
-    if (this.isArriving(group)) return { kind: 'arrival', reason: 'the replica is being made in another way' }
+    if (this.isArriving(group)) return { kind: 'arrival', reason: 'the replica is already being initialised' }
     const loss = this.#damaged.get(group) ?? this.#lossOf(group, replica)
     if (loss !== undefined) return { kind: 'damage', reason: `its log may have been lost: ${loss}` }
     const present = this.#replicas.get(group)
@@ -208,16 +208,17 @@ export class ReplicaTable {
     return reason === undefined ? undefined : { kind: 'keys', reason }
   }
 
-  /** Why the replica may have had a log here, with its votes, that is lost; undefined when it cannot. */
+  /** Returns why the replica may have lost a log, and thus votes, on this store; undefined if it cannot have. */
   #lossOf(group: ShardId, replica: ReplicaId): string | undefined {
     const { log, data, lossOf } = this.#options
     if (log.groups().has(group)) return undefined
-    if (hasState(data, group)) return 'its state is here without it'
-    // Whatever may have been lost before this process destroyed its predecessor was not this one's: its group had said that this store has none.
+    if (hasState(data, group)) return 'its state exists without a log'
+    // When this process destroyed the predecessor, the group confirmed that it had no member here. Earlier losses
+    // therefore cannot affect this replica.
     return this.#fresh.has(group) ? undefined : lossOf(replica)
   }
 
-  /** What has a better claim on the keys than the group, as a clause; undefined when nothing has. */
+  /** Describes the claim or replica that keeps `group` from owning `keys`, if any. */
   #whoHas(keys: KeyRange, group: ShardId, absorbed: readonly Absorbed[]): string | undefined {
     if (this.#claimOn(keys, 'deletion') !== undefined) return DELETING
     const promised = this.#claimOn(keys, 'snapshot', group)
@@ -227,24 +228,24 @@ export class ReplicaTable {
     if (arriving !== undefined) return `shard ${arriving.group} is about to hold keys of this range here`
     const owners = this.ownersOf(keys, group)
     for (const owner of owners) {
-      // A shard that was merged into this one may still be here: the snapshot brings what it has, and more.
+      // A merge source may still exist here. The snapshot supersedes its data.
       const merge = absorbed.find(({ shard }) => shard === owner.group)
       if (owner.installing || merge === undefined)
         return `shard ${owner.group} holds keys of this range here and is behind`
       const taker = this.#takerBehind(owner, merge, group)
-      // One whose place is taken as well needs nothing any more.
+      // A merge target that is displaced too no longer needs its source.
       if (taker !== undefined && !owners.includes(taker))
-        return `shard ${taker.group} has yet to take in shard ${owner.group} here`
+        return `shard ${taker.group} has yet to absorb shard ${owner.group} here`
     }
     return undefined
   }
 
   /**
-   * The replica here, other than that of `group`, that has not applied the merge of `source` yet and needs it for that: itself, or a shard that is split off it before.
-   * The shard left of the source took it in at the merge's range epoch, and epochs along the life of a key only grow: so one at a lower one is from before.
+   * Finds a local replica outside `group` that still needs `source` to apply a merge, either itself or through a future
+   * split child. That is a left neighbour whose range epoch is lower than the merge's, since epochs only grow.
    *
-   * Story: 1. while this store is down, shard 2 takes in shard 3 and is split again, its right part being shard 22; 2. the store returns with replicas of 2 and 3
-   * from before, and hears of shard 22 first; 3. its snapshot would take the place of shard 3, without which shard 2 could never follow.
+   * Example: while this store is down, shard 2 absorbs shard 3 and then splits off shard 22. The store returns with old
+   * replicas of 2 and 3. If a snapshot of 22 displaced 3, the replica of 2 could never apply the merge.
    */
   #takerBehind(source: Replica, { range }: Absorbed, group: ShardId): Replica | undefined {
     for (const other of this.#replicas.values()) {

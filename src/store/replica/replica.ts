@@ -45,7 +45,7 @@ export interface RaftSettings {
   readonly maxMessageBytes: number
   readonly maxUncommittedBytes: number
   readonly compactEntries: number
-  /** `readIndex`: a leader asks a quorum before it answers reads, instead of relying on its support. */
+  /** With `readIndex`, leaders confirm reads with a quorum instead of relying on their lease. */
   readonly reads?: 'lease' | 'readIndex'
 }
 
@@ -54,14 +54,18 @@ export const RAFT_SETTINGS_DEFAULT: RaftSettings = {
   maxUncommittedBytes: LIMITS.uncommittedBytesMax,
 }
 
-/** This replica's promise to support the leader of a term. It lasts while this store supports the leader's store. */
+/**
+ * A follower's promise not to campaign or vote against a leader. It holds while this store supports the leader's store.
+ */
 export interface Pledge {
   readonly store: StoreId
   readonly leader: ReplicaId
   readonly term: number
 }
 
-/** Another member's promise to support this leader, while its store's support has the same series. `index`: the commit index it knows. */
+/**
+ * A follower that fortifies this leader for the duration of one support epoch. `index` is the commit index it knows.
+ */
 export interface Watcher {
   readonly series: number
   readonly term: number
@@ -69,8 +73,8 @@ export interface Watcher {
 }
 
 /**
- * One store's member of one group: the Raft core, the group's log and state machine, and the requests that wait for either. It
- * holds state and keeps it consistent; the loop decides when something happens, and performs all effects.
+ * One store's member of a Raft group: its core, log, state machine and pending requests. This class only holds state;
+ * the loop schedules all work and performs all effects.
  */
 export class Replica {
   readonly group: number
@@ -83,50 +87,49 @@ export class Replica {
   readonly reads = new WaitingReads()
   readonly queue = new ApplyQueue()
   readonly members = new MemberHealth()
-  /** The shard's requests per second. A replica that a split creates gets its part of the parent's. */
+  /** A split child starts with its share of the parent's load. */
   load: LoadMeter
-  /** Has something to do. Invariant: true while it is in the loop's list of these. */
+  /** True exactly while the replica is in the loop's dirty list. */
   dirty = false
-  /** Gets ticks; the others are idle while their leaders' stores are watched, or wait for their turn to campaign. Invariant: true while it is in the loop's set of these. */
+  /** True exactly while it is in the loop's ticking set. Other replicas are quiescent or queued for an election. */
   isTicking = false
-  /** The leader that it last promised to support; `raft.isPledged` says whether that lasts. Undefined also for promises made before a restart. */
+  /** The last leader it fortified since the process started. The Raft core knows whether the promise still holds. */
   pledge: Pledge | undefined
-  /** The other members that support this leader; see `StoreLiveness`. Invariant: empty on a follower. */
+  /** The followers that fortify this leader (see `StoreLiveness`). Empty on a follower. */
   readonly watchers = new Map<ReplicaId, Watcher>()
-  /** Its queued writes wait for the end of the running log write. Invariant: true while it is in the loop's list of these. */
+  /** True exactly while it is in the loop's list of replicas whose writes wait for the running log write. */
   held = false
-  /** A snapshot is being installed. Invariant: meanwhile no Ready is taken and nothing is applied. */
+  /** While a snapshot is being installed, no Ready is taken and nothing is applied. */
   installing = false
-  /** The newest hard state, to be stored with the next write. Invariant: only its commit index differs from the stored one. */
+  /** Hard state to persist with the next append. It differs from the stored one only in its commit index. */
   unwrittenState: HardState | undefined
   /** Leader and role as last seen by the loop. */
   leader: ReplicaId = NO_REPLICA
   role: Role = 'follower'
-  /** Since when this replica has known no leader, on the store's clock; undefined while it knows one. */
+  /** The local time since which no leader has been known; undefined while one is known. */
   leaderlessSinceMs: number | undefined
   readonly freshness = new Freshness()
   readonly followerReads = new FollowerReads()
-  /** Bytes and keys of the shard as last estimated, and the `changedIndex` they hold for. Invariant: they count only if `isSized`. */
+  /** The last size estimate, valid only if `isSized`. `estimatedIndex` is the `changedIndex` that it reflects. */
   bytes = 0
   keys = 0
   isSized: boolean
   estimatedIndex = -1
-  /** When it was last estimated, on the store's clock, and the bytes of the commands that were applied since. */
+  /** The local time of the last estimate. `unsizedBytes` counts the command bytes applied since. */
   sizedMs = 0
   unsizedBytes = 0
-  /** When this object was made, on the store's clock. */
+  /** The local time at which this object was created. */
   readonly bornMs: number
-  /** Grows when the data under this replica is replaced or deleted: a read that began before is refused. */
+  /** Incremented when the replica's data is replaced or deleted, which invalidates reads in flight. */
   dataGeneration = 0
-  /** What changes, for those who watch; undefined while nobody does. `ChangeKeeper` begins and ends it. */
+  /** The change history, present while the shard is watched. Managed by `ChangeRetention`. */
   changes: ChangeBuffer | undefined
-  /** Those who ask for changes that have not happened yet; undefined when there are none. */
+  /** Long-poll requests that wait for changes, if any. */
   questions: WaitingQuestions | undefined
-  /** While a snapshot is being taken its leader proposes nothing; undefined otherwise. `Rests` begins and ends it. */
+  /** Present while a cross-shard snapshot holds back this leader's proposals. Managed by `src/store/views/`. */
   rest: ShardRest | undefined
-  /** While transactions are in one another's way; undefined otherwise. The applier begins it; `proposeWrites` ends it, and the loop where the replica ceases to lead. */
   contention: Contention | undefined
-  /** Shards split off this one since the process started, as they were then, newest first. Invariant: none overlaps it. */
+  /** Children split off since the process started, as of their split, newest first. None overlaps this shard. */
   splitOff: readonly Shard[] = []
   #isRetired = false
   #shard: Shard
@@ -134,7 +137,7 @@ export class Replica {
   #descriptor: Uint8Array
   #appliedIndex: number
   #appliedTerm: number
-  /** The latest run of empty entries that were applied: those after the one index, up to the other. */
+  /** The latest run of applied empty entries is the index range (`#emptyAfter`, `#emptyUpTo`]. */
   #emptyAfter = 0
   #emptyUpTo = 0
   #merging: Merging | undefined
@@ -168,7 +171,7 @@ export class Replica {
     this.#watched = record.watched
     this.#descriptor = encodeDescriptor(record)
     this.bornMs = nowMs
-    // What the placement driver keeps is no data of users: it is never estimated, and counts for nothing.
+    // The placement group holds no user data, so its size is always zero.
     this.isSized = group === PLACEMENT_SHARD
     this.#appliedIndex = record.appliedIndex
     this.#appliedTerm = record.appliedTerm
@@ -226,7 +229,7 @@ export class Replica {
     return this.#appliedIndex
   }
 
-  /** The last applied entry that may have changed the data. The empty one that each new leader writes does not. */
+  /** The last applied index that may have changed data, which excludes the empty entries of new leaders. */
   get changedIndex(): number {
     return this.#appliedIndex === this.#emptyUpTo ? this.#emptyAfter : this.#appliedIndex
   }
@@ -235,7 +238,7 @@ export class Replica {
     return this.#appliedTerm
   }
 
-  /** The core has confirmed ReadIndex attempt `readId`, which was made for `freshness` or for `reads`. */
+  /** Dispatches a confirmed ReadIndex round to `freshness` or `reads`, whichever started it. */
   roundConfirmed(readId: number, index: number): void {
     if (!this.freshness.roundConfirmed(readId, index)) this.reads.roundConfirmed(readId, index)
   }
@@ -244,43 +247,43 @@ export class Replica {
     return this.role === 'leader'
   }
 
-  /** Its next tick begins an election. */
+  /** Whether the next tick starts an election. */
   get wantsCampaign(): boolean {
     return !this.#isRetired && this.raft.isAboutToCampaign
   }
 
-  /** It campaigns, or has won and no member watches it yet. */
+  /** Whether it is campaigning, or has won but is not yet fortified by any follower. */
   get isSeekingSupport(): boolean {
     return this.isTicking && this.raft.role !== 'follower' && this.watchers.size === 0
   }
 
-  /** Its place in the order in which the voters campaign. */
+  /** See `campaignRank`. */
   get rank(): number {
     return campaignRank(this.group, this.#membership.voters, this.id, this.leader)
   }
 
-  /** False for a replica that a first message created and that has no shard yet: it covers no key and must not be asked. */
+  /** False for a replica created by a message that has no state yet. It covers no keys and must not serve requests. */
   get isInitialised(): boolean {
     return this.#appliedIndex > 0
   }
 
-  /** Whether this replica belongs to its group, as far as it has applied. */
+  /** Whether the applied configuration includes this replica. */
   get isMember(): boolean {
     const { voters, votersOutgoing, learners } = this.#membership
     return voters.includes(this.id) || votersOutgoing.includes(this.id) || learners.includes(this.id)
   }
 
-  /** Set while the shard has stopped and waits to be taken in by its neighbour. */
+  /** Set while the shard is frozen as the source of a merge. */
   get merging(): Merging | undefined {
     return this.#merging
   }
 
-  /** The shards that were merged into this one last. */
+  /** The shards most recently merged into this one. */
   get absorbed(): readonly Absorbed[] {
     return this.#absorbed
   }
 
-  /** What is kept for those who watch; written down, so that a replica that starts again, or begins from this one's state, goes on with it. */
+  /** The history retained for watches. It is persisted, so that retention survives restarts, splits and snapshots. */
   get watched(): Watched | undefined {
     return this.#watched
   }
@@ -291,17 +294,17 @@ export class Replica {
     this.#describe()
   }
 
-  /** The shard and those that were split off it lately: the answer to a request that was routed by an older map. */
+  /** This shard and its recent split children, returned to requests that were routed with a stale map. */
   get successors(): readonly Shard[] {
     return this.splitOff.length === 0 ? [this.#shard] : [this.#shard, ...this.splitOff]
   }
 
-  /** This object has left the replica table, perhaps for a new one of its group: it must not do anything any more. */
+  /** Whether this object has been removed from the replica table. A retired replica must do no further work. */
   get isRetired(): boolean {
     return this.#isRetired
   }
 
-  /** Whether what is here may be read without asking the leader: not while it is being replaced, nor when another shard may have its keys. */
+  /** Whether local reads are safe: the data is not being replaced, and no merge may have transferred its keys. */
   get isReadable(): boolean {
     return !this.#isRetired && !this.installing && this.#merging === undefined
   }
@@ -311,15 +314,12 @@ export class Replica {
     this.dataGeneration++
   }
 
-  /**
-   * Notes the store of a replica that the applied membership does not name yet: it was added while this replica was behind, and must get
-   * its answers all the same.
-   */
+  /** Records the store of a member that this lagging replica does not know yet, so that replies can reach it. */
   learnStore(replica: ReplicaId, store: StoreId): void {
     this.#storeOf.set(replica, store)
   }
 
-  /** The store that holds a replica of this group, undefined for one that is not a member. */
+  /** Returns undefined for an unknown member. */
   storeOf(replica: ReplicaId): StoreId | undefined {
     return this.#storeOf.get(replica)
   }
@@ -332,26 +332,26 @@ export class Replica {
     return this.leader === NO_REPLICA ? undefined : this.#storeOf.get(this.leader)
   }
 
-  /** Everything up to (index, term) has gone through the state machine. */
+  /** Advances the applied position. */
   appliedTo(index: number, term: number): void {
     if (index <= this.#appliedIndex) assert(false, `group ${this.group}: applied ${index} after ${this.#appliedIndex}`)
     this.#appliedIndex = index
     this.#appliedTerm = term
   }
 
-  /** The entry that was applied last was empty. */
+  /** Records that the last applied entry was empty. */
   appliedNothing(): void {
     if (this.#emptyUpTo !== this.#appliedIndex - 1) this.#emptyAfter = this.#appliedIndex - 1
     this.#emptyUpTo = this.#appliedIndex
   }
 
-  /** A new membership has been applied. */
+  /** Records an applied membership change. */
   describe(shard: Shard, membership: MembershipState): void {
     this.#membership = membership
     this.reshape(shard, this.#merging, this.#absorbed)
   }
 
-  /** A split, or a step of a merge, has been applied. */
+  /** Records an applied split or merge step. */
   reshape(shard: Shard, merging: Merging | undefined, absorbed: readonly Absorbed[]): void {
     this.#shard = shard
     this.#merging = merging
@@ -371,7 +371,7 @@ export class Replica {
     })
   }
 
-  /** A snapshot has replaced the state. Invariant: no write waits for an entry that it skipped. */
+  /** Adopts the state of an installed snapshot. No write may still be waiting for an entry that it skipped. */
   restored(record: StateRecord): void {
     this.#appliedIndex = record.appliedIndex
     this.#appliedTerm = record.appliedTerm
@@ -385,7 +385,7 @@ export class Replica {
     return encodeStateRecord(this.#appliedIndex, this.#appliedTerm, this.#descriptor, this.machine.save())
   }
 
-  /** The same, for the data store to encode if it is still the latest at a flush. */
+  /** Like `stateRecord`, but encoded lazily, and only if it is still the latest state at a flush. */
   deferredStateRecord(): GroupState {
     const save = this.machine.saveLater?.()
     if (save === undefined) return this.stateRecord()
@@ -400,7 +400,7 @@ function storesById(shard: Shard): Map<ReplicaId, StoreId> {
   return new Map(shard.replicas.map((replica) => [replica.id, replica.store]))
 }
 
-/** Whether this replica has taken in that shard, as far as it has applied. */
+/** Whether the replica has applied a recent merge with `group` as its source. */
 export function hasAbsorbed({ absorbed }: Pick<Replica, 'absorbed'>, group: ShardId): boolean {
   return absorbed.some(({ shard }) => shard === group)
 }

@@ -5,8 +5,8 @@ import type { ShardCut } from '../../protocol/index.ts'
 import type { Entry, EntryType } from '../../raft/index.ts'
 
 /**
- * What the entries of type `shard` say: changes of the shard that a group keeps. Written by the leader that was asked for one, read by every replica that
- * applies it. Each names the epoch that it was made for, and does nothing on any other. Rare, so MessagePack behind a format byte:
+ * The format of `shard` log entries, which describe splits and merge steps. Each names the epoch it was proposed for
+ * and is a no-op at any other. They are rare, so the encoding is MessagePack after a format byte:
  *
  *   0  1  format: 1
  *   1     split           [0, membership epoch, range epoch, [[key, shard, [replica, ...]], ...]]
@@ -24,15 +24,15 @@ export type ShardCommand =
       readonly source: Shard
       /** The term of the entry before the first of `entries`. */
       readonly previousTerm: number
-      /** The source's entries that one of its replicas may lack, the last of which prepared the merge. */
+      /** The tail of the source's log that some replica may lack, ending with the prepare-merge entry. */
       readonly entries: readonly Entry[]
     }
-  /** Takes the next range epoch and changes nothing else. */
+  /** Only increments the range epoch. */
   | { readonly kind: 'fence-merge'; readonly epoch: Epoch }
   | { readonly kind: 'rollback-merge'; readonly epoch: Epoch }
 
 const FORMAT = 1
-/** Places in these lists are what is stored: they may only grow. */
+/** Positions in these lists are stored, so the lists are append-only. */
 const KINDS = ['split', 'prepare-merge', 'commit-merge', 'fence-merge', 'rollback-merge'] as const
 const ENTRY_TYPES = ['normal', 'membership', 'membership-v1', 'shard'] as const satisfies readonly EntryType[]
 
@@ -65,32 +65,32 @@ function details(command: ShardCommand): readonly unknown[] {
   }
 }
 
-/** The command, or a sentence that says what is wrong with the bytes. */
+/** Returns the command, or an error message if the bytes are invalid. */
 export function decodeShardCommand(bytes: Uint8Array): ShardCommand | string {
   if (bytes[0] !== FORMAT) return `shard command format ${bytes[0]} is unknown to this version`
   const unpacked = unpack(bytes.subarray(1))
   if (!unpacked.ok) return unpacked.reason
-  if (!Array.isArray(unpacked.value)) return 'a shard command is a list'
+  if (!Array.isArray(unpacked.value)) return 'a shard command must be an array'
   const [code, membership, range, first, second, third, fourth] = unpacked.value as unknown[]
-  if (!isCount(code) || !isCount(membership) || !isCount(range)) return 'a shard command has a kind and an epoch'
+  if (!isCount(code) || !isCount(membership) || !isCount(range)) return 'a shard command must have a kind and an epoch'
   const epoch: Epoch = { membership, range }
   const kind = KINDS[code]
   switch (kind) {
     case 'split': {
       const cuts = Array.isArray(first) ? first.map(cutFromPlain) : []
       const whole = cuts.filter((cut) => cut !== undefined)
-      return whole.length === 0 || whole.length !== cuts.length ? 'a split has cuts' : { kind, epoch, cuts: whole }
+      return whole.length === 0 || whole.length !== cuts.length ? 'a split must have valid cuts' : { kind, epoch, cuts: whole }
     }
     case 'prepare-merge': {
       const target = shardFromPlain(second)
-      return !isCount(first) || isUnreadable(target) ? 'a merge has a target' : { kind, epoch, indexMin: first, target }
+      return !isCount(first) || isUnreadable(target) ? 'prepare-merge must have a target' : { kind, epoch, indexMin: first, target }
     }
     case 'commit-merge': {
       const source = shardFromPlain(first)
       if (isUnreadable(source) || !isCount(second) || !isCount(third) || !Array.isArray(fourth))
-        return 'a merge has a source'
+        return 'commit-merge must have a source'
       const entries = fourth.map((plain, i) => entryFromPlain(plain, second + i)).filter((entry) => entry !== undefined)
-      if (entries.length === 0 || entries.length !== fourth.length) return 'a merge carries entries'
+      if (entries.length === 0 || entries.length !== fourth.length) return 'commit-merge must carry valid entries'
       return { kind, epoch, source, previousTerm: third, entries }
     }
     case 'fence-merge':

@@ -3,8 +3,8 @@ import { type EventSink, utf8Decode, utf8Encode } from '../../base/index.ts'
 import type { MembershipChange, MembershipState } from '../../raft/index.ts'
 
 /**
- * Keeps a shard's list of replicas in step with the membership its group has applied, and emits events about what has changed. A membership change says in its
- * context on which stores new replicas live, because the core knows replicas only by number.
+ * Keeps a shard descriptor's replica list consistent with the applied Raft configuration. The core knows replicas only
+ * by id, so a membership change carries the stores of new replicas in its context.
  */
 export function encodeNewReplicas(stores: Readonly<Record<number, StoreId>>): Uint8Array {
   return utf8Encode(JSON.stringify(stores))
@@ -29,7 +29,7 @@ export function shardWithMembership(shard: Shard, membership: MembershipState, c
   return { ...shard, replicas, epoch: { ...shard.epoch, membership: shard.epoch.membership + 1 } }
 }
 
-/** Tells who joined the group, left it or changed its role, from the shard before and after a membership entry was applied. */
+/** Emits an event for each member that was added, removed or given another role. */
 export function noteMembers(events: EventSink, before: Shard, after: Shard): void {
   const group = after.id
   const known = new Map(before.replicas.map((replica) => [replica.id, replica]))

@@ -2,13 +2,14 @@ import type { StateMachine, TransactionStep } from '../../machine/index.ts'
 import type { Call } from './call.ts'
 
 /**
- * A shard that rests, so that a snapshot can be taken of several shards at one moment: its leader proposes nothing for some milliseconds, and writes wait in their queue as they do during a
- * log write. Several snapshots may want that at once. It costs a shard that does not rest a look at a field that is `undefined`.
+ * The write barrier of a cross-shard snapshot. The leader stops proposing for a few milliseconds, and writes wait in
+ * their queue as they do during a log write. Concurrent snapshots share one barrier. A shard without a barrier pays
+ * only for checking an undefined field.
  */
 
-/** Who wants it, and is told after each turn of the replica. */
+/** A snapshot that holds the barrier. It is notified after each turn of the replica. */
 export interface RestHolder {
-  /** It only waits until no transaction is under way: everything but new ones goes on. */
+  /** A draining holder only waits for open transactions to finish, and blocks nothing except new prepares. */
   readonly isDraining: boolean
   look(group: number): void
 }
@@ -22,9 +23,9 @@ export interface Fates {
 export class ShardRest {
   readonly #holders = new Set<RestHolder>()
   #beganMs: number | undefined
-  /** What waited when it began goes first: between one rest and the next, writes get their turn. */
+  /** Writes queued before the barrier was raised pass first, so that consecutive barriers cannot starve them. */
   #letsThrough = false
-  /** Whether somebody could not begin a transaction. */
+  /** Whether the barrier has rejected a prepare. */
   hasRefused = false
 
   hold(holder: RestHolder, nowMs: number, hasQueued: boolean): void {
@@ -34,14 +35,14 @@ export class ShardRest {
     this.#letsThrough = hasQueued
   }
 
-  /** False when nobody wants it any more. */
+  /** Returns whether any holders remain. */
   release(holder: RestHolder): boolean {
     this.#holders.delete(holder)
     if (this.#isDraining) this.#beganMs = undefined
     return this.#holders.size > 0
   }
 
-  /** Since when writes have had to wait; undefined while they go on. */
+  /** When the barrier started blocking writes; undefined while it only drains. */
   get beganMs(): number | undefined {
     return this.#beganMs
   }
@@ -51,17 +52,17 @@ export class ShardRest {
     return true
   }
 
-  /** Whether what had to go first has gone. */
+  /** Whether the writes queued before the barrier have passed. */
   get hasBegun(): boolean {
     return !this.#letsThrough
   }
 
-  /** The shard's replica has had a turn. */
+  /** Notifies the holders that the replica has had a turn. */
   look(group: number): void {
     for (const holder of [...this.#holders]) holder.look(group)
   }
 
-  /** What becomes of the writes that wait. */
+  /** Decides which queued writes are proposed, kept waiting or rejected. */
   judge(machine: StateMachine, calls: readonly Call[]): Fates {
     const isFirst = this.#letsThrough
     this.#letsThrough = false
@@ -79,15 +80,18 @@ export class ShardRest {
 }
 
 /**
- * TRANSACTIONS. This function and the next are all that snapshots know of them, and both ask the machine (`transactionStep` and `locks` in `machine.ts`). A snapshot must not have half of one, so a shard is pinned only while no
- * transaction holds any of its keys. What has begun may end, at any time, and decisions are taken until the shard rests. Who wants to begin is refused and does not wait, because he may hold keys elsewhere.
+ * A snapshot must not contain part of a transaction, so a shard is pinned only while it has no locks. Intents may be
+ * resolved at any time, and transaction records may be written while draining. A prepare is rejected rather than
+ * queued, because its transaction may hold locks on other shards.
+ *
+ * This function and `hasOpenTransactions` are the only coupling between snapshots and transactions.
  */
 function fateOf(step: TransactionStep | undefined, isDraining: boolean): keyof Fates {
   if (step === 'prepare') return 'refused'
   return isDraining || step === 'finish' ? 'proposed' : 'waiting'
 }
 
-/** See `fateOf`. */
+/** See `dispositionOf`. */
 export function hasOpenTransactions(machine: StateMachine): boolean {
   return machine.locks !== undefined
 }

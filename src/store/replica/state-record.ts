@@ -4,19 +4,19 @@ import type { MembershipState } from '../../raft/index.ts'
 import { DAMAGED_BEFORE } from '../../storage/index.ts'
 
 /**
- * The state record of a replica: what the data store keeps beside the data, so that both always belong together. It travels
- * inside snapshots too (the receiver puts its own replica id in).
+ * The format of a replica's state record, which the data store writes atomically with the replica's data. Raft
+ * snapshots carry it too; the receiver substitutes its own replica id.
  *
  *   offset  size  meaning
- *        0     1  format, 1; or 3, the same of a replica that was found damaged and does not run
+ *        0     1  format: 1, or 3 for a quarantined replica (same layout)
  *        1     6  applied index, big endian
  *        7     6  applied term
- *       13     4  bytes of the descriptor, D
- *       17     D  descriptor: JSON {replica, shard, membership, merging, absorbed, watched}; changes seldom, so it is encoded when it does
- *     17+D     …  the state machine's own state
+ *       13     4  descriptor length, D
+ *       17     D  descriptor: JSON {replica, shard, membership, merging, absorbed, watched}
+ *     17+D     …  the state machine's saved state
  */
 const FORMAT = 1
-/** 2 is the format of tombstones. */
+/** Format 2 is used by tombstones. */
 const DAMAGED_FORMAT = 3
 const HEADER_BYTES = 17
 
@@ -24,30 +24,30 @@ export interface ReplicaDescriptor {
   readonly replica: number
   readonly shard: Shard
   readonly membership: MembershipState
-  /** The shard has stopped and waits to be taken in by its left neighbour. */
+  /** Set while the shard is frozen, waiting to be merged into its left neighbour. */
   readonly merging: Merging | undefined
-  /** The shards that this one took in last, oldest first, so that nobody undoes a merge that has happened. */
+  /** The most recent merge sources, oldest first. Prevents a committed merge from being rolled back. */
   readonly absorbed: readonly Absorbed[]
-  /** Undefined where nobody watches the shard. A replica that begins from this record goes on to keep changes for a while. */
+  /** Set while the shard is watched. A replica started from this record continues to retain changes for a while. */
   readonly watched?: Watched | undefined
 }
 
-/** What is kept for those who watch a shard: what changes, or what was there before as well. */
+/** Whether a watched shard retains only changes, or previous values as well. */
 export type Watched = 'changes' | 'previous'
 
 export interface Absorbed {
   readonly shard: ShardId
-  /** The range epoch that the merge led to. */
+  /** The range epoch that resulted from the merge. */
   readonly range: number
 }
 
-/** What a prepared merge must not forget. */
+/** The persistent state of a prepared merge source. */
 export interface Merging {
-  /** Where the entry that prepared it stands: the last that changed the data. */
+  /** The index of the prepare-merge entry. No later entry changes the data. */
   readonly index: number
   /** Every replica of the group has all committed entries below this one. */
   readonly indexMin: number
-  /** The shard that is to take this one in, as it must be then. */
+  /** The merge target, at the epoch it must have when the merge commits. */
   readonly target: Shard
 }
 
@@ -70,7 +70,7 @@ export function encodeDescriptor(descriptor: ReplicaDescriptor): Uint8Array {
   )
 }
 
-/** `descriptor` is what encodeDescriptor gave; callers keep it between changes. */
+/** `descriptor` is the result of `encodeDescriptor`, which callers cache because it rarely changes. */
 export function encodeStateRecord(
   appliedIndex: number,
   appliedTerm: number,
@@ -87,15 +87,15 @@ export function encodeStateRecord(
   return record
 }
 
-/** Reads only the applied position, for the hot path of flushing. */
+/** Decodes only the applied position. Called for every replica after each flush. */
 export function appliedPosition(record: Uint8Array): { index: number; term: number } {
   const view = Buffer.from(record.buffer, record.byteOffset, record.length)
   return { index: unboxed(view.readUIntBE(1, 6)), term: unboxed(view.readUIntBE(7, 6)) }
 }
 
 /**
- * The record of a replica that was found damaged: it does not come back to life at the next start. Others may get its keys meanwhile, so that what
- * it says of its data is not true any more.
+ * Marks a record as corrupt, so that the replica is not recovered at the next start. Other replicas may have taken over
+ * its keys by then.
  */
 export function withDamageMark(record: Uint8Array): Uint8Array {
   const marked = Uint8Array.from(record)
@@ -103,14 +103,14 @@ export function withDamageMark(record: Uint8Array): Uint8Array {
   return marked
 }
 
-/** The record as it was before it was marked, for the names in it. */
+/** Removes the mark, so that the record's ids and range can be decoded. */
 export function withoutDamageMark(record: Uint8Array): Uint8Array {
   const unmarked = Uint8Array.from(record)
   if (unmarked[0] === DAMAGED_FORMAT) unmarked[0] = FORMAT
   return unmarked
 }
 
-/** The record, or a sentence that says what is wrong with it. */
+/** Returns the record, or an error message if the bytes are invalid. */
 export function decodeStateRecord(record: Uint8Array): StateRecord | string {
   if (record.length < HEADER_BYTES) return `a state record of ${record.length} bytes is too short`
   if (record[0] === DAMAGED_FORMAT) return DAMAGED_BEFORE
@@ -118,18 +118,18 @@ export function decodeStateRecord(record: Uint8Array): StateRecord | string {
     return `state record format ${record[0]} is unknown to this version, which reads format ${FORMAT}`
   const view = Buffer.from(record.buffer, record.byteOffset, record.length)
   const descriptorBytes = view.readUInt32BE(13)
-  if (HEADER_BYTES + descriptorBytes > record.length) return 'the descriptor of a state record is cut short'
+  if (HEADER_BYTES + descriptorBytes > record.length) return 'the descriptor of a state record is truncated'
   const text = utf8Decode(record.subarray(HEADER_BYTES, HEADER_BYTES + descriptorBytes))
-  if (text === undefined) return 'the descriptor of a state record is not text'
+  if (text === undefined) return 'the descriptor of a state record is not valid UTF-8'
   let parsed: unknown
   try {
     parsed = JSON.parse(text)
   } catch {
-    // Broken JSON is the only error of JSON.parse.
+    // `JSON.parse` throws only for invalid syntax.
     return 'the descriptor of a state record is not JSON'
   }
   const descriptor = readDescriptor(parsed)
-  if (descriptor === undefined) return 'the descriptor of a state record lacks a field or has one of another kind'
+  if (descriptor === undefined) return 'the descriptor of a state record has a missing or invalid field'
   const { index, term } = appliedPosition(record)
   return {
     appliedIndex: index,
@@ -141,7 +141,7 @@ export function decodeStateRecord(record: Uint8Array): StateRecord | string {
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** Snapshots bring descriptors from other stores, so that nothing in one is believed before it was looked at. */
+/** Validates every field, because snapshots deliver descriptors from other stores. */
 function readDescriptor(parsed: unknown): ReplicaDescriptor | undefined {
   const fields = fieldsOf(parsed)
   const shard = readShard(fieldsOf(fields?.shard))
@@ -155,7 +155,7 @@ function readDescriptor(parsed: unknown): ReplicaDescriptor | undefined {
   return { replica: fields.replica, shard, membership, merging, absorbed, ...(isWatched ? { watched } : {}) }
 }
 
-/** An older version wrote none. */
+/** Older versions omit this field. */
 function readAbsorbed(value: unknown): readonly Absorbed[] | undefined {
   if (value === undefined) return []
   if (!Array.isArray(value)) return undefined
@@ -165,7 +165,7 @@ function readAbsorbed(value: unknown): readonly Absorbed[] | undefined {
     : undefined
 }
 
-/** Undefined where nothing is being merged, null for what makes no sense. */
+/** Returns undefined if no merge is prepared, and null if the value is invalid. */
 function readMerging(value: unknown): Merging | undefined | null {
   if (value === undefined || value === null) return undefined
   const fields = fieldsOf(value)
@@ -182,7 +182,7 @@ function readShard(fields: Fields | undefined): Shard | undefined {
     return undefined
   if (!isNumber(counters?.membership) || !isNumber(counters.range) || !Array.isArray(replicas)) return undefined
   if (!replicas.every(isReplica)) return undefined
-  // A record without an end has none; undefined is not written, null is what an older text may hold.
+  // An unbounded range omits `end`; older records may contain null.
   const epochRead = { membership: counters.membership, range: counters.range }
   return { ...fields, id, start, end: end ?? undefined, epoch: epochRead, replicas }
 }

@@ -3,25 +3,25 @@ import type { ReplicaId } from '../../raft/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 
 /**
- * What is left of a replica that was destroyed, in the place of its state record: so that a late message cannot bring back a replica that has
- * forgotten what it promised. Written by `ReplicaDestruction`, read by `ReplicaCreation` at the start, remembered by `ReplicaTable`.
+ * The tombstone that replaces a destroyed replica's state record. It prevents a delayed message from recreating a
+ * replica that has forgotten its votes and entries.
  *
  *   offset  size  meaning
- *        0     1  format, 2 (a state record has another)
+ *        0     1  format: 2 (distinct from the formats of state records)
  *        1     …  JSON {replica, membership, mergedInto}
  */
 export interface Tombstone {
-  /** The highest replica id that this store has had of the group; ids grow, so no older one may come back. */
+  /** The group's highest replica id on this store. Ids ascend, so only a higher one may be created. */
   readonly replica: ReplicaId
-  /** The membership epoch in which it was found not to belong any more. */
+  /** The membership epoch at which the replica was found to be removed. */
   readonly membership: number
-  /** The shard that took this one in: the group is gone for good, everywhere. */
+  /** The merge target. If set, the group no longer exists on any store. */
   readonly mergedInto: number | undefined
 }
 
 const TOMBSTONE_FORMAT = 2
 
-/** What lies in the place of a state record is one, or the other. */
+/** Distinguishes a tombstone from a state record. */
 export function isTombstone(record: Uint8Array): boolean {
   return record[0] === TOMBSTONE_FORMAT
 }
@@ -34,7 +34,7 @@ export function encodeTombstone(tombstone: Tombstone): Uint8Array {
   return bytes
 }
 
-/** The tombstone, or a sentence that says what is wrong with the bytes. */
+/** Returns the tombstone, or an error message if the bytes are invalid. */
 export function decodeTombstone(bytes: Uint8Array): Tombstone | string {
   if (bytes[0] !== TOMBSTONE_FORMAT) return `tombstone format ${bytes[0]} is unknown to this version`
   const text = utf8Decode(bytes.subarray(1))
@@ -42,12 +42,12 @@ export function decodeTombstone(bytes: Uint8Array): Tombstone | string {
   try {
     fields = JSON.parse(text ?? '') as Partial<Tombstone> | null
   } catch {
-    // Broken JSON is the only error of JSON.parse.
+    // `JSON.parse` throws only for invalid syntax.
     return 'a tombstone is not JSON'
   }
   const { replica, membership, mergedInto } = fields ?? {}
   if (!isCount(replica) || !isCount(membership) || !(mergedInto === undefined || isCount(mergedInto))) {
-    return 'a tombstone lacks a number'
+    return 'a tombstone has a missing or invalid field'
   }
   return { replica, membership, mergedInto }
 }

@@ -1,19 +1,19 @@
 import type { ChangesRequest, Positions } from '../../protocol/index.ts'
 import type { Call } from './call.ts'
 
-/** The questions for changes that wait at one replica until there are some. `ChangeQuestions` asks them again when something was applied. */
+/** A long-poll request that waits at a replica for changes. `ChangePolls` re-evaluates it after entries are applied. */
 export interface WaitingQuestion {
   readonly call: Call
   readonly request: ChangesRequest
-  /** From when on it is answered although nothing has changed. */
+  /** When to respond even if nothing has changed. */
   readonly dueMs: number
-  /** Further than what was asked from, where nothing that is wanted has changed since. */
+  /** The requested positions, advanced past changes that did not match. */
   after: Positions
 }
 
 export class WaitingQuestions {
   #waiting: WaitingQuestion[] = []
-  /** The applied index at which they were last looked at. */
+  /** The applied index at which the polls were last evaluated. */
   lookedIndex = -1
 
   get size(): number {
@@ -24,10 +24,10 @@ export class WaitingQuestions {
     this.#waiting.push(question)
   }
 
-  /** Takes out all for which `take` is true. */
+  /** Removes every poll for which `take` returns true. */
   remove(take: (question: WaitingQuestion) => boolean): void {
     const looked = this.#waiting
-    // A caller in this process may ask the next question at once, which must not be lost.
+    // A local caller may add its next poll from within `take`, and that poll must be kept.
     this.#waiting = []
     for (const question of looked) if (!take(question)) this.#waiting.push(question)
   }

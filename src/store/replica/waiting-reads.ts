@@ -1,9 +1,9 @@
 import type { Call } from './call.ts'
 
 /**
- * The linearizable reads of one replica on their way through ReadIndex (Raft §8, Thesis §6.4): queued, then waiting for one
- * round that confirms leadership for all of them, then waiting until the confirmed index is applied. One round is under way at a time;
- * what arrives meanwhile shares the next one, so a busy group pays one round for many reads.
+ * A replica's pending linearizable reads (Raft §8, Thesis §6.4). A read is queued, waits for a ReadIndex round, and
+ * then waits until the confirmed index is applied. Only one round runs at a time; reads that arrive meanwhile share the
+ * next.
  */
 interface ConfirmedReads {
   readonly index: number
@@ -25,13 +25,12 @@ export class WaitingReads {
     return this.#queued.length > 0
   }
 
-  /** The leader needs no round: what is queued may be served once `index` is applied. */
+  /** Confirms all queued reads by lease. They can be served once `index` is applied. */
   confirmQueued(index: number): void {
     this.#confirmed.push({ index, calls: this.#queued })
     this.#queued = []
   }
 
-  /** Whether a new round should begin. */
   get wantsRound(): boolean {
     return this.#round === undefined && this.#queued.length > 0
   }
@@ -40,28 +39,28 @@ export class WaitingReads {
     this.#queued.push(call)
   }
 
-  /** All queued reads now wait for the round `readId`. */
+  /** Assigns all queued reads to round `readId`. */
   roundStarted(readId: number): void {
     this.#round = { readId, calls: this.#queued }
     this.#queued = []
   }
 
-  /** The core confirmed attempt `readId`: its reads may be served once `index` is applied. */
+  /** The reads of round `readId` can be served once `index` is applied. */
   roundConfirmed(readId: number, index: number): void {
-    // Exactly ours: an answer to another attempt, perhaps of the time before this replica led, confirms nothing here.
+    // The id must match exactly. Another round, possibly from before this replica led, proves nothing for these reads.
     if (this.#round === undefined || this.#round.readId !== readId) return
     this.#confirmed.push({ index, calls: this.#round.calls })
     this.#round = undefined
   }
 
-  /** It came with the word of a voter and may be served once `index` is applied. */
+  /** Adds a read confirmed by its voucher. It can be served once `index` is applied. */
   vouched(index: number, call: Call): void {
     const last = this.#confirmed.at(-1)
     if (last?.index === index) last.calls.push(call)
     else this.#confirmed.push({ index, calls: [call] })
   }
 
-  /** Takes the reads that may be served now, oldest first. */
+  /** Removes and returns the reads that can be served now, oldest first. */
   takeServable(appliedIndex: number): Call[] | undefined {
     const first = this.#confirmed[0]
     if (first === undefined || first.index > appliedIndex) return undefined
@@ -69,8 +68,8 @@ export class WaitingReads {
       this.#confirmed = []
       return first.calls
     }
-    // A leader's commit index never goes down, but a round has the one of its beginning: what it confirms may stand behind reads that came with the
-    // word of a voter and wait for more. They are served a moment later than they could be.
+    // A round carries the commit index from its start, so it may be queued behind vouched reads with a higher index.
+    // That only delays its reads briefly.
     const servable: Call[] = []
     while (this.#confirmed[0] !== undefined && this.#confirmed[0].index <= appliedIndex) {
       servable.push(...this.#confirmed[0].calls)
@@ -79,12 +78,12 @@ export class WaitingReads {
     return servable
   }
 
-  /** Another replica leads, which knows nothing of the round: the reads that wait for it join the next one. */
+  /** Requeues the reads of the current round after a leader change, since the new leader does not know the round. */
   askAgain(): void {
     this.#queued = this.takeUnconfirmed()
   }
 
-  /** Leadership is gone: everything not yet confirmed is handed back. What is confirmed stays valid and will be served. */
+  /** Removes and returns all unconfirmed reads. Confirmed reads remain valid after a loss of leadership. */
   takeUnconfirmed(): Call[] {
     const calls = this.#round === undefined ? this.#queued : [...this.#round.calls, ...this.#queued]
     this.#round = undefined
@@ -92,7 +91,7 @@ export class WaitingReads {
     return calls
   }
 
-  /** Takes out every call for which `take` is true. */
+  /** Removes and returns every call for which `take` returns true. */
   remove(take: (call: Call) => boolean): Call[] {
     const removed: Call[] = []
     const keep = (call: Call): boolean => {
@@ -103,7 +102,7 @@ export class WaitingReads {
     this.#queued = this.#queued.filter(keep)
     if (this.#round !== undefined) {
       const calls = this.#round.calls.filter(keep)
-      // Nobody waits for its answer, which may have been lost: the next round must not.
+      // Abandon an empty round, so that a lost response cannot block the next one.
       this.#round = calls.length === 0 ? undefined : { readId: this.#round.readId, calls }
     }
     this.#confirmed = this.#confirmed.map((reads) => ({ index: reads.index, calls: reads.calls.filter(keep) }))

@@ -2,8 +2,8 @@ import { assert, shorten } from '../../base/index.ts'
 import type { Call } from './call.ts'
 
 /**
- * The writes of one replica that wait for an answer: first in a queue until the loop proposes them together, then by the log
- * index they were given. Answers come in index order, because entries are applied in index order.
+ * A replica's pending writes. They are queued until the loop proposes them, and then tracked by log index. Entries are
+ * applied in order, so writes complete in order.
  */
 interface Proposed {
   readonly index: number
@@ -13,10 +13,10 @@ interface Proposed {
 
 export class WaitingWrites {
   #queued: Call[] = []
-  /** Not in the queue yet: see `DeferredWrites`. Made when the first one comes, because most replicas never have any. */
+  /** Writes held back by `DeferredWrites`. Allocated lazily, because most replicas never have any. */
   #deferred: Call[] | undefined
   #proposed: Proposed[] = []
-  /** Position of the oldest proposed write; the array is cut now and then, not at each answer. */
+  /** Position of the oldest pending proposal. The array is trimmed in batches. */
   #head = 0
 
   get size(): number {
@@ -36,7 +36,7 @@ export class WaitingWrites {
     this.#deferred.push(call)
   }
 
-  /** The deferred writes go to the front of the queue. */
+  /** Moves the deferred writes to the front of the queue. */
   resume(): void {
     if (this.#deferred === undefined) return
     this.#queued = this.#deferred.concat(this.#queued)
@@ -49,7 +49,7 @@ export class WaitingWrites {
     return queued
   }
 
-  /** Invariant: indexes grow from call to call; a smaller one means that an older suffix was overwritten and is gone. */
+  /** Indexes must increase within a term. A lower index in a later term means that the log was truncated. */
   proposed(index: number, term: number, call: Call): void {
     const last = this.#proposed.at(-1)
     if (last !== undefined && this.#head < this.#proposed.length && term <= last.term && index <= last.index) {
@@ -59,9 +59,9 @@ export class WaitingWrites {
   }
 
   /**
-   * The entry (index, term) has been applied. Returns the call that proposed it, if it was proposed here; calls whose entry is thereby
-   * known to have been overwritten by another leader's go to `lost`: their writes never happened and never will. (When a snapshot skips
-   * entries, the caller first takes the waiting calls out with `remove`, because then nobody can know.)
+   * Returns the call that proposed the applied entry, if it was proposed here. Calls whose entries are now known to
+   * have been overwritten are passed to `lost`; they will never be applied. Before a snapshot skips entries, the caller
+   * must `remove` all calls, because their outcomes become unknowable.
    */
   applied(index: number, term: number, lost: (call: Call) => void): Call | undefined {
     while (this.#head < this.#proposed.length) {
@@ -70,13 +70,13 @@ export class WaitingWrites {
       if (oldest.index < index) assert(false, `applied ${index} while the write at ${oldest.index} still waits`)
       this.#advance()
       if (oldest.index === index && oldest.term === term) return oldest.call
-      // Its index is taken by an entry of another term, or a newer term has begun below it: the log can no longer contain it.
+      // An entry of another term has its index, or a newer term starts before it, so it cannot be in the log.
       lost(oldest.call)
     }
     return undefined
   }
 
-  /** Takes out every call for which `take` is true; `proposed` tells whether it may be in the log. */
+  /** Removes and returns every call for which `take` returns true. A `proposed` call may still be committed. */
   remove(take: (call: Call) => boolean): { readonly call: Call; readonly proposed: boolean }[] {
     const removed: { call: Call; proposed: boolean }[] = []
     const stays = (call: Call): boolean => {

@@ -9,9 +9,9 @@ import type {
 import type { Replica } from '../replica/replica.ts'
 import type { RequestContext } from './request-context.ts'
 
-/** Describes a store and its replicas for people and tools. Read-only. */
+/** Builds the store and replica descriptions for the admin and debug APIs. */
 
-/** The store and, of `shards`, those that it leads and how far it follows the others. With an empty list: all that it leads. */
+/** Describes the store and its replicas of `shards`. An empty list selects all shards that it leads. */
 export function describeAll(store: RequestContext, shards: readonly ShardId[]): Reply {
   const asked = new Set(shards)
   const replicas = [...store.replicas.values()].filter(({ group }) => asked.size === 0 || asked.has(group))
@@ -98,7 +98,7 @@ function describeStore(store: RequestContext): StoreDescription {
   }
 }
 
-/** The debug view of one replica: everything the core and the store believe. */
+/** Returns the full Raft and store state of one replica, for debugging. */
 export function describeReplica(store: RequestContext, replica: Replica): unknown {
   const status = replica.raft.status()
   return {
@@ -132,7 +132,7 @@ export function describeReplica(store: RequestContext, replica: Replica): unknow
 const TAIL_ENTRIES = 16
 const TAIL_BYTES_MAX = 64 * 1024
 
-/** The last entries of the log: what they are and how large, not what users wrote. */
+/** Returns metadata of the last log entries, without user data. */
 function logTail({ log }: Replica): unknown[] {
   const last = log.lastIndex()
   const first = Math.max(log.firstIndex(), last - TAIL_ENTRIES + 1)

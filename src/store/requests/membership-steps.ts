@@ -6,17 +6,17 @@ import { impossible, notYet } from '../replica/refusals.ts'
 import { encodeNewReplicas } from '../replica/shard-membership.ts'
 
 /**
- * Judges one step of a membership change against the shard as its leader has it: is it done already, can it be done, or why not? Pure; the
- * request handler proposes what comes out. A shard never has fewer voters than asked for, and no voter is removed directly.
+ * Pure validation of one membership change step against the leader's state. `ShardRequests` acts on the verdict. A
+ * shard never drops below the requested number of voters, and a voter must be demoted before it is removed.
  */
 export type StepVerdict =
   | { readonly kind: 'done' }
   | { readonly kind: 'propose'; readonly change: MembershipChange }
-  /** The leader itself is to go: it hands its leadership to this member first. */
+  /** The leader itself is being demoted, and must first transfer leadership to this member. */
   | { readonly kind: 'hand-over'; readonly to: Member }
   | { readonly kind: 'refuse'; readonly error: ErrorValue }
 
-/** What the leader knows beside the shard. */
+/** The leader's state that validation depends on. */
 export interface StepContext {
   readonly shard: Shard
   readonly self: StoreId
@@ -24,7 +24,7 @@ export interface StepContext {
   readonly progress: ReadonlyMap<number, Pick<ProgressStatus, 'matchIndex' | 'state' | 'heardLately'>>
 }
 
-/** Whether the shard is as the step would leave it, so that somebody who asks again is told so. */
+/** Whether the shard already reflects the step, which makes retries idempotent. */
 export function isStepDone(shard: Shard, step: MembershipStep): boolean {
   const on = (store: StoreId): Member | undefined => shard.replicas.find((replica) => replica.store === store)
   switch (step.kind) {
@@ -43,7 +43,7 @@ export function isStepDone(shard: Shard, step: MembershipStep): boolean {
   }
 }
 
-/** A step for the very epoch that the shard has. */
+/** The request's membership epoch must equal the shard's. */
 export function judgeStep(step: MembershipStep, context: StepContext): StepVerdict {
   const { shard } = context
   switch (step.kind) {
@@ -63,7 +63,7 @@ export function judgeStep(step: MembershipStep, context: StepContext): StepVerdi
       if (isJoint(shard)) return refuse(impossible(shard.id, `shard ${shard.id} must leave its joint membership first`))
       if (member.role !== 'learner') {
         return refuse(
-          impossible(shard.id, `the replica of shard ${shard.id} on store ${step.store} votes: demote it first`),
+          impossible(shard.id, `the replica of shard ${shard.id} on store ${step.store} is a voter: demote it first`),
         )
       }
       return propose(simple('remove', member.id))
@@ -82,7 +82,7 @@ function addLearner(store: StoreId, replica: number, shard: Shard): StepVerdict 
       : refuse(impossible(shard.id, `store ${store} holds replica ${present.id} of shard ${shard.id} already`))
   }
   if (shard.replicas.some((member) => member.id >= replica)) {
-    return refuse(impossible(shard.id, `replica id ${replica} is not above those that shard ${shard.id} has`))
+    return refuse(impossible(shard.id, `replica id ${replica} must exceed all replica ids of shard ${shard.id}`))
   }
   return propose({ ...simple('add-learner', replica), context: encodeNewReplicas({ [replica]: store }) })
 }
@@ -91,7 +91,8 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
   const { shard, self, progress, lastIndex } = context
   const { id } = shard
   if (isJoint(shard)) {
-    // The driver that asks may have learnt the epoch from the very change that it asks for: the map brings it to the next driver before the step is noted.
+    // A new placement driver may learn the resulting epoch from the map before the step is recorded as done, and retry
+    // with it.
     return isStepDone(shard, step)
       ? { kind: 'done' }
       : refuse(impossible(id, `shard ${id} is in a joint membership already`))
@@ -102,13 +103,14 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
     if (member?.role !== 'learner') return refuse(impossible(id, `store ${store} holds no learner of shard ${id}`))
     const seen = progress.get(member.id)
     const behind = lastIndex - (seen?.matchIndex ?? 0)
-    // One that was just added counts as heard before it says anything, and a short log leaves it few entries behind: only what it has stored shows that it is there.
+    // A new learner counts as active before its first response, and lags little if the log is short. Only a match index
+    // proves that it exists.
     const isThere = seen !== undefined && seen.matchIndex > 0 && seen.heardLately
     if (!isThere || seen.state === 'snapshot' || behind > step.lagEntriesMax) {
       const how =
         seen?.state === 'snapshot'
           ? 'is still receiving its snapshot'
-          : `is ${behind} entries behind, or does not answer`
+          : `is ${behind} entries behind, or is not responding`
       const allowed = `at most ${step.lagEntriesMax} are allowed`
       return refuse(notYet(id, `the learner of shard ${id} on store ${store} ${how}; ${allowed}`))
     }
@@ -121,25 +123,25 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
     }
     operations.push({ kind: 'add-learner', replica: member.id })
   }
-  if (operations.length === 0) return refuse(impossible(id, 'a joint membership changes at least one voter'))
+  if (operations.length === 0) return refuse(impossible(id, 'a joint membership must change at least one voter'))
   const voters = shard.replicas.filter((replica) => replica.role === 'voter').length
   const left = voters + step.promote.length - step.demote.length
   if (left < Math.max(1, step.votersMin)) {
-    return refuse(impossible(id, `shard ${id} would keep ${left} voters of the ${step.votersMin} that it must have`))
+    return refuse(impossible(id, `shard ${id} would keep ${left} voters, but must have at least ${step.votersMin}`))
   }
-  // From its entry on the joint membership needs a majority of those that stay: without it nothing is ever committed again, not even the way back.
+  // Joint consensus needs a majority of the new voters. Without one, nothing could commit, not even a rollback.
   const stay = shard.replicas.filter(
     ({ store, role }) => step.promote.includes(store) || (role === 'voter' && !step.demote.includes(store)),
   )
   const silent = stay.filter((member) => member.store !== self && progress.get(member.id)?.heardLately !== true)
   if (2 * silent.length >= stay.length) {
     const who = silent.map(({ store }) => store).join(', ')
-    return refuse(notYet(id, `too few of the voters that shard ${id} would keep answer: not those on ${who}`))
+    return refuse(notYet(id, `the new voters of shard ${id} would have no quorum: no response from ${who}`))
   }
   return propose({ transition: 'joint-explicit', operations, context: EMPTY_BYTES })
 }
 
-/** To the member that stays and is furthest along. */
+/** Chooses the most up-to-date voter of the new configuration. */
 function handOver({ shard, progress }: StepContext): StepVerdict {
   let best: Member | undefined
   for (const member of shard.replicas) {
@@ -148,7 +150,7 @@ function handOver({ shard, progress }: StepContext): StepVerdict {
     if (best === undefined || match > (progress.get(best.id)?.matchIndex ?? 0)) best = member
   }
   return best === undefined
-    ? refuse(impossible(shard.id, `shard ${shard.id} has nobody else to lead it`))
+    ? refuse(impossible(shard.id, `shard ${shard.id} has no other voter to take over leadership`))
     : { kind: 'hand-over', to: best }
 }
 

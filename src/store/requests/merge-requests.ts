@@ -7,16 +7,17 @@ import { hasAbsorbed, type Replica } from '../replica/replica.ts'
 import type { ShardCommand } from '../replica/shard-command.ts'
 
 /**
- * Judges the steps of a merge as the leader that is asked sees it: is it done already, what is to be proposed, or why not? Pure but for reading logs.
- * What makes a merge safe, in whatever order requests come, and from however many drivers:
+ * Validates merge steps at the leader, without side effects. The right shard (source) is merged into the left (target).
+ * Merges are safe under any ordering of requests, from any number of placement drivers, because:
  *
- * 1. Preparing raises the source's range epoch and names the target's epoch. From then on the source serves nothing and changes nothing.
- * 2. The target takes the source in only at the very epoch that was named. So either it does, or its epoch has moved on and it never will.
- * 3. The source serves again only after the target has told the driver that its epoch has moved on without the merge (the fence). Where the target
- *    was itself merged away meanwhile, the shard that has its first key now can say so.
- * 4. A target that is stopped for a merge of its own needs no fence. A shard gets the next range epoch when it is stopped, and again when that ends,
- *    so that for as long as an epoch lasts it is either stopped or not. A request or entry that is still under way for that epoch finds the target stopped
- *    or in another epoch, both when its leader judges it and when a replica applies it; either way it does nothing.
+ * 1. Prepare increments the source's range epoch and records the target's epoch. The source is then frozen: it serves
+ *    no requests and its data does not change.
+ * 2. The target absorbs the source only at exactly the recorded epoch. Once its epoch has advanced, it never will.
+ * 3. The source resumes only after the target has confirmed that its epoch advanced without the merge (the fence). If
+ *    the target has itself been merged, the shard that now owns its first key confirms this.
+ * 4. A target that is frozen for its own merge needs no fence. Freezing and resuming each increment the range epoch, so
+ *    a shard is frozen for all of an epoch or none of it. A delayed request or entry finds the target frozen or at
+ *    another epoch, both at validation and at apply time, and has no effect.
  */
 export type MergeVerdict =
   | { readonly kind: 'done'; readonly shard: Shard }
@@ -26,13 +27,13 @@ export type MergeVerdict =
 type Requested<Kind extends ShardRequest['kind']> = ShardRequest & { readonly kind: Kind }
 
 /**
- * How far a replica of the source may be behind, in entries and bytes: the target's entry carries them. Far less than what every log keeps, so that
- * they are found wherever the target is led.
+ * Limits the lag of source replicas, because the commit-merge entry carries their missing entries. Logs retain far
+ * more, so the entries are available on whichever store leads the target.
  */
 const CARRIED_ENTRIES_MAX = 1_000
 const CARRIED_BYTES_MAX = 512 * 1024
 
-/** To the source, beside whose leader there should be a replica of the target. */
+/** Runs at the source's leader. `localTarget` is the target's replica on the same store. */
 export function judgePrepare(
   source: Replica,
   request: Requested<'prepare-merge'>,
@@ -48,17 +49,17 @@ export function judgePrepare(
     return refuse(impossible(group, `shard ${group} is being merged into ${merging.target.id}`))
   const fit = mergeShards(target, shard)
   if (!fit.ok) return refuse(impossible(group, fit.message))
-  // Nothing could come of it. A replica that is behind does not know; then the way back has to do.
+  // This merge could never commit. If the local replica lags and misses that, the merge is rolled back later.
   if (isStoppedAt(besideIt, target)) return refuse(impossible(group, `shard ${target.id} is being merged itself`))
   const { lastIndex, progress } = raft.status()
-  // What is committed is never cut off again, whichever replica leads meanwhile.
+  // Committed entries are never truncated, even if the leader changes.
   let indexMin = raft.commitIndex
   for (const { id, store } of shard.replicas) {
     if (id === source.id) continue
     const seen = progress.get(id)
     if (seen === undefined || seen.matchIndex === 0 || seen.state === 'snapshot')
       return refuse(
-        notYet(group, `the replica of shard ${group} on store ${store} has no state, or has not been heard`),
+        notYet(group, `the replica of shard ${group} on store ${store} has no state or has not responded`),
       )
     indexMin = Math.min(indexMin, seen.matchIndex)
   }
@@ -71,7 +72,7 @@ export function judgePrepare(
   return propose({ kind: 'prepare-merge', epoch, indexMin, target })
 }
 
-/** To the target, whose store has a replica of the source. */
+/** Runs at the target's leader. `source` is the source's replica on the same store. */
 export function judgeCommit(
   target: Replica,
   request: Requested<'commit-merge'>,
@@ -85,7 +86,7 @@ export function judgeCommit(
   if (!fit.ok) return refuse(impossible(group, fit.message))
   const merging = source?.merging
   if (source === undefined || merging === undefined || !isAt(source.shard, request.source.epoch)) {
-    return refuse(notYet(group, `the replica of shard ${request.source.id} beside this leader is not prepared yet`))
+    return refuse(notYet(group, `the replica of shard ${request.source.id} on this store is not prepared yet`))
   }
   if (merging.target.id !== group || !isAt(shard, merging.target.epoch)) {
     return refuse(
@@ -100,17 +101,17 @@ export function judgeCommit(
   return propose({ kind: 'commit-merge', epoch: shard.epoch, source: source.shard, previousTerm, entries })
 }
 
-/** To the target. Whatever moved its epoch on has done what a fence does, and so has whatever stopped it at this one. */
+/** Runs at the target's leader. A target that is frozen, or whose epoch has advanced, is already fenced. */
 export function judgeFence(target: Replica, request: Requested<'fence-merge'>): MergeVerdict {
   const { shard, group, merging } = target
   if (hasAbsorbed(target, request.source))
-    return refuse(impossible(group, `shard ${group} has taken in shard ${request.source}`))
-  // Another range epoch would be void for the neighbour that is about to take this shard in.
+    return refuse(impossible(group, `shard ${group} has already absorbed shard ${request.source}`))
+  // Advancing a frozen shard's epoch would invalidate its own pending merge.
   if (!isAt(shard, request.epoch) || merging !== undefined) return done(shard)
   return propose({ kind: 'fence-merge', epoch: shard.epoch })
 }
 
-/** To the source, beside whose leader there should be a replica of the target. */
+/** Runs at the source's leader. `localTarget` is the target's replica on the same store. */
 export function judgeRollback(
   source: Replica,
   request: Requested<'rollback-merge'>,
@@ -121,14 +122,14 @@ export function judgeRollback(
   if (!isAt(shard, epoch)) return merging === undefined ? done(shard) : refuse(staleEpoch(group, source.successors))
   if (merging === undefined) return refuse(impossible(group, `shard ${group} is not being merged`))
   if (!isBeyond(target, merging.target) && !isStoppedAt(besideIt, merging.target)) {
-    return refuse(impossible(group, `shard ${merging.target.id} may still take in shard ${group}: fence it first`))
+    return refuse(impossible(group, `shard ${merging.target.id} may still absorb shard ${group}: fence it first`))
   }
   return propose({ kind: 'rollback-merge', epoch })
 }
 
 /**
- * Whether `fenced` can only be from after the epoch of `prepared` had ended: the same shard later, or another one that has its first key at a higher range
- * epoch, because it took the prepared one in before that could take in anything.
+ * Whether `fenced` proves that the epoch of `prepared` has ended. It must be the same shard at a newer epoch, or a
+ * shard that absorbed it and so owns its first key at a higher range epoch.
  */
 function isBeyond(fenced: Shard, prepared: Shard): boolean {
   if (fenced.id === prepared.id) return compareEpochs(fenced.epoch, prepared.epoch) === 'newer'
@@ -137,15 +138,15 @@ function isBeyond(fenced: Shard, prepared: Shard): boolean {
 }
 
 /**
- * Whether the target is stopped at the range epoch that it is said to have: by its replica here, which knows only what is committed. While it is behind
- * it knows nothing, and the driver asks again.
+ * Whether the local replica shows the target frozen at the given range epoch. Applied state is committed, so true is
+ * reliable. A lagging replica yields false, and the driver retries.
  */
 function isStoppedAt(besideIt: Replica | undefined, target: Shard): boolean {
   if (besideIt?.merging === undefined || besideIt.group !== target.id) return false
   return besideIt.shard.epoch.range === target.epoch.range
 }
 
-/** The entries after `after`, up to `last`; undefined where the log does not have them all, or where they are too many. */
+/** Returns the entries in (`after`, `last`], or undefined if some are missing or they exceed the size limit. */
 function carried({ log }: Replica, after: number, last: number): readonly Entry[] | undefined {
   if (after >= last) return []
   if (after + 1 < log.firstIndex() || last > log.lastIndex()) return undefined

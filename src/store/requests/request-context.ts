@@ -1,4 +1,4 @@
-/** What the request handlers need of a store beyond `StoreContext`: all that people and other stores may ask about. */
+/** The store components that request handlers need in addition to `StoreContext`. */
 import type { StoreRecovery } from '../lifecycle/recovery.ts'
 import type { Call } from '../replica/call.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -19,20 +19,20 @@ export interface RequestContext extends StoreContext {
   readonly reserve: DiskReserve
   readonly readiness: Readiness
   readonly views: PinnedViews
-  /** False for a moment after the start, until the sizes of its replicas have been estimated. */
+  /** False after startup until replica sizes have been estimated. */
   readonly isSized: boolean
-  /** For how long the placement driver has answered none of this store's heartbeats, in milliseconds. */
+  /** Milliseconds since the placement driver last acknowledged a heartbeat. */
   readonly unansweredMs: number
-  /** The shard that took this one in, as far as this store has seen it. */
+  /** Returns the shard that absorbed `shard`, if this store has a tombstone for the merge. */
   mergedInto(shard: number): number | undefined
 }
 
-/** The placement driver as a store sees it: it answers placement requests while the store leads group 1. */
+/** The store's interface to the placement driver, which serves requests while this store leads group 1. */
 export interface PlacementHandler {
   start(store: RequestContext): void
   stop(): void
-  /** The replica of group 1 on this store changed its role or leader. */
+  /** Called when the local replica of group 1 changes its role or leader. */
   leadershipChanged(replica: Replica): void
-  /** Answers `store-heartbeat`, `placement-status`, `allocate-ids`, `operate`, and `map` where it is to be confirmed. */
+  /** Handles `store-heartbeat`, `placement-status`, `allocate-ids`, `operate` and confirmed `map` requests. */
   handle(call: Call): void
 }

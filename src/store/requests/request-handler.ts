@@ -31,14 +31,14 @@ import type { RequestContext } from './request-context.ts'
 import { ShardRequests } from './shard-requests.ts'
 
 /**
- * Decides what happens with each request that reaches this store: queued at a replica, answered at once, or refused with the cure. It
- * never waits itself; waiting requests sit in their replica, except leadership transfers, which sit here until the target leads.
+ * Dispatches every request that reaches the store: queues it at a replica, responds immediately, or rejects it. Never
+ * blocks. Pending requests are held by their replica, except for leadership transfers, which are held here.
  */
 
-/** A group without a leader for this long has lost its quorum, as far as a client is concerned: an election takes much less. */
+/** A group without a leader for this long is reported as having lost its quorum. Elections are much shorter. */
 export const QUORUM_LOST_AFTER_MS = 3_000
 
-/** Each reads a few megabytes. */
+/** Limits concurrent split-key searches, each of which reads several megabytes. */
 const MIDDLES_SOUGHT_MAX = 2
 
 type StoreRequest = Request & { readonly kind: 'store-leaves' | 'store-room' | 'identify' | 'recover' }
@@ -144,7 +144,7 @@ export class RequestHandler {
     }
   }
 
-  /** What concerns no shard of users. */
+  /** Handles requests that do not address a data shard. */
   #aboutCluster(call: Call, request: ClusterRequest): void {
     switch (request.kind) {
       case 'map':
@@ -186,7 +186,7 @@ export class RequestHandler {
     else call.answer({ kind: 'describe-replica', replica: describeReplica(this.#store, replica) })
   }
 
-  /** What other stores tell of themselves, or want to know of them. */
+  /** Handles store-level notifications, identity queries and recovery steps. */
   #ofStores(call: Call, request: StoreRequest): void {
     const store = this.#store
     if (request.kind === 'store-leaves') store.shutdown.told(call, request)
@@ -206,7 +206,7 @@ export class RequestHandler {
     else answerError(call, notLeader(PLACEMENT_SHARD, this.#store.map.leaders[PLACEMENT_SHARD]))
   }
 
-  /** A replica's leader changed: transfers that waited for that are over. */
+  /** Completes the pending leadership transfers of a replica whose leader has changed. */
   leadershipChanged(replica: Replica): void {
     if (this.#transfers.length === 0) return
     this.#transfers = this.#transfers.filter((transfer) => {
@@ -218,7 +218,7 @@ export class RequestHandler {
     })
   }
 
-  /** Answers everybody whose deadline has passed or whose wait has become hopeless. Called a few times a second. */
+  /** Fails requests whose deadline has passed or whose group has lost its quorum. Called several times per second. */
   sweep(nowMs: number): void {
     this.#store.loop.questions.sweep(nowMs)
     for (const replica of this.#store.loop.active) {
@@ -245,14 +245,14 @@ export class RequestHandler {
       if (transfer.call.deadlineMs > nowMs) return true
       answerError(transfer.call, {
         ...deadlinePassed(transfer.replica.group, 'unknown'),
-        message: `shard ${transfer.replica.group} did not move its leadership to ${transfer.target} in time${lagOf(transfer)}`,
-        hint: 'see whether that replica is up to date: flotilla shard show',
+        message: `shard ${transfer.replica.group} did not transfer its leadership to ${transfer.target} in time${lagOf(transfer)}`,
+        hint: 'check whether that replica is up to date: flotilla shard show',
       })
       return false
     })
   }
 
-  /** Reads that a follower could not answer soon: the leader can. */
+  /** Redirects overdue follower reads to the leader. */
   #sendOn(replica: Replica, nowMs: number): void {
     const { reads, followerReads } = replica
     for (const call of reads.remove(({ arrivedMs }) => followerReads.isOverdue(arrivedMs, nowMs)))
@@ -260,13 +260,13 @@ export class RequestHandler {
     if (reads.wantsRound) this.#store.loop.wake(replica)
   }
 
-  /** A replica was taken out of service: nobody must wait for it. */
+  /** Fails all pending requests of a replica that was taken out of service. */
   replicaGone(replica: Replica, reason: string): void {
     for (const { call, proposed } of replica.writes.remove(() => true)) {
       answerError(call, proposed ? outcomeUnknown(replica.group) : replicaDamaged(replica.group, reason))
     }
     for (const call of replica.reads.remove(() => true)) answerError(call, replicaDamaged(replica.group, reason))
-    // Whether another replica leads by now, nobody here will hear.
+    // This store will not learn whether the transfer succeeded.
     this.#transfers = this.#transfers.filter((transfer) => {
       if (transfer.replica !== replica) return true
       answerError(transfer.call, { ...replicaDamaged(replica.group, reason), outcome: 'unknown' })
@@ -274,7 +274,7 @@ export class RequestHandler {
     })
   }
 
-  /** The store stops: no new work, and everybody who waits is told. */
+  /** Fails all pending requests and rejects new ones. */
   close(): void {
     this.#closed = true
     this.#store.loop.questions.close()
@@ -291,7 +291,7 @@ export class RequestHandler {
     this.#transfers = []
   }
 
-  /** The replica of a shard with users' keys; without one the call is answered with the cure. */
+  /** Returns the initialised replica of a data shard, or rejects the call and returns undefined. */
   #dataReplica(call: Call, shard: number): Replica | undefined {
     const replica = this.#store.replicas.get(shard)
     if (replica !== undefined && shard !== PLACEMENT_SHARD && replica.isInitialised) return replica
@@ -322,7 +322,7 @@ export class RequestHandler {
     } else this.#store.loop.submitRead(replica, call)
   }
 
-  /** Whether the replica leads the shard as the asker knows it; otherwise the call is answered with the cure. */
+  /** Whether the replica is an unfrozen leader at the caller's range epoch. Rejects the call otherwise. */
   #serves(call: Call, replica: Replica, rangeEpoch: number): boolean {
     if (!replica.isLeader) this.#refuseFollower(call, replica)
     else if (rangeEpoch !== replica.shard.epoch.range) answerError(call, staleEpoch(replica.group, replica.successors))
@@ -331,7 +331,7 @@ export class RequestHandler {
     return false
   }
 
-  /** It begins with all of its shards here, or with none. */
+  /** A drain or pin starts on all requested shards or on none. */
   #snapshot(call: Call, request: ViewRequest): void {
     if (request.kind !== 'drain' && request.kind !== 'pin') {
       this.#store.views.handle(call, request)
@@ -347,7 +347,7 @@ export class RequestHandler {
     else this.#store.views.pin(call, replicas, request)
   }
 
-  /** Why the command must not enter the log: it would end every replica that does not know it, here or on a store of an older release. */
+  /** Rejects a command that this store or an older one cannot apply. In the log, it would stop their replicas. */
   #unreadable({ group, machine }: Replica, command: Uint8Array): ErrorValue | undefined {
     const strange = machine.unknown?.(command)
     if (strange !== undefined) return unknownCommand(group, strange)
@@ -375,7 +375,7 @@ export class RequestHandler {
       return
     }
     if (this.#middlesSought >= MIDDLES_SOUGHT_MAX) {
-      answerError(call, notYet(shard, `this store is looking for the middles of ${MIDDLES_SOUGHT_MAX} shards already`))
+      answerError(call, notYet(shard, `this store is already searching for the split keys of ${MIDDLES_SOUGHT_MAX} shards`))
       return
     }
     this.#middlesSought++
@@ -385,7 +385,7 @@ export class RequestHandler {
         call.answer({ kind: 'middle', key })
       },
       (error: unknown) => {
-        // The engine cannot be read, or is closing.
+        // The engine is unreadable or closing.
         this.#middlesSought--
         answerError(call, notYet(shard, `the data of shard ${shard} cannot be read: ${String(error)}`))
         if (damageIn(error) !== undefined) this.#store.loop.contain(replica, error)
@@ -398,18 +398,18 @@ export class RequestHandler {
     const remembered = what === 'write-parts' ? Promise.resolve(this.#partsOf(query)) : recall?.(what, query)
     const refuse = (why: string): void => answerError(call, unremembered(this.#store.id, why))
     if (remembered === undefined) {
-      refuse('it keeps no records')
+      refuse('it records no diagnostics')
       return
     }
     remembered.then(
       (document) =>
-        document === undefined ? refuse('it cannot read the question') : call.answer({ kind: 'recall', document }),
-      // Diagnostics end no store.
+        document === undefined ? refuse('the query is invalid') : call.answer({ kind: 'recall', document }),
+      // A failed diagnostics query must not stop the store.
       (error: unknown) => refuse(String(error)),
     )
   }
 
-  /** Null: that write was not slow, or too much was since. */
+  /** Returns null if the write was not slow or its record was overwritten, and undefined for an invalid query. */
   #partsOf(query: unknown): unknown {
     const { shard, raftMs, applyMs } = (query ?? {}) as Readonly<Record<string, unknown>>
     if (typeof shard !== 'number' || typeof raftMs !== 'number' || typeof applyMs !== 'number') return undefined
@@ -421,14 +421,14 @@ export class RequestHandler {
     this.#maintenance.upkeep(compact).then(
       (hindrance) => (hindrance === undefined ? call.answer({ kind: 'done' }) : refuse(hindrance)),
       (error: unknown) => {
-        refuse(`what is applied could not be made durable: ${String(error)}`)
-        // The disk failed, which ends the store; everything else is a bug, and ends the process.
+        refuse(`applied writes could not be flushed: ${String(error)}`)
+        // A disk failure already stops the store. Any other error is a bug and must crash the process.
         if (!(error instanceof DataStoreError)) throw error
       },
     )
   }
 
-  /** The replica here when it leads; otherwise the call is answered with the cure. */
+  /** Returns the local replica if it is the leader, or rejects the call and returns undefined. */
   #leading(call: Call, shard: number): Replica | undefined {
     const replica = this.#store.replicas.get(shard)
     if (replica?.isLeader === true) return replica
@@ -443,7 +443,7 @@ export class RequestHandler {
     else answerError(call, shardNotHere(shard, this.#knownOf(shard)))
   }
 
-  /** Where the shard's keys are, as far as this store can tell. */
+  /** Returns the shards that hold this shard's keys, to this store's knowledge. */
   #knownOf(shard: number): readonly Shard[] {
     const into = this.#store.mergedInto(shard)
     const taker = into === undefined ? undefined : this.#store.replicas.get(into)
@@ -476,7 +476,7 @@ export class RequestHandler {
       return
     }
     if (target === this.#store.id) {
-      // It believes that it leads. The caller may count on it, so a quorum has to agree.
+      // This replica may have been deposed without knowing it, so confirm leadership as for a read.
       this.#store.loop.submitRead(replica, call)
       return
     }
@@ -502,8 +502,8 @@ function findMiddleOfLoad(call: Call, { group, shard, load }: Replica): void {
 }
 
 /**
- * Entries that the target of a transfer lacks, where it could not catch up in the moment for which the leader takes no writes; Infinity while it receives a
- * snapshot. Undefined where it may try, also when the leader is too new to know.
+ * Returns the lag of a transfer target that could not catch up while the leader briefly blocks writes; Infinity if it
+ * is receiving a snapshot. Returns undefined if the lag is acceptable or a new leader does not know it yet.
  */
 function tooFarBehind({ raft }: Replica, { id }: { readonly id: number }): number | undefined {
   const { lastIndex, progress } = raft.status()
@@ -514,12 +514,12 @@ function tooFarBehind({ raft }: Replica, { id }: { readonly id: number }): numbe
   return seen.matchIndex > 0 && behind > LIMITS.transferLagEntriesMax ? behind : undefined
 }
 
-/** What keeps the target of a transfer from leading, where the leader can tell. */
+/** Returns a message suffix that explains a stalled transfer, if the cause is known. */
 function lagOf({ replica, target }: Transfer): string {
   const { lastIndex, progress } = replica.raft.status()
   const seen = progress.get(replica.replicaOn(target) ?? 0)
   if (!replica.isLeader || seen === undefined) return ''
-  if (!seen.heardLately) return ': its replica does not answer'
+  if (!seen.heardLately) return ': its replica is not responding'
   const behind = lastIndex - seen.matchIndex
   return behind > 0 ? `: its replica is ${behind} entries behind` : ''
 }

@@ -2,7 +2,7 @@ import type { StoreId } from '../../../shard-map/index.ts'
 import type { Reply, Request, Voucher } from '../../protocol/index.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
-/** A store as a router in its process sees it: requests without encoding, and the leaders that its replicas know. */
+/** The store's interface for a router in the same process: unencoded requests, and leader hints from local replicas. */
 export class RouterPort {
   readonly id: StoreId
   readonly #store: StoreContext
@@ -16,20 +16,23 @@ export class RouterPort {
     this.#store.request(request, timeoutMs, done)
   }
 
-  /** Whom to ask for a shard; this store itself while its replica knows no leader, because it will hear of one first. Undefined without a replica. */
+  /**
+   * Returns the shard's leader, or this store if its replica knows none, since it will learn of one before the router
+   * does. Returns undefined if there is no local replica.
+   */
   whomToAsk(group: number): StoreId | undefined {
     const replica = this.#store.replicas.get(group)
     return replica === undefined ? undefined : (replica.leaderStore ?? this.id)
   }
 
-  /** The same for a linearizable read that has not been tried elsewhere: a follower here may answer it. */
+  /** Chooses the store for the first attempt of a linearizable read, which a local follower may serve. */
   whomToRead(group: number): StoreId | undefined {
     const replica = this.#store.replicas.get(group)
     if (replica?.followerReads.suits(replica, this.#store.options.clock.nowMs()) === true) return this.id
     return this.whomToAsk(group)
   }
 
-  /** The voucher that the replica here sends with a linearizable read that leaves now for the leader. */
+  /** Returns the local replica's voucher for a linearizable read that is about to be sent to the leader. */
   vouch(group: number): Voucher | undefined {
     const replica = this.#store.replicas.get(group)
     if (replica === undefined || replica.isRetired) return undefined

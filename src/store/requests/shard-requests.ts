@@ -11,10 +11,10 @@ import { isStepDone, judgeStep } from './membership-steps.ts'
 import { judgeCommit, judgeFence, judgePrepare, judgeRollback, type MergeVerdict } from './merge-requests.ts'
 
 /**
- * Requests to change a shard, at its leader: each is checked against the shard as the leader has applied it, and proposed; the applier answers with the
- * shard as it is then. The request handler has found the leader; nothing here waits.
+ * Handles split, merge and membership requests at the leader. Each is validated against the applied shard descriptor
+ * and proposed. The applier then responds with the resulting descriptors.
  */
-/** Cuts of one request: enough to split a shard that has grown in one go. */
+/** Split keys per request; enough to divide an oversized shard in one step. */
 const CUTS_MAX = 64
 
 export interface ShardRequestsContext {
@@ -31,10 +31,10 @@ export class ShardRequests {
     this.#context = context
   }
 
-  /** `replica` leads. */
+  /** `replica` must be the leader. */
   handle(replica: Replica, call: Call, request: ShardRequest): void {
     if (replica.group === PLACEMENT_SHARD && request.kind !== 'change-membership') {
-      answerError(call, impossible(replica.group, 'the placement shard is neither split nor merged'))
+      answerError(call, impossible(replica.group, 'the placement shard cannot be split or merged'))
       return
     }
     switch (request.kind) {
@@ -84,7 +84,7 @@ export class ShardRequests {
     }
     const used = cuts.find((each) => replica.absorbed.some((absorbed) => absorbed.shard === each.shard))
     if (used !== undefined) {
-      answerError(call, impossible(group, `shard ${used.shard} was merged into shard ${group}, and does not come back`))
+      answerError(call, impossible(group, `shard ${used.shard} was merged into shard ${group}, and its id cannot be reused`))
       return
     }
     const plan = planSplit(shard, cuts)
@@ -94,7 +94,7 @@ export class ShardRequests {
     if (!plan.ok || cut !== undefined || cuts.length === 0 || cuts.length > CUTS_MAX) {
       answerError(
         call,
-        impossible(group, plan.ok ? `a split has 1 to ${CUTS_MAX} cuts with keys and replica ids` : plan.message),
+        impossible(group, plan.ok ? `a split must have 1 to ${CUTS_MAX} cuts with valid keys and distinct replica ids` : plan.message),
       )
       return
     }
@@ -118,7 +118,7 @@ export class ShardRequests {
     }
   }
 
-  /** Whether the asker knows more of the shard than this leader has applied; then it is told to come again. */
+  /** If this leader has not applied the caller's epoch yet, responds with a retryable error and returns true. */
   #isBehind(replica: Replica, call: Call, epoch: Epoch): boolean {
     const { shard, group } = replica
     if (epoch.membership <= shard.epoch.membership && epoch.range <= shard.epoch.range) return false
@@ -136,7 +136,7 @@ export class ShardRequests {
       this.#context.wake(replica)
     } else if (proposed.reason === 'overloaded') answerError(call, overloaded(group))
     else if (proposed.reason === 'transferring')
-      answerError(call, notYet(group, `shard ${group} is handing over its leadership`))
+      answerError(call, notYet(group, `shard ${group} is transferring its leadership`))
     else answerError(call, notLeader(group, replica.leaderStore))
   }
 
@@ -167,7 +167,7 @@ export class ShardRequests {
         this.#context.wake(replica)
         answerError(
           call,
-          notYet(group, `the leader of shard ${group} goes, and hands over to store ${verdict.to.store} first`),
+          notYet(group, `the leader of shard ${group} is being demoted and must first transfer leadership to store ${verdict.to.store}`),
         )
         return
       case 'propose':
@@ -180,7 +180,7 @@ export class ShardRequests {
 
   #proposed(replica: Replica, call: Call, proposed: ProposeMembershipResult): void {
     const { group } = replica
-    // Also a refused change leaves an empty entry in the log.
+    // Even a rejected change appends an empty entry.
     this.#context.wake(replica)
     if (proposed.ok) {
       if (proposed.forwarded) answerError(call, notLeader(group, replica.storeOf(proposed.leader)))
@@ -194,19 +194,19 @@ export class ShardRequests {
         answerError(call, notLeader(group, replica.leaderStore))
         return
       case 'transferring':
-        answerError(call, notYet(group, `shard ${group} is handing over its leadership`))
+        answerError(call, notYet(group, `shard ${group} is transferring its leadership`))
         return
       case 'overloaded':
         answerError(call, overloaded(group))
         return
       case 'change-pending':
-        answerError(call, notYet(group, `an earlier change of the members of shard ${group} is under way`))
+        answerError(call, notYet(group, `another membership change of shard ${group} is in progress`))
         return
       case 'joint':
       case 'not-joint':
       case 'illegal':
       case 'malformed':
-        answerError(call, impossible(group, `the members of shard ${group} do not allow this change: ${reason}`))
+        answerError(call, impossible(group, `the membership of shard ${group} does not allow this change: ${reason}`))
         return
       default:
         unreachable(reason)

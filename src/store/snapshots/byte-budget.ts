@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/index.ts'
 
 /**
- * Limits the bytes per second of all transfers that share the budget: each reserves a chunk before it goes, and is told how long to wait. What a
- * transfer reserves and does not use is lost, a chunk at most. A store has one for the snapshots that it sends, and one for those that it receives.
+ * A bandwidth limiter shared by snapshot transfers. A transfer reserves each chunk in advance and waits for the
+ * returned delay. Unused reservations, at most one chunk per transfer, are not refunded.
  */
 export class ByteBudget {
   readonly #clock: Clock
@@ -17,12 +17,12 @@ export class ByteBudget {
     return this.#bytesPerSecond
   }
 
-  /** From now on, above 0; what was reserved before keeps its time. */
+  /** The rate must be positive. Existing reservations are unaffected. */
   set bytesPerSecond(bytesPerSecond: number) {
     this.#bytesPerSecond = bytesPerSecond
   }
 
-  /** Reserves the time that `bytes` take, after everything that was reserved before. Answers milliseconds to wait until then, 0 when they may go at once. */
+  /** Reserves `bytes` after all earlier reservations, and returns the delay in milliseconds before they may be sent. */
   reserve(bytes: number): number {
     const nowMs = this.#clock.nowMs()
     const startMs = Math.max(nowMs, this.#freeMs)
@@ -31,7 +31,7 @@ export class ByteBudget {
   }
 }
 
-/** What all snapshots that a store sends may use, and again all that it takes in. */
+/** A store's separate bandwidth limits for outgoing and incoming snapshots. */
 export class SnapshotBudgets {
   readonly out: ByteBudget
   readonly in: ByteBudget

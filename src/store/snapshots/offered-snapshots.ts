@@ -4,13 +4,13 @@ import type { Replica } from '../replica/replica.ts'
 import type { ReceivedSnapshot } from './snapshot-receiver.ts'
 
 /**
- * Whole snapshots that were received and that the Raft cores have not judged yet, at most one per replica. The loop installs one that its core accepts;
- * one that the core ignores is thrown away. The loop owns the only instance.
+ * Holds received snapshots, at most one per replica, until the Raft core accepts or ignores them. The loop installs
+ * accepted snapshots and discards the others.
  */
 export class OfferedSnapshots {
   readonly #waiting = new Map<Replica, ReceivedSnapshot>()
 
-  /** Keeps the snapshot and returns the message that asks the core whether it is wanted. A snapshot that waited already is discarded. */
+  /** Stores the snapshot, discarding any earlier one, and returns the message that offers it to the core. */
   offer(replica: Replica, snapshot: ReceivedSnapshot): Message {
     this.#waiting.get(replica)?.discard()
     this.#waiting.set(replica, snapshot)
@@ -24,24 +24,24 @@ export class OfferedSnapshots {
     }
   }
 
-  /** The snapshot that the core accepted. */
+  /** Removes and returns the snapshot that the core accepted. */
   take(replica: Replica, meta: SnapshotMeta): ReceivedSnapshot {
     const snapshot = this.#waiting.get(replica)
     assert(
       snapshot !== undefined && snapshot.record.appliedIndex === meta.index,
-      `group ${replica.group}: a snapshot at ${meta.index} that nobody holds`,
+      `group ${replica.group}: no snapshot at index ${meta.index} was offered`,
     )
     this.#waiting.delete(replica)
     return snapshot
   }
 
-  /** The replica is gone: whatever waits for it is thrown away. */
+  /** Discards the snapshot of a replica that has left the store. */
   drop(replica: Replica): void {
     this.#waiting.get(replica)?.discard()
     this.#waiting.delete(replica)
   }
 
-  /** Throws away what the core has passed by. */
+  /** Discards a snapshot that the replica's commit index has already reached. */
   discardUnwanted(replica: Replica): void {
     const snapshot = this.#waiting.get(replica)
     if (snapshot === undefined || replica.installing) return

@@ -13,9 +13,11 @@ import { decodeStateRecord, encodeDescriptor, encodeStateRecord, type StateRecor
 import type { ByteBudget } from './byte-budget.ts'
 
 /**
- * Receives snapshots: chunks go to a staging area as they come; when all are there and sound, the Raft core is asked whether it wants
- * them; only then is the replica's state replaced. A transfer that breaks off leaves nothing behind. Each acknowledgement of a chunk is credit for another: it
- * comes when the chunk is stored and the store's budget allows for it. Only a few transfers run at once; others are told to come later.
+ * Receives Raft snapshots. Chunks are written to a staging area. The complete, verified snapshot is offered to the Raft
+ * core, and replaces the replica's state only if the core accepts it. An interrupted transfer leaves nothing behind.
+ *
+ * Flow control is credit-based: a chunk is acknowledged once it is stored and the bandwidth limit allows another.
+ * Transfers beyond the concurrency limit are rejected and retried by the sender.
  */
 const INCOMING_MAX = 2
 
@@ -27,7 +29,7 @@ interface Incoming {
   readonly term: number
   readonly sink: SnapshotImport
   expected: number
-  /** Chunks are written one after the other. */
+  /** Serialises chunk writes. */
   work: Promise<void>
 }
 
@@ -38,7 +40,7 @@ export interface ReceivedSnapshot {
   readonly term: number
   /** Replaces the replica's data; resolves when that is durable. */
   install(): Promise<void>
-  /** Tells the sender that it is in place. */
+  /** Acknowledges the installation to the sender. */
   confirm(): void
   discard(): void
 }
@@ -51,10 +53,10 @@ export interface SnapshotReceiverOptions {
   readonly createMachine: (shard: Shard, saved: Uint8Array) => StateMachine
   readonly table: ReplicaTable
   readonly budget: ByteBudget
-  /** A whole snapshot is here, and its keys are promised to it. */
+  /** Called with a complete snapshot whose key range has been claimed. */
   readonly received: (replica: Replica, snapshot: ReceivedSnapshot) => void
   readonly receive: (replica: Replica, message: Message) => void
-  /** Ends the other replicas here that have keys in `covered`, before the snapshot of this one takes their place; what it resolves with buries them after that. */
+  /** Stops other replicas that overlap `covered`. Resolves with a function that deletes them after the installation. */
   readonly displace: (replica: Replica, covered: KeyRange) => Promise<() => void>
 }
 
@@ -66,12 +68,12 @@ export class SnapshotReceiver {
     this.#options = options
   }
 
-  /** Snapshots on their way in. */
+  /** The number of incoming transfers. */
   get active(): number {
     return this.#incoming.size
   }
 
-  /** The replica goes. */
+  /** Aborts the transfer to a replica that has left the store. */
   stop(replica: Replica): void {
     const incoming = this.#incoming.get(replica.group)
     if (incoming?.replica === replica) this.#drop(incoming, 'the replica is gone')
@@ -86,13 +88,13 @@ export class SnapshotReceiver {
       (candidate) => candidate.store === store && candidate.transfer === item.transfer,
     )
     if (incoming === undefined) {
-      if (item.kind !== 'aborted') this.#abort(store, item.transfer, 'this transfer is not known here')
+      if (item.kind !== 'aborted') this.#abort(store, item.transfer, 'unknown transfer')
       return
     }
     switch (item.kind) {
       case 'chunk':
         if (item.sequence !== incoming.expected) {
-          this.#drop(incoming, `chunk ${item.sequence} came where ${incoming.expected} was expected`)
+          this.#drop(incoming, `expected chunk ${incoming.expected}, but received ${item.sequence}`)
           return
         }
         incoming.expected++
@@ -103,13 +105,13 @@ export class SnapshotReceiver {
         return
       case 'end':
         if (item.chunks !== incoming.expected) {
-          this.#drop(incoming, `the sender counts ${item.chunks} chunks, ${incoming.expected} came`)
+          this.#drop(incoming, `expected ${item.chunks} chunks, but received ${incoming.expected}`)
           return
         }
         this.#then(incoming, () => this.#finish(incoming, item.chunks))
         return
       case 'aborted':
-        this.#drop(incoming, `the sender gave up: ${item.reason}`, true)
+        this.#drop(incoming, `aborted by the sender: ${item.reason}`, true)
     }
   }
 
@@ -137,7 +139,7 @@ export class SnapshotReceiver {
     }
     const running = this.#incoming.get(item.group)
     if (running === undefined && this.#incoming.size >= INCOMING_MAX) {
-      this.#abort(store, item.transfer, `${INCOMING_MAX} snapshots are arriving here already`)
+      this.#abort(store, item.transfer, `this store is already receiving ${INCOMING_MAX} snapshots`)
       return
     }
     if (running !== undefined) this.#drop(running, 'replaced by a newer transfer')
@@ -153,30 +155,32 @@ export class SnapshotReceiver {
     })
   }
 
-  /** Why a snapshot with this state must not be put in place of the replica now; undefined when it may. */
+  /** Returns why the snapshot cannot be installed now, or undefined if it can. */
   #whyNot(replica: Replica, { shard, machine, absorbed }: StateRecord): string | undefined {
     const { group, id } = replica
     const hindrance = this.#options.table.whyNot({ group, replica: id, keys: dataRange(shard), absorbed })
-    if (replica.isRetired || hindrance?.kind === 'arrival') return 'the replica is being made in another way'
+    if (replica.isRetired || hindrance?.kind === 'arrival') return 'the replica is already being initialised'
     if (shard.id !== group) return `it holds shard ${shard.id}`
     return this.#whyUnreadable(shard, machine) ?? hindrance?.reason
   }
 
-  /** In the middle of an upgrade a leader may have saved what this release cannot read: then the replica stays as it is until this store is upgraded too. */
+  /**
+   * During a rolling upgrade, the leader's state may be unreadable here. The replica then waits for its own upgrade.
+   */
   #whyUnreadable(shard: Shard, machine: Uint8Array): string | undefined {
     try {
       this.#options.createMachine(shard, machine)
       return undefined
     } catch (error) {
-      // Once the data is replaced it would be too late to find this out.
+      // This must be detected before the data is replaced.
       if (!(error instanceof UnreadableStateError)) throw error
       return error.message
     }
   }
 
   /**
-   * The core passes the snapshot by and answers where it is. Without that the leader would offer the same one for ever: it knows only what this
-   * replica had before it was founded by the map, for example.
+   * Passes an obsolete snapshot's metadata to the core, which responds with its log position. Otherwise a leader with
+   * outdated progress, for example from before this replica was bootstrapped, would offer the snapshot forever.
    */
   #tellPosition(replica: Replica, item: Extract<SnapshotItem, { kind: 'begin' }>, record: StateRecord): void {
     const { appliedTerm: term, membership } = record
@@ -201,14 +205,14 @@ export class SnapshotReceiver {
     else this.#options.clock.after(waitMs, give)
   }
 
-  /** Runs `step` after the steps before it; the first that fails ends the transfer. */
+  /** Runs `step` after all earlier steps. The first failure aborts the transfer. */
   #then(incoming: Incoming, step: () => Promise<void>): void {
     incoming.work = incoming.work.then(async () => {
       if (this.#incoming.get(incoming.replica.group) !== incoming) return
       try {
         await step()
       } catch (error) {
-        // Damaged chunks and full disks end here; the sender hears of it and the core asks again later. The rest are bugs, which end the process.
+        // A corrupt chunk or a full disk aborts the transfer, and the leader retries. Any other error is a bug.
         if (!(error instanceof DataStoreError)) throw error
         this.#drop(incoming, error.message)
       }
@@ -223,7 +227,7 @@ export class SnapshotReceiver {
       this.#drop(incoming, record)
       return
     }
-    // What else lives here may have changed since the transfer began.
+    // Other replicas and claims may have changed since the transfer began.
     const refusal = this.#whyNot(replica, record)
     if (refusal !== undefined) {
       this.#drop(incoming, refusal)
@@ -239,7 +243,7 @@ export class SnapshotReceiver {
       from: incoming.from,
       term: incoming.term,
       install: async () => {
-        // Also what the replica had beyond the snapshot's range: nobody else here owns it.
+        // Also clear the replica's old keys outside the snapshot's range, which have no other local owner.
         const covered = hull(dataRange(replica.shard), dataRange(record.shard))
         const buryDisplaced = await this.#options.displace(replica, covered)
         await sink.install(covered, state)
@@ -259,7 +263,7 @@ export class SnapshotReceiver {
         table.release(claim)
         this.#abort(incoming.store, incoming.transfer, 'the snapshot is not needed any more')
         sink.cancel().catch(() => {
-          // What a cancelled import leaves behind is swept at the next start.
+          // Leftover staging files are removed at the next start.
         })
       },
     })
@@ -273,7 +277,7 @@ export class SnapshotReceiver {
     incoming.work
       .then(() => incoming.sink.cancel())
       .catch(() => {
-        // What a cancelled import leaves behind is swept at the next start.
+        // Leftover staging files are removed at the next start.
       })
   }
 

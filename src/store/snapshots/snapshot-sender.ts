@@ -13,20 +13,21 @@ import type { ByteBudget } from './byte-budget.ts'
 import { SnapshotTurns } from './snapshot-turns.ts'
 
 /**
- * Sends snapshots to replicas that fell behind the log. The Raft core only says that one is needed; the contents are read by a worker
- * from one moment of the data store and leave in chunks on the bulk lane, no faster than the store's budget, and never more than a few that the receiver has
- * not acknowledged: its acknowledgements are its credit. A transfer that makes no progress is given up and reported to the core, which asks
- * again later: it restarts from the beginning. One whose receiver has left the group ends at once.
+ * Sends Raft snapshots to replicas that need compacted entries. A worker reads a point-in-time view of the data store.
+ * The chunks are sent on the bulk lane, limited by the store's bandwidth budget and a window of unacknowledged chunks.
+ *
+ * A stalled transfer is aborted and reported to the core, which later restarts it from the beginning. A transfer to a
+ * removed member is aborted immediately.
  */
 const CHUNKS_UNACKNOWLEDGED_MAX = 16
 /**
- * Between two chunks of a transfer others have their turn. How late the pause ends tells how busy they keep the loop: the next ones are longer by several
- * times that, so that a transfer makes way where it would disturb, and never so long that it stands still.
+ * A transfer pauses between chunks to yield to foreground work. Timer lateness measures event-loop load, and the pause
+ * grows by a multiple of it, up to a limit that guarantees progress.
  */
 const CHUNK_PAUSE_MS = 1
 const CHUNK_PAUSE_MS_MAX = 20
 const LATENESS_FACTOR = 4
-/** The part of the newest pause in what counts as their usual lateness. */
+/** Weight of the newest sample in the moving average of lateness. */
 const LATENESS_NEWEST = 1 / 4
 const PROGRESS_TIMEOUT_MS = 15_000
 const TRANSFERS_MAX = 2
@@ -48,8 +49,8 @@ interface Transfer {
   readonly source: SnapshotExport
   readonly range: KeyRange
   /**
-   * The log keeps everything after this while the transfer lasts. It is where the core believes the snapshot ends; the snapshot itself may reach further, but
-   * the core goes on from here when it has arrived, and would need another one if that were gone.
+   * Entries after this index are retained during the transfer. The snapshot may be newer, but the core resumes
+   * replication here, and would need another snapshot if these entries were compacted.
    */
   readonly holdIndex: number
   acknowledged: number
@@ -71,7 +72,10 @@ export class SnapshotSender {
   readonly #turns = new SnapshotTurns<Replica>()
   #lastId: number
 
-  /** `damaged`: what the replica has stored cannot be read, and so is nothing to hand on. `firstId`: by chance, because two stores that send to each other tell transfers apart by their ids alone. */
+  /**
+   * `damaged` is called if the replica's data turns out to be corrupt. `firstId` must be random, because two stores
+   * that send to each other distinguish transfers only by id.
+   */
   constructor(
     { data, transport, clock, events }: SnapshotSenderOptions,
     wake: (replica: Replica) => void,
@@ -93,7 +97,7 @@ export class SnapshotSender {
     return this.#transfers.size
   }
 
-  /** The index that compaction must not pass while a follower of this replica is being sent a snapshot. */
+  /** Returns the highest index up to which the replica's running transfers allow log compaction. */
   holdIndex(replica: Replica): number {
     let index = Number.MAX_SAFE_INTEGER
     for (const transfer of this.#transfers.values()) {
@@ -102,11 +106,11 @@ export class SnapshotSender {
     return index
   }
 
-  /** Starts the transfer that the core asks for. One that cannot start now is reported as failed; the core tries again. */
+  /** Starts a transfer. If that is not possible now, reports a failure to the core, which retries. */
   start(replica: Replica, message: InstallSnapshot): void {
     const store = replica.storeOf(message.to)
     for (const transfer of this.#transfers.values()) {
-      // The core waits for the newer one by now: a word about this one would make it ask again, and so end that one too, for ever.
+      // Do not report this to the core: it would retry, replacing the new transfer in turn, and never finish.
       if (transfer.replica === replica && transfer.to === message.to)
         this.#stop(transfer, 'replaced by a newer transfer')
     }
@@ -136,14 +140,14 @@ export class SnapshotSender {
     const { group } = replica
     this.#events.emit({ type: 'snapshot_created', group, index: message.snapshot.index, peer: store })
     this.#run(transfer, message).catch((error: unknown) => {
-      // Reading the snapshot failed (the database is closing, or a worker died): the transfer is over, the replica is not, unless its data are damaged.
+      // The export failed, for example because the worker died. Only corruption also stops the replica.
       this.#end(transfer, error instanceof Error ? error.message : String(error))
       const reason = damageIn(error)
       if (reason !== undefined) this.#damaged(replica, reason)
     })
   }
 
-  /** The receiver has stored a chunk, or, with the number of all chunks, put the whole snapshot in place. */
+  /** Handles a chunk acknowledgement. A sequence equal to the chunk count confirms the installation. */
   acknowledged(store: StoreId, id: number, sequence: number): void {
     const transfer = this.#transfers.get(id)
     if (transfer === undefined || transfer.store !== store) return
@@ -160,10 +164,10 @@ export class SnapshotSender {
     const transfer = this.#transfers.get(id)
     if (transfer === undefined || transfer.store !== store) return
     this.#turns.refused(store, this.#clock.nowMs())
-    this.#end(transfer, `refused by the receiver: ${reason}`)
+    this.#end(transfer, `rejected by the receiver: ${reason}`)
   }
 
-  /** The group's members have changed: transfers to former members end, for example where the operator that added one was cancelled. */
+  /** Aborts transfers to removed members, for example after an operator was cancelled. */
   membersChanged(replica: Replica): void {
     for (const transfer of this.#transfers.values()) {
       if (transfer.replica === replica && replica.storeOf(transfer.to) === undefined)
@@ -171,7 +175,7 @@ export class SnapshotSender {
     }
   }
 
-  /** The replica stepped down or goes away. */
+  /** Aborts the transfers of a replica that stepped down or left the store. */
   stop(replica: Replica): void {
     this.#turns.leaves(replica)
     for (const transfer of this.#transfers.values()) {
@@ -188,8 +192,8 @@ export class SnapshotSender {
     const record = decodeStateRecord(state)
     if (typeof record === 'string') throw new Error(record)
     if (!this.#transfers.has(transfer.id)) return
-    // The state is read later than the range was asked for: a split or a merge in between would leave records out, or carry too many.
-    if (!sameRange(dataRange(record.shard), transfer.range)) throw new Error('the shard changed its range meanwhile')
+    // The range was chosen before the state was read. A split or merge in between would make them inconsistent.
+    if (!sameRange(dataRange(record.shard), transfer.range)) throw new Error('the range of the shard changed during the export')
     this.#events.emit({
       type: 'snapshot_sending',
       group: transfer.replica.group,
@@ -226,7 +230,7 @@ export class SnapshotSender {
     }
   }
 
-  /** Waits until `isSo`, which is looked at after each acknowledgement and at `dueMs`, or until the transfer is over. */
+  /** Waits until `condition` holds or the transfer ends. Checks after each acknowledgement and at `dueMs`. */
   async #until(transfer: Transfer, dueMs: number | undefined, isSo: () => boolean): Promise<void> {
     while (!isSo() && this.#transfers.has(transfer.id)) {
       await new Promise<void>((resolve) => {
@@ -245,18 +249,18 @@ export class SnapshotSender {
 
   #expectProgress(transfer: Transfer): void {
     transfer.timer?.cancel()
-    // What a slow budget holds back, here and at the receiver, is no lack of progress.
+    // Allow for the delay that bandwidth limits can add on both sides.
     const heldBytes = 2 * TRANSFERS_MAX * CHUNKS_UNACKNOWLEDGED_MAX * LIMITS.snapshotChunkBytes
     const patienceMs = PROGRESS_TIMEOUT_MS + (heldBytes * 1000) / this.#budget.bytesPerSecond
     transfer.timer = this.#clock.after(patienceMs, () => this.#end(transfer, 'no progress'))
   }
 
-  /** Ends the transfer and tells everybody, the core too; without a `failure` it has arrived. */
+  /** Ends the transfer and reports the result to the core. An undefined `failure` means success. */
   #end(transfer: Transfer, failure: string | undefined): void {
     if (this.#stop(transfer, failure)) this.#report(transfer.replica, transfer.to, failure === undefined)
   }
 
-  /** The same without a word to the core. False when it had ended before. */
+  /** Ends the transfer without notifying the core. Returns false if it had already ended. */
   #stop(transfer: Transfer, failure: string | undefined): boolean {
     if (!this.#transfers.delete(transfer.id)) return false
     transfer.timer?.cancel()
@@ -276,7 +280,7 @@ export class SnapshotSender {
   }
 
   #report(replica: Replica, to: ReplicaId, ok: boolean): void {
-    // The core is in the middle of handing out a Ready when a transfer fails to start; it hears of it in the next turn.
+    // Deferred, because a transfer can fail to start while the core's Ready is still being processed.
     this.#clock.soon(() => {
       replica.raft.reportSnapshot(to, ok)
       this.#wake(replica)

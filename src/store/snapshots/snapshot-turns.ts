@@ -1,27 +1,26 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 
 /**
- * Which replica's snapshot a store is offered next, after it refused one. It sends nothing and knows no transfer; `snapshot-sender.ts` asks it before each
- * one and tells it of each refusal.
+ * Backoff and fair queueing of snapshot attempts to a store that has rejected one.
  *
- * A store that refused is offered nothing for a while, because each attempt reads a part of the data for nothing. Replicas that want to send to it meanwhile
- * ask again and again, and take their turns in the order in which they first asked. Otherwise: 1. the store's replica of a shard that was split refuses
- * the shard's child until it has caught up itself; 2. the child asks first whenever the pause ends, and is refused again; 3. the parent is never offered.
+ * The backoff exists because each rejected attempt wastes a partial export. Waiting replicas keep retrying and are
+ * admitted in FIFO order. Without that order, a split child could starve its parent: the receiver rejects the child
+ * until the parent has caught up, but the child might be first to retry after every backoff.
  */
 const REFUSED_PAUSE_MS = 500
-/** A replica that has not asked for so long has given up sending, and loses its turn; several slow heartbeats fit into it. */
+/** A replica that stops retrying for this long loses its place. The value spans several slow heartbeats. */
 const WAITER_FORGOTTEN_MS = 3_000
 
 interface Line<Waiter> {
   pausedUntilMs: number
-  /** In the order of their turns, with the time of their last question. */
+  /** Waiters in FIFO order, with the time of their last attempt. */
   readonly waiting: Map<Waiter, number>
 }
 
 export class SnapshotTurns<Waiter> {
   readonly #lines = new Map<StoreId, Line<Waiter>>()
 
-  /** Whether it is this one's turn at that receiver; one that has to wait keeps its place for as long as it goes on asking. */
+  /** Whether `waiter` may send to `store` now. If not, it keeps its place for as long as it retries. */
   isTurnOf(store: StoreId, waiter: Waiter, nowMs: number): boolean {
     const line = this.#lines.get(store)
     if (line === undefined) return true
@@ -35,7 +34,7 @@ export class SnapshotTurns<Waiter> {
     return true
   }
 
-  /** It takes its turn; should it be refused, it waits behind the others. */
+  /** Dequeues a waiter whose transfer starts. If rejected, it rejoins at the back. */
   begins(store: StoreId, waiter: Waiter): void {
     const line = this.#lines.get(store)
     if (line === undefined) return
@@ -49,7 +48,7 @@ export class SnapshotTurns<Waiter> {
     this.#lines.set(store, line)
   }
 
-  /** It has nothing to send any more. */
+  /** Removes the waiter from all queues. */
   leaves(waiter: Waiter): void {
     for (const line of this.#lines.values()) line.waiting.delete(waiter)
   }

@@ -1,6 +1,6 @@
 /**
- * The data as a machine sees it while the applier takes entries through it: the overlay first, then what was fetched for this run. Where the shard is watched, it also notes what
- * the entry changes; where it is not, that costs a look at one field.
+ * The state machine's view of the data during apply: the overlay first, then the values prefetched for the batch. For a
+ * watched shard it also captures each entry's changes; other shards pay for one field check.
  */
 import { assert, present } from '../../base/index.ts'
 import { decodeRecord, isAtomicCommand, type MachineData } from '../../machine/index.ts'
@@ -10,7 +10,7 @@ import type { ChangeBuffer } from '../changes/change-buffer.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ChangeKeeper } from './change-keeper.ts'
 
-/** A change of the entry that is being applied. `isKnown`: what was there before was looked for. */
+/** A change made by the current entry. `isKnown` is false if the previous value was not read. */
 interface Noted {
   readonly change: Change
   readonly isKnown: boolean
@@ -31,7 +31,7 @@ export class AppliedView implements MachineData {
     this.#keeper = keeper
   }
 
-  /** Whose next entry is about to be applied. */
+  /** Selects the replica whose entry is applied next. */
   set replica(replica: Replica) {
     this.#replica = replica
     this.#group = replica.group
@@ -41,7 +41,7 @@ export class AppliedView implements MachineData {
   get(key: DataKey): Uint8Array | undefined {
     const known = this.#data.peek(key)
     if (known !== undefined) return known ?? undefined
-    assert(this.fetched.has(key), 'a machine reads a key that it did not name')
+    assert(this.fetched.has(key), 'the state machine read a key that it did not declare')
     return this.fetched.get(key)
   }
 
@@ -53,7 +53,7 @@ export class AppliedView implements MachineData {
   delete(key: DataKey, revision: number, isExpired = false): void {
     if (this.#changes !== undefined) {
       const previous = this.#changes.keepsPrevious ? this.#before(key) : undefined
-      // What a range delete had no room to look at stays unsaid; everything else was looked at to know that there is something to delete.
+      // Deletes always read the key first, except that a range delete omits previous values beyond its memory limit.
       this.#noted.push({
         change: { key, revision, value: undefined, isExpired, previous: previous?.value },
         isKnown: true,
@@ -66,7 +66,7 @@ export class AppliedView implements MachineData {
     this.#data.forgetDue(this.#group, key, dueMs)
   }
 
-  /** Nobody watches what lies beside records. */
+  /** Per-key metadata rows are invisible to watches. */
   putBeside(row: DataKey, value: Uint8Array): void {
     this.#data.put(this.#group, row, value)
   }
@@ -87,12 +87,15 @@ export class AppliedView implements MachineData {
     this.#keeper.begin(present(this.#replica, 'the replica'), withPrevious)
   }
 
-  /** Whether the entry that was applied last has changed what somebody watches. */
+  /** Whether the last applied entry produced changes for the history. */
   get hasNoted(): boolean {
     return this.#noted.length > 0
   }
 
-  /** Hands on what the entry with this command has changed: by revision, and without what an atomic command has overwritten itself, because nobody could see that. */
+  /**
+   * Appends the captured changes to the history in revision order. Values overwritten within an atomic command are
+   * omitted, because no reader could observe them.
+   */
   handOn(command: Uint8Array): void {
     const noted = this.#noted
     this.#noted = []
@@ -100,7 +103,7 @@ export class AppliedView implements MachineData {
     if (noted.length > 1) noted.sort((one, other) => one.change.revision - other.change.revision)
     const lastOf = noted.length > 1 && isAtomicCommand(command) ? lastRevisions(noted) : undefined
     for (const { change, isKnown } of noted) {
-      // A record that was put again as it was, with another lifetime, is no change.
+      // A TTL refresh keeps the record's revision and is not a change.
       if (change.revision <= changes.revision) continue
       if (lastOf === undefined || lastOf.get(change.key) === change.revision) changes.add(change, isKnown)
     }
@@ -113,7 +116,7 @@ export class AppliedView implements MachineData {
     this.#noted.push({ change, isKnown: previous !== undefined })
   }
 
-  /** What is there now; undefined where nobody has looked. */
+  /** Returns the key's current value, or undefined if it is neither in memory nor prefetched. */
   #before(key: DataKey): { readonly value: Uint8Array | undefined } | undefined {
     const known = this.#data.peek(key)
     if (known === undefined && !this.fetched.has(key)) return undefined

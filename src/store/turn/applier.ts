@@ -26,15 +26,20 @@ import type { LockWaits } from './lock-waits.ts'
 import type { SlowWrites } from './slow-writes.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
-/** So many values are read at once where a command needs no more than their beginnings: each may be as large as values can be. */
+/** Initial batch size for reading record headers. It is small because the engine returns whole values. */
 const HEADS_FIRST = 32
-/** Where those before were small there are more, because each read waits for its turn in the thread pool and in the loop; but never so many that they would fill the memory if the next ones were large. */
+/**
+ * The batch grows up to this size while values are small, since every read queues in the thread pool and the event
+ * loop. The limit bounds memory if later values are large.
+ */
 const HEADS_MAX = 128
 
 /**
- * Takes committed entries through the state machine, in order and once. What a command must read first is fetched for as many entries
- * as possible in one go; a command that reads a range waits at the head of its queue, because it must see exactly what came before it.
- * A command that only another release knows ends the replica here. The loop calls `run`; a fetch that ends calls back through `wake`.
+ * Applies committed entries to the state machine, in order and exactly once.
+ *
+ * Keys are prefetched for as many entries as possible in one batch. A command that reads a range is prefetched only at
+ * the head of the queue, because it must see the effects of all earlier entries. A command unknown to this release
+ * stops the replica. The loop calls `run`; a completed fetch calls `wake`.
  */
 export class Applier {
   readonly #data: DataStore
@@ -76,7 +81,7 @@ export class Applier {
     this.#view = new AppliedView(data, keeper)
   }
 
-  /** Applies as much as one turn may hold, and asks for another for the rest. Returns whether anything was applied. */
+  /** Applies entries up to the per-turn limits and schedules a turn for the rest. Returns whether any were applied. */
   run(replica: Replica): boolean {
     const { queue } = replica
     if (queue.isEmpty || queue.fetching || replica.installing || this.#data.overFull) return false
@@ -87,7 +92,7 @@ export class Applier {
     return true
   }
 
-  /** Applies a run of entries that need no fetch, or starts a fetch. False when nothing was applied yet. */
+  /** Applies a batch of entries whose inputs are in memory, or starts a fetch. Returns whether any were applied. */
   #step(replica: Replica): boolean {
     const { queue, machine } = replica
     const needs = this.#needs
@@ -103,23 +108,23 @@ export class Applier {
     while (count < countMax && bytes < LIMITS.applyBytesPerTurnMax && needs.keys.length < keysMax) {
       const entry = queue.at(count)
       if (entry.type === 'shard') {
-        // It changes the shard and the machine: first apply what stands before it.
+        // A shard change replaces the state machine, so earlier entries are applied first.
         if (count > 0) break
         return this.#applyShardChange(replica, entry)
       }
       if (entry.type === 'normal' && entry.data.length > 0) {
         const strange = machine.unknown?.(entry.data)
         if (strange !== undefined) {
-          // A release that knows it may change data where this replica would not: it must not go on, and another release will from here.
+          // Skipping the command would diverge from replicas that know it. A newer release can resume here.
           if (count > 0) break
-          this.#stuck(replica, `the log holds at ${entry.index} what cannot be applied: ${strange}`)
+          this.#stuck(replica, `log entry ${entry.index} cannot be applied: ${strange}`)
           return false
         }
         const keysBefore = needs.keys.length
         needs.isOfState = false
         machine.needs(entry.data, needs)
         if (needs.isOfState && count > 0) {
-          // What it reads is known when everything before it has been applied.
+          // The keys it reads depend on the machine's state after all earlier entries.
           needs.keys.length = keysBefore
           needs.heads.length = 0
           break
@@ -131,7 +136,7 @@ export class Applier {
         if (keepsPrevious && needs.ranges[0]?.isWritten !== true) addWritten(entry.data, needs.keys, keysBefore)
         if (needs.ranges.length > 0 || needs.heads.length > 0) {
           if (count > 0) {
-            // It reads a range, or much: first apply what stands before it.
+            // It reads a range or many headers, so earlier entries are applied first.
             needs.keys.length = keysBefore
             needs.heads.length = 0
             needs.ranges.length = 0
@@ -169,12 +174,12 @@ export class Applier {
     this.#fetcher.fetch(keys, run, (reason) => this.#damaged(replica, epoch, reason))
   }
 
-  /** What the replica has stored cannot be read, so that it cannot know what its next entry does. */
+  /** Stops the replica because the input of its next entry is unreadable, unless the fetch is obsolete. */
   #damaged(replica: Replica, epoch: number, reason: string): void {
     if (replica.queue.epoch === epoch) this.#stuck(replica, reason)
   }
 
-  /** What one command reads. Nobody else writes it meanwhile. */
+  /** Fetches the keys, headers and ranges of one command. The shard's data cannot change while the queue waits. */
   #fetchMuch(replica: Replica, { keys, heads, ranges }: Needs): void {
     replica.queue.fetching = true
     const epoch = replica.queue.epoch
@@ -199,7 +204,7 @@ export class Applier {
     )
   }
 
-  /** A few at a time, because each may be large; twice as many each time that they are not. */
+  /** Reads record headers in batches, doubling the batch size while values are small. */
   async #readHeads(keys: readonly DataKey[]): Promise<(Uint8Array | undefined)[]> {
     const heads: (Uint8Array | undefined)[] = []
     let largest = 1
@@ -207,7 +212,7 @@ export class Applier {
       const values = await this.#data.getMany(keys.slice(heads.length, heads.length + count))
       for (const value of values) {
         if (value !== undefined && value.length > largest) largest = value.length
-        // Copies: a part would keep the whole.
+        // Copy the header, because a subarray would retain the whole value.
         heads.push(value && new Uint8Array(value.subarray(0, RECORD_HEAD_BYTES)))
       }
       const fitting = Math.floor((HEADS_FIRST * LIMITS.valueBytesMax) / largest)
@@ -216,7 +221,7 @@ export class Applier {
     return heads
   }
 
-  /** One after the other, so that what the engine reads ahead is in memory once. */
+  /** Scans sequentially, so that only one read-ahead buffer is in memory. */
   async #scanHeads(ranges: readonly NeededRange[]): Promise<FoundKey[][]> {
     const found: FoundKey[][] = []
     for (const { start, end, itemsMax } of ranges) {
@@ -234,7 +239,7 @@ export class Applier {
     return found
   }
 
-  /** What is about to be deleted, for those who want to know; as much of it as may be held in memory. */
+  /** Reads the values that a range delete will remove, up to a memory limit, for watches that want previous values. */
   #scanPrevious({ start, end, itemsMax }: NeededRange): ReturnType<DataStore['scan']> {
     const bytesMax = LIMITS.answerValuesBytesMax
     return this.#data.scan({ start, end, reverse: false, itemsMax, bytesMax, keysOnly: false })
@@ -257,7 +262,7 @@ export class Applier {
       this.#applyEntry(replica, last, startedMs)
     }
     queue.drop(count)
-    if (last === undefined) assert(false, `group ${replica.group}: applied an empty run`)
+    if (last === undefined) assert(false, `group ${replica.group}: applied an empty batch`)
     replica.raft.applied(last.index)
   }
 
@@ -293,7 +298,7 @@ export class Applier {
     call.answer({ kind: 'write', result: placed(call, result), timing, epoch: replica.shard.epoch })
   }
 
-  /** False when it must wait for another replica of this store. */
+  /** Returns false if the change must wait for another replica on this store. */
   #applyShardChange(replica: Replica, entry: Entry): boolean {
     const reply = this.#changeShard(replica, entry)
     if (reply === undefined) return false
@@ -319,13 +324,13 @@ function refuseLost(call: Call, replica: Replica): void {
   answerError(call, notLeader(replica.group, replica.leaderStore))
 }
 
-/** The keys that a command writes, beside those that it reads anyway and that were added from `from` on. */
+/** Appends the keys that the command writes, except those already present from position `from` onwards. */
 function addWritten(command: Uint8Array, keys: DataKey[], from: number): void {
   const read = new Set(keys.slice(from))
   for (const key of new Set(commandKeys(command))) if (!read.has(key)) keys.push(key)
 }
 
-/** With where a range delete goes on, for who understands that. */
+/** Adds the resume key to the result of a range delete, if the caller supports it. */
 function placed({ request }: Call, result: KvResult): KvResult {
   if (result.kind !== 'delete-range' || result.next === undefined) return result
   if (request.kind !== 'write' || request.withPlace !== true) return result

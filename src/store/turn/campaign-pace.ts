@@ -1,20 +1,25 @@
 /**
- * How many replicas of a store may begin an election in one tick. Thousands have reason to at once when a cluster starts or a store dies, and each election means messages and log writes on three stores. If
- * all began together, the stores would be silent for longer than others support them, lose what they have won, and begin again. So there are fewer while ticks come late, and more while they come in time.
+ * Limits the elections that a store starts per tick. After a cluster start or a store failure, thousands of replicas
+ * want to campaign. Their messages and log writes would stall the stores beyond the support timeout and trigger further
+ * elections. The limit therefore halves when a tick is late and grows additively otherwise (AIMD).
  *
- * The others wait here without ticks: looking at thousands of them in every tick would itself make ticks late. They go by rank, which differs between the members of a group, so
- * that stores work on different groups instead of splitting the votes of the same ones. A store that has done its own helps the others from the far end of their queues: from the near end it
- * would catch up with them, and then stand against them in every group.
+ * Waiting replicas are not ticked, since that alone would make ticks late. They are admitted by rank, which differs
+ * between a group's members, so stores work on different groups and do not split votes. A store that has finished its
+ * first rank takes later ranks from the back; from the front it would catch up with the other stores and compete with
+ * them in every group.
  */
 const PER_TICK_MIN = 8
 const PER_TICK_MAX = 256
 const PER_TICK_AT_FIRST = 64
 const MORE_PER_TICK = 4
-/** Further ranks share the last queue. */
+/** Higher ranks share the last queue. */
 const RANKS = 4
-/** A new leader sends heartbeats until its members watch it. With more under way, those would keep the other stores too busy to begin watching. */
+/**
+ * Limits concurrent elections. New leaders send heartbeats until they are fortified, and too many would keep the other
+ * stores too busy to fortify them.
+ */
 const UNDER_WAY_MAX = 256
-/** An election that takes longer has no quorum, perhaps, and makes room. */
+/** An election that lasts longer may lack a quorum, and stops counting towards the limit. */
 const UNDER_WAY_TICKS = 20
 
 interface Campaigner {
@@ -25,10 +30,10 @@ interface Campaigner {
 export class CampaignPace<Candidate extends Campaigner> {
   #perTick = PER_TICK_AT_FIRST
   #left = PER_TICK_AT_FIRST
-  /** By rank, oldest first. */
+  /** One queue per rank, oldest first. */
   readonly #waiting = Array.from({ length: RANKS }, () => new Set<Candidate>())
   readonly #admitted = new Set<Candidate>()
-  /** With the tick in which each began. */
+  /** Running elections and the tick in which each started. */
   readonly #underWay = new Map<Candidate, number>()
   #tick = 0
 
@@ -36,7 +41,7 @@ export class CampaignPace<Candidate extends Campaigner> {
     return this.#waiting.some(({ size }) => size > 0)
   }
 
-  /** A tick begins. `resume` is called for each that waits no longer: it is its turn, or it has found a leader. */
+  /** Starts a tick. Calls `resume` for each waiter that is admitted or no longer needs an election. */
   begin(isLate: boolean, resume: (candidate: Candidate) => void): void {
     this.#perTick = isLate
       ? Math.max(PER_TICK_MIN, Math.floor(this.#perTick / 2))
@@ -48,7 +53,7 @@ export class CampaignPace<Candidate extends Campaigner> {
     this.#admitted.clear()
     for (const [rank, queue] of this.#waiting.entries()) {
       if (this.#left === 0) return
-      // The last queue has those that try again, which take turns.
+      // The last queue holds retries, which are served in FIFO order.
       for (const candidate of rank === 0 || rank === RANKS - 1 ? queue : [...queue].reverse()) {
         if (this.#left === 0) return
         queue.delete(candidate)
@@ -60,7 +65,7 @@ export class CampaignPace<Candidate extends Campaigner> {
     }
   }
 
-  /** False when it has to wait until it is resumed. Lower ranks go first. */
+  /** Returns whether the candidate may campaign now. Otherwise queues it; lower ranks are resumed first. */
   take(candidate: Candidate, rank: number): boolean {
     if (this.#admitted.delete(candidate)) return true
     if (this.#left === 0) {

@@ -1,18 +1,18 @@
 /**
- * Decides which replicas of a store keep what changes, for how long, and what becomes of it when their shards do. An entry of the log (`watched`) makes all replicas of a shard
- * begin; each goes on by its own clock for a while after the last one. Called by the applier, by the code that changes, creates and destroys replicas, and now and then by the clock.
+ * Decides which replicas retain a change history, and carries histories through splits and merges. A `watched` log
+ * entry starts or renews retention on all replicas of a shard. Each replica lets it lapse by its own clock.
  */
 import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
 import { ChangeBuffer } from '../changes/change-buffer.ts'
 import { ChangeHistory } from '../changes/change-history.ts'
 import type { Replica } from '../replica/replica.ts'
 
-/** After the last `watched`. Routers with watches have it renewed twice as often. */
+/** Retention period after the last `watched` entry. Active watches renew it at half this interval. */
 const KEPT_MS = 10 * 60_000
 export const RENEW_MS = KEPT_MS / 2
 const SWEEP_MS = 10_000
 
-/** When a `watched` was last applied here, and one that wants what was there before, on the store's clock. */
+/** Local times at which the last `watched` entry was applied, and the last one that requested previous values. */
 interface Interest {
   readonly changesMs: number
   readonly previousMs: number
@@ -31,22 +31,22 @@ export class ChangeKeeper {
     this.history = new ChangeHistory(historyBytes)
   }
 
-  /** Shards of which changes are kept here. */
+  /** The number of shards with a change history. */
   get size(): number {
     return this.#interests.size
   }
 
-  /** For how long nobody has said that the shard is watched; Infinity where it is not. */
+  /** Returns the time since retention was last renewed, or Infinity if the shard is not watched. */
   silentMs(replica: Replica, withPrevious: boolean): number {
     const interest = this.#interests.get(replica)
     if (interest === undefined) return Number.POSITIVE_INFINITY
     return this.#clock.nowMs() - (withPrevious ? interest.previousMs : interest.changesMs)
   }
 
-  /** Somebody watches the shard, as of the entry that is being applied. */
+  /** Starts or renews retention at the entry being applied. */
   begin(replica: Replica, withPrevious: boolean): void {
     const revision = replica.machine.revision
-    // A machine whose changes have no numbers cannot be watched.
+    // A state machine without revisions cannot be watched.
     if (revision === undefined) return
     const nowMs = this.#clock.nowMs()
     const previousMs = withPrevious ? nowMs : (this.#interests.get(replica)?.previousMs ?? Number.NEGATIVE_INFINITY)
@@ -55,7 +55,7 @@ export class ChangeKeeper {
     this.#note(replica, { changesMs: nowMs, previousMs })
   }
 
-  /** A replica begins from a state that says that it is watched: it starts again, was split off, or has taken in a snapshot. What was before is not known here. */
+  /** Resumes retention with an empty history after a restart, split or snapshot, if the state is marked as watched. */
   recall(replica: Replica): void {
     if (replica.watched === undefined) return
     const withPrevious = replica.watched === 'previous'
@@ -63,7 +63,7 @@ export class ChangeKeeper {
     else if (replica.machine.revision !== undefined) replica.changes.reset(replica.shard, replica.machine.revision)
   }
 
-  /** A split is being applied: the shard is `left` from now on, and the answer has the past of each of `children`. */
+  /** Restricts the replica's history to `left`, and returns the histories of `children`. */
   split(replica: Replica, left: Replica['shard'], children: readonly Replica['shard'][]): readonly ChangeBuffer[] {
     const { changes } = replica
     if (changes === undefined) return []
@@ -72,15 +72,15 @@ export class ChangeKeeper {
     return pasts
   }
 
-  /** The replica of a child begins, with the past that it had in its parent. */
+  /** Gives a split child the history inherited from its parent. */
   adopt(child: Replica, past: ChangeBuffer | undefined): void {
     if (past === undefined) return
-    // It has begun a moment ago, knowing nothing, and nothing was applied since.
+    // The child has just started and applied nothing, so its own history is empty.
     child.changes?.close()
     child.changes = past
   }
 
-  /** The right neighbour is about to be taken in, machine and all. */
+  /** Joins the histories of two shards. Must be called before their state machines are merged. */
   merge(left: Replica, right: Replica): void {
     const revisions = [left.machine.revision, right.machine.revision] as const
     if ((left.changes === undefined && right.changes === undefined) || revisions[0] === undefined) return
@@ -90,7 +90,7 @@ export class ChangeKeeper {
     left.changes.join(taken)
     const one = this.#interests.get(left) ?? NOBODY
     const other = this.#interests.get(right) ?? NOBODY
-    // One side may not have kept it so far.
+    // One side may not have retained previous values until now.
     if (left.changes.keepsPrevious) left.changes.keepPrevious(Math.max(revisions[0], revisions[1] ?? 0))
     this.#note(left, {
       changesMs: Math.max(one.changesMs, other.changesMs),
@@ -98,7 +98,7 @@ export class ChangeKeeper {
     })
   }
 
-  /** The replica goes, or nobody watches its shard any more. */
+  /** Discards the history of a replica that has left the store or is no longer watched. */
   end(replica: Replica): void {
     replica.changes?.close()
     replica.changes = undefined

@@ -1,9 +1,9 @@
 /**
- * Answers those who ask what has changed in a shard: at once where this replica has something, otherwise when it applies something, or after a while with the word that nothing
- * has changed. That word is the leader's, and younger than the question: a replica that was removed and did not hear of it would say so for ever.
+ * Serves the long-poll requests behind watches. A poll completes as soon as the replica has matching changes, or with
+ * an empty response after its wait time. An empty response is confirmed like a linearizable read; otherwise a replica
+ * that was removed without noticing would report "no changes" forever.
  *
- * On the leader, each question also sees to it that all replicas of the shard keep changes (`ChangeKeeper`). The request handler brings the questions, the loop says when something
- * was applied, and `ReadServer` hands back those that had to wait for a ReadIndex round.
+ * At the leader, each poll also starts or renews history retention on all replicas (see `ChangeRetention`).
  */
 import { type Clock, FORMAT_WATCH, type FormatsInUse, LIMITS } from '../../base/index.ts'
 import { encodeKvCommand } from '../../machine/index.ts'
@@ -14,14 +14,14 @@ import type { Replica } from '../replica/replica.ts'
 import { type WaitingQuestion, WaitingQuestions } from '../replica/waiting-questions.ts'
 import { type ChangeKeeper, RENEW_MS } from './change-keeper.ts'
 
-/** How long a leader may take to have an entry applied that makes replicas keep changes. */
+/** Timeout for committing and applying a `watched` entry. */
 const PROPOSAL_MS = 5_000
 
 export interface QuestionsOptions {
   readonly clock: Clock
   readonly keeper: ChangeKeeper
   readonly formats: FormatsInUse
-  /** What a read must wait for at a leader that certainly is the only one now; undefined where a round has to find that out. */
+  /** Returns the read index under a valid lease, or undefined if a ReadIndex round is needed. */
   readonly leasedReadIndex: (replica: Replica) => number | undefined
   readonly submitRead: (replica: Replica, call: Call) => void
   readonly submitWrite: (replica: Replica, call: Call) => void
@@ -37,14 +37,14 @@ export class ChangeQuestions {
     this.#options = options
   }
 
-  /** Questions that wait now. */
+  /** The number of waiting polls. */
   get size(): number {
     let size = 0
     for (const { questions } of this.#asked) size += questions?.size ?? 0
     return size
   }
 
-  /** Invariant: `call` asks for changes, and the replica is a data shard's. */
+  /** `request` must be the request of `call`, and `replica` must belong to a data shard. */
   submit(replica: Replica, call: Call, request: ChangesRequest): void {
     this.#supersede(replica, request.feed)
     const refusal =
@@ -61,20 +61,20 @@ export class ChangeQuestions {
     this.#asked.add(replica)
   }
 
-  /** Something may have been applied. */
+  /** Re-evaluates the replica's polls if its applied index has advanced. */
   look(replica: Replica, questions: WaitingQuestions): void {
     if (questions.lookedIndex === replica.appliedIndex) return
     questions.lookedIndex = replica.appliedIndex
     this.#answer(replica, (question) => this.#settle(replica, question))
   }
 
-  /** The leader's word has come for a question that had to wait for it. */
+  /** Completes a poll whose ReadIndex round has been confirmed. Called by `ReadServer`. */
   serve(replica: Replica, call: Call, request: ChangesRequest): void {
     const question: WaitingQuestion = { call, request, dueMs: 0, after: request.after }
     if (!this.#settle(replica, question, true)) answerError(call, notYet(replica.group, NOT_KEPT))
   }
 
-  /** Answers those that have waited long enough. */
+  /** Completes polls whose wait time has elapsed. */
   sweep(nowMs: number): void {
     for (const replica of this.#asked) {
       this.#answer(replica, (question) => {
@@ -87,13 +87,13 @@ export class ChangeQuestions {
     }
   }
 
-  /** Another replica leads now, and hears of changes first. */
+  /** Redirects polls to the new leader, which sees changes first. */
   leadershipLost(replica: Replica): void {
     this.#proposing.delete(replica)
     this.#refuse(replica, notLeader(replica.group, replica.leaderStore))
   }
 
-  /** The replica has left the store. */
+  /** Fails the polls and discards the history of a replica that has left the store. */
   gone(replica: Replica): void {
     this.#proposing.delete(replica)
     this.#refuse(replica, replicaReplaced(replica.group))
@@ -118,7 +118,7 @@ export class ChangeQuestions {
     this.#asked.delete(replica)
   }
 
-  /** Its asker does not wait for the last question of the feed any more. */
+  /** Completes the feed's previous poll, which its caller has abandoned. */
   #supersede(replica: Replica, feed: number): void {
     if (replica.questions === undefined) return
     this.#answer(replica, ({ call, request }) => {
@@ -128,7 +128,10 @@ export class ChangeQuestions {
     })
   }
 
-  /** True when the question was answered, or has gone to wait for the leader's word. `isConfirmed`: the replica had everything when it was asked, or later. */
+  /**
+   * Returns true if the poll was completed or handed to a ReadIndex round. `isConfirmed` means that the replica has
+   * applied everything committed before the poll arrived.
+   */
   #settle(replica: Replica, question: WaitingQuestion, isConfirmed = false): boolean {
     const { call, request, after } = question
     const { changes, group, machine } = replica
@@ -138,7 +141,7 @@ export class ChangeQuestions {
       return true
     }
     const isKept = changes !== undefined && (!request.withPrevious || changes.keepsPrevious)
-    // The leader has proposed that it is.
+    // Wait for the `watched` entry that the leader has proposed.
     if (!isKept && replica.isLeader) return false
     if (!isKept && after.length === 0) {
       answerError(call, notLeader(group, replica.leaderStore))
@@ -149,7 +152,7 @@ export class ChangeQuestions {
     if (!isKept || (after.length > 0 && !changes.reaches(asked))) {
       answerError(
         call,
-        errorValue('WATCH_COMPACTED', `this replica of shard ${group} does not have all that changed since`),
+        errorValue('WATCH_COMPACTED', `this replica of shard ${group} does not retain changes back to the requested revision`),
       )
       return true
     }
@@ -160,7 +163,7 @@ export class ChangeQuestions {
         call.answer({ kind: 'changes', more: answer.more, sections: answer.sections })
         return true
       }
-      // What is wanted has not changed: the next look begins here.
+      // No change matched, so the next evaluation can start here.
       question.after = [{ start: replica.shard.start, revision: present }]
     } else if (isConfirmed) {
       const { start, end } = replica.shard
@@ -170,7 +173,7 @@ export class ChangeQuestions {
     return (after.length === 0 || this.#options.clock.nowMs() >= question.dueMs) && this.#confirm(replica, question)
   }
 
-  /** The word that nothing has changed: at once from a leader that is supported, otherwise after a round. */
+  /** Confirms that nothing has changed: immediately under a lease, otherwise through a ReadIndex round. */
   #confirm(replica: Replica, question: WaitingQuestion): boolean {
     const leased = replica.isLeader ? this.#options.leasedReadIndex(replica) : undefined
     if (leased !== undefined && leased <= replica.appliedIndex) return this.#settle(replica, question, true)
@@ -178,12 +181,12 @@ export class ChangeQuestions {
     return true
   }
 
-  /** Has all replicas keep changes, or go on with it. Answers why that cannot be. */
+  /** Proposes a `watched` entry if retention must be started or renewed. Returns an error if that is impossible. */
   #seekKeeping(replica: Replica, withPrevious: boolean): ErrorValue | undefined {
     const { keeper, formats, clock, submitWrite } = this.#options
     const { group, machine, shard } = replica
     if (machine.revision === undefined)
-      return errorValue('INVALID_ARGUMENT', `the machine of shard ${group} does not number what it changes`)
+      return errorValue('INVALID_ARGUMENT', `the state machine of shard ${group} has no revisions and cannot be watched`)
     if (keeper.silentMs(replica, withPrevious) < RENEW_MS || this.#proposing.has(replica)) return undefined
     const hindrance = formats.whyNotYet(FORMAT_WATCH)
     if (hindrance !== undefined) return notYet(group, hindrance)
@@ -192,7 +195,7 @@ export class ChangeQuestions {
     const request = { kind: 'write', shard: group, rangeEpoch: shard.epoch.range, command } as const
     const ended = (reply: Reply): void => {
       this.#proposing.delete(replica)
-      // Those who wait for nothing else hear of it; the others will ask again before anything ends.
+      // Fail polls only if no history exists. A failed renewal is retried by later polls before retention lapses.
       if (reply.kind === 'error' && replica.changes === undefined) this.#refuse(replica, reply.error)
     }
     submitWrite(replica, new LocalCall(request, clock.nowMs(), PROPOSAL_MS, ended))
@@ -201,7 +204,7 @@ export class ChangeQuestions {
 }
 
 const NOTHING = new Uint8Array(0)
-const NOT_KEPT = 'this shard does not keep its changes yet'
+const NOT_KEPT = 'this shard does not retain a change history yet'
 
 function refusalOf(replica: Replica, { rangeEpoch }: ChangesRequest): ErrorValue | undefined {
   const { group, shard, merging, successors, leaderStore } = replica

@@ -2,9 +2,8 @@ import type { DataKey, DataStore } from '../../storage/index.ts'
 import { damageIn } from '../replica/damage.ts'
 
 /**
- * Collects the keys that the replicas and reads of one turn need from the data engine, and fetches them with one batched read. Callers
- * are the apply step and the read step; both go on when their values arrive. Where one of the values is damaged, each caller's keys are read again by
- * themselves, so that only the caller that needs it fails.
+ * Batches the engine reads of one turn, from the applier and the read server, into one `getMany`. If the batch hits
+ * corruption, each caller's keys are read again separately, so that only the affected caller fails.
  */
 export type FetchedValues = readonly (Uint8Array | undefined)[]
 
@@ -25,7 +24,10 @@ export class Fetcher {
     this.#onError = onError
   }
 
-  /** `run` gets all values of the batch; those of `keys` begin at `offset`, in order. `damaged` is called instead where one of them cannot be read. */
+  /**
+   * `run` receives the whole batch, in which the values of `keys` start at `offset`. If one of them is corrupt,
+   * `damaged` is called instead.
+   */
   fetch(
     keys: readonly DataKey[],
     run: (values: FetchedValues, offset: number) => void,
@@ -35,7 +37,7 @@ export class Fetcher {
     for (const key of keys) this.#keys.push(key)
   }
 
-  /** Starts the turn's batched read, if anybody asked for one. */
+  /** Starts the batched read, if any keys were requested. */
   flush(): void {
     if (this.#waiters.length === 0) return
     const waiters = this.#waiters

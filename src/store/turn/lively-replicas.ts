@@ -1,30 +1,30 @@
 /**
- * The replicas where something has happened lately. What a store does every second for its replicas it does for these; in the others, of which there may be thousands, there is nothing new. So that
- * nobody depends on this list being whole, everything is looked at every now and then as well (`isWholeRound`).
+ * Tracks recently active replicas, so that periodic tasks can skip thousands of idle ones. Correctness does not depend
+ * on the set being complete, because those tasks also run an occasional full scan (`isFullScanRound`).
  */
 import type { Replica } from '../replica/replica.ts'
 
-/** Seconds after which even who comes round every five has seen it. */
+/** In one-second rounds; long enough for tasks that run every five seconds to see the replica. */
 const KEPT_ROUNDS = 10
 const WHOLE_ROUNDS = 10
-/** For each so many replicas, whole rounds are that much further apart. */
+/** The interval between full scans grows by `FULL_SCAN_ROUNDS` for each this many replicas. */
 const WHOLE_REPLICAS = 1_000
 const WHOLE_ROUNDS_MAX = 100
 
 export class LivelyReplicas {
-  /** For how many rounds each stays. */
+  /** The number of rounds for which each replica remains in the set. */
   readonly #left = new Map<Replica, number>()
 
   add(replica: Replica): void {
     this.#left.set(replica, KEPT_ROUNDS)
   }
 
-  /** Those that are still here. */
+  /** Excludes retired replicas. */
   get all(): readonly Replica[] {
     return [...this.#left.keys()].filter(({ isRetired }) => !isRetired)
   }
 
-  /** Another second has passed. */
+  /** Called once per second. */
   age(): void {
     for (const [replica, left] of this.#left) {
       if (replica.isRetired) this.#left.delete(replica)
@@ -35,13 +35,13 @@ export class LivelyReplicas {
   }
 }
 
-/** Whether the round of this number is one for all replicas, of which the store has so many. */
+/** Whether a periodic task should visit all of the store's `replicas` in this round. */
 export function isWholeRound(round: number, replicas: number): boolean {
   const thousands = Math.max(1, Math.ceil(replicas / WHOLE_REPLICAS))
   return round % Math.min(WHOLE_ROUNDS_MAX, thousands * WHOLE_ROUNDS) === 0
 }
 
-/** Time passes for it, its figures still change, or a member of its group is away. */
+/** Whether the replica is ticking, has a non-zero load, or leads a group with an unfortified member. */
 function isBusy({ isTicking, load, isLeader, watchers, shard }: Replica): boolean {
   return isTicking || !load.isStill || (isLeader && watchers.size < shard.replicas.length - 1)
 }

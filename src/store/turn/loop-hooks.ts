@@ -16,28 +16,27 @@ import type { DataStore, LogStore, LogStoreError } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { RaftSettings, Replica } from '../replica/replica.ts'
 
-/**
- * What the loop leaves to its owner, the store. Called inside a turn, so that nothing here may wait.
- */
+/** Callbacks from the loop to the store. They run inside a turn and must be synchronous. */
 export interface LoopHooks {
-  /** All replicas rested, and one does not any more. */
+  /** A replica became active while all were quiescent. */
   roused(): void
   /** A replica's leader or role changed. */
   leadershipChanged(replica: Replica): void
-  /** `before`: the shard that the applied entry changed; absent where a snapshot replaced everything. */
+  /** `before` is the descriptor before the membership entry; it is absent after a snapshot installation. */
   membershipChanged(replica: Replica, before?: Shard): void
-  /** Applies an entry that changes the shard itself; undefined when it must wait, and the hook wakes the replica when it can go on. */
+  /**
+   * Applies a split or merge entry. Returns undefined if it must wait, in which case the hook wakes the replica later.
+   */
   changeShard(replica: Replica, entry: Entry): Reply | undefined
   createMachine(shard: Shard, saved: Uint8Array): StateMachine
-  /** What this replica stored cannot be read any more. It must not go on; the others may. */
+  /** The replica's log or data is unreadable. It must stop; other replicas may continue. */
   replicaDamaged(replica: Replica, reason: string): void
-  /** The log was put back to an earlier state, and with it what all replicas had promised since. None of them must go on. */
+  /** The shared log was rolled back and has lost votes or entries. All replicas must stop. */
   setBack(reason: string): void
   /** The log can no longer be written. The store must stop. */
   logFailed(error: LogStoreError): void
 }
 
-/** What the loop stands on. */
 export interface LoopOptions {
   readonly storeId: StoreId
   readonly raft: RaftSettings
@@ -51,7 +50,7 @@ export interface LoopOptions {
   readonly rpc?: RpcRecorder | undefined
   readonly tracer?: Tracer | undefined
   readonly formats: FormatsInUse
-  /** What the store may keep of the latest changes, for those who watch; a default when absent. */
+  /** Memory limit for the change histories of all watched shards. Defaults to `LIMITS.watchHistoryBytesDefault`. */
   readonly watchHistoryBytes?: number | undefined
   readonly hooks: LoopHooks
   readonly replicas: ReadonlyMap<number, Replica>

@@ -1,4 +1,4 @@
-/** What the loop and its maintenance count: plain numbers, which `read-metrics.ts` makes metrics of. */
+/** Counters of the loop and of maintenance, which the server exports as metrics. */
 import { Histogram, SECONDS_BOUNDS } from '../../base/index.ts'
 
 export interface LoopStats {
@@ -12,7 +12,7 @@ export interface LoopStats {
   leadershipChanges: number
   messagesSent: number
   messagesReceived: number
-  /** From handing a write of the log over to hearing that it is durable. */
+  /** Time from starting a log write until it is reported durable. */
   readonly syncSeconds: Histogram
   readonly flushSeconds: Histogram
 }

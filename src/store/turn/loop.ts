@@ -47,40 +47,37 @@ import { TracedWrites } from './traced-writes.ts'
 import { noteLeadership, noteLogWork, noteSync } from './turn-events.ts'
 
 /**
- * The one loop that performs the effects of all groups of a store. A turn drains what arrived, lets time pass, proposes, takes
- * every dirty group's Ready, sends, starts one log write for all of them, applies and answers. It holds no promise, timer or closure
- * per entry. The source of something new (a frame, a request, a finished write) queues it and calls `wake`.
+ * The store loop performs the effects of all Raft groups of a store. One iteration, called a turn, delivers queued
+ * messages, ticks, proposes, handles the Ready of every dirty replica, applies committed entries and responds. All
+ * groups share one log write (group commit). Event sources queue their work and call `wake`; there is no promise, timer
+ * or closure per entry.
  *
- * Why the order matters: a turn that comes late (a long pause of the process) first hands all queued messages to the cores and only
- * then ticks them, so that a heartbeat which was waiting in the queue still prevents an election.
+ * Messages are delivered before ticks, so that after a process stall a queued heartbeat still prevents an election.
  */
 
-/** What must wait until a log write is durable. */
+/** Raft responses that must not be delivered before the log write is durable. */
 interface PendingAppend {
   readonly replica: Replica
   readonly responses: readonly Message[]
   readonly ack: AppendAck | undefined
 }
 
-/** How long acknowledgements may wait for the end of a log write. */
+/** Maximum time for which append messages wait for a running log write. */
 const LATE_TURN_MS = 1
-/** A log write that takes longer: the disk may stand still. */
+/** A log write that takes this long indicates a stalled disk. */
 const STUCK_MS = 1_000
 
 export class Loop {
   readonly stats: LoopStats = newLoopStats()
   readonly traces: TracedWrites
-  /** Serves reads from whatever a replica has applied. */
   readonly stale: StaleReads
   readonly lively = new LivelyReplicas()
-  /** Watches other stores, so that groups where nothing happens need no time. */
+  /** Tracks store-level liveness, which lets idle groups quiesce. */
   readonly liveness: StoreLiveness
-  /** Keeps what changes in watched shards, and tells those who ask. */
+  /** Retains the change history of watched shards. */
   readonly keeper: ChangeKeeper
   readonly questions: ChangeQuestions
-  /** Knows why writes took long. */
   readonly slow = new SlowWrites()
-  /** Requests that wait until a transaction is finished. */
   readonly locks: LockWaits
   readonly precedence: PrecedenceKeeper
   readonly conflicts: ConflictPacing
@@ -101,17 +98,17 @@ export class Loop {
   readonly #outgoing: Outgoing
   #messages: { readonly replica: Replica; readonly message: Message }[] = []
   #dirty: Replica[] = []
-  /** Those that time passes for. */
+  /** Replicas that receive Raft ticks. */
   readonly #ticking = new Set<Replica>()
   readonly #heartbeatTicks: number
   #ticks = 0
   readonly #campaigns = new CampaignPace<Replica>()
   #unsynced: PendingAppend[] = []
   #unwritten: (() => void)[] = []
-  /** Replicas whose writes wait until the running log write has ended. */
+  /** Replicas whose queued writes wait for the running log write to complete. */
   readonly #held: Replica[] = []
   #syncing = false
-  /** The next one. */
+  /** Timing record of the next log write. */
   #logWrite: LogWrite = { startedMs: undefined, durableMs: undefined }
   #syncStartedMs = 0
   #scheduled = false
@@ -196,7 +193,7 @@ export class Loop {
     this.#pulse = this.#newPulse()
   }
 
-  /** It has waited for somebody else, and comes as if it came now. */
+  /** Submits a request again after it has waited for another transaction. */
   #resubmit(replica: Replica, call: Call): void {
     if (call.request.kind === 'write') this.submitWrite(replica, call)
     else this.submitRead(replica, call)
@@ -211,7 +208,7 @@ export class Loop {
     })
   }
 
-  /** Replicas where something happens, or somebody waits. All others rest. */
+  /** Replicas with Raft activity or pending requests. All others are quiescent. */
   get active(): ReadonlySet<Replica> {
     return this.#ticking
   }
@@ -222,7 +219,6 @@ export class Loop {
     this.#pulse.start(tickMs)
   }
 
-  /** The log has been writing for so long that the disk may stand still. */
   get #isStuck(): boolean {
     return this.#syncing && this.#clock.nowMs() - this.#syncStartedMs >= STUCK_MS
   }
@@ -236,7 +232,7 @@ export class Loop {
     this.keeper.stop()
   }
 
-  /** Something changed for this replica: it gets its turn soon. */
+  /** Marks the replica as dirty and schedules a turn. */
   wake(replica: Replica): void {
     if (!replica.dirty) {
       replica.dirty = true
@@ -246,7 +242,7 @@ export class Loop {
     this.#schedule()
   }
 
-  /** Time passes for it, and requests that wait at it are looked after. */
+  /** Takes the replica out of quiescence. Request deadlines are enforced only for ticking replicas. */
   #keepTicking(replica: Replica): void {
     if (replica.isTicking) return
     replica.isTicking = true
@@ -256,14 +252,15 @@ export class Loop {
     if (this.#ticking.size === 1) this.#hooks.roused()
   }
 
-  /** A message for one of our replicas has come in. */
+  /** Queues an incoming Raft message. */
   receive(replica: Replica, message: Message): void {
     this.stats.messagesReceived++
     recordReceived(this.#rpc, replica, message)
     this.traces.acknowledged(replica, message)
     this.#messages.push({ replica, message })
-    // While a log write is under way, new entries and acknowledgements wait for the turn that its end brings: all of them together
-    // then make one frame per store instead of many. Not for long, though: a slow disk must not slow down a quorum without it.
+    // During a log write, appends and their replies wait for the turn that follows it, which batches the resulting
+    // messages into one frame per store. The wait is bounded, so that a slow local disk cannot delay a quorum of other
+    // stores.
     if (this.#syncing && (message.type === 'AppendEntries' || message.type === 'AppendEntriesReply'))
       this.#scheduleLate()
     else this.#schedule()
@@ -292,13 +289,16 @@ export class Loop {
     this.wake(replica)
   }
 
-  /** The log has something to write that no replica waits for, such as what garbage collection moved. `written` is called when all that it was given so far is durable. */
+  /**
+   * Schedules a log write that no replica waits for, such as records moved by log garbage collection. Calls `written`
+   * once everything appended so far is durable.
+   */
   writeSoon(written?: () => void): void {
     if (written !== undefined) this.#unwritten.push(written)
     if (this.#log.dirty || written !== undefined) this.#schedule()
   }
 
-  /** The replica goes: what was kept for it here goes too. */
+  /** Releases all loop state of a replica that has left the store. */
   forget(replica: Replica): void {
     this.liveness.gone(replica)
     this.#pulse.rouse()
@@ -308,7 +308,7 @@ export class Loop {
     this.#snapshots.drop(replica)
   }
 
-  /** A whole snapshot is here; the core decides whether it is wanted. */
+  /** Offers a completely received Raft snapshot to the core, which may ignore it. */
   offerSnapshot(replica: Replica, snapshot: ReceivedSnapshot): void {
     this.receive(replica, this.#snapshots.offer(replica, snapshot))
   }
@@ -350,7 +350,7 @@ export class Loop {
     this.#sync()
     this.#fetcher.flush()
     this.#transport.flush()
-    // The end of the log write will bring a turn, and that a flush.
+    // Completion of the log write triggers another turn, which flushes the transport.
     if (this.#syncing) this.#transport.holdUntilFlush()
     this.#rpc?.stamp()
     this.stats.busyMs += this.#clock.nowMs() - this.#nowMs
@@ -383,7 +383,7 @@ export class Loop {
     this.liveness.tick(this.#nowMs)
     const isStuck = this.#isStuck
     for (const replica of this.#ticking) {
-      // Its heartbeats would keep others from leading what nobody can write to here.
+      // A leader with a stalled disk must stop sending heartbeats, so that another replica can take over.
       if (isStuck && replica.raft.isLeader) continue
       if (replica.isRetired || !this.#tickReplica(replica)) {
         replica.isTicking = false
@@ -394,16 +394,16 @@ export class Loop {
     this.#pulse.handled()
   }
 
-  /** False when time need not pass for it any more, until something happens. */
+  /** Returns false if the replica needs no more ticks until it is woken. */
   #tickReplica(replica: Replica): boolean {
     const { raft } = replica
     if (raft.isAboutToCampaign && replica.group !== PLACEMENT_SHARD) {
-      // One that has tried in vain goes last: its group may have no quorum, and must not hold up those that have.
+      // Repeated campaigns go last: their group may lack a quorum, and must not delay groups that have one.
       const rank = raft.role === 'follower' ? replica.rank : Number.POSITIVE_INFINITY
       if (!this.#campaigns.take(replica, rank)) return hasWork(replica)
     }
     try {
-      // A replica that is about to campaign reads what it has not applied.
+      // A tick can encounter corruption, because a replica reads its unapplied entries before it campaigns.
       raft.tick()
     } catch (error) {
       this.contain(replica, error)
@@ -416,13 +416,12 @@ export class Loop {
   #process(replica: Replica): void {
     if (replica.rest !== undefined) this.#deferred.release()
     if (replica.installing || this.#replicas.get(replica.group) !== replica) return
-    // While a log write is under way new proposals gather for the next one: it could not begin earlier anyway, and one frame then
-    // carries what would have been many.
+    // Proposals accumulate during a log write. They could not be persisted any earlier, and will share one frame.
     if (!this.#syncing)
       this.stats.writesProposed += proposeWrites(replica, this.traces, this.#time, this.#logWrite, this.conflicts)
     const readsWait = !beginReads(replica, this.liveness)
     if (replica.raft.hasReady()) this.#perform(replica, replica.raft.ready())
-    // A snapshot takes the place of its data: whoever reads them waits until it is there.
+    // The Ready may have started a snapshot installation. Reads must wait for it.
     if (replica.installing) return
     const appliedBefore = replica.appliedIndex
     if (this.#applier.run(replica)) {
@@ -449,13 +448,13 @@ export class Loop {
     if (replica.writes.hasQueued && !this.#syncing) this.wake(replica)
   }
 
-  /** Damage found while reading one group's log or data ends that replica, not the store. Everything else is a bug and ends the process. */
+  /** Confines corruption to the affected replica, and reports a rolled-back log. Rethrows any other error as a bug. */
   contain(replica: Replica, error: unknown): void {
     if (error instanceof ForgottenEntriesError) this.#hooks.setBack(error.message)
     else this.#hooks.replicaDamaged(replica, damageIn(error) ?? rethrow(error))
   }
 
-  /** Its writes are taken up when the running log write has ended. */
+  /** Postpones the replica's queued writes until the running log write completes. */
   #hold(replica: Replica): void {
     this.#keepTicking(replica)
     replica.held = true
@@ -463,7 +462,7 @@ export class Loop {
   }
 
   #perform(replica: Replica, ready: Ready): void {
-    if (ready.mode !== 'async') assert(false, `group ${replica.group}: the core runs in another storage mode`)
+    if (ready.mode !== 'async') assert(false, `group ${replica.group}: the Raft core must use asynchronous storage`)
     if (ready.softState !== undefined) this.#leadershipChanged(replica)
     noteLogWork(this.#events, replica, ready)
     for (const message of ready.messages) this.#outgoing.send(replica, message)
@@ -485,10 +484,10 @@ export class Loop {
       replica.log.log.append(append.entries, append.hardState ?? replica.unwrittenState)
       replica.unwrittenState = undefined
     } else if (append.hardState !== undefined) {
-      // Only the commit index moved. It is worth no write of its own: a restart learns it again.
+      // Only the commit index changed. It needs no write of its own, because it is learned again after a restart.
       replica.unwrittenState = append.hardState
     }
-    // Even an answer without anything of its own to store waits for what was stored before it.
+    // A response that adds nothing to the log must still wait for earlier appends.
     this.#unsynced.push({ replica, responses: append.responses, ack: append.ack })
   }
 
@@ -516,7 +515,7 @@ export class Loop {
     this.#unsynced = []
     this.#unwritten = []
     if (!this.#log.dirty) {
-      // Nothing to write: whatever these answers depend on is durable already.
+      // Everything these responses depend on is already durable.
       for (const written of unwritten) written()
       this.#durable(pending)
       return
@@ -533,7 +532,7 @@ export class Loop {
       logWrite.durableMs = this.#clock.nowMs()
       noteSync(this.#events, this.stats, logWrite.durableMs - startedMs)
       if (error !== undefined) {
-        // Nothing that was waiting is ever acknowledged: the answers in `pending` die here.
+        // Drop the responses in `pending`: nothing may be acknowledged after a failed write.
         this.#stopped = true
         this.#pulse.stop()
         this.#hooks.logFailed(error)
@@ -562,7 +561,7 @@ export class Loop {
     }
   }
 
-  /** The core accepted the snapshot that was offered: replace the data, then the log, then go on. */
+  /** Installs a snapshot that the core has accepted. The data is replaced before the log is reset. */
   #install(replica: Replica, append: AppendWork): void {
     const meta = present(append.snapshot, 'the snapshot of the Ready')
     const snapshot = this.#snapshots.take(replica, meta)
@@ -580,7 +579,7 @@ export class Loop {
         this.wake(replica)
       },
       (error: unknown) => {
-        // A half-replaced replica must not go on: the data store redoes the installation at the next start.
+        // A partially replaced replica must not continue. The data store repeats the installation at the next start.
         this.#logger.log('error', `installing a snapshot of group ${replica.group} failed`, { error: String(error) })
         throw error
       },

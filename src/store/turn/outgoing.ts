@@ -1,4 +1,4 @@
-/** Sends the messages of a store's Raft cores to other stores: InstallSnapshot through the snapshot sender, all others in frames. The loop calls it. */
+/** Sends Raft messages to other stores. InstallSnapshot goes to the snapshot sender; all others go into frames. */
 import { present, type RpcRecorder } from '../../base/index.ts'
 import { encodeRaftMessage } from '../../protocol/index.ts'
 import type { Message } from '../../raft/index.ts'
@@ -14,7 +14,7 @@ export class Outgoing {
   readonly #rpc: RpcRecorder | undefined
   readonly #stats: LoopStats
   readonly #traces: TracedWrites
-  /** There from the start of the loop on. */
+  /** Set when the loop starts. */
   snapshots: SnapshotSender | undefined
 
   constructor(transport: Transport, rpc: RpcRecorder | undefined, stats: LoopStats, traces: TracedWrites) {
@@ -31,7 +31,7 @@ export class Outgoing {
       present(this.snapshots, 'the snapshot sender').start(replica, message)
       return
     }
-    // A replica that was removed a moment ago has no address any more; it does not need the message either.
+    // A member that was just removed has no address and does not need the message.
     if (store === undefined) return
     this.#stats.messagesSent++
     if (message.type === 'AppendEntries' && !this.#traces.isIdle)

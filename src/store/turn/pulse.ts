@@ -1,16 +1,16 @@
 /**
- * When time passes for the replicas of a store: at every tick while any of them is awake. Where all rest, most ticks would find nothing to do, and a turn for each would be most of what an idle store does;
- * so the next one comes when there is something.
+ * Schedules a store's Raft ticks. They are regular while any replica is active. When all replicas are quiescent, ticks
+ * are skipped until work is due, because empty turns would dominate the CPU use of an idle store.
  */
 import type { Clock, Timer } from '../../base/index.ts'
 
 export interface PulseOptions {
   readonly clock: Clock
-  /** Time passes for somebody. */
+  /** Whether anything needs regular ticks. */
   readonly isAwake: () => boolean
-  /** For how long a tick would find nothing to do, where nobody is awake. */
+  /** How long ticks can be skipped if nothing becomes active. */
   readonly restMs: (nowMs: number) => number
-  /** A tick is due, and should be handled soon: between `take` and `handled`. */
+  /** Signals a due tick. The owner must soon call `take`, process the tick, and call `handled`. */
   readonly due: () => void
 }
 
@@ -18,10 +18,10 @@ export class Pulse {
   readonly #options: PulseOptions
   #tickMs = 0
   #timer: Timer | undefined
-  /** The next tick comes later than it would if anybody were awake. */
+  /** Whether the timer is set beyond the regular tick interval. */
   #isDozing = false
   #isDue = false
-  /** When the tick was due that is handled next. */
+  /** The scheduled time of the pending tick. */
   #dueMs = 0
   #stopped = false
 
@@ -43,18 +43,18 @@ export class Pulse {
     return this.#isDue
   }
 
-  /** Takes the tick that is due; answers whether it comes late by a whole one. */
+  /** Consumes the pending tick, and returns whether it is more than one interval late. */
   take(nowMs: number): boolean {
     this.#isDue = false
     return nowMs - this.#dueMs > this.#tickMs
   }
 
-  /** What is left to do until the next tick is known now. */
+  /** Schedules the next tick, now that the remaining work is known. */
   handled(): void {
     if (this.#timer === undefined && !this.#stopped) this.#arm()
   }
 
-  /** Somebody is awake: the next tick comes in time for what has just begun. */
+  /** Returns to regular ticks because a replica has become active. */
   rouse(): void {
     if (!this.#isDozing || this.#stopped) return
     this.#timer?.cancel()
@@ -81,7 +81,7 @@ export class Pulse {
       this.#isDue = true
       due()
     }
-    // Otherwise `handled` does.
+    // In the remaining case, `handled` sets the timer.
     if (isAnyAwake || !isNeeded) this.#arm()
   }
 }

@@ -15,11 +15,11 @@ import type { PrecedenceKeeper } from './precedence.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
 /**
- * Serves reads from the applied data, once the loop says that it is fresh enough: from memory at once, otherwise with the turn's one
- * batched fetch. The range is checked here again, because a split may have been applied while the read waited.
+ * Serves reads from applied data once the loop has confirmed them: immediately from memory, or through the turn's
+ * batched fetch. The range epoch is checked again, because a split may have been applied while the read waited.
  *
- * What a transaction is about to write may have been written already, as far as others can tell: linearizable reads of it wait until the transaction is finished. Stale ones get what was there
- * before, and hear that nobody knows how old it is.
+ * A write intent may belong to a transaction that has already committed. Linearizable reads therefore wait until the
+ * lock is resolved. Stale reads return the previous value and report its age as unknown.
  */
 export class ReadServer {
   readonly #data: DataStore
@@ -34,7 +34,7 @@ export class ReadServer {
   readonly #locks: LockWaits
   readonly #precedence: PrecedenceKeeper
 
-  /** `damaged`: what a replica has stored cannot be read. `crash`: whatever else goes wrong with a read. */
+  /** `damaged` is called if a replica's data is corrupt, and `crash` for any other read error. */
   constructor(
     data: DataStore,
     clock: Clock,
@@ -63,12 +63,12 @@ export class ReadServer {
 
   serve(replica: Replica, calls: readonly Call[]): void {
     const confirmedMs = this.#clock.nowMs()
-    // Taken before the data is read: what is read later is younger.
+    // Captured before reading, so that the data is at least this fresh.
     const { asOfMs } = replica.freshness
     for (const call of calls) {
       const { request } = call
       if (request.kind === 'read-shard') call.answer({ kind: 'shards', shards: [replica.shard] })
-      // To this very store, which leads.
+      // A transfer to the current leader only needs its leadership confirmed.
       if (request.kind === 'transfer-leader') call.answer({ kind: 'done' })
       if (request.kind === 'changes') this.#questions.serve(replica, call, request)
       if (!isOfData(request)) continue
@@ -124,7 +124,7 @@ export class ReadServer {
     this.#fetcher.fetch(keys, run, (reason) => this.#refuse(replica, dataGeneration, call, reason))
   }
 
-  /** A record cannot be read. Where the data was replaced meanwhile, what is there now may be sound. */
+  /** Rejects a read that hit corruption. The replica keeps running if its data has been replaced since. */
   #refuse(replica: Replica, dataGeneration: number, call: Call, reason: string): void {
     if (replica.dataGeneration === dataGeneration) this.#damaged(replica, reason)
     answerError(call, replicaDamaged(replica.group, reason))
@@ -150,7 +150,7 @@ export class ReadServer {
     })
   }
 
-  /** The same list where none of them goes by itself. */
+  /** Adds remaining TTLs. Returns the same array if no record has a TTL. */
   #withLifetimes(replica: Replica, records: readonly (KvRecord | undefined)[]): readonly (Found | undefined)[] {
     for (const record of records) {
       if (record?.dueMs === undefined) continue
@@ -159,7 +159,10 @@ export class ReadServer {
     return records
   }
 
-  /** As short as it may be by what this store knows of the time, to the nearest second; the grace is for the rest. A store that has just started goes by the log. */
+  /**
+   * Returns a lower bound of the remaining TTL, rounded to seconds; the grace period covers the rounding. A store that
+   * does not know cluster time yet uses the time in its log.
+   */
   #lifetime({ machine }: Replica, { dueMs }: KvRecord): { readonly expiresInSeconds?: number } {
     if (dueMs === undefined) return {}
     const nowMs = this.#time.high() ?? machine.clockMs ?? 0
@@ -198,7 +201,7 @@ export class ReadServer {
   }
 
   #list(replica: Replica, call: Call, request: ListRequest): void {
-    // Of the moment at which the page is taken: whatever is written after it, the page does not have.
+    // Captured as the scan starts, so that the page contains no later revision.
     const revision = replica.machine.revision ?? 0
     this.#scanPage(replica, call, { ...request, reverse: false }, undefined, (page, met) => {
       if (met !== undefined) {
@@ -210,7 +213,10 @@ export class ReadServer {
     })
   }
 
-  /** The time is asked for first: if there is no decision at the attempt's deadline or later, there will never be one. */
+  /**
+   * Reads a transaction record. The shard's time is read first: if no record exists at or after the transaction's
+   * deadline, none ever will.
+   */
   #decision(replica: Replica, call: Call, request: DecisionRequest): void {
     const { dataGeneration } = replica
     const clockMs = replica.machine.clockMs ?? 0
@@ -222,13 +228,16 @@ export class ReadServer {
     this.#fetcher.fetch([decisionRow(request)], run, (reason) => this.#refuse(replica, dataGeneration, call, reason))
   }
 
-  /** Who waits for a lock does so where somebody can tell when it has ended. */
+  /** Only the leader lets requests wait for locks, because it learns of their release first. */
   #locked(replica: Replica, call: Call, met: Met): void {
     if (replica.isLeader) this.#locks.wait(replica, call, met)
     else answerError(call, notLeader(replica.group, replica.leaderStore))
   }
 
-  /** One page of what the request and the shard have in common, as it is now. `unseen`: see `Voucher`. `met`: a transaction is about to write what is in it. */
+  /**
+   * Scans one page of the intersection of the request and the shard. The callback also receives a write lock within the
+   * page, if any. For `unseen`, see `Voucher`.
+   */
   #scanPage(
     replica: Replica,
     call: Call,
@@ -258,7 +267,7 @@ export class ReadServer {
     )
   }
 
-  /** How old a stale answer may be. */
+  /** Returns an upper bound on the age of the response in milliseconds. */
   #staleness(call: Call, asOfMs: number): number {
     const { request } = call
     if ((request.kind !== 'get' && request.kind !== 'scan') || request.consistency === 'linearizable') return 0
@@ -269,7 +278,7 @@ export class ReadServer {
 type GetRequest = Request & { readonly kind: 'get' }
 type DataRead = Request & { readonly kind: 'get' | 'scan' | 'list' | 'decision' | 'locks' }
 
-/** What is asked of the shard's keys, and so of the shard as it was routed. */
+/** Whether the request reads the shard's keys, and so depends on the range epoch it was routed with. */
 function isOfData(request: Request): request is DataRead {
   const { kind } = request
   return kind === 'get' || kind === 'scan' || kind === 'list' || kind === 'decision' || kind === 'locks'
@@ -277,7 +286,7 @@ function isOfData(request: Request): request is DataRead {
 
 type PageRequest = Pick<ScanOptions, 'start' | 'end' | 'reverse' | 'itemsMax' | 'bytesMax'>
 
-/** Whether the page says what is, or is not, under the key. Invariant: the key lies in the range that was asked for. */
+/** Whether the page covers `key`, present or not. The key must lie in the requested range. */
 function isOnPage(key: DataKey, { items, more }: ScanPage, reverse: boolean): boolean {
   const last = items.at(-1)
   return !more || last === undefined || (reverse ? key >= last.key : key <= last.key)

@@ -1,4 +1,4 @@
-/** Notes a Raft message as the few numbers that the RPC log keeps of it. Called by the loop, for each message. */
+/** Records a numeric summary of each Raft message in the RPC log. */
 import { RPC_KIND, type RpcRecorder } from '../../base/index.ts'
 import type { Message, ReplicaId } from '../../raft/index.ts'
 
@@ -7,7 +7,7 @@ interface RecordedReplica {
   storeOf(replica: ReplicaId): string | undefined
 }
 
-/** `peer` is the store that it goes to; `bytes`: as encoded; `isSent` is false where the transport had no room or no connection. */
+/** `peer` is the destination and `bytes` the encoded size. `isSent` is false if the transport dropped the message. */
 export function recordSent(
   recorder: RpcRecorder | undefined,
   group: number,
@@ -38,7 +38,7 @@ export function recordSent(
       recorder.note(RPC_KIND.TimeoutNow, peer, group, term, 0, 0, bytes, !isSent)
       return
     default:
-    // Answers are noted where they arrive; the rest are wishes of followers.
+    // Replies are recorded by their receiver. Requests from followers are not recorded.
   }
 }
 
@@ -60,6 +60,6 @@ export function recordReceived(recorder: RpcRecorder | undefined, replica: Recor
       recorder.note(RPC_KIND[message.type], peer, group, term, 0, 0, 0, !message.granted)
       return
     default:
-    // Requests are noted by who sends them.
+    // Requests are recorded by their sender.
   }
 }

@@ -1,42 +1,42 @@
 /**
- * Why writes took long, on the store that led them: how long each waited for the log to be free, for the log, and for other stores. Kept in memory for the few seconds until the gateway that
- * answered asks for it. A write that was not slow costs one comparison here.
+ * A ring buffer of latency breakdowns for slow writes, kept on the leader until the gateway fetches them for its
+ * slow-request log. A fast write costs one comparison.
  */
 import { LIMITS } from '../../base/index.ts'
 import type { RequestTiming } from '../../protocol/index.ts'
 import type { Call } from '../replica/call.ts'
 
-/** Milliseconds, one after the other; together they are the `raftMs` of the answer. */
+/** Consecutive phases of a write in milliseconds. They add up to the response's `raftMs`. */
 export interface WriteParts {
-  /** Until the log was free for it. */
+  /** Waiting for the previous log write. */
   readonly waitMs: number
-  /** Until this store's log had it, as far as anybody had to wait for that. */
+  /** Writing the local log, up to the commit at most. */
   readonly logMs: number
-  /** Until a quorum had it. */
+  /** Waiting for a quorum. */
   readonly replicateMs: number
 }
 
-/** As many as may be unanswered at a time. */
+/** One slot for every request that can be in flight. */
 const KEPT_MAX = LIMITS.inflightRequestsMax
 const WIDTH = 6
 
 export class SlowWrites {
-  /** What takes at least so long is kept. */
+  /** Writes that take at least this long are recorded. */
   afterMs = Number.POSITIVE_INFINITY
-  /** Rows of shard, raftMs, applyMs, waitMs, logMs, replicateMs. Made when there is something to keep. */
+  /** Rows of shard, raftMs, applyMs, waitMs, logMs, replicateMs. Allocated on first use. */
   #rows: Float64Array | undefined
   #next = 0
 
   keep(shard: number, { arrivedMs, logWrite }: Call, committedMs: number, { raftMs, applyMs }: RequestTiming): void {
     this.#rows ??= new Float64Array(KEPT_MAX * WIDTH)
     const startedMs = Math.min(committedMs, logWrite?.startedMs ?? arrivedMs)
-    // A quorum of others may have it before this store's disk does.
+    // A quorum of followers can commit the entry before the local write completes.
     const durableMs = Math.min(committedMs, logWrite?.durableMs ?? committedMs)
     const row = [shard, raftMs, applyMs, startedMs - arrivedMs, durableMs - startedMs, committedMs - durableMs]
     this.#rows.set(row, (this.#next++ % KEPT_MAX) * WIDTH)
   }
 
-  /** The times of an answer are its name: writes of one shard that share them share their parts, too. */
+  /** Looks a write up by its timings. Writes to one shard with equal timings have the same breakdown. */
   find(shard: number, { raftMs, applyMs }: RequestTiming): WriteParts | undefined {
     const rows = this.#rows
     if (rows === undefined) return undefined

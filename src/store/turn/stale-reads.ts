@@ -4,13 +4,13 @@ import { closing, replicaReplaced } from '../replica/refusals.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /**
- * Reads that any replica may answer from what it has. They do not wait, with one exception: a replica that does not know how fresh it is, because it
- * had no reads for a while, asks its leader first and waits a moment for the answer. The loop calls it; data is read by `ReadServer`.
+ * Admits stale reads, which any replica can serve from local data through `ReadServer`. They wait only if the replica
+ * has no recent staleness bound; it then requests a ReadIndex and waits briefly for the response.
  */
 
-/** Data that is known to be younger than this is good enough to answer at once. */
+/** Reads are served immediately if the data is known to be at most this old. */
 const KNOWN_ENOUGH_MS = 1_000
-/** What the leader is given to answer: a round trip, and the next heartbeat where its commit index comes only with that. */
+/** Allows for a round trip, plus the next heartbeat in case that carries the commit index. */
 const WAIT_MS_MAX = 250
 
 interface Waiting {
@@ -26,7 +26,7 @@ export class StaleReads {
   readonly #wake: (replica: Replica) => void
   readonly #waiting = new Map<Replica, Waiting>()
 
-  /** `passed`: what the age of data is counted by. */
+  /** `passed` is the clock by which staleness is measured. */
   constructor(
     clock: Clock,
     passed: PassedTime,
@@ -50,7 +50,7 @@ export class StaleReads {
     else this.#wait(replica, call, nowMs)
   }
 
-  /** What is known of the replica's freshness has changed. */
+  /** Serves the waiting reads after the replica's staleness bound has improved. */
   settled(replica: Replica): void {
     const waiting = this.#waiting.get(replica)
     if (waiting === undefined) return
@@ -67,7 +67,7 @@ export class StaleReads {
     this.#waiting.clear()
   }
 
-  /** Lets a replica ask its leader how fresh it is, unless it did so a moment ago. Whether the leader has been asked and may answer. */
+  /** Starts a freshness round unless one was started recently. Returns whether a response can be expected. */
   ask(replica: Replica): boolean {
     const { freshness } = replica
     const nowMs = this.#passed.nowMs()
@@ -80,7 +80,7 @@ export class StaleReads {
     return true
   }
 
-  /** No read waits beyond its deadline; all that wait for the same replica are then served with it. */
+  /** A replica's waiting reads share one timer, which fires no later than their earliest deadline. */
   #wait(replica: Replica, call: Call, nowMs: number): void {
     const dueMs = Math.min(nowMs + WAIT_MS_MAX, Math.max(nowMs, call.deadlineMs))
     const waiting = this.#waiting.get(replica)
@@ -99,7 +99,7 @@ export class StaleReads {
     return this.#clock.after(delayMs, () => this.#waited(replica))
   }
 
-  /** No answer: they get what there is, with the age that is certain. */
+  /** The leader did not respond in time. Serves the local data with the last known staleness bound. */
   #waited(replica: Replica): void {
     const { calls = [] } = this.#waiting.get(replica) ?? {}
     this.#waiting.delete(replica)

@@ -1,6 +1,6 @@
 /**
- * The store as `lifecycle/`, `upkeep/` and `requests/` see it: its id, the options with its log, data and transport, its replicas, and the loop that does their work. `store.ts`
- * implements it and composes those parts; each declares itself what more it needs of the others.
+ * The store's options, and the interface through which `lifecycle/`, `upkeep/` and `requests/` use it. `Store`
+ * implements the interface; components declare any further dependencies themselves.
  */
 import type { Shard, ShardMap, StoreId, StoreInfo } from '../../../shard-map/index.ts'
 import type { Clock, ClusterTime, EventSink, FormatsInUse, Logger, Random, RpcRecorder } from '../../base/index.ts'
@@ -18,39 +18,39 @@ import type { LoopOptions } from './loop-hooks.ts'
 
 export interface StoreOptions {
   readonly info: StoreInfo
-  /** The placement driver's group as the cluster was founded, the same on each store. */
+  /** The placement group as bootstrapped. Must be identical on every store. */
   readonly placementShard: Shard
   readonly clock: Clock
   readonly random: Random
   readonly log: LogStore
   readonly data: DataStore
   readonly transport: Transport
-  /** What log and data may hold. */
+  /** The newest format that the data directory may contain. */
   readonly formatMark: FormatMark
-  /** The newest format that the store reads; that of this release when absent. */
+  /** The newest format that the store can read. Defaults to that of this release. */
   readonly formatRead?: number
   readonly events: EventSink
   readonly logger: Logger
   readonly raft: RaftSettings
-  /** Notes each message to and from other stores; absent where they are not recorded. */
+  /** Records Raft messages, if the RPC log is enabled. */
   readonly rpc?: RpcRecorder | undefined
-  /** Absent: nothing is traced. */
+  /** Tracing is disabled if absent. */
   readonly tracer?: LoopOptions['tracer']
   readonly watchHistoryBytes?: LoopOptions['watchHistoryBytes']
-  /** A fresh state machine for a group, restored from its saved state. */
+  /** Creates a group's state machine from its saved state. */
   readonly createMachine: (shard: Shard, saved: Uint8Array) => StateMachine
-  /** Who lives under a store's id, this one's included, as far as is known here. */
+  /** Returns the known instance of a store, which may be this one. */
   readonly identify?: (store: StoreId) => Life | undefined
-  /** What the process remembers, for people (see `Recalled`); undefined for a question that it cannot read. */
+  /** Serves a diagnostics query. Resolves with undefined if the query is invalid. */
   readonly recall?: ((what: Recalled, query: unknown) => Promise<unknown>) | undefined
-  /** Keeps, for later starts, what was found out about the directory having been put back. */
+  /** Persists a detected directory rollback for later starts. */
   readonly onSetBack?: (setBack: SetBack) => void
-  /** What is kept of stores that were given up for lost, and of how their shards were recovered. */
+  /** Persists fenced stores and recovery reports. */
   readonly recovery?: RecoveryNotes
-  /** How full the disk is; undefined where that is unknown. */
+  /** Measures disk usage. Resolves with undefined if it is unknown. */
   readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
   readonly diskLimits: DiskLimits
-  /** The log or the data can no longer be written: nothing is acknowledged from here on; the process must end. */
+  /** Called when the store has failed and will acknowledge nothing more. The process must exit. */
   readonly onFatal: (error: Error) => void
 }
 
@@ -59,7 +59,7 @@ export interface StoreContext {
   readonly options: StoreOptions
   readonly state: 'starting' | 'running' | 'stopping' | 'stopped' | 'failed'
   readonly replicas: ReadonlyMap<number, Replica>
-  /** Groups whose replica here does not run, and why. */
+  /** Quarantined groups and the reasons. */
   readonly damaged: ReadonlyMap<number, string>
   readonly map: HeardMap
   readonly formats: FormatsInUse
@@ -68,9 +68,9 @@ export interface StoreContext {
   readonly budgets: SnapshotBudgets
   readonly snapshots: { readonly sending: number; readonly receiving: number }
   readonly uptimeSeconds: number
-  /** A request from inside the process. */
+  /** Submits a request from this process. */
   request(request: Request, timeoutMs: number, done: (reply: Reply) => void): void
   submit(call: Call): void
-  /** Takes a newer map, and creates the replicas that it expects here. */
+  /** Adopts a newer shard map, and creates the bootstrap replicas that it assigns to this store. */
   learnMap(map: ShardMap, leaders: Readonly<Record<number, string>>): void
 }

@@ -9,17 +9,17 @@ import type { ShardRest } from '../replica/shard-rest.ts'
 import type { ConflictPacing } from './conflict-pacing.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
-/** Returns the index that must be applied before a read, at a leader that certainly is the only one now. */
+/** `leasedReadIndex` returns the index that a read must wait for, or undefined if the replica holds no valid lease. */
 interface Leases {
   leasedReadIndex(replica: Replica): number | undefined
 }
 
 /**
- * Brings waiting requests to the Raft core: proposes a replica's queued writes together, begins the ReadIndex round its reads share, and refuses
- * what a replica that does not lead cannot serve. The loop calls these in its turn; they perform no effects.
+ * Passes a replica's queued requests to its Raft core: writes as one batch of proposals, and reads as one ReadIndex
+ * round. Requests that the replica cannot serve are rejected. Called during a turn; performs no I/O.
  */
 
-/** Returns how many writes were proposed, to go with the log's next write; the others were refused with the cure. */
+/** Proposes the queued writes and returns their number. Writes that are not proposed are rejected or queued again. */
 export function proposeWrites(
   replica: Replica,
   traces: TracedWrites,
@@ -32,7 +32,7 @@ export function proposeWrites(
   const commands: Uint8Array[] = []
   const queued = replica.writes.takeQueued()
   for (const call of replica.rest === undefined ? queued : whatMayGo(replica, replica.rest, queued)) {
-    assert(call.request.kind === 'write', 'only writes are queued as writes')
+    assert(call.request.kind === 'write', 'the write queue must contain only writes')
     if (call.request.rangeEpoch !== replica.shard.epoch.range) {
       answerError(call, staleEpoch(replica.group, replica.successors))
       continue
@@ -105,10 +105,10 @@ function refusalOf({ shard, load }: Replica, call: Call, result: KvResult): Repl
   return { kind: 'write', result, timing: { raftMs: 0, applyMs: 0 }, epoch: shard.epoch }
 }
 
-/** Who hears that gives up what he holds elsewhere, for which the snapshot would have to wait, and begins again. */
+/** Makes the coordinator release its locks on other shards, which would block the snapshot, and retry. */
 const NO_LOCKS = { kind: 'locks-full' } as const
 
-/** While the shard rests: what does not wait until that is over. */
+/** Returns the writes that may pass the barrier, and requeues or rejects the others. */
 function whatMayGo(replica: Replica, rest: ShardRest, calls: readonly Call[]): readonly Call[] {
   const { proposed, waiting, refused } = rest.judge(replica.machine, calls)
   for (const call of waiting) replica.writes.enqueue(call)
@@ -117,8 +117,8 @@ function whatMayGo(replica: Replica, rest: ShardRest, calls: readonly Call[]): r
 }
 
 /**
- * What goes into the log. Lifetimes count from now on, and now is as late as it may be by what this store knows: it is later than the sending then, whatever the clocks say, and a key goes when
- * the time is certainly over. Undefined where this store does not know the time.
+ * Stamps a command that needs the time with the upper bound of cluster time. That bound is never before the request was
+ * sent, so a TTL cannot expire early despite clock skew. Returns undefined if cluster time is unknown.
  */
 function stamped({ machine }: Replica, command: Uint8Array, time: ClusterTime): Uint8Array | undefined {
   if (machine.needsTime?.(command) !== true || machine.stamped === undefined) return command
@@ -131,7 +131,7 @@ function propose(replica: Replica, index: number, term: number, call: Call, trac
   if (call.request.kind === 'write' && call.request.trace !== undefined) traces.proposed(replica, index, term, call)
 }
 
-/** Whether the voucher that came with `call` proves that this replica leads: then the read needs no round. */
+/** Confirms a forwarded read without a ReadIndex round if its voucher proves leadership. Returns whether it did. */
 export function confirmVouched(replica: Replica, call: Call): boolean {
   const { request } = call
   if ((request.kind !== 'get' && request.kind !== 'scan') || request.voucher === undefined) return false
@@ -141,7 +141,7 @@ export function confirmVouched(replica: Replica, call: Call): boolean {
   return true
 }
 
-/** False when reads must wait for something else to happen first. */
+/** Confirms queued reads by lease or starts a ReadIndex round. Returns false if a round cannot be started yet. */
 export function beginReads(replica: Replica, leases: Leases): boolean {
   if (!replica.reads.hasQueued) return true
   const leased = leases.leasedReadIndex(replica)
@@ -159,7 +159,7 @@ export function beginReads(replica: Replica, leases: Leases): boolean {
     refuseReads(replica)
     return true
   }
-  // A new leader has not committed in its term yet; its first commit brings the replica back here.
+  // A new leader must first commit an entry of its term (Raft §8). That commit wakes the replica again.
   return false
 }
 

@@ -1,7 +1,7 @@
 /**
- * The few writes of a store that are traced, on their way through its logs: on the leader until they are applied and their followers have answered, on a follower
- * until they are durable there. A leader tells followers which entries are traced with a note ahead of them (`trace-note-codec`). While nothing is traced,
- * each of these returns at once.
+ * Records tracing spans for sampled requests. The leader tracks a write until it is applied and acknowledged by its
+ * followers; a follower tracks it until it is durable. The trace context reaches followers in a note sent ahead of the
+ * entry. All methods return immediately while nothing is traced.
  */
 import type { Clock, TraceContext, Tracer } from '../../base/index.ts'
 import { encodeTraceNote, type TraceNote } from '../../protocol/index.ts'
@@ -20,14 +20,14 @@ interface TracedWrite {
   readonly term: number
   readonly context: TraceContext
   readonly sinceMs: number
-  /** It came from a leader. */
+  /** True on a follower. */
   readonly isFollowed: boolean
   readonly sent: Map<string, Sent>
   isDurable: boolean
   isApplied: boolean
 }
 
-/** Beyond these a store traces no more writes at a time. */
+/** Limits the writes traced concurrently. */
 const WRITES_MAX = 1_024
 const FORGOTTEN_AFTER_MS = 10_000
 
@@ -45,7 +45,7 @@ export class TracedWrites {
     return this.#writes.length === 0
   }
 
-  /** The leader has put a write into its log. */
+  /** Starts tracking a write that the leader has proposed. */
   proposed(replica: Replica, index: number, term: number, { request, arrivedMs }: Call): void {
     if (request.kind !== 'write' || request.trace === undefined || !this.#tracer.isOn) return
     const nowMs = this.#clock.nowMs()
@@ -53,12 +53,12 @@ export class TracedWrites {
     this.#add(replica, index, term, request.trace, nowMs, false)
   }
 
-  /** A follower hears that an entry which is about to come is traced. */
+  /** Starts tracking, on a follower, the entry that a trace note announces. */
   noted(replica: Replica, { index, term, context }: TraceNote): void {
     if (this.#tracer.isOn) this.#add(replica, index, term, context, this.#clock.nowMs(), true)
   }
 
-  /** What must reach the follower before this message does. */
+  /** Returns the trace notes to send ahead of `message`. */
   notesFor(replica: Replica, message: Message & { type: 'AppendEntries' }, store: string): Uint8Array[] {
     const { prevLogIndex, entries } = message
     const notes: Uint8Array[] = []
@@ -73,7 +73,7 @@ export class TracedWrites {
     return notes
   }
 
-  /** A follower has everything up to an index. */
+  /** Ends the `replicate` spans covered by a follower's acknowledgement. */
   acknowledged(replica: Replica, message: Message): void {
     if (this.isIdle || message.type !== 'AppendEntriesReply' || message.rejected) return
     const store = replica.storeOf(message.from)
@@ -95,7 +95,7 @@ export class TracedWrites {
     this.#dropEnded()
   }
 
-  /** The log of this store has everything that the acknowledgement names. */
+  /** Ends the `append` spans covered by a local log write. */
   durable(replica: Replica, ack: AppendAck | undefined): void {
     if (this.isIdle || ack === undefined) return
     const { lastIndex } = ack
@@ -108,14 +108,14 @@ export class TracedWrites {
     this.#dropEnded()
   }
 
-  /** The state machine has taken a write, on the store where its caller waits. */
+  /** Records the `apply` span on the store that proposed the write. */
   applied(replica: Replica, index: number, { request }: Call, committedMs: number): void {
     if (request.kind !== 'write' || request.trace === undefined || !this.#tracer.isOn) return
     this.#record('apply', 'internal', request.trace, committedMs, this.#clock.nowMs(), replica)
     for (const write of this.#writes) if (write.replica === replica && write.index === index) write.isApplied = true
   }
 
-  /** A read was answered: how long its quorum took, and how long the data. */
+  /** Records the spans of a completed read: leadership confirmation and data access. */
   read(replica: Replica, { request, arrivedMs }: Call, confirmedMs: number): void {
     if ((request.kind !== 'get' && request.kind !== 'scan') || request.trace === undefined || !this.#tracer.isOn) return
     const { trace, consistency } = request
@@ -123,7 +123,7 @@ export class TracedWrites {
     this.#record('read', 'internal', trace, confirmedMs, this.#clock.nowMs(), replica)
   }
 
-  /** Forgets what nobody will answer any more. */
+  /** Drops writes that have been tracked for too long. */
   sweep(nowMs: number): void {
     if (!this.isIdle) this.#writes = this.#writes.filter(({ sinceMs }) => nowMs - sinceMs < FORGOTTEN_AFTER_MS)
   }

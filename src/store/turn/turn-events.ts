@@ -1,13 +1,13 @@
-/** What the loop sees and tells people: log writes, which happen with every write, and changes of leaders. An event is built only where an output wants exactly its type. */
+/** Emits the loop's log and leadership events. Per-write events are built only if a sink subscribes to their type. */
 import type { EventSink } from '../../base/index.ts'
 import type { AsyncReady } from '../../raft/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { LoopStats } from './loop-stats.ts'
 
-/** Log writes that take longer than this are worth a warning: elections begin not much later. */
+/** Slower log writes cause a warning, because they approach the election timeout. */
 const SLOW_SYNC_MS = 500
 
-/** A write of the log is durable. */
+/** Records the duration of a completed log write. */
 export function noteSync(events: EventSink, stats: LoopStats, durationMs: number): void {
   stats.syncSeconds.observe(durationMs / 1000)
   if (durationMs > SLOW_SYNC_MS) events.emit({ type: 'log_sync_slow', data: { durationMs: Math.round(durationMs) } })
@@ -28,14 +28,11 @@ export function noteLogWork(events: EventSink, replica: Replica, ready: AsyncRea
   }
 }
 
-/**
- * Copies leader and role from the Raft core to the replica, emits the events about that, and returns what has changed. The loop calls it when a
- * Ready carries a new soft state, and acts on the answer.
- */
+/** The result of `noteLeadership`, which copies a Ready's new role and leader to the replica and emits the events. */
 export interface LeadershipChange {
-  /** This replica leads, and did not before. */
+  /** This replica became leader. */
   readonly won: boolean
-  /** This replica led, and does not any more. */
+  /** This replica stepped down. */
   readonly lost: boolean
   readonly isNews: boolean
 }

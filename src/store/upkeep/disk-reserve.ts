@@ -1,14 +1,15 @@
 /**
- * What nearly full disks mean for groups. A replica needs room even for deletes: for its log, flushes, compaction. So stores that have touched their reserve say so to those they share
- * groups with, and leaders act on it:
+ * Backpressure for nearly full disks. Even deletes need space for the log, flushes and compaction, so each store keeps
+ * a reserve. A store that reaches it notifies its peers, and leaders apply three rules:
  *
- * 1. Writes that grow data are taken as long as voters with room are a quorum and the leader's store has half of its reserve left. Otherwise they are refused
- *    before anything has happened; reads and deletes go on.
- * 2. A member whose store has used up half of its reserve is sent no entries as long as the others are a quorum without it: it stays a member, hears heartbeats and votes, and falls
- *    behind instead of dying. Where the group needs it, it gets everything; writes that grow data are refused then, by rule 1.
- * 3. What such a store has of a shard may be more than what the shard has by now. Then bringing it up to date makes room, and it is sent what it lacks, one shard at a time.
+ * 1. Writes that add data are accepted only while the voters with free space form a quorum and the leader has half its
+ *    reserve left. Otherwise they are rejected without effect. Reads and deletes continue.
+ * 2. A member that has used half its reserve receives no entries if the others form a quorum. It still receives
+ *    heartbeats and votes, and lags instead of crashing. If the quorum needs it, it receives everything and rule 1
+ *    applies.
+ * 3. If a shard has shrunk since, catching such a member up frees space. This is done for one shard at a time.
  *
- * All of it ends by itself when there is room again. The placement driver moves replicas and leaders away.
+ * The restrictions lift automatically when space returns. The placement driver also moves replicas and leaders away.
  */
 import type { StoreId } from '../../../shard-map/index.ts'
 import { type DiskState, isShortOfRoom } from '../../base/index.ts'
@@ -20,18 +21,18 @@ import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { DiskWatch } from './disk-watch.ts'
 
-/** A store that is short of room repeats it, for leaders that are new or have missed it. */
+/** A store low on space repeats its notification, for leaders that are new or missed it. */
 const REPEAT_MS = 3_000
-/** A store that did not repeat it for so long counts as having room again. */
+/** A notification that is not repeated expires after this long. */
 const FORGET_MS = 15_000
 const ANSWER_TIMEOUT_MS = 1_000
-/** A replica has to become smaller by this much, and by a tenth, for its catching up to be worth the room that it takes at first. */
+/** Catching up needs temporary space, so it must shrink the replica by at least this much and by at least 10%. */
 const GAIN_BYTES_MIN = 1024 * 1024
 
 interface PeerRoom {
   readonly state: DiskState
   readonly heardMs: number
-  /** What its replicas of the groups led here have. */
+  /** Sizes of the peer's replicas of the groups led by this store. */
   readonly bytes: ReadonlyMap<number, number>
 }
 
@@ -39,7 +40,7 @@ type Host = StoreContext & { readonly disk: Pick<DiskWatch, 'state'> }
 
 export class DiskReserve {
   readonly #store: Host
-  /** Only those that are short of room. */
+  /** Contains only peers that are low on space. */
   readonly #peers = new Map<StoreId, PeerRoom>()
   #saidMs = Number.NEGATIVE_INFINITY
   #said: DiskState = 'ample'
@@ -48,7 +49,7 @@ export class DiskReserve {
     this.#store = store
   }
 
-  /** Why the leader does not take this write; undefined when it does. Costs nothing while nobody is short of room. */
+  /** Returns an error if rule 1 rejects the write. Returns immediately while no store is low on space. */
   refusal(replica: Replica, command: Uint8Array): ErrorValue | undefined {
     const { disk } = this.#store
     if (this.#peers.size === 0 && !isShortOfRoom(disk.state)) return undefined
@@ -56,14 +57,14 @@ export class DiskReserve {
     const isShort = (store: StoreId): boolean => isShortOfRoom(this.#stateOf(store))
     const short = replica.shard.replicas.filter(({ store }) => isShort(store)).map(({ store }) => store)
     if (short.length === 0) return undefined
-    // A new leader has heard nobody yet, so only a long silence counts.
+    // Only prolonged silence counts, because a new leader has had no responses yet.
     const { silent } = replica.members
     const isUseful = (store: StoreId): boolean => !isShort(store) && !silent.some((member) => member.store === store)
     const isServed = disk.state !== 'exhausted' && isQuorum(replica, isUseful)
     return isServed ? undefined : noRoom(replica.group, short)
   }
 
-  /** The own disk was looked at. */
+  /** Notifies peers, if necessary, after each measurement of the local disk. */
   looked(): void {
     const { disk, options } = this.#store
     const { state } = disk
@@ -75,7 +76,7 @@ export class DiskReserve {
     this.#tell(state)
   }
 
-  /** Another store says how it is. */
+  /** Handles a peer's disk notification. */
   told(call: Call, { store, state, bytes }: Request & { readonly kind: 'store-room' }): void {
     if (isShortOfRoom(state)) {
       this.#peers.set(store, { state, heardMs: this.#store.options.clock.nowMs(), bytes: new Map(bytes) })
@@ -84,7 +85,7 @@ export class DiskReserve {
     call.answer({ kind: 'done' })
   }
 
-  /** Called a few times a second. */
+  /** Expires old notifications. Called several times per second. */
   sweep(nowMs: number): void {
     for (const [store, { heardMs }] of this.#peers) {
       if (nowMs - heardMs < FORGET_MS) continue
@@ -106,7 +107,7 @@ export class DiskReserve {
       if (replica.leaderStore !== undefined) ledBy.get(replica.leaderStore)?.push([replica.group, replica.bytes])
     }
     for (const [peer, bytes] of ledBy) {
-      // Releases that do not know the word refuse it; the next one comes soon, so nobody waits for an answer.
+      // The response is ignored: older releases reject the request, and it is repeated soon anyway.
       transport.request(
         peer,
         encodeRequest({ kind: 'store-room', store: id, state, bytes }),
@@ -117,7 +118,7 @@ export class DiskReserve {
     transport.flush()
   }
 
-  /** Decides anew, for each group led here, whether the store's replica is sent entries. */
+  /** Applies rules 2 and 3 to the peer's replicas of all groups led here. */
   #steer(store: StoreId): void {
     const room = this.#peers.get(store)
     const shrinking = room?.state === 'exhausted' ? this.#mostShrunken(room) : undefined
@@ -130,7 +131,7 @@ export class DiskReserve {
     }
   }
 
-  /** The group that would free most there. */
+  /** Returns the group whose catch-up would free the most space on the peer. */
   #mostShrunken({ bytes }: PeerRoom): number | undefined {
     let best: number | undefined
     let mostFreed = 0
@@ -144,7 +145,7 @@ export class DiskReserve {
     return best
   }
 
-  /** Whether the others that answer are a quorum, without those that are to be spared, too. */
+  /** Whether the other responsive voters with unexhausted disks form a quorum. */
   #isDispensable(replica: Replica, member: ReplicaId): boolean {
     const { progress } = replica.raft.status()
     return isQuorum(replica, (store, id) => {
@@ -154,7 +155,7 @@ export class DiskReserve {
   }
 }
 
-/** Whether the voters that `counts` are a quorum, in both halves of a joint membership. */
+/** Whether the voters that satisfy `counts` form a quorum, in both halves of a joint configuration. */
 function isQuorum(replica: Replica, counts: (store: StoreId, id: ReplicaId) => boolean): boolean {
   const { voters, votersOutgoing } = replica.membership
   const isMajority = (half: readonly ReplicaId[]): boolean =>

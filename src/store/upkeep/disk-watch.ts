@@ -1,6 +1,6 @@
 /**
- * Looks at the store's disk once a second, emits events when it fills up, and keeps its state for the parts that act on it. Where it cannot be known how full the disk is, as in
- * memory, it is always ample. What follows for requests and groups is in `disk-reserve.ts`.
+ * Measures disk usage once per second and emits events at the thresholds. If usage cannot be measured, as for an
+ * in-memory store, the state is `ample`. `DiskReserve` acts on the state.
  */
 import {
   type Clock,
@@ -25,14 +25,14 @@ const LOOK_MS = 1_000
 export interface DiskWatchOptions {
   readonly clock: Clock
   readonly events: EventSink
-  /** Answers undefined rather than to fail. Absent where there is no disk. */
+  /** Must resolve with undefined instead of rejecting. Absent if there is no disk. */
   readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
   readonly diskLimits: DiskLimits
 }
 
 export class DiskWatch {
   readonly #options: DiskWatchOptions
-  /** Hears of each look that could say something. */
+  /** Called after each successful measurement. */
   readonly #looked: () => void
   #figures: DiskFigures | undefined
   #judgement: DiskJudgement = UNKNOWN_DISK
@@ -44,7 +44,7 @@ export class DiskWatch {
     this.#looked = looked
   }
 
-  /** As of the last look; undefined before it, and where it is unknown. */
+  /** The last successful measurement, if any. */
   get figures(): DiskFigures | undefined {
     return this.#figures
   }
@@ -61,7 +61,7 @@ export class DiskWatch {
     }
     const look = (): void => {
       void diskSpace().then((space) => {
-        // A disk that does not answer for once is as full as it was.
+        // A failed measurement keeps the previous state.
         if (space !== undefined && !this.#stopped) this.#take(space)
         again()
       })

@@ -1,9 +1,10 @@
 /**
- * Deletes what has lived its time: twice a second it looks whether anything is due in shards that this store leads, and has their logs say so. Each replica then deletes what is still due; nobody
- * deletes by his own clock. While nothing is due that costs a look at one number, and where nobody uses lifetimes nothing at all.
+ * TTL expiry. Twice per second, the store scans the expiry index and proposes deletions for the shards that it leads.
+ * Each replica rechecks the keys when applying the entry; none deletes by its own clock. The scan is skipped while no
+ * key is due or the cluster does not use TTLs.
  *
- * Due rows of shards that others lead are passed over, and not looked at again until this store may lead their shard. What stays behind in the past is an index entry of a record that has long had
- * another lifetime, in a replica whose leader does not have that entry because it began with a snapshot; it goes when this one leads.
+ * Index entries of shards led elsewhere are skipped until this store gains a leadership. A follower can therefore keep
+ * a stale entry that its leader, initialised from a snapshot, never had. It is removed once that follower leads.
  */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { FORMAT_LIFETIMES, LIMITS, ownerOfRow, type Timer } from '../../base/index.ts'
@@ -14,18 +15,24 @@ import type { StoreContext } from '../turn/store-context.ts'
 import type { Unfinished } from './unfinished.ts'
 
 const LOOK_MS = 500
-/** Read in one go: about a millisecond. */
+/** Index entries per scan, about one millisecond of work. */
 const PAGE_ROWS = 512
-/** Sorted by shard together, so that entries do not have one key each; and enough for some whole waves where this store leads a third of them. */
+/**
+ * Index entries grouped by shard at a time. Large enough to batch keys per command, and to fill several waves when this
+ * store leads a third of the shards.
+ */
 const ROUND_ROWS = 6_144
-/** Deleted at once, in as many entries as there are shards among them: what they cost is a few milliseconds of one turn, on each replica. */
+/** Keys deleted concurrently, in one command per shard. A wave costs each replica a few milliseconds of one turn. */
 const WAVE_KEYS = LIMITS.expireKeysMax
-/** From one wave to the next, and at least this share of what the wave took as a rest. So a million keys that are due at once go by some 20,000 a second or fewer, and others get their turns. */
+/**
+ * Minimum interval between waves; each is also followed by a pause of `PAUSE_RATIO` times its duration. This limits
+ * mass expiry to about 20,000 keys per second and leaves time for requests.
+ */
 const WAVE_MS_MIN = 25
 const REST_RATIO = 0.35
-/** A shard whose log says nothing for so long has no quorum, perhaps, and the keys of others must not wait for it. */
+/** A shard that does not commit within this time may lack a quorum, and must not delay expiry in other shards. */
 const SILENT_MS = 1_000
-/** After a look that failed. */
+/** Retry delay after a failed index scan. */
 const FAILED_MS = 10_000
 const EVERYTHING = { start: '', end: undefined }
 
@@ -37,17 +44,17 @@ interface Host extends StoreContext {
 
 interface Round {
   readonly rows: readonly KvDue[]
-  /** By this moment they are due. */
+  /** The cluster time by which all `rows` have expired. */
   readonly clockMs: number
-  /** Where the next one begins; undefined where nothing else is due. */
+  /** The start key of the next round, or undefined if nothing else has expired. */
   readonly next: string | undefined
-  /** When the first row is due that is not yet. */
+  /** The expiry time of the first entry that has not expired yet. */
   readonly laterMs: number
 }
 
 export class Expiry {
   readonly #store: Host
-  /** Nothing that this store should delete is due before. */
+  /** No key that this store is responsible for expires before this time. */
   #nextMs = 0
   #lookedMs = Number.NEGATIVE_INFINITY
   #running: Promise<void> | undefined
@@ -58,7 +65,7 @@ export class Expiry {
     this.#store = store
   }
 
-  /** This store leads a shard, or keys, that it did not lead before: what it has passed over may be its own now. */
+  /** Rescans the index from the start, because this store now leads keys whose entries it may have skipped. */
   reconsider(): void {
     this.#nextMs = 0
   }
@@ -70,7 +77,7 @@ export class Expiry {
     if (this.#running !== undefined || this.#stopped) return
     this.#lookedMs = nowMs
     this.#lower(options.data.takeEarliestDue())
-    // Asking for the time makes the cluster keep it, so a store without lifetimes does not ask.
+    // Reading cluster time makes the driver persist it more often, so avoid that while no key has a TTL.
     if (this.#nextMs === Number.POSITIVE_INFINITY) return
     const lowMs = time.low()
     if (lowMs === undefined || this.#nextMs > lowMs) return
@@ -79,7 +86,7 @@ export class Expiry {
     })
   }
 
-  /** Resolves when nothing is being read any more. Commands that wait for an answer of a log must have been told by then that there will be none. */
+  /** Resolves when the current scan has ended. Pending proposals must already have been failed. */
   async stop(): Promise<void> {
     this.#stopped = true
     this.#rest?.timer.cancel()
@@ -93,13 +100,13 @@ export class Expiry {
 
   async #run(): Promise<void> {
     const fromMs = this.#nextMs
-    // Lowered by whatever turns up meanwhile.
+    // Lowered again by any entry that is left over or written during the run.
     this.#nextMs = Number.POSITIVE_INFINITY
     const silent = new Set<Replica>()
     try {
       let round = await this.#read(dueRowsFrom(fromMs).start)
       while (round.next !== undefined) {
-        // The next ones are read while logs say that these are gone.
+        // Read the next round while this one is being committed.
         const [next, sent] = await Promise.allSettled([this.#read(round.next), this.#sendAll(round, silent)])
         if (sent.status === 'rejected') throw sent.reason
         if (next.status === 'rejected') throw next.reason
@@ -124,17 +131,17 @@ export class Expiry {
     if (waves.length === 0) await this.#restAfter(0)
   }
 
-  /** The index cannot be read: those whose keys it is about are found by a closer look, and what is left is read again later. */
+  /** Schedules a retry after an index read error. On corruption, a scrub identifies the affected replicas. */
   #failed(error: DataStoreError, fromMs: number): void {
     this.#lower(fromMs)
     if (this.#stopped) return
     const { clock, data, logger } = this.#store.options
     this.#lookedMs = clock.nowMs() + FAILED_MS - LOOK_MS
-    logger.log('warn', `what is due could not be read: ${error.message}`)
+    logger.log('warn', `the expiry index could not be read: ${error.message}`)
     if (error.code === 'DAMAGED') data.examine(EVERYTHING)
   }
 
-  /** What is due by now, in the order of time, as much as one round takes. */
+  /** Reads one round of expired index entries, in expiry order. */
   async #read(from: string): Promise<Round> {
     const rows: KvDue[] = []
     const clockMs = this.#store.time.low()
@@ -161,7 +168,7 @@ export class Expiry {
     return { rows, clockMs, next: range.start, laterMs: Number.POSITIVE_INFINITY }
   }
 
-  /** The entries for the shards that are led here, as many together as are deleted at once. */
+  /** Groups the rows of locally led shards into waves of at most `WAVE_KEYS` keys. */
   #wavesOf(rows: readonly KvDue[]): Entry[][] {
     const waves: Entry[][] = []
     let room = 0
@@ -196,7 +203,10 @@ export class Expiry {
     return due
   }
 
-  /** Resolves when the replica's log has said it, or did not: then it is tried again at the next look. `silent`: who did not, in this run. */
+  /**
+   * Proposes one deletion and waits for its result. A replica that fails is added to `silent`, skipped for the rest of
+   * this run, and retried in the next.
+   */
   async #send(replica: Replica, due: readonly KvDue[], clockMs: number, silent: Set<Replica>): Promise<void> {
     const rows = await this.#store.unfinished.deletable(due)
     const firstMs = due[0]?.dueMs ?? 0
@@ -209,7 +219,7 @@ export class Expiry {
       this.#store.request({ kind: 'write', shard, rangeEpoch, command }, SILENT_MS, (reply) => {
         const isDone = reply.kind === 'write' && reply.result.kind === 'delete-range'
         if (!isDone) silent.add(replica)
-        // What a transaction holds goes when that has ended.
+        // Locked keys are retried after their transaction has ended.
         if (!isDone || reply.result.more) this.#lower(firstMs)
         resolve()
       })
@@ -225,7 +235,7 @@ export class Expiry {
   }
 }
 
-/** `replicas` in the order of their keys. */
+/** `replicas` must be sorted by start key. */
 function ownerOf(key: string, replicas: readonly Replica[]): Replica | undefined {
   let low = 0
   let high = replicas.length

@@ -6,11 +6,15 @@ import type { StoreOptions } from '../turn/store-context.ts'
 import type { SettingsCache } from './settings-cache.ts'
 
 /**
- * Which formats of log and data the cluster uses, as this store knows it, and this store's part in using a newer one: it tells the placement driver that somebody needs it, marks its own
- * directory when the driver asks for that, and says so with its next heartbeat. The driver decides (`format-raise.ts` in `src/placement/`), and the settings of the cluster bring the news.
+ * The store's side of a cluster format upgrade. It reports that a request needs a newer format, marks its data
+ * directory when the placement driver asks, and confirms that in its next heartbeat. The driver decides on the upgrade
+ * and publishes it through the cluster settings.
  */
 
-/** A client that was refused tries again within that time, or does not need it any more: then an upgrade that ends tomorrow must not raise the format. */
+/**
+ * Demand for a format expires unless the client retries. Otherwise an abandoned request could trigger the format
+ * upgrade when a rolling upgrade completes much later.
+ */
 const WANTED_MS = 30_000
 const PREPARING = 'its stores are preparing for it'
 
@@ -22,14 +26,14 @@ interface Host {
 export class Formats implements FormatsInUse {
   readonly #host: Host
   readonly #hurry: () => void
-  /** Until when somebody may still want a format. */
+  /** Requested formats, and when each request expires. */
   readonly #wanted = new Map<number, number>()
   #inUse = FORMAT_FIRST
   #obstacle: string | undefined
   #isMarking = false
   #isTooOld = false
 
-  /** `hurry`: the placement driver should hear of something at once. */
+  /** `hurry` triggers an immediate heartbeat. */
   constructor(host: Host, hurry: () => void) {
     this.#host = host
     this.#hurry = hurry
@@ -54,7 +58,7 @@ export class Formats implements FormatsInUse {
     return `the cluster cannot do this yet: ${this.#obstacle ?? PREPARING}`
   }
 
-  /** For a cluster that begins: it has no release to go back to. */
+  /** Requests the newest format for a new cluster, which has no earlier release to downgrade to. */
   wantNewest(): void {
     const { formatRead = FORMAT_READ } = this.#host.options
     if (formatRead <= this.#inUse) return
@@ -62,11 +66,11 @@ export class Formats implements FormatsInUse {
     this.#hurry()
   }
 
-  /** For the next heartbeat. */
+  /** The format status for the next heartbeat. */
   get report(): StoreFormats {
     const { clock, formatMark, formatRead = FORMAT_READ } = this.#host.options
     const nowMs = clock.nowMs()
-    // One after the other: an older one may be possible where a newer one is not.
+    // Request the lowest format first, since it may be possible when a newer one is not.
     let wanted: number | undefined
     for (const [format, untilMs] of this.#wanted) {
       if (untilMs <= nowMs || format <= this.#inUse) this.#wanted.delete(format)
@@ -75,7 +79,7 @@ export class Formats implements FormatsInUse {
     return { reads: formatRead, marked: formatMark.format, wanted }
   }
 
-  /** What the placement driver on `driver` says to the last report; undefined from an older release. */
+  /** Handles the driver's response to the last report. `answer` is undefined if the driver runs an older release. */
   answered(answer: FormatsAnswer | undefined, driver: StoreId): void {
     const isOld = `store ${driver}, which leads the placement driver, runs an older release; upgrade that store`
     this.#obstacle = answer === undefined ? isOld : answer.obstacle
@@ -98,7 +102,7 @@ export class Formats implements FormatsInUse {
         this.#hurry()
       },
       (error: Error) => {
-        // The driver asks again with its next answer.
+        // The driver repeats the request in its next response.
         this.#isMarking = false
         logger.log('warn', `the directory could not be prepared for format ${format}: ${error.message}`)
       },

@@ -2,11 +2,9 @@ import type { ShardFigures } from '../../protocol/index.ts'
 import { SAMPLES_MIN } from '../replica/key-sampler.ts'
 import type { Replica } from '../replica/replica.ts'
 
-/**
- * What a leader reports of a shard beside the shard itself, and which changes are worth it. It changes nothing; the heartbeat sender decides when.
- */
+/** Builds the shard statistics for heartbeats, and decides which changes are significant enough to report. */
 
-/** Keys and samples travel for the busiest shards only: of the others nobody would act on them. */
+/** Key samples are sent only for the busiest shards, since the planners would ignore the others. */
 const SAMPLED_SHARDS_MAX = 16
 const SAMPLE_BYTES_MAX = 64 * 1024
 
@@ -26,7 +24,7 @@ export function figuresOf(replica: Replica): ShardFigures {
   }
 }
 
-/** The busiest of these with what their samples say, as long as all of that together stays small. */
+/** Returns statistics with key samples for the busiest replicas, within a total size limit. */
 export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardFigures> {
   const ops = ({ load: { rates } }: Replica): number => rates.readsPerSecond + rates.writesPerSecond
   const busiest = replicas.filter(({ load }) => (load.sampler?.size ?? 0) >= SAMPLES_MIN)
@@ -44,7 +42,7 @@ export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardFi
   return figures
 }
 
-/** Whether nothing can be news of a shard where nothing happens: most shards of a store with thousands. */
+/** An allocation-free check that an idle shard has nothing to report, which is the common case on a large store. */
 export function isStill({ bytes, keys, isSized, load, members, merging }: Replica, known: ShardFigures): boolean {
   return (
     load.isStill &&
@@ -58,11 +56,11 @@ export function isStill({ bytes, keys, isSized, load, members, merging }: Replic
   )
 }
 
-/** Whether the figures are so different from what the driver has that it may want to act on them. */
+/** Whether the statistics differ enough from the last report to affect scheduling. */
 export function isNews(figures: ShardFigures, known: ShardFigures): boolean {
   const { bytes, keys, load, silent, behind, samples } = figures
   return (
-    // Fresh samples are of use only while they are fresh, and those that were sent must go when the shard is not busy any more.
+    // Samples age quickly, and reported ones must be cleared when the shard is no longer busy.
     samples.length > 0 ||
     known.samples.length > 0 ||
     figures.mergingInto !== known.mergingInto ||
@@ -71,7 +69,7 @@ export function isNews(figures: ShardFigures, known: ShardFigures): boolean {
     differs(keys, known.keys, 16) ||
     differs(load.readsPerSecond, known.load.readsPerSecond, 4) ||
     differs(load.writesPerSecond, known.load.writesPerSecond, 4) ||
-    // For how long they are silent the driver counts on by itself.
+    // The driver extrapolates the duration of a silence itself.
     !isSame(silent, known.silent, ({ store }) => store) ||
     !isSame(behind, known.behind, (store) => store)
   )
@@ -81,7 +79,7 @@ function isSame<T>(values: readonly T[], known: readonly T[], nameOf: (value: T)
   return values.length === known.length && values.every((value, i) => nameOf(value) === nameOf(known[i] as T))
 }
 
-/** By more than a tenth and more than `least`; what ends is always news. */
+/** Whether the value changed by more than both 10% and `least`, or to or from zero. */
 function differs(value: number, known: number, least: number): boolean {
   if (value === 0 || known === 0) return value !== known
   return Math.abs(value - known) > Math.max(least, known / 10)

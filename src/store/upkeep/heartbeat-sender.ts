@@ -13,11 +13,12 @@ import type { Readiness } from './readiness.ts'
 import type { SettingsCache } from './settings-cache.ts'
 
 /**
- * Tells the placement driver's leader how this store is doing, and brings back the map. A heartbeat carries only the shards whose leadership,
- * term, epoch, size or load changed since the last one that was acknowledged; a quiet store sends a few dozen bytes.
+ * Sends store heartbeats to the placement driver and applies the shard map in its responses. Heartbeats are
+ * incremental: they list only shards whose leadership, term, epoch, size or load changed since the last acknowledged
+ * one. An idle store sends a few dozen bytes.
  */
 const INTERVAL_MS = 1_000
-/** While the store has no map or is not registered in it, or just gained or lost a shard, it does not wait for the full interval. */
+/** Used after a failed heartbeat, and while the store is unregistered or has unreported changes. */
 const EAGER_INTERVAL_MS = 100
 const ANSWER_TIMEOUT_MS = 2_000
 
@@ -38,23 +39,23 @@ interface Held {
 export class HeartbeatSender {
   readonly #store: Host
   readonly #changed = new Set<number>()
-  /** The shards that this store leads as far as the driver knows, with the figures it has of them. */
+  /** The shards that the driver believes this store leads, with their last reported statistics. */
   readonly #reported = new Map<number, ShardFigures>()
   #timer: Timer | undefined
   #stopped = false
   #isAsking = false
   #isHurried = false
   #sequence = 0
-  /** Of the log, as of the last heartbeat. */
+  /** Log sync totals at the last heartbeat. */
   #syncs = { sum: 0, count: 0 }
   #full = true
-  /** Counted again only when something has happened to a replica. */
+  /** Cached totals, recomputed only after replica activity or in a full scan. */
   #held: Held = { replicas: 0, bytes: 0 }
-  /** The leader of group 1 that the last refusal named. */
+  /** The leader of group 1 according to the last error response. */
   #target: string | undefined
-  /** The leader that our group-1 replica named and that refused or did not answer. */
+  /** The leader named by the local replica of group 1, if it rejected or ignored a heartbeat. */
   #disproved: string | undefined
-  /** The store that last said that it leads group 1: asked once, when no other leader is known. */
+  /** The store that last acted as placement driver. Tried once if no other leader is known. */
   #announced: string | undefined
   #nextFounder = 0
   #heardMs: number
@@ -64,7 +65,7 @@ export class HeartbeatSender {
     this.#heardMs = store.options.clock.nowMs()
   }
 
-  /** For how long the placement driver has answered nothing; since the construction if it never did. Milliseconds. */
+  /** Milliseconds since the last acknowledged heartbeat, or since construction if there was none. */
   get unansweredMs(): number {
     return this.#store.options.clock.nowMs() - this.#heardMs
   }
@@ -78,12 +79,12 @@ export class HeartbeatSender {
     this.#timer?.cancel()
   }
 
-  /** Something about this group is news to the placement driver. */
+  /** Includes the group in the next heartbeat. */
   changed(group: number): void {
     if (group !== PLACEMENT_SHARD) this.#changed.add(group)
   }
 
-  /** The driver should hear at once how things are here. */
+  /** Sends the next heartbeat as soon as possible. */
   hurry(): void {
     this.#isHurried = true
     if (this.#isAsking || this.#timer === undefined) return
@@ -91,7 +92,7 @@ export class HeartbeatSender {
     this.#arm(0)
   }
 
-  /** A store acts as the placement driver. It may have ceased to be by the time that it is asked, so it is asked once. */
+  /** Records a store that has acted as placement driver. The hint may be stale, so it is used only once. */
   driverSpoke(store: StoreId): void {
     this.#announced = store
   }
@@ -138,7 +139,7 @@ export class HeartbeatSender {
         const error = reply?.kind === 'error' ? reply.error : undefined
         const isInVain = error === undefined || error.code === 'NOT_LEADER'
         if (isInVain && target === this.#believed) this.#disproved = target
-        // Asked as a member, our own replica names it again.
+        // Ignore the local replica if it names the disproved leader again.
         const isNews = target !== this.#store.id || error?.leader !== this.#disproved
         this.#target = isNews ? error?.leader : undefined
       }
@@ -178,7 +179,7 @@ export class HeartbeatSender {
         noLongerLed.push(replica.group)
       }
     }
-    // What was merged away, or moved away altogether, is led by nobody here.
+    // Also report shards that were merged or moved off this store.
     for (const group of isWhole ? this.#reported.keys() : this.#changed)
       if (!replicas.has(group) && this.#reported.has(group)) noLongerLed.push(group)
     if (isWhole || looked.length > 0 || replicas.size !== this.#held.replicas) this.#held = heldBy(replicas)
@@ -210,7 +211,7 @@ export class HeartbeatSender {
     const { replicas, loop } = this.#store
     const groups = new Set(this.#changed)
     for (const { group } of loop.lively.all) groups.add(group)
-    // Some are gone.
+    // A changed group may no longer have a replica here.
     return [...groups].flatMap((group) => replicas.get(group) ?? [])
   }
 
@@ -226,8 +227,9 @@ export class HeartbeatSender {
   }
 
   /**
-   * The leader that our group-1 replica names, unless that store refused or did not answer: a replica that was removed and has not heard of it names its
-   * last leader for ever, which may be dead. Then the leader that a refusal named, or that announced itself; otherwise the members, or without a map the founders, in turn.
+   * Prefers the leader named by the local replica of group 1, unless it was disproved: a replica that was removed
+   * without noticing names its last leader forever. Falls back to a leader hint, and then rotates through the group's
+   * members, or its initial members if there is no map.
    */
   #chooseTarget(): string | undefined {
     const believed = this.#believed

@@ -12,25 +12,26 @@ import type { StoreContext } from '../turn/store-context.ts'
 import { dueForSizing } from './sizing-order.ts'
 
 /**
- * What a store does now and then: flush the overlay, shorten logs up to what is flushed, estimate sizes, roll load figures. Nothing here is
- * needed for a single request to succeed; all of it is needed for the store to live long.
+ * Periodic maintenance: flushes the overlay, compacts Raft logs up to the flushed index, estimates shard sizes and
+ * updates load averages. No individual request depends on it, but it keeps memory and disk use bounded.
  */
 const STEP_MS = 100
-/** While nobody waits for anything. */
+/** The step interval while no replica is active and the overlay is empty. */
 const IDLE_STEP_MS = 500
 const FLUSH_AFTER_MS = 5_000
 const LOAD_ROLL_MS = 1_000
-/** The members of each group are looked at in every so manieth of those. */
+/** Each group's member health is updated once in this many load rounds. */
 const MEMBER_ROUNDS = 5
 const SIZE_ESTIMATE_MS = 5_000
-/** Records counted for that each time, by all shards that have changed together (about 2 us each), and by one of many at least. */
+/** Records counted per size estimation (about 2 µs each), shared among the changed shards, with a minimum per shard. */
 const COUNTED_ITEMS = 8_000
 const COUNTED_ITEMS_MIN = 200
-/** A log with more bytes than this is shortened although it has few entries. */
+/** A log above this size is compacted regardless of its entry count. */
 const LOG_BYTES_ENOUGH = 32 * 1024 * 1024
 /**
- * A follower this many times `compactEntries` behind, or as many times the bytes above, gets a snapshot instead of making the log grow for it. With one, a
- * follower that catches up while large values are written would find the log cut in front of it again and again.
+ * A follower that lags by this multiple of `compactEntries` or of the size threshold no longer holds back compaction,
+ * and gets a snapshot. With a factor of one, a follower catching up under large writes would need one snapshot after
+ * another.
  */
 const LAGGARD_FACTOR = 4
 
@@ -57,12 +58,12 @@ export class Maintenance {
     this.#sender = sender
   }
 
-  /** Whether all replicas that were here at the start have been sized. */
+  /** Whether all replicas recovered at startup have a size estimate. */
   get isSized(): boolean {
     return this.#isSized
   }
 
-  /** `sweep` is called at every step, with the time; it answers requests whose deadline has passed. */
+  /** `sweep` is called at every step, to enforce request deadlines and run other periodic tasks. */
   start(sweep: (nowMs: number) => void): void {
     this.#sweep = sweep
     const nowMs = this.#store.options.clock.nowMs()
@@ -72,7 +73,7 @@ export class Maintenance {
     this.#arm()
   }
 
-  /** With `flush`, everything applied becomes durable first, so that the next start has little to replay. */
+  /** With `flush`, first flushes the overlay, so that the next start has little to replay. */
   async stop(flush: boolean): Promise<void> {
     this.#stopped = true
     this.#timer?.cancel()
@@ -91,7 +92,7 @@ export class Maintenance {
     this.#timer = options.clock.after(stepMs, () => this.#step())
   }
 
-  /** Something has begun at a store that was idle. */
+  /** Returns to the regular step interval when an idle store becomes active. */
   roused(): void {
     if (!this.#isIdle || this.#timer === undefined) return
     this.#timer.cancel()
@@ -116,13 +117,13 @@ export class Maintenance {
         if (replica.load.sampler !== undefined) sampled++
         if (hasChanged(replica)) this.#toSize.add(replica)
         isUnsized ||= !replica.isSized && canBeSized(replica)
-        // A part of them at a time, because there may be thousands.
+        // Staggered, because there may be thousands of groups.
         if ((replica.group + this.#round) % MEMBER_ROUNDS === 0) replica.members.observe(replica, this.#store.id, nowMs)
       }
       lively.age()
       this.#sampling.adapt(sampled)
       this.#lastRollMs = nowMs
-      // Nobody can say how large a new shard is until then.
+      // A new shard has no size at all, so do not wait for the regular estimate.
       if (isUnsized) this.#startEstimate(nowMs)
       log.collectGarbage()
       this.#store.loop.writeSoon()
@@ -146,14 +147,14 @@ export class Maintenance {
     }
     this.#flushing = flush.then(ended, (error: unknown) => {
       ended()
-      // A failed flush has ended the store already, through the data store's `onFatal`; everything else is a bug, and ends the process.
+      // A failed flush has already stopped the store through `onFatal`. Any other error is a bug.
       if (!(error instanceof DataStoreError)) throw error
     })
   }
 
   /**
-   * What people ask for instead of waiting: makes durable what is applied now, then drops from the log of the group `compact` what is durable and no
-   * live follower needs. Resolves with why the log was left as it is, if so; rejects when the flush fails.
+   * Flushes on demand, and then compacts the log of group `compact` as far as its responsive followers allow. Resolves
+   * with a reason if compaction was skipped. Rejects if the flush fails.
    */
   async upkeep(compact: number | undefined): Promise<string | undefined> {
     await this.#flushing
@@ -180,7 +181,7 @@ export class Maintenance {
     for (const replica of this.#store.replicas.values()) {
       this.#noteFlushed(replica)
       this.#compact(replica)
-      // Applying stops while the overlay is full, also when it became so during the flush, which made room.
+      // Resume replicas that stopped applying because the overlay was full, before or during the flush.
       if (!replica.queue.isEmpty) this.#store.loop.wake(replica)
     }
   }
@@ -188,18 +189,18 @@ export class Maintenance {
   #noteFlushed(replica: Replica): void {
     if (replica.installing) return
     const record = this.#store.options.data.durableState(replica.group)
-    // A replica that was called where an earlier one of its group was destroyed finds that one's tombstone here.
+    // An uninitialised replica may still have its predecessor's tombstone as its stored state.
     if (record === undefined || isTombstone(record)) return
     const { index, term } = appliedPosition(record)
     if (index > replica.log.flushed.index) replica.log.flushedTo(index, term, replica.membership)
   }
 
   /**
-   * Shortens the log once it holds twice what should be kept, up to what is flushed. Followers that are merely a bit behind, and snapshots on
-   * their way, keep what they still need.
+   * Compacts a log that holds twice `compactEntries` flushed entries or is too large. Retains the entries needed by
+   * slightly lagging followers and by running snapshot transfers.
    */
   #compact(replica: Replica): void {
-    // A merge carries the last entries of the shard that goes.
+    // The commit-merge entry is built from the tail of the source's log.
     if (replica.installing || replica.merging !== undefined) return
     const { compactEntries } = this.#store.options.raft
     const { log } = replica.log
@@ -214,12 +215,12 @@ export class Maintenance {
     this.#shorten(replica, isTooLarge ? flushed : this.#neededAfter(replica, wanted, laggardLimit))
   }
 
-  /** The last entry up to `upTo` that no follower needs, unless it does not answer or is behind `laggardLimit`. */
+  /** Lowers `upTo` to the match index of the slowest responsive follower that is ahead of `laggardLimit`. */
   #neededAfter(replica: Replica, upTo: number, laggardLimit: number): number {
     let needed = upTo
     if (!replica.isLeader) return needed
     for (const [id, progress] of replica.raft.status().progress ?? []) {
-      // What one that gets a snapshot needs is kept by its sender.
+      // The snapshot sender retains the entries for followers that are receiving a snapshot.
       const isServed = progress.heardLately && progress.state !== 'snapshot'
       if (id !== replica.id && isServed && progress.matchIndex > laggardLimit)
         needed = Math.min(needed, progress.matchIndex)
@@ -233,7 +234,7 @@ export class Maintenance {
     try {
       replica.log.compact(upTo)
     } catch (error) {
-      // Counting what is left of a record reads it again: damage found by that is one replica's.
+      // Compaction rereads a partially retained record, and may find this replica's log corrupt.
       this.#store.loop.contain(replica, error)
       return
     }
@@ -250,7 +251,7 @@ export class Maintenance {
       })
       .catch((error: unknown) => {
         if (!(error instanceof DataStoreError)) throw error
-        // The sizes of before have to do. Code that needs the data itself meets the same trouble, and knows what follows from it.
+        // Keep the previous estimates. Code that needs the data will encounter and handle the same error.
         logger.log('warn', 'the sizes of shards could not be estimated', { error: String(error) })
       })
       .finally(() => {
@@ -271,9 +272,9 @@ export class Maintenance {
       replica.unsizedBytes = 0
       const size = await this.#surveySize(replica, itemsMax)
       if (size === undefined) continue
-      // A split meanwhile has made a better guess than this.
+      // A split during the scan has made this result obsolete.
       if (replica.shard.end !== shard.end) continue
-      // Its turn may come long after its last write, and heartbeats look for news only among the lively ones.
+      // The estimate may come long after the last write, and heartbeats check only recently active replicas.
       if (!replica.isSized || replica.bytes !== size.bytes || replica.keys !== size.keys) lively.add(replica)
       replica.bytes = size.bytes
       replica.keys = size.keys
@@ -282,7 +283,7 @@ export class Maintenance {
     }
   }
 
-  /** Undefined where the replica turns out to be damaged: this reads what perhaps nobody has read for long. */
+  /** Returns undefined if the scan, which may touch rarely read data, finds the replica corrupt. */
   async #surveySize(replica: Replica, itemsMax: number): Promise<RangeSize | undefined> {
     try {
       return await this.#store.options.data.surveySize(replica.shard, replica.changedIndex, itemsMax)
@@ -294,7 +295,7 @@ export class Maintenance {
   }
 }
 
-/** What the placement driver keeps is no data of users, and what is still arriving says nothing of the shard. */
+/** The placement group has no user data, and a partially installed replica has no meaningful size. */
 function canBeSized({ group, isInitialised, installing }: Replica): boolean {
   return group !== PLACEMENT_SHARD && isInitialised && !installing
 }

@@ -7,20 +7,20 @@ import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
 /**
- * The part of an orderly stop that other stores notice: the store says that it leaves, gives the leadership of every group away, and takes none from then
- * on. It also remembers which others leave. Without that, leadership runs from one to the next when all stores of a cluster stop together. Bounded in time:
- * a leader without a successor stops all the same. Called by the store, and by the request handler for leadership transfers.
+ * Leadership draining for a graceful shutdown. The store announces that it is stopping, transfers all its leaderships
+ * and accepts no new ones. It tracks other stores' announcements, so that leadership does not circulate when a whole
+ * cluster stops. Draining is time-limited: a leader without a successor stops anyway.
  */
 const HAND_OVER_MS = 3_000
 const HAND_OVER_POLL_MS = 50
-/** An answer is a matter of a millisecond; a store that is gone gives none. */
+/** A live store responds in about a millisecond, and a dead one never does. */
 const TELL_MS_MAX = 100
-/** Longer than a store needs from its word to its end. One that is back before says so. */
+/** Validity of an announcement; longer than a shutdown takes. A store that restarts sooner revokes it. */
 const LEAVING_MS = 10_000
 
 export class Shutdown {
   readonly #store: StoreContext
-  /** Until when each store that said so is taken to be leaving. */
+  /** Stopping stores, and when each announcement expires. */
   readonly #leaving = new Map<StoreId, number>()
   #isLeaving = false
 
@@ -28,17 +28,17 @@ export class Shutdown {
     this.#store = store
   }
 
-  /** Whether to drop a message: a store that leaves must not be made leader. */
+  /** Whether to drop a message that would make this stopping store a leader. */
   refuses(message: Message): boolean {
     return this.#isLeaving && message.type === 'TimeoutNow'
   }
 
-  /** Whether the store has said that it leaves, a short while ago. */
+  /** Whether `store` has recently announced its shutdown. */
   isLeaving(store: StoreId): boolean {
     return (this.#leaving.get(store) ?? Number.NEGATIVE_INFINITY) > this.#store.options.clock.nowMs()
   }
 
-  /** Another store says that it leaves, or is back; the answer tells whether this one leaves, too. */
+  /** Handles a peer's announcement or revocation. Responds with `DRAINING` if this store is stopping too. */
   told(call: Call, { store, isBack }: Request & { readonly kind: 'store-leaves' }): void {
     if (isBack) this.#leaving.delete(store)
     else this.#note(store)
@@ -47,8 +47,8 @@ export class Shutdown {
   }
 
   /**
-   * After the start: takes back what the process before this one may have said. Otherwise a quick rolling restart would leave no store to give leadership to.
-   * Where this message is lost, the others forget the earlier one in time.
+   * Revokes the previous process's announcement at startup. Otherwise a fast rolling restart would leave no eligible
+   * transfer target. If the message is lost, the announcement expires.
    */
   returned(): void {
     void this.#tell(true)
@@ -66,17 +66,17 @@ export class Shutdown {
         clock.after(HAND_OVER_POLL_MS, resolve)
       })
       for (const replica of waiting) {
-        // The core gives a transfer up after an election timeout: then it is begun anew, with the replica that is furthest by now.
+        // The core aborts a transfer after an election timeout. Retry with the replica that is now most up to date.
         if (replica.isLeader) {
           if (!this.giveAway(replica)) waiting.delete(replica)
         }
-        // Writes it proposed are committed under the next leader; staying until they are applied here gives them an answer better than "unknown".
+        // Wait until this replica's proposals are applied under the new leader, so that their outcome is known.
         else if (replica.writes.size === 0) waiting.delete(replica)
       }
     }
   }
 
-  /** Ends when every store that shares a group with this one has answered, or a moment has passed. */
+  /** Notifies all stores that share a group with this one. Resolves on their responses or after a short timeout. */
   #tell(isBack: boolean): Promise<void> {
     const { options, id, replicas } = this.#store
     const { transport, clock } = options
@@ -89,7 +89,7 @@ export class Shutdown {
       clock.after(TELL_MS_MAX, resolve)
       for (const peer of peers) {
         askStore(transport, peer, request, TELL_MS_MAX, (reply) => {
-          // Releases that do not know the question refuse it otherwise.
+          // Releases that do not know this request reject it with a different code.
           if (reply?.kind === 'error' && reply.error.code === 'DRAINING') this.#note(peer)
           if (--open === 0) resolve()
         })
@@ -102,19 +102,19 @@ export class Shutdown {
     this.#leaving.set(store, this.#store.options.clock.nowMs() + LEAVING_MS)
   }
 
-  /** Lets another member lead. False when none could; then this one stays. */
+  /** Starts or continues a leadership transfer. Returns false if no member is eligible. */
   giveAway(replica: Replica): boolean {
     const { transferee } = replica.raft.status()
     const heir = transferee === NO_REPLICA ? undefined : replica.storeOf(transferee)
     if (heir !== undefined && !this.isLeaving(heir)) return true
     const target = this.#mostCaughtUp(replica)
-    // To itself is the way to give a transfer up, so that writes go on.
+    // A transfer to itself aborts the current one, which unblocks writes.
     replica.raft.transferLeader(target ?? replica.id)
     this.#store.loop.wake(replica)
     return target !== undefined
   }
 
-  /** The voter that could lead at once: reachable, furthest along, and there to stay. */
+  /** Returns the most up-to-date voter that is reachable and not stopping. */
   #mostCaughtUp(replica: Replica): number | undefined {
     let best: { readonly id: number; readonly matchIndex: number } | undefined
     for (const [id, { heardLately, matchIndex }] of replica.raft.status().progress ?? []) {

@@ -1,9 +1,9 @@
 /**
- * Chooses which of the shards that have changed are measured in one round. Measuring one takes half a dozen trips to the engine however little has changed, and a
- * store may write to thousands. Called by the store's maintenance.
+ * Selects the changed shards whose size is estimated in one round. An estimate takes about six engine calls however
+ * little has changed, and a store may write to thousands of shards.
  */
 const IN_TURN_MAX = 64
-/** A shard that has taken so much may be due for a split. */
+/** A shard that has received this many bytes since its last estimate may need a split. */
 const URGENT_BYTES = 1024 * 1024
 
 interface Measurable {
@@ -12,7 +12,7 @@ interface Measurable {
   readonly sizedMs: number
 }
 
-/** All whose size is unknown or may have grown much, and of the others those that have waited longest. */
+/** Returns all shards whose size is unknown or may have grown substantially, plus those with the oldest estimates. */
 export function dueForSizing<Shard extends Measurable>(changed: readonly Shard[]): readonly Shard[] {
   if (changed.length <= IN_TURN_MAX) return changed
   const isUrgent = ({ isSized, unsizedBytes }: Shard): boolean => !isSized || unsizedBytes >= URGENT_BYTES

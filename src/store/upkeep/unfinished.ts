@@ -1,6 +1,7 @@
 /**
- * What transactions over several shards leave behind, and who sees to it. The router that commits one also finishes it, within milliseconds; where it has died or is silent, this store does it for the shards that
- * it leads. It knows them, and a router next to it does what has to be asked of other shards (`LockSettler`).
+ * Sweeps up orphaned cross-shard transactions. A coordinator normally resolves its locks within milliseconds. If it
+ * crashes or is unreachable, this class finds the old locks in locally led shards and passes them to the local router's
+ * lock resolver, which contacts the other shards.
  */
 import { FORMAT_LOCKS, isSideRow, kindOfSideRow, SIDE_ROW_DECISION } from '../../base/index.ts'
 import { attemptOfRow, decodeDecision, type KvDue } from '../../machine/index.ts'
@@ -10,22 +11,24 @@ import { isWholeRound } from '../turn/lively-replicas.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
 const LOOK_MS = 500
-/** By then the router that commits a transaction has finished it, unless it is gone. */
+/** A live coordinator resolves its locks well within this time. */
 const ABANDONED_MS = 1_000
-/** A part that is not finished after ten minutes waits for a shard that has lost its quorum. */
+/**
+ * Retry interval for expired transaction records. A participant still unresolved by then has probably lost its quorum.
+ */
 const ASK_AGAIN_MS = 10_000
 
 export class Unfinished {
   readonly #store: StoreContext
-  /** The router beside this store; undefined until it is there. */
+  /** The local router's lock resolver; undefined until the router exists. */
   settler: LockSettler | undefined
-  /** Since when each holder has been seen in a shard that this store leads. */
+  /** When each lock holder was first seen in a locally led shard. */
   #since = new Map<string, number>()
-  /** Decisions that must stay, and until when nobody asks again. */
+  /** Transaction records that are still needed, and when to check each again. */
   readonly #kept = new Map<string, number>()
   #lookedMs = Number.NEGATIVE_INFINITY
   #round = 0
-  /** Those that had locks at the last look: nothing else need happen in them. */
+  /** Replicas that had locks in the last sweep. They must be revisited even if they are idle. */
   #locked: Replica[] = []
 
   constructor(store: StoreContext) {
@@ -58,7 +61,8 @@ export class Unfinished {
   }
 
   /**
-   * Those rows that may be deleted, of some that are due. A decision to commit is what parts are finished by, and so it stays until there are none any more, however long that takes.
+   * Filters expired rows down to those that may be deleted. A committed transaction record is needed to resolve
+   * intents, so it is kept until all its participants are resolved, however long that takes.
    */
   async deletable(rows: readonly KvDue[]): Promise<readonly KvDue[]> {
     const names = rows.flatMap(({ key }) => (isDecision(key) ? [key] : []))
