@@ -276,7 +276,7 @@ export class PlacementService implements PlacementHandler {
     // Another leader may count it by now.
     if (store?.loop.liveness.isSupported(replica) !== true) {
       // The store that was to lead did not hear it, and might do so late: without another leader nobody would know the time again.
-      if (replica.raft.hasHandedOver) store?.shutdown.giveAway(replica)
+      if (replica.raft.hasHandedOver) store?.shutdown.transferLeadership(replica)
       return undefined
     }
     return this.#time.tell(info.id, time, () => {

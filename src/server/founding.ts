@@ -1,7 +1,7 @@
 import { PLACEMENT_SHARD, type ShardMap, type StoreId } from '../../shard-map/index.ts'
 import type { Clock } from '../base/index.ts'
 import { askStore, type Reply, type Request } from '../protocol/index.ts'
-import { INITIAL_INDEX, otherData } from '../store/index.ts'
+import { INITIAL_INDEX, wrongDirectoryMessage } from '../store/index.ts'
 import type { Transport } from '../transport/index.ts'
 
 /**
@@ -90,5 +90,5 @@ function isNewFounder(reply: Reply | undefined): boolean {
 export function judgeMap(map: ShardMap, id: StoreId, incarnation: string): FoundingVerdict {
   const known = map.stores.find((store) => store.id === id)
   if (known === undefined || known.incarnation === '' || known.incarnation === incarnation) return { kind: 'join' }
-  return { kind: 'refuse', reason: otherData(id) }
+  return { kind: 'refuse', reason: wrongDirectoryMessage(id) }
 }

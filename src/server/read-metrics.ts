@@ -152,7 +152,7 @@ function readStorage({ store, log, data }: Node, totals: Totals) {
 }
 
 function readWatches({ store }: Node) {
-  const { size, history } = store.loop.keeper
+  const { size, history } = store.loop.retention
   return {
     flotilla_watched_shards: size,
     flotilla_watch_history_bytes: history.bytes,

@@ -1,8 +1,8 @@
 /** The multi-Raft host: the store loop, request handling, replica lifecycle, Raft snapshots and background tasks. */
 export { answerError, type Call, LocalCall } from './replica/call.ts'
-export type { SetBack } from './replica/damage.ts'
+export type { DirectoryRollback } from './replica/corruption.ts'
+export { notLeader, wrongDirectoryMessage } from './replica/errors.ts'
 export { INITIAL_INDEX } from './replica/initial-state.ts'
-export { notLeader, otherData } from './replica/refusals.ts'
 export { RAFT_SETTINGS_DEFAULT, type RaftSettings, type Replica } from './replica/replica.ts'
 export { decodeStateRecord } from './replica/state-record.ts'
 export type { PlacementHandler, RequestContext } from './requests/request-context.ts'

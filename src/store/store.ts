@@ -8,8 +8,8 @@ import { Inbox } from './lifecycle/inbox.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
 import type { StoreRecovery } from './lifecycle/recovery.ts'
 import { acceptRemoteCall, type Call, LocalCall } from './replica/call.ts'
-import type { SetBack } from './replica/damage.ts'
-import { otherData } from './replica/refusals.ts'
+import type { DirectoryRollback } from './replica/corruption.ts'
+import { wrongDirectoryMessage } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaTable } from './replica/replica-table.ts'
 import { noteMembers } from './replica/shard-membership.ts'
@@ -22,16 +22,16 @@ import { Loop } from './turn/loop.ts'
 import type { LoopHooks } from './turn/loop-hooks.ts'
 import type { StoreOptions } from './turn/store-context.ts'
 import { ClusterClock } from './upkeep/cluster-clock.ts'
+import { DiskMonitor } from './upkeep/disk-monitor.ts'
 import { DiskReserve } from './upkeep/disk-reserve.ts'
-import { DiskWatch } from './upkeep/disk-watch.ts'
 import { Expiry } from './upkeep/expiry.ts'
 import { Formats } from './upkeep/formats.ts'
 import { HeartbeatSender } from './upkeep/heartbeat-sender.ts'
 import { Maintenance } from './upkeep/maintenance.ts'
+import { OrphanSweeper } from './upkeep/orphan-sweeper.ts'
 import { Readiness } from './upkeep/readiness.ts'
 import { SettingsCache } from './upkeep/settings-cache.ts'
 import { Shutdown } from './upkeep/shutdown.ts'
-import { Unfinished } from './upkeep/unfinished.ts'
 import { PinnedViews } from './views/pinned-views.ts'
 
 /**
@@ -48,14 +48,14 @@ export class Store implements RequestContext {
   readonly settings = new SettingsCache()
   readonly time: ClusterClock
   readonly formats = new Formats(this, () => this.#heartbeats.hurry())
-  readonly fence = new IdFence(this, (upTo) => this.#lifecycle.damage.fenced(upTo))
+  readonly fence = new IdFence(this, (upTo) => this.#lifecycle.quarantine.fenced(upTo))
   readonly replicas: ReadonlyMap<number, Replica>
   /** Quarantined groups and the reasons. */
   readonly damaged: ReadonlyMap<number, string>
   readonly loop: Loop
   readonly shutdown = new Shutdown(this)
-  readonly unfinished = new Unfinished(this)
-  readonly disk: DiskWatch
+  readonly unfinished = new OrphanSweeper(this)
+  readonly disk: DiskMonitor
   readonly reserve = new DiskReserve(this)
   readonly readiness: Readiness
   readonly views: PinnedViews
@@ -101,12 +101,12 @@ export class Store implements RequestContext {
         if (replica.isLeader) this.#expiry.reconsider()
       },
     })
-    const { creation, damage, recovery } = this.#lifecycle
+    const { creation, quarantine, recovery } = this.#lifecycle
     this.recovery = recovery
     this.#sender = new SnapshotSender(
       options,
       (replica) => this.loop.wake(replica),
-      (replica, reason) => damage.retire(replica, reason),
+      (replica, reason) => quarantine.retire(replica, reason),
       this.budgets.out,
       options.random.below(2 ** 31),
     )
@@ -129,7 +129,7 @@ export class Store implements RequestContext {
       liveness: this.loop.liveness,
       receive: (replica, message) => this.shutdown.refuses(message) || this.loop.receive(replica, message),
     })
-    this.disk = new DiskWatch(options, () => this.reserve.looked())
+    this.disk = new DiskMonitor(options, () => this.reserve.onMeasured())
     this.#maintenance = new Maintenance(this, this.#sender)
     this.views = new PinnedViews({
       ...options,
@@ -149,7 +149,7 @@ export class Store implements RequestContext {
       damaged,
       founders: options.placementShard.replicas.map(({ store }) => store),
       mergedInto: (shard) => this.mergedInto(shard),
-      refresh: (replica) => this.loop.stale.ask(replica),
+      refresh: (replica) => this.loop.stale.refresh(replica),
       supportedMs: () => this.loop.liveness.answeredMs,
       checkQuorum: options.raft.checkQuorum,
     })
@@ -157,14 +157,14 @@ export class Store implements RequestContext {
 
   #hooks(): LoopHooks {
     return {
-      roused: () => this.#maintenance.roused(),
+      becameActive: () => this.#maintenance.becameActive(),
       leadershipChanged: (replica) => this.#leadershipChanged(replica),
       membershipChanged: (replica, before) => this.#membershipChanged(replica, before),
       changeShard: (replica, entry) => this.#lifecycle.changes.apply(replica, entry),
       createMachine: this.options.createMachine,
       logFailed: (error) => this.#fail(error),
-      replicaDamaged: (replica, reason) => this.#lifecycle.damage.retire(replica, reason),
-      setBack: (reason) => this.#lifecycle.damage.goBack(reason),
+      replicaDamaged: (replica, reason) => this.#lifecycle.quarantine.retire(replica, reason),
+      logRolledBack: (reason) => this.#lifecycle.quarantine.handleRollback(reason),
     }
   }
 
@@ -201,19 +201,19 @@ export class Store implements RequestContext {
   }
 
   /**
-   * Recovers the replicas on disk and starts serving. `found` allows this store to bootstrap the cluster. `setBack` is
+   * Recovers the replicas on disk and starts serving. `found` allows this store to bootstrap the cluster. `rollback` is
    * defined if the directory was ever rolled back.
    */
-  async start(placement: PlacementHandler | undefined, found: boolean, setBack?: SetBack): Promise<void> {
+  async start(placement: PlacementHandler | undefined, found: boolean, rollback?: DirectoryRollback): Promise<void> {
     assert(this.#state === 'starting', `a store can be started only once, but is ${this.#state}`)
     this.#placement = placement
     if (!this.#isEmpty()) this.loop.liveness.restarted()
-    this.#lifecycle.recover(setBack)
+    this.#lifecycle.recover(rollback)
     const data = { replicas: this.replicas.size, damaged: this.damaged.size }
     this.options.events.emit({ type: 'store_recovered', data })
     this.#isConfirmed = found || !this.#isEmpty()
     if (found && !this.replicas.has(PLACEMENT_SHARD))
-      await this.#lifecycle.creation.foundPlacement(this.options.placementShard)
+      await this.#lifecycle.creation.bootstrapPlacement(this.options.placementShard)
     this.#state = 'running'
     this.loop.start(this.options.raft.tickMs, this.#sender)
     this.#maintenance.start((nowMs) => {
@@ -236,7 +236,7 @@ export class Store implements RequestContext {
     if (this.#state !== 'running' || this.#isConfirmed) return
     this.#isConfirmed = true
     // The data store reports a disk failure itself, which ends the process.
-    void this.#lifecycle.creation.foundPlacement(this.options.placementShard)
+    void this.#lifecycle.creation.bootstrapPlacement(this.options.placementShard)
   }
 
   #isEmpty(): boolean {
@@ -315,7 +315,7 @@ export class Store implements RequestContext {
     const self = map.stores.find((store) => store.id === this.id)
     if (self === undefined) return
     if (self.incarnation !== '' && self.incarnation !== this.options.info.incarnation) {
-      this.#fail(new Error(otherData(this.id)))
+      this.#fail(new Error(wrongDirectoryMessage(this.id)))
       return
     }
     // Not registered yet. Another process with this id could still register first.

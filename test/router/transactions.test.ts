@@ -12,7 +12,7 @@ import {
   type KvWrite,
 } from '../../src/machine/index.ts'
 import { errorValue, FlotillaError } from '../../src/protocol/index.ts'
-import { ShardRest } from '../../src/store/replica/shard-rest.ts'
+import { WriteBarrier } from '../../src/store/replica/write-barrier.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../store/cluster.ts'
 
@@ -406,14 +406,14 @@ test('while a shard takes no locks nothing is written, and a repetition still he
     const shard = cluster.store('s1').map.map.shards.find(({ start }) => start > 'h' && start <= 'p')
     const replica = await cluster.leader(shard?.id ?? assert.fail('no shard has p'))
     // As for a snapshot that never comes.
-    const holder = { isDraining: true, look() {} }
-    replica.rest = new ShardRest()
-    replica.rest.hold(holder, 0, false)
+    const holder = { isDraining: true, afterTurn() {} }
+    replica.barrier = new WriteBarrier()
+    replica.barrier.hold(holder, 0, false)
     assert.deepEqual((await router.commit(transaction, { idempotencyKey: 'once' })).results.length, results.length)
     const { code, outcome } = await failure(router.commit(writing(put('a', '2'), put('p', '2')), {}))
     assert.deepEqual([code, outcome], ['TRANSACTION_CONFLICT', 'none'])
     assert.deepEqual(await values(cluster, ['a', 'p']), ['1', '1'])
-    replica.rest = undefined
+    replica.barrier = undefined
     await router.commit(writing(put('a', '2'), put('p', '2')), {})
     assert.deepEqual(await values(cluster, ['a', 'p']), ['2', '2'])
     await settled(cluster)

@@ -167,7 +167,7 @@ story('a new leader has no lease until it knows what its predecessor has committ
   // Promises need no disk, so they come before the first entry of the term is committed.
   for (const { disk } of followers) disk.speed = { ...disk.speed, syncUsMin: 400_000, syncUsMax: 450_000 }
   const isSupportedEarly = await until(world, 400, () =>
-    followers.some((store) => (replicaOn(store)?.watchers.size ?? 0) > 0 && committed(store) === before),
+    followers.some((store) => (replicaOn(store)?.supporters.size ?? 0) > 0 && committed(store) === before),
   )
   return (await until(world, 3_000, () => followers.some(holdsLease))) && isSupportedEarly
 })

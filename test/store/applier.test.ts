@@ -5,12 +5,12 @@ import { test } from 'node:test'
 import { LIMITS } from '../../src/base/index.ts'
 import type { Entry } from '../../src/raft/index.ts'
 import type { DataStore } from '../../src/storage/index.ts'
+import type { LockWaits } from '../../src/store/contention/lock-waits.ts'
 import { ApplyQueue } from '../../src/store/replica/apply-queue.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { Applier } from '../../src/store/turn/applier.ts'
-import type { ChangeKeeper } from '../../src/store/turn/change-keeper.ts'
+import type { ChangeRetention } from '../../src/store/turn/change-retention.ts'
 import type { Fetcher } from '../../src/store/turn/fetcher.ts'
-import type { LockWaits } from '../../src/store/turn/lock-waits.ts'
 import { SlowWrites } from '../../src/store/turn/slow-writes.ts'
 import type { TracedWrites } from '../../src/store/turn/traced-writes.ts'
 
@@ -39,7 +39,7 @@ test('thousands of small entries take several turns, in order, each with its sta
     () => undefined,
     () => {},
     {} as TracedWrites,
-    {} as ChangeKeeper,
+    {} as ChangeRetention,
     new SlowWrites(),
     {} as LockWaits,
   )

@@ -22,14 +22,14 @@ export function bareLoop(
     transport: { flush() {}, holdUntilFlush() {} } as unknown as Transport,
     events: silentEvents,
     logger: silentLogger,
-    hooks: { roused: () => {}, ...hooks } as LoopHooks,
+    hooks: { becameActive: () => {}, ...hooks } as LoopHooks,
     replicas,
     time: UNKNOWN_TIME,
   })
 }
 
 /** A replica that takes in a snapshot: its core hears messages and time, and nothing follows from either. */
-export function hearingReplica(raft: object): Replica {
+export function stubReplica(raft: object): Replica {
   const state = {
     group: 7,
     installing: true,

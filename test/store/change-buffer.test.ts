@@ -13,7 +13,7 @@ import {
   positionAt,
   raiseWithin,
 } from '../../src/protocol/index.ts'
-import { ChangeBuffer, type Question } from '../../src/store/changes/change-buffer.ts'
+import { ChangeBuffer, type ChangeQuery } from '../../src/store/changes/change-buffer.ts'
 import { ChangeHistory } from '../../src/store/changes/change-history.ts'
 
 const ALL: KeySpan = { start: '', end: undefined }
@@ -24,7 +24,7 @@ function changeOf(key: string, revision: number, bytes = 10): Change {
 }
 
 /** Reads to the end, in as many steps as it takes. */
-function readAll(buffer: ChangeBuffer, question: Question, present: number): { seen: Change[]; after: Positions } {
+function readAll(buffer: ChangeBuffer, question: ChangeQuery, present: number): { seen: Change[]; after: Positions } {
   const seen: Change[] = []
   let { after } = question
   for (;;) {

@@ -53,7 +53,7 @@ async function withStore(run: (scene: Scene) => Promise<void>): Promise<void> {
       wake: () => {},
       writeSoon: () => {},
       liveness: { mayHavePledged: () => false, membershipChanged: () => {} },
-      keeper: { recall: () => {} },
+      retention: { resume: () => {} },
     },
     options: {
       clock: systemClock,
@@ -102,7 +102,7 @@ test('a shard that was just split off does not begin where it turns out that the
     const { lifecycle, table, data, makeDurable } = scene
     split(scene)
     // It may have been split off here before, and have voted.
-    lifecycle.damage.goBack('entry 9 is missing')
+    lifecycle.quarantine.handleRollback('entry 9 is missing')
     makeDurable()
     await lifecycle.creation.settled()
     assert.deepEqual([...table.replicas.keys()], [])
@@ -119,12 +119,12 @@ test('no shard is founded over keys that are still being deleted, or promised to
     assert(shard !== undefined)
     for (const purpose of ['deletion', 'snapshot'] as const) {
       const claim = table.claim(purpose, 900, { start: 'c', end: 'd' })
-      lifecycle.creation.foundExpected(map)
+      lifecycle.creation.bootstrapFromMap(map)
       await lifecycle.creation.settled()
       assert.equal(table.replicas.has(shard.id), false, purpose)
       table.release(claim)
     }
-    lifecycle.creation.foundExpected(map)
+    lifecycle.creation.bootstrapFromMap(map)
     await lifecycle.creation.settled()
     assert.equal(table.replicas.has(shard.id), true)
   })

@@ -25,10 +25,10 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { ClientTarget } from '../support/client-target.ts'
 import { TEST_SEED } from '../support/seed.ts'
 import { Workload } from '../support/workload.ts'
+import { dumpCluster } from './cluster-dump.ts'
 import type { TestClusterOptions } from './cluster-options.ts'
-import { MortalClock } from './mortal-clock.ts'
+import { CrashableClock } from './crashable-clock.ts'
 import { checkNoOverlap } from './overlap.ts'
-import { picture } from './picture.ts'
 import { withVirtualTime } from './virtual-time.ts'
 
 export const WAIT_MS = 20_000
@@ -40,7 +40,7 @@ interface Machine {
   readonly files: MemoryFiles
   readonly disk: MemoryDisk
   readonly formatMark: MemoryFormatMark
-  running: { readonly store: Store; readonly clock: MortalClock; readonly close: () => Promise<void> } | undefined
+  running: { readonly store: Store; readonly clock: CrashableClock; readonly close: () => Promise<void> } | undefined
 }
 
 export class TestCluster {
@@ -120,7 +120,7 @@ export class TestCluster {
       await test(cluster)
       assert.deepEqual(cluster.failures, [])
     } catch (error) {
-      console.log(picture(cluster.failures, cluster.runningStores()))
+      console.log(dumpCluster(cluster.failures, cluster.runningStores()))
       console.log(`replay with TEST_SEED=${TEST_SEED}`)
       throw error
     } finally {
@@ -167,7 +167,7 @@ export class TestCluster {
   async start(id: string): Promise<void> {
     const machine = this.#machines.get(id)
     assert(machine !== undefined && machine.running === undefined, `store ${id} runs`)
-    const clock = new MortalClock()
+    const clock = new CrashableClock()
     const random = new SeededRandom(this.random.below(1 << 30))
     const onFatal = (error: Error): void => {
       if (!clock.isDead) this.failures.push(`${id}: ${error.message}`)

@@ -1,8 +1,8 @@
 /** When the transactions that lost the race for a key hear of it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ConflictPacing } from '../../src/store/contention/conflict-pacing.ts'
 import type { Call } from '../../src/store/replica/call.ts'
-import { ConflictPacing } from '../../src/store/turn/conflict-pacing.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 
 function race() {
@@ -15,12 +15,12 @@ function race() {
     for (let i = 0; i < count; i++) {
       const loser = losers++
       const call = { deadlineMs: clock.nowMs() + timeoutMs, answer: () => told.push(loser) } as unknown as Call
-      pacing.refuse(key, call, { kind: 'done' })
+      pacing.reject(key, call, { kind: 'done' })
     }
   }
   const write = (): void => {
     record = new Uint8Array(8)
-    pacing.look()
+    pacing.releaseWritten()
   }
   return { clock, pacing, told, lose, write }
 }
@@ -28,10 +28,10 @@ function race() {
 test('the first loser hears at once, and one more with each write of the key, oldest first', () => {
   const { pacing, told, lose, write } = race()
   lose(4)
-  pacing.look()
+  pacing.releaseWritten()
   assert.deepEqual(told, [0])
   write()
-  pacing.look()
+  pacing.releaseWritten()
   assert.deepEqual(told, [0, 1])
   lose(1, 'another key')
   write()

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeKvCommand, encodeRecord, type KvCommand, KvMachine, type KvWrite } from '../../src/machine/index.ts'
 import { FlotillaError, type Reply } from '../../src/protocol/index.ts'
-import { Contention } from '../../src/store/replica/contention.ts'
+import { ConflictFilter } from '../../src/store/replica/conflict-filter.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from './cluster.ts'
 
@@ -16,15 +16,15 @@ function transaction(key: string, revision: number, ...written: readonly string[
 }
 
 /** What becomes of commands where `a` is at revision 5 and `gone` is not there. */
-function judge(contention: Contention, command: KvCommand, appliedIndex = 0): unknown {
-  return contention.judge(MACHINE, encodeKvCommand(command), appliedIndex)
+function judge(contention: ConflictFilter, command: KvCommand, appliedIndex = 0): unknown {
+  return contention.evaluate(MACHINE, encodeKvCommand(command), appliedIndex)
 }
 
 const peek = (key: string): Uint8Array | null | undefined =>
   key === 'a' ? encodeRecord(5, Buffer.from('v')) : key === 'gone' ? null : undefined
 
 test('what has read a revision that was overwritten is refused; all else is for the log to tell', () => {
-  const contention = new Contention({ peek })
+  const contention = new ConflictFilter({ peek })
   const conflict = { index: 0, key: 'a' }
   assert.deepEqual(judge(contention, transaction('a', 4, 'x')), conflict)
   assert.equal(judge(contention, transaction('a', 5, 'x')), undefined)
@@ -55,7 +55,7 @@ test('what has read a revision that was overwritten is refused; all else is for 
 })
 
 test('who compares what another one is about to write waits until that is applied', () => {
-  const contention = new Contention({ peek })
+  const contention = new ConflictFilter({ peek })
   assert.equal(judge(contention, transaction('a', 5, 'a', 'b')), undefined)
   assert.equal(judge(contention, transaction('a', 5, 'c')), 'waits', 'they would be proposed together')
   contention.proposed(7)
@@ -65,13 +65,13 @@ test('who compares what another one is about to write waits until that is applie
 })
 
 test('a shard where nobody is in anybody else’s way is left alone again', () => {
-  const contention = new Contention({ peek })
+  const contention = new ConflictFilter({ peek })
   for (let i = 1; i < 1_000; i++) judge(contention, transaction('a', 5, `key ${i}`))
-  assert.equal(contention.isOver, false)
+  assert.equal(contention.isUnneeded, false)
   judge(contention, transaction('a', 5, 'last'))
-  assert.equal(contention.isOver, true)
+  assert.equal(contention.isUnneeded, true)
   judge(contention, transaction('a', 4, 'x'))
-  assert.equal(contention.isOver, false)
+  assert.equal(contention.isUnneeded, false)
 })
 
 /** Answers what became of a transaction that has read `a` at this revision and writes it. */

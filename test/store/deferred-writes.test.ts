@@ -4,17 +4,17 @@ import { test } from 'node:test'
 import type { Met } from '../../src/machine/index.ts'
 import { type Call, LocalCall } from '../../src/store/replica/call.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
-import { ShardRest } from '../../src/store/replica/shard-rest.ts'
 import { WaitingWrites } from '../../src/store/replica/waiting-writes.ts'
+import { WriteBarrier } from '../../src/store/replica/write-barrier.ts'
 import { VirtualClock } from '../transport/clocks.ts'
-import { bareLoop, hearingReplica } from './bare-loop.ts'
+import { bareLoop, stubReplica } from './bare-loop.ts'
 
 const LOCK: Met = { key: 'x', holder: { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 } }
 
 function setUp() {
   const clock = new VirtualClock()
   const loop = bareLoop({ clock })
-  const replica = (): Replica => Object.assign(hearingReplica({}), { writes: new WaitingWrites() })
+  const replica = (): Replica => Object.assign(stubReplica({}), { writes: new WaitingWrites() })
   const call = (isDeferrable?: true): Call =>
     new LocalCall(
       { kind: 'write', shard: 7, rangeEpoch: 1, command: Uint8Array.of(), isDeferrable },
@@ -77,7 +77,7 @@ test('a request that meets a lock does not wait for the deferral, whichever came
 test('nor does a snapshot', () => {
   const { clock, loop, one, write } = setUp()
   const before = write(one, true)
-  one.rest = new ShardRest()
+  one.barrier = new WriteBarrier()
   loop.wake(one)
   clock.advance(1)
   assertQueued(one, [before])

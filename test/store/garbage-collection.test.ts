@@ -23,7 +23,7 @@ test('a learner that believes in its leader asks all the same once its shard is 
     isInitialised: true,
     // It neither campaigns nor finds out that nobody leads it any more.
     leaderlessSinceMs: undefined,
-    bornMs: clock.nowMs(),
+    createdMs: clock.nowMs(),
   } as unknown as Replica
   const asked: string[] = []
   const destroyed: number[] = []
@@ -43,20 +43,26 @@ test('a learner that believes in its leader asks all the same once its shard is 
       },
       flush: () => {},
     },
-    destruction: { buryMerged: (_: Replica, into: number) => destroyed.push(into) },
+    destruction: { destroyMerged: (_: Replica, into: number) => destroyed.push(into) },
   } as unknown as GarbageCollectionOptions)
   clock.advance(60_000)
-  census.look()
+  census.sweep()
   assert.deepEqual(asked, [], 'on the map as it is here, it asks nobody')
   mapped = MAP.shards
-  census.look()
+  census.sweep()
   assert.equal(asked.length, 1)
   assert.deepEqual(destroyed, [LEFT.id])
 })
 
 test('a shard that was just split off may not be on the map yet', () => {
   const clock = new VirtualClock()
-  const replica = { group: 77, shard: { ...LEFT, id: 77 }, isLeader: false, isInitialised: true, bornMs: clock.nowMs() }
+  const replica = {
+    group: 77,
+    shard: { ...LEFT, id: 77 },
+    isLeader: false,
+    isInitialised: true,
+    createdMs: clock.nowMs(),
+  }
   const census = new GarbageCollection({
     clock,
     storeId: 's9',
@@ -66,5 +72,5 @@ test('a shard that was just split off may not be on the map yet', () => {
     transport: { request: () => assert.fail('it asked'), flush: () => {} },
   } as unknown as GarbageCollectionOptions)
   clock.advance(2_000)
-  census.look()
+  census.sweep()
 })

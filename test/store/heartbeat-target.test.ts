@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import { encodeReply, type Reply } from '../../src/protocol/index.ts'
 import type { Store } from '../../src/store/store.ts'
-import { LivelyReplicas } from '../../src/store/turn/lively-replicas.ts'
+import { RecentlyActive } from '../../src/store/turn/recently-active.ts'
 import { ClusterClock } from '../../src/store/upkeep/cluster-clock.ts'
 import { HeartbeatSender } from '../../src/store/upkeep/heartbeat-sender.ts'
 import { VirtualClock } from '../transport/clocks.ts'
@@ -31,7 +31,7 @@ function believing(dead?: string): {
   const store = {
     id: 's1',
     uptimeSeconds: 1,
-    loop: { stats: { syncSeconds: { sum: 0, count: 0 } }, lively: new LivelyReplicas() },
+    loop: { stats: { syncSeconds: { sum: 0, count: 0 } }, recentlyActive: new RecentlyActive() },
     request: (_request: unknown, _timeoutMs: number, done: (reply: Reply) => void) => done(refusal('s2')),
     damaged: new Map(),
     snapshots: { sending: 0, receiving: 0 },

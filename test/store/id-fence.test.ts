@@ -173,7 +173,7 @@ test('a replica without a log is born and called only with an id from after the 
     storeId: 's1',
     random: new SeededRandom(1),
     liveness: { mayHavePledged: () => false, membershipChanged: () => {} },
-    keeper: { recall: () => {} },
+    retention: { resume: () => {} },
     raft: RAFT_SETTINGS_DEFAULT,
     createMachine,
     fence: { lossOf },
@@ -181,12 +181,12 @@ test('a replica without a log is born and called only with an id from after the 
     wake: () => {},
     isStopping: () => false,
   })
-  const whyNot = (replica: number): string | undefined => table.whyNot({ group: 9, replica })?.reason
+  const whyNot = (replica: number): string | undefined => table.findConflict({ group: 9, replica })?.reason
   assert.match(whyNot(40) ?? '', /may have been lost: bytes hold no readable batch/)
   assert.equal(whyNot(41), undefined)
   const heartbeat = { type: 'Heartbeat', from: 7, term: 9, commitIndex: 0, readId: 0 } as const
-  assert.equal(creation.call(9, { ...heartbeat, to: 40 }), undefined)
-  assert.equal(creation.call(9, { ...heartbeat, to: 41 })?.id, 41)
+  assert.equal(creation.createOnMessage(9, { ...heartbeat, to: 40 }), undefined)
+  assert.equal(creation.createOnMessage(9, { ...heartbeat, to: 41 })?.id, 41)
   assert.equal(whyNot(41), undefined, 'now it has a log')
   await data.close()
 })

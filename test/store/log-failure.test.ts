@@ -5,7 +5,7 @@ import type { Clock } from '../../src/base/index.ts'
 import type { Message } from '../../src/raft/index.ts'
 import { type LogStore, LogStoreError } from '../../src/storage/index.ts'
 import type { SnapshotSender } from '../../src/store/snapshots/snapshot-sender.ts'
-import { bareLoop, hearingReplica } from './bare-loop.ts'
+import { bareLoop, stubReplica } from './bare-loop.ts'
 
 function loopOn(log: Partial<LogStore>) {
   const soon: (() => void)[] = []
@@ -17,7 +17,7 @@ function loopOn(log: Partial<LogStore>) {
     after: () => ({ cancel() {} }),
     soon: (run) => soon.push(run),
   }
-  const replica = hearingReplica({ step: ({ type }: Message) => heard.push(type), tick: () => {} })
+  const replica = stubReplica({ step: ({ type }: Message) => heard.push(type), tick: () => {} })
   const loop = bareLoop({
     clock,
     log,

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { Clock } from '../../src/base/index.ts'
 import type { Message } from '../../src/raft/index.ts'
 import type { SnapshotSender } from '../../src/store/snapshots/snapshot-sender.ts'
-import { bareLoop, hearingReplica } from './bare-loop.ts'
+import { bareLoop, stubReplica } from './bare-loop.ts'
 
 test('messages that waited are met before the tick that has become due', () => {
   const timers: (() => void)[] = []
@@ -19,7 +19,7 @@ test('messages that waited are met before the tick that has become due', () => {
     soon: (run) => soon.push(run),
   }
   const order: string[] = []
-  const replica = hearingReplica({
+  const replica = stubReplica({
     step: ({ type }: Message) => order.push(type),
     tick: () => order.push('tick'),
   })

@@ -6,7 +6,7 @@ import { DataStoreError, LogStoreError } from '../../src/storage/index.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import type { SnapshotSender } from '../../src/store/snapshots/snapshot-sender.ts'
 import type { Store } from '../../src/store/store.ts'
-import { LivelyReplicas } from '../../src/store/turn/lively-replicas.ts'
+import { RecentlyActive } from '../../src/store/turn/recently-active.ts'
 import { Maintenance } from '../../src/store/upkeep/maintenance.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 
@@ -39,7 +39,7 @@ function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store
   const store = {
     options: { clock, data, log, events: silentEvents, logger: silentLogger },
     replicas: new Map([[7, replica]]),
-    loop: { writeSoon: () => {}, active: new Set(), lively: new LivelyReplicas() },
+    loop: { writeSoon: () => {}, active: new Set(), recentlyActive: new RecentlyActive() },
   } as unknown as Store
   return { store, replica }
 }
@@ -162,10 +162,10 @@ test('a shard that is measured long after its last write becomes lively, so that
   const maintenance = new Maintenance(store, {} as SnapshotSender)
   maintenance.start(() => {})
   clock.advance(1_000)
-  assert.deepEqual(store.loop.lively.all, [])
+  assert.deepEqual(store.loop.recentlyActive.all, [])
   estimates[0]?.answer({ bytes: 90, keys: 3, isSettled: true })
   await settle()
-  assert.deepEqual(store.loop.lively.all, [replica])
+  assert.deepEqual(store.loop.recentlyActive.all, [replica])
   clock.advance(30_000)
   assert.equal(estimates.length, 1, 'nothing has changed since')
   await maintenance.stop(true)

@@ -16,7 +16,7 @@ function justChecked(heard: Readonly<Record<string, boolean>>, heardOrder = 1): 
   return {
     isLeader: true,
     isTicking: true,
-    watchers: new Map(),
+    supporters: new Map(),
     shard: { replicas },
     raft: { status: () => ({ lastIndex: 9, progress }) },
   } as unknown as Replica
@@ -44,7 +44,7 @@ test('whoever has answered between two looks is not called silent, although it a
 
 test('of a group that rests only those count as heard who watch it', () => {
   const health = new MemberHealth()
-  const resting = { ...justChecked({ s2: true, s3: true }), isTicking: false, watchers: new Map([[11, {}]]) }
+  const resting = { ...justChecked({ s2: true, s3: true }), isTicking: false, supporters: new Map([[11, {}]]) }
   for (let nowMs = 0; nowMs <= 60_000; nowMs += 5_000) health.observe(resting as unknown as Replica, 's1', nowMs)
   assert.deepEqual(health.silent, [{ store: 's3', silentMs: 60_000 }])
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Shard } from '../../shard-map/index.ts'
 import type { MembershipStep } from '../../src/protocol/index.ts'
-import { judgeStep } from '../../src/store/requests/membership-steps.ts'
+import { validateStep } from '../../src/store/requests/membership-steps.ts'
 
 type Role = Shard['replicas'][number]['role']
 
@@ -23,7 +23,7 @@ function verdict(
       return [id, { matchIndex: isUnborn ? 0 : 9, state: isUnborn ? 'probe' : 'replicate', heardLately }] as const
     }),
   )
-  return judgeStep(step, { shard, self: 's1', lastIndex: 9, progress }).kind
+  return validateStep(step, { shard, self: 's1', lastIndex: 9, progress }).kind
 }
 
 const ENTER = { kind: 'enter-joint', promote: ['s4'], demote: ['s3'], lagEntriesMax: 10, votersMin: 3 } as const

@@ -9,12 +9,12 @@ import { LockTable } from '../../src/machine/kv/lock-table.ts'
 import type { LockMode } from '../../src/machine/kv/lock-types.ts'
 import type { Reply, Request } from '../../src/protocol/index.ts'
 import type { DataStore } from '../../src/storage/index.ts'
+import { HotKeyQueue } from '../../src/store/contention/hot-key-queue.ts'
+import type { LockWaits } from '../../src/store/contention/lock-waits.ts'
 import { LocalCall } from '../../src/store/replica/call.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
-import type { ChangeQuestions } from '../../src/store/turn/change-questions.ts'
+import type { ChangePolls } from '../../src/store/turn/change-polls.ts'
 import type { Fetcher } from '../../src/store/turn/fetcher.ts'
-import type { LockWaits } from '../../src/store/turn/lock-waits.ts'
-import { PrecedenceKeeper } from '../../src/store/turn/precedence.ts'
 import { ReadServer } from '../../src/store/turn/read-server.ts'
 import { TracedWrites } from '../../src/store/turn/traced-writes.ts'
 import { VirtualClock } from '../transport/clocks.ts'
@@ -69,14 +69,14 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     () => assert.fail(),
     new TracedWrites(silentTracer, new VirtualClock()),
     { low: () => undefined, high: () => highMs },
-    {} as ChangeQuestions,
+    {} as ChangePolls,
     {
       wait: (_replica: Replica, call: LocalCall, met: Met) => {
         about.waits?.(met)
         call.answer({ kind: 'done' })
       },
     } as unknown as LockWaits,
-    new PrecedenceKeeper(new VirtualClock(), data, () => assert.fail()),
+    new HotKeyQueue(new VirtualClock(), data, () => assert.fail()),
   )
   const shared = { shard: 2, rangeEpoch, consistency, withLifetimes } as const
   const request: Request =

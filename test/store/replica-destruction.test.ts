@@ -60,7 +60,9 @@ function scene(replicas: readonly Replica[], isSlow = false): Scene {
 
 /** Whether keys of the range are being deleted, so that nobody may have them: asked for a group that is not concerned otherwise. */
 function isBeingDeleted(table: ReplicaTable, start: string, end: string | undefined): boolean {
-  return table.whyNot({ group: 99, replica: 1, keys: { start, end } })?.reason.includes('is being deleted') === true
+  return (
+    table.findConflict({ group: 99, replica: 1, keys: { start, end } })?.reason.includes('is being deleted') === true
+  )
 }
 
 test('keys that a displaced replica had beyond the snapshot are nobody else’s until they are deleted', async () => {

@@ -25,7 +25,7 @@ const CANDIDATE: Candidate = { group: 5, replica: 50, keys: KEYS }
 
 /** What stands in the way, as "kind: reason", or nothing. */
 function whyNot(table: ReplicaTable, candidate: Candidate = CANDIDATE): string {
-  const hindrance = table.whyNot(candidate)
+  const hindrance = table.findConflict(candidate)
   return hindrance === undefined ? '' : `${hindrance.kind}: ${hindrance.reason}`
 }
 
@@ -37,10 +37,10 @@ test('a group may live where nothing speaks against it, and go on where it lives
 
 test('a destroyed replica does not come back, a later one of its group may, and none of a group that was merged away', () => {
   const table = tableOf()
-  table.bury(5, { replica: 50, membership: 3, mergedInto: undefined })
+  table.addTombstone(5, { replica: 50, membership: 3, mergedInto: undefined })
   assert.equal(whyNot(table), 'tombstone: replica 50 was destroyed here')
   assert.equal(whyNot(table, { ...CANDIDATE, replica: 51 }), '')
-  table.bury(5, { replica: 50, membership: 3, mergedInto: 2 })
+  table.addTombstone(5, { replica: 50, membership: 3, mergedInto: 2 })
   assert.equal(whyNot(table, { ...CANDIDATE, replica: 51 }), 'tombstone: replica 51 was destroyed here')
 })
 
@@ -72,9 +72,9 @@ test('a replica that may have voted here without a trace stays away, unless this
   assert.equal(whyNot(table), lost)
   assert.equal(whyNot(table, { ...CANDIDATE, replica: 51 }), '')
   const tombstone = { replica: 40, membership: 3, mergedInto: undefined }
-  table.recallTombstone(5, tombstone)
+  table.recoverTombstone(5, tombstone)
   assert.equal(whyNot(table), lost, 'the tombstone is from before this process')
-  table.bury(5, tombstone)
+  table.addTombstone(5, tombstone)
   assert.equal(whyNot(table), '')
   table.distrustTombstones()
   assert.equal(whyNot(table), lost, 'the disk was put back')

@@ -4,13 +4,13 @@ import { test } from 'node:test'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import type { SnapshotSender } from '../../src/store/snapshots/snapshot-sender.ts'
 import { VirtualClock } from '../transport/clocks.ts'
-import { bareLoop, hearingReplica } from './bare-loop.ts'
+import { bareLoop, stubReplica } from './bare-loop.ts'
 
 test('no time passes for a leader while the log has been writing for a second, and for a follower it does', () => {
   const clock = new VirtualClock()
   const ticks = { leader: 0, follower: 0 }
   const replicaThat = (role: 'leader' | 'follower'): Replica =>
-    hearingReplica({
+    stubReplica({
       isLeader: role === 'leader',
       isPledged: false,
       isSettled: () => false,

@@ -95,7 +95,7 @@ test('where another leads, those who waited for an answer of the last one ask ag
   reads.enqueue(asked)
   reads.roundStarted(1)
   reads.enqueue(queued)
-  reads.askAgain()
+  reads.restartRound()
   assert(reads.wantsRound)
   reads.roundStarted(2)
   reads.roundConfirmed(1, 3)

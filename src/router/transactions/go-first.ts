@@ -1,5 +1,5 @@
 /**
- * Before a transaction over several shards prepares anything for a key that many want, it asks the key's leader whether it may go first (`src/store/turn/precedence.ts`). Usually it hears instead that the key was
+ * Before a transaction over several shards prepares anything for a key that many want, it asks the key's leader whether it may go first (`src/store/contention/hot-key-queue.ts`). Usually it hears instead that the key was
  * written meanwhile, which costs one message and no entry in any log. Without an answer, or with one of an older release, it goes on.
  */
 import { extended, sortBy } from '../../base/index.ts'

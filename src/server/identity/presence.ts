@@ -2,7 +2,7 @@ import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock, Logger, Random, Timer } from '../../base/index.ts'
 import { decodeWord, encodeWord, type GivenUpStore, type Life, type Whereabouts } from '../../protocol/index.ts'
 import type { SmallRecord } from '../../storage/index.ts'
-import type { SetBack } from '../../store/index.ts'
+import type { DirectoryRollback } from '../../store/index.ts'
 import { type Admission, stampedSession, type Transport } from '../../transport/index.ts'
 import { claim } from './claim.ts'
 import { isAhead, isGivenUp, Lives } from './lives.ts'
@@ -60,7 +60,7 @@ export class Presence {
   readonly #lives: Lives
   #session: number
   #stamp: number
-  #setBack: SetBack | undefined
+  #setBack: DirectoryRollback | undefined
   #timer: Timer | undefined
   #isOver = false
   #defeat: IdentityRefusal | undefined
@@ -94,7 +94,7 @@ export class Presence {
   }
 
   /** Whether the data directory was put back to an earlier state since it was new, and what that concerns. */
-  get setBack(): SetBack | undefined {
+  get setBack(): DirectoryRollback | undefined {
     return this.#setBack
   }
 
@@ -141,7 +141,7 @@ export class Presence {
   }
 
   /** What the store has found out about its directory having been set back. Written down soon; until it is, the next start finds more to replace than it must. */
-  noteSetBack(setBack: SetBack): void {
+  noteSetBack(setBack: DirectoryRollback): void {
     this.#setBack = setBack
     void this.#write(this.#stamp).catch((error: unknown) => this.#complain(error))
   }

@@ -3,12 +3,12 @@
  * `{ format, stamp, stores, setBack }`, with each store as `lifeToPlain` has it, and `setBack` as null or `[reason, replica id or null]`.
  */
 import { FieldReader, type Life, lifeToPlain, readLife } from '../../protocol/index.ts'
-import type { SetBack } from '../../store/index.ts'
+import type { DirectoryRollback } from '../../store/index.ts'
 
 export interface Stamps {
   readonly stamp: number
   readonly stores: readonly Life[]
-  readonly setBack: SetBack | undefined
+  readonly setBack: DirectoryRollback | undefined
 }
 
 const FORMAT = 1
@@ -32,6 +32,6 @@ export function readStamps(text: string | undefined): Stamps | undefined {
   return fields.failed ? undefined : stamps
 }
 
-function readSetBack(fields: FieldReader): SetBack {
+function readSetBack(fields: FieldReader): DirectoryRollback {
   return { reason: fields.text(), upTo: fields.optional(() => fields.count()) }
 }

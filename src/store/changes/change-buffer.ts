@@ -31,9 +31,9 @@ interface Run {
 }
 
 /** `after` must cover all of `spans`. */
-export type Question = Pick<ChangesRequest, 'after' | 'spans' | 'bytesMax' | 'withPrevious'>
+export type ChangeQuery = Pick<ChangesRequest, 'after' | 'spans' | 'bytesMax' | 'withPrevious'>
 
-export interface Answer {
+export interface ChangePage {
   readonly sections: readonly ChangesSection[]
   readonly more: boolean
   /** True if no section contains a change. */
@@ -123,7 +123,7 @@ export class ChangeBuffer implements BlockHolder {
   close(): void {
     const runs = this.#runs
     this.#runs = []
-    for (const { block } of runs) this.#letGo(block)
+    for (const { block } of runs) this.#release(block)
   }
 
   // Splits and merges
@@ -150,7 +150,7 @@ export class ChangeBuffer implements BlockHolder {
     for (const { block } of runs) {
       // A shared block must not grow; each shard continues in a new one.
       block.isSealed = true
-      this.#letGo(block)
+      this.#release(block)
     }
   }
 
@@ -185,7 +185,7 @@ export class ChangeBuffer implements BlockHolder {
     this.#runs.push({ block, span })
   }
 
-  #letGo(block: ChangeBlock): void {
+  #release(block: ChangeBlock): void {
     if (this.#runs.some((run) => run.block === block)) return
     block.holders.delete(this)
     if (block.holders.size === 0) this.#history.free(block)
@@ -218,7 +218,7 @@ export class ChangeBuffer implements BlockHolder {
   // Reading
 
   /** Whether all changes after the requested positions are retained. A position equal to the floor qualifies. */
-  reaches({ after, spans, withPrevious }: Question): boolean {
+  reaches({ after, spans, withPrevious }: ChangeQuery): boolean {
     const floors = withPrevious ? this.#previousFloors : this.#floors
     const lowest = lowestWithin(after, this.#span)
     // Fast path for waiting polls, which are checked after every write.
@@ -232,12 +232,12 @@ export class ChangeBuffer implements BlockHolder {
   }
 
   /** Returns the changes after the requested positions, up to the current revision `present`. Requires `reaches`. */
-  read(question: Question, present: number): Answer {
+  read(query: ChangeQuery, present: number): ChangePage {
     const sections: Section[] = []
     let bytes = 0
-    for (let place = this.#firstAfter(lowestWithin(question.after, this.#span)); place < this.#runs.length; place++) {
+    for (let place = this.#firstAfter(lowestWithin(query.after, this.#span)); place < this.#runs.length; place++) {
       const { block, span } = this.#runs[place] as Run
-      const lowest = lowestWithin(question.after, span)
+      const lowest = lowestWithin(query.after, span)
       let section = sections[sections.length - 1]
       if (section === undefined || section.span.start !== span.start || section.span.end !== span.end) {
         section = new Section(span)
@@ -245,14 +245,14 @@ export class ChangeBuffer implements BlockHolder {
       }
       section.revision = block.lastRevision
       if (block.lastRevision <= lowest) continue
-      bytes = this.#readBlock(question, block, section, lowest, bytes)
-      if (section.isCut) return answerOf(sections, true)
+      bytes = this.#readBlock(query, block, section, lowest, bytes)
+      if (section.isCut) return pageOf(sections, true)
     }
     const last = sections[sections.length - 1]
     if (last !== undefined && last.span.start === this.#span.start && last.span.end === this.#span.end)
       last.revision = present
     else sections.push(new Section(this.#span, present))
-    return answerOf(sections, false)
+    return pageOf(sections, false)
   }
 
   /**
@@ -269,8 +269,8 @@ export class ChangeBuffer implements BlockHolder {
   }
 
   /** Adds matching changes to `section` and returns the new total size in bytes. */
-  #readBlock(question: Question, block: ChangeBlock, section: Section, lowest: number, before: number): number {
-    const { after, spans, bytesMax } = question
+  #readBlock(query: ChangeQuery, block: ChangeBlock, section: Section, lowest: number, before: number): number {
+    const { after, spans, bytesMax } = query
     const scan = this.#scan
     let bytes = before
     for (let at = block.offsetAfter(lowest); at < block.used; at = scan.end) {
@@ -330,7 +330,7 @@ class Section {
   }
 }
 
-function answerOf(parts: readonly Section[], more: boolean): Answer {
+function pageOf(parts: readonly Section[], more: boolean): ChangePage {
   const sections = parts.map((part) => part.finish())
   return { sections, more, isEmpty: sections.every(({ changes }) => changes.length === 0) }
 }

@@ -2,8 +2,8 @@ import { isBootstrapped, locate, type Shard, type ShardMap, shardsById } from '.
 import { type Clock, type Timer, untilBeat } from '../../base/index.ts'
 import { askStore, type Reply } from '../../protocol/index.ts'
 import { hasAbsorbed, type Replica } from '../replica/replica.ts'
-import { isWholeRound, type LivelyReplicas } from '../turn/lively-replicas.ts'
-import { DamagedReplicas, type DamagedReplicasOptions, whomToAsk } from './damaged-replicas.ts'
+import { isFullScanRound, type RecentlyActive } from '../turn/recently-active.ts'
+import { type CleanupOptions, CorruptReplicaCleanup, chooseQueryTarget } from './corrupt-replica-cleanup.ts'
 
 /**
  * Replica garbage collection. A removed member receives no more messages, and a merged shard has no members left to
@@ -12,38 +12,38 @@ import { DamagedReplicas, type DamagedReplicasOptions, whomToAsk } from './damag
  * The shard map only selects candidates. Deletion requires a linearizable read at the group's leader, or confirmation
  * from a store that has seen the merge.
  */
-export interface GarbageCollectionOptions extends DamagedReplicasOptions {
+export interface GarbageCollectionOptions extends CleanupOptions {
   readonly clock: Clock
-  readonly lively: Pick<LivelyReplicas, 'all'>
+  readonly recentlyActive: Pick<RecentlyActive, 'all'>
 }
 
 const INTERVAL_MS = 1_000
-const ANSWER_TIMEOUT_MS = 3_000
+const REQUEST_TIMEOUT_MS = 3_000
 /** Limits concurrent queries. Thousands of leaderless replicas indicate an outage rather than garbage. */
-const ASKED_AT_ONCE = 32
+const QUERIES_MAX = 32
 /** A replica that has had no leader or no state for this long is a candidate regardless of the map. */
-const FORLORN_AFTER_MS = 5_000
+const ORPHANED_AFTER_MS = 5_000
 
 export class GarbageCollection {
   readonly #options: GarbageCollectionOptions
-  readonly #damaged: DamagedReplicas
-  readonly #asking = new Set<number>()
+  readonly #damaged: CorruptReplicaCleanup
+  readonly #querying = new Set<number>()
   #timer: Timer | undefined
   #round = 0
   /** Candidates from the last pass. Every replica has been checked against `#checkedMap`. */
   #suspects: Replica[] = []
-  #lookedAt: ShardMap | undefined
+  #checkedMap: ShardMap | undefined
 
   constructor(options: GarbageCollectionOptions) {
     this.#options = options
-    this.#damaged = new DamagedReplicas(options)
+    this.#damaged = new CorruptReplicaCleanup(options)
   }
 
   start(): void {
     const { clock } = this.#options
     this.#timer = clock.after(untilBeat(clock, INTERVAL_MS), () => {
-      this.look()
-      this.#damaged.look()
+      this.sweep()
+      this.#damaged.sweep()
       this.start()
     })
   }
@@ -53,38 +53,38 @@ export class GarbageCollection {
   }
 
   /** Queries the group of every replica that appears to be obsolete. */
-  look(): void {
+  sweep(): void {
     const map = this.#options.map()
     if (!isBootstrapped(map)) return
     this.#round++
-    const { table, lively } = this.#options
-    const isWhole = map !== this.#lookedAt || isWholeRound(this.#round, table.replicas.size)
-    this.#lookedAt = map
-    const looked = isWhole ? table.replicas.values() : new Set([...this.#suspects, ...lively.all])
+    const { table, recentlyActive } = this.#options
+    const isFullScan = map !== this.#checkedMap || isFullScanRound(this.#round, table.replicas.size)
+    this.#checkedMap = map
+    const candidates = isFullScan ? table.replicas.values() : new Set([...this.#suspects, ...recentlyActive.all])
     this.#suspects = []
-    for (const replica of looked) {
+    for (const replica of candidates) {
       if (replica.isRetired || replica.isLeader) continue
       const mapped = shardsById(map).get(replica.group)
       if (!this.#isSuspect(replica, mapped)) continue
       this.#suspects.push(replica)
-      if (!this.#asking.has(replica.group) && this.#asking.size < ASKED_AT_ONCE) this.#ask(replica, mapped)
+      if (!this.#querying.has(replica.group) && this.#querying.size < QUERIES_MAX) this.#query(replica, mapped)
     }
   }
 
   #isSuspect(replica: Replica, mapped: Shard | undefined): boolean {
-    const { leaderlessSinceMs, bornMs } = replica
+    const { leaderlessSinceMs, createdMs } = replica
     const nowMs = this.#options.clock.nowMs()
-    if (nowMs - (replica.isInitialised ? (leaderlessSinceMs ?? nowMs) : bornMs) > FORLORN_AFTER_MS) return true
+    if (nowMs - (replica.isInitialised ? (leaderlessSinceMs ?? nowMs) : createdMs) > ORPHANED_AFTER_MS) return true
     if (mapped === undefined) {
       // A learner never notices a missing leader. If it was removed and its shard then merged, age is the only sign.
-      const isOld = nowMs - bornMs > FORLORN_AFTER_MS
+      const isOld = nowMs - createdMs > ORPHANED_AFTER_MS
       return isOld || (leaderlessSinceMs !== undefined && nowMs - leaderlessSinceMs > INTERVAL_MS)
     }
     const isListed = mapped.replicas.some((member) => member.id === replica.id)
     return replica.isInitialised && !isListed && mapped.epoch.membership > replica.shard.epoch.membership
   }
 
-  #ask(replica: Replica, mapped: Shard | undefined): void {
+  #query(replica: Replica, mapped: Shard | undefined): void {
     const { group } = replica
     const { transport, storeId, leaderOf } = this.#options
     const map = this.#options.map()
@@ -93,20 +93,20 @@ export class GarbageCollection {
     const stores = new Set([...(likely?.replicas ?? []), ...replica.shard.replicas].map((member) => member.store))
     if (mapped === undefined) for (const { id } of map.stores) stores.add(id)
     stores.delete(storeId)
-    const target = whomToAsk(this.#round, storeId, leaderOf(group), [...stores])
+    const target = chooseQueryTarget(this.#round, storeId, leaderOf(group), [...stores])
     if (target === undefined) return
-    this.#asking.add(group)
-    askStore(transport, target, { kind: 'read-shard', shard: group }, ANSWER_TIMEOUT_MS, (reply) => {
-      this.#asking.delete(group)
-      if (reply !== undefined) this.#answered(replica, reply)
+    this.#querying.add(group)
+    askStore(transport, target, { kind: 'read-shard', shard: group }, REQUEST_TIMEOUT_MS, (reply) => {
+      this.#querying.delete(group)
+      if (reply !== undefined) this.#onReply(replica, reply)
     })
     transport.flush()
   }
 
-  #answered(replica: Replica, reply: Reply): void {
+  #onReply(replica: Replica, reply: Reply): void {
     if (this.#options.table.replicas.get(replica.group) !== replica || replica.isLeader) return
     if (reply.kind === 'merged') {
-      if (this.#mayForget(replica, reply.into)) this.#options.destruction.buryMerged(replica, reply.into)
+      if (this.#mayForget(replica, reply.into)) this.#options.destruction.destroyMerged(replica, reply.into)
       return
     }
     const [shard] = reply.kind === 'shards' ? reply.shards : []
@@ -123,8 +123,8 @@ export class GarbageCollection {
    */
   #mayForget({ group, shard, isInitialised }: Replica, into: number): boolean {
     for (const other of this.#options.table.replicas.values()) {
-      const isTaker = other.group === into || (isInitialised && other.isInitialised && other.shard.end === shard.start)
-      if (isTaker && other.group !== group && !hasAbsorbed(other, group)) return false
+      const isTarget = other.group === into || (isInitialised && other.isInitialised && other.shard.end === shard.start)
+      if (isTarget && other.group !== group && !hasAbsorbed(other, group)) return false
     }
     return true
   }

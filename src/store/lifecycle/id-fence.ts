@@ -22,13 +22,13 @@ import type { StoreContext } from '../turn/store-context.ts'
  */
 type Host = Pick<StoreContext, 'id' | 'state' | 'damaged' | 'options' | 'request' | 'loop'>
 
-const ANSWER_TIMEOUT_MS = 3_000
+const REQUEST_TIMEOUT_MS = 3_000
 const REQUEST: Request = { kind: 'allocate-ids', count: 1 }
 
 export class IdFence {
   readonly #host: Host
   readonly #settled: (upTo: ReplicaId) => void
-  #isAsking = false
+  #isRequesting = false
 
   /** `settled` receives the fence. From then on, the loss is no longer reported as corruption of an unknown group. */
   constructor(host: Host, settled: (upTo: ReplicaId) => void) {
@@ -49,18 +49,18 @@ export class IdFence {
   /** Requests a fence from the placement driver if one is needed. Called after each successful heartbeat. */
   ask(driver: StoreId): void {
     const { id, damaged, options } = this.#host
-    if (this.#isAsking || !damaged.has(UNKNOWN_GROUP)) return
-    this.#isAsking = true
+    if (this.#isRequesting || !damaged.has(UNKNOWN_GROUP)) return
+    this.#isRequesting = true
     if (driver === id) {
-      this.#host.request(REQUEST, ANSWER_TIMEOUT_MS, (reply) => this.#answered(reply))
+      this.#host.request(REQUEST, REQUEST_TIMEOUT_MS, (reply) => this.#onReply(reply))
       return
     }
-    askStore(options.transport, driver, REQUEST, ANSWER_TIMEOUT_MS, (reply) => this.#answered(reply))
+    askStore(options.transport, driver, REQUEST, REQUEST_TIMEOUT_MS, (reply) => this.#onReply(reply))
     options.transport.flush()
   }
 
-  #answered(reply: Reply | undefined): void {
-    this.#isAsking = false
+  #onReply(reply: Reply | undefined): void {
+    this.#isRequesting = false
     const { state, damaged, options, loop } = this.#host
     if (reply?.kind !== 'allocate-ids' || state !== 'running' || !damaged.has(UNKNOWN_GROUP)) return
     const { data, log, logger } = options
@@ -71,6 +71,8 @@ export class IdFence {
     this.#settled(reply.first)
     // The lost-engine marker may be cleared only once the fence is durable.
     loop.writeSoon(() => data.forgetLostEngine())
-    logger.log('info', `the lost log records can only affect replicas up to id ${reply.first}`, { replica: reply.first })
+    logger.log('info', `the lost log records can only affect replicas up to id ${reply.first}`, {
+      replica: reply.first,
+    })
   }
 }

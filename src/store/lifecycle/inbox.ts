@@ -10,7 +10,7 @@ import {
 import type { Message } from '../../raft/index.ts'
 import type { Lane, PeerAddress } from '../../transport/index.ts'
 import type { StoreLiveness } from '../liveness/store-liveness.ts'
-import { isFoundingShard } from '../replica/initial-state.ts'
+import { isBootstrapShard } from '../replica/initial-state.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { SnapshotReceiver } from '../snapshots/snapshot-receiver.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
@@ -43,7 +43,7 @@ export class Inbox {
 
   /** Drops messages from a different incarnation of a known store, which may have forgotten its votes and entries. */
   take(from: PeerAddress, lane: Lane, items: readonly Uint8Array[], incarnation: string): void {
-    if (this.#isImpostor(from, incarnation)) return
+    if (this.#hasWrongIncarnation(from, incarnation)) return
     const { liveness } = this.#options
     if (lane === 'control') {
       for (const item of items) liveness.receive(from, item)
@@ -58,7 +58,7 @@ export class Inbox {
     }
   }
 
-  #isImpostor(from: PeerAddress, incarnation: string): boolean {
+  #hasWrongIncarnation(from: PeerAddress, incarnation: string): boolean {
     const known = this.#options.map.map.stores.find((store) => store.id === from)
     if (known === undefined || known.incarnation === '' || known.incarnation === incarnation) return false
     this.#options.logger.log('error', `rejecting messages from store ${from}: it has lost its data`, {
@@ -81,7 +81,7 @@ export class Inbox {
       return
     }
     const { group, message } = decoded.value
-    const replica = replicas.get(group) ?? this.#call(from, group, message)
+    const replica = replicas.get(group) ?? this.#createReplica(from, group, message)
     if (replica === undefined || replica.id !== message.to) return
     // Replies must also reach members that this lagging or uninitialised replica does not know yet.
     if (replica.storeOf(message.from) === undefined) replica.learnStore(message.from, from)
@@ -89,15 +89,16 @@ export class Inbox {
   }
 
   /** Creates a replica for an unknown group, which may have added this store. The sender must be in the map. */
-  #call(from: PeerAddress, group: number, message: Message): Replica | undefined {
+  #createReplica(from: PeerAddress, group: number, message: Message): Replica | undefined {
     const { map } = this.#options.map
     if (!map.stores.some((store) => store.id === from)) return undefined
     // Initial members create their replicas from the map. Creating one here first would require an unnecessary
     // snapshot, and the group would lack a quorum until that attempt had failed.
     if (map.shards.length === 0) return undefined
     const shard = group === PLACEMENT_SHARD ? undefined : shardsById(map).get(group)
-    const expected = shard !== undefined && isFoundingShard(shard) && shard.replicas.some(({ id }) => id === message.to)
-    return expected ? undefined : this.#options.creation.call(group, message)
+    const expected =
+      shard !== undefined && isBootstrapShard(shard) && shard.replicas.some(({ id }) => id === message.to)
+    return expected ? undefined : this.#options.creation.createOnMessage(group, message)
   }
 
   #onSnapshotItem(from: PeerAddress, bytes: Uint8Array): void {

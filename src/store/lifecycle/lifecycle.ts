@@ -1,13 +1,13 @@
 import type { ShardId, ShardMap } from '../../../shard-map/index.ts'
 import type { ClusterConfig } from '../../machine/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
-import type { SetBack } from '../replica/damage.ts'
+import type { DirectoryRollback } from '../replica/corruption.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ReplicaTable } from '../replica/replica-table.ts'
 import type { StoreContext } from '../turn/store-context.ts'
-import { DamageControl } from './damage-control.ts'
 import { GarbageCollection } from './garbage-collection.ts'
 import type { IdFence } from './id-fence.ts'
+import { Quarantine } from './quarantine.ts'
 import { StoreRecovery } from './recovery.ts'
 import { ReplicaCreation } from './replica-creation.ts'
 import { ReplicaDestruction } from './replica-destruction.ts'
@@ -29,7 +29,7 @@ export interface LifecycleOptions {
 }
 
 export class Lifecycle {
-  readonly damage: DamageControl
+  readonly quarantine: Quarantine
   readonly creation: ReplicaCreation
   readonly destruction: ReplicaDestruction
   readonly changes: ShardChanges
@@ -38,31 +38,31 @@ export class Lifecycle {
   readonly #table: ReplicaTable
 
   constructor(store: StoreContext, { table, fence, gone, changed, settings }: LifecycleOptions) {
-    const common = { ...store.options, storeId: store.id, table, fence, gone, keeper: store.loop.keeper }
+    const common = { ...store.options, storeId: store.id, table, fence, gone, retention: store.loop.retention }
     const wake = (replica: Replica): void => store.loop.wake(replica)
     this.#table = table
-    this.damage = new DamageControl(common)
+    this.quarantine = new Quarantine(common)
     this.destruction = new ReplicaDestruction({ ...common, writeSoon: (written) => store.loop.writeSoon(written) })
     const isStopping = (): boolean => store.state !== 'running' && store.state !== 'starting'
     this.creation = new ReplicaCreation({ ...common, wake, isStopping, liveness: store.loop.liveness })
     const { creation, destruction } = this
     this.recovery = new StoreRecovery(store, { table, creation, settings })
-    const broken = (replica: Replica, reason: string): void => this.damage.retire(replica, reason)
+    const broken = (replica: Replica, reason: string): void => this.quarantine.retire(replica, reason)
     this.changes = new ShardChanges({ ...common, creation, destruction, wake, changed, broken })
     this.#garbage = new GarbageCollection({
       ...common,
       destruction,
-      lively: store.loop.lively,
+      recentlyActive: store.loop.recentlyActive,
       map: () => store.map.map,
       leaderOf: (group) => store.map.leaders[group],
     })
   }
 
   /** Recovers all replicas on disk that are not corrupt. */
-  recover(setBack: SetBack | undefined): void {
-    this.damage.begin(setBack)
+  recover(rollback: DirectoryRollback | undefined): void {
+    this.quarantine.begin(rollback)
     this.creation.recover()
-    this.damage.watch()
+    this.quarantine.watch()
   }
 
   /** Completes work interrupted by the last shutdown or crash, and starts replica garbage collection. */
@@ -105,7 +105,7 @@ export class Lifecycle {
 
   /** Acts on a newer shard map in which this store's incarnation is registered. */
   follow(map: ShardMap): void {
-    this.creation.foundExpected(map)
-    this.#garbage.look()
+    this.creation.bootstrapFromMap(map)
+    this.#garbage.sweep()
   }
 }

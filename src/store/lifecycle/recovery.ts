@@ -4,15 +4,15 @@ import type { ClusterConfig } from '../../machine/index.ts'
 import type { RecoveryStep, Reply } from '../../protocol/index.ts'
 import { EMPTY_MEMBERSHIP, type ReplicaId } from '../../raft/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
+import { invalidChange, notReady } from '../replica/errors.ts'
 import { dataRange, INITIAL_INDEX, initialRecord } from '../replica/initial-state.ts'
 import { MemoryNotes, type RecoveryNotes } from '../replica/recovery-notes.ts'
-import { impossible, notYet } from '../replica/refusals.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ReplicaTable } from '../replica/replica-table.ts'
 import type { StateRecord } from '../replica/state-record.ts'
 import type { StoreContext } from '../turn/store-context.ts'
+import { inventoryOf } from './inventory.ts'
 import type { ReplicaCreation } from './replica-creation.ts'
-import { surveyOf } from './survey.ts'
 
 /**
  * What this store does when shards have lost their quorum for good. It decides nothing about which replica is to go on: the operator's gateway has looked at all stores, and the argument for what
@@ -50,7 +50,10 @@ export class StoreRecovery {
   handle(call: Call, step: RecoveryStep): void {
     switch (step.kind) {
       case 'survey':
-        call.answer({ kind: 'survey', survey: surveyOf(this.#store, this.#notes, step.after, this.#parts.settings()) })
+        call.answer({
+          kind: 'survey',
+          survey: inventoryOf(this.#store, this.#notes, step.after, this.#parts.settings()),
+        })
         return
       case 'give-up':
         this.#giveUp(call, step)
@@ -83,7 +86,7 @@ export class StoreRecovery {
 
   #giveUp(call: Call, { stores, atMs }: Step<'give-up'>): void {
     if (stores.some(({ store }) => store === this.#store.id)) {
-      answerError(call, impossible(0, `store ${this.#store.id} lives and cannot be given up`))
+      answerError(call, invalidChange(0, `store ${this.#store.id} lives and cannot be given up`))
       return
     }
     this.#hasBegun = true
@@ -94,16 +97,16 @@ export class StoreRecovery {
   #answer(call: Call, shard: number, work: Promise<unknown>): void {
     work.then(
       () => call.answer(DONE),
-      (error: unknown) => answerError(call, notYet(shard, `store ${this.#store.id} cannot write it down: ${error}`)),
+      (error: unknown) => answerError(call, notReady(shard, `store ${this.#store.id} cannot write it down: ${error}`)),
     )
   }
 
   /** The replica that the step is for, where it is one that others could begin from. */
   #replica(call: Call, { shard, replica: id }: { readonly shard: number; readonly replica: ReplicaId }) {
     const replica = this.#store.replicas.get(shard)
-    if (!this.#hasBegun) answerError(call, impossible(shard, 'nobody has given up the lost stores here yet'))
+    if (!this.#hasBegun) answerError(call, invalidChange(shard, 'nobody has given up the lost stores here yet'))
     else if (replica?.id !== id || replica.installing)
-      answerError(call, notYet(shard, `replica ${id} of shard ${shard} does not run on store ${this.#store.id}`))
+      answerError(call, notReady(shard, `replica ${id} of shard ${shard} does not run on store ${this.#store.id}`))
     else return replica
     return undefined
   }
@@ -111,13 +114,13 @@ export class StoreRecovery {
   #settle(call: Call, replica: Replica): void {
     const { raft, group } = replica
     if (!replica.isInitialised) {
-      answerError(call, notYet(group, `the replica of shard ${group} on store ${this.#store.id} has no state`))
+      answerError(call, notReady(group, `the replica of shard ${group} on store ${this.#store.id} has no state`))
       return
     }
     // Its left neighbour may be about to take this shard in, and then needs it as its last leader wanted it.
     const left = [...this.#store.replicas.values()].find(({ shard }) => shard.end === replica.shard.start)
     if (left !== undefined && left.group !== group && left.appliedIndex < left.raft.commitIndex) {
-      answerError(call, notYet(group, `shard ${left.group} on store ${this.#store.id} has something to apply first`))
+      answerError(call, notReady(group, `shard ${left.group} on store ${this.#store.id} has something to apply first`))
       return
     }
     // What is still being written is a part of the log already.
@@ -132,7 +135,7 @@ export class StoreRecovery {
     if (isSo()) call.answer(DONE)
     else if (clock.nowMs() < call.deadlineMs - LOOK_MS && !replica.isRetired)
       clock.after(LOOK_MS, () => this.#when(call, replica, isSo))
-    else answerError(call, notYet(replica.group, `shard ${replica.group} is not that far on store ${this.#store.id}`))
+    else answerError(call, notReady(replica.group, `shard ${replica.group} is not that far on store ${this.#store.id}`))
   }
 
   #yield(call: Call, replica: Replica, { to, term, lastIndex, lastTerm }: Step<'yield'>): void {
@@ -146,7 +149,7 @@ export class StoreRecovery {
       else
         answerError(
           call,
-          notYet(
+          notReady(
             replica.group,
             `the replica on store ${this.#store.id} is in term ${now}, or has more than replica ${to}`,
           ),
@@ -161,7 +164,7 @@ export class StoreRecovery {
     const mayLead = term < step.term || (term === step.term && (votedFor === 0 || votedFor === replica.id))
     const [problem] = shardProblems(step.shard)
     if (!isAsSeen || !mayLead || problem !== undefined) {
-      answerError(call, notYet(group, `shard ${group} has gone on since it was looked at`))
+      answerError(call, notReady(group, `shard ${group} has gone on since it was looked at`))
       return
     }
     const record = this.#renewed(replica, step)
@@ -177,7 +180,7 @@ export class StoreRecovery {
         members: record.shard.replicas.map(({ store }) => store).join(' '),
       },
     })
-    this.#answer(call, group, this.#parts.creation.renew(replica, record, durable))
+    this.#answer(call, group, this.#parts.creation.forceConfiguration(replica, record, durable))
   }
 
   #renewed(replica: Replica, { shard, term, index }: Step<'renew'>): StateRecord {
@@ -205,13 +208,13 @@ export class StoreRecovery {
       return
     }
     const obstacle = whyNotFounded(shard, this.#hasBegun) ?? this.#obstacle(table, shard, replica)
-    if (obstacle !== undefined) answerError(call, notYet(shard.id, obstacle))
-    else this.#answer(call, shard.id, creation.found(initialRecord(shard, replica, machine)))
+    if (obstacle !== undefined) answerError(call, notReady(shard.id, obstacle))
+    else this.#answer(call, shard.id, creation.recreateEmpty(initialRecord(shard, replica, machine)))
   }
 
   #obstacle(table: ReplicaTable, shard: Shard, replica: ReplicaId): string | undefined {
     if (table.replicas.has(shard.id)) return `shard ${shard.id} has a replica on store ${this.#store.id}`
-    return table.whyNot({ group: shard.id, replica, keys: dataRange(shard) })?.reason
+    return table.findConflict({ group: shard.id, replica, keys: dataRange(shard) })?.reason
   }
 }
 

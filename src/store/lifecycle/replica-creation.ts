@@ -8,14 +8,14 @@ import {
   dataRange,
   INITIAL_INDEX,
   initialRecord,
-  isFoundingShard,
+  isBootstrapShard,
   uninitialisedRecord,
 } from '../replica/initial-state.ts'
 import { type RaftSettings, Replica } from '../replica/replica.ts'
 import type { ReplicaTable } from '../replica/replica-table.ts'
 import { decodeStateRecord, encodeDescriptor, encodeStateRecord, type StateRecord } from '../replica/state-record.ts'
 import { decodeTombstone, hasState, isTombstone } from '../replica/tombstone.ts'
-import type { ChangeKeeper } from '../turn/change-keeper.ts'
+import type { ChangeRetention } from '../turn/change-retention.ts'
 import type { IdFence } from './id-fence.ts'
 
 /**
@@ -42,7 +42,7 @@ export interface CreationOptions {
   readonly gone: (replica: Replica, reason: string) => void
   readonly isStopping: () => boolean
   readonly liveness: Pick<StoreLiveness, 'mayHavePledged' | 'membershipChanged'>
-  readonly keeper: Pick<ChangeKeeper, 'recall'>
+  readonly retention: Pick<ChangeRetention, 'resume'>
 }
 
 const FIRST_CAMPAIGNS = 4
@@ -52,7 +52,7 @@ const UNPACED_SHARDS_MAX = 256
 
 export class ReplicaCreation {
   readonly #options: CreationOptions
-  #founding: Promise<unknown> = Promise.resolve()
+  #pending: Promise<unknown> = Promise.resolve()
 
   constructor(options: CreationOptions) {
     this.#options = options
@@ -60,7 +60,7 @@ export class ReplicaCreation {
 
   /** Resolves when all creations started so far have finished. */
   settled(): Promise<unknown> {
-    return this.#founding
+    return this.#pending
   }
 
   /** Recovers replicas and tombstones from disk. */
@@ -68,24 +68,24 @@ export class ReplicaCreation {
     const { data, log, table } = this.#options
     for (const group of [...data.groups()]) {
       const state = data.state(group)
-      if (state !== undefined && isTombstone(state)) this.#recall(group, state)
+      if (state !== undefined && isTombstone(state)) this.#recoverTombstone(group, state)
       else if (!table.damaged.has(group)) this.#recoverInitialised(group, state)
     }
     for (const [group, groupLog] of [...log.groups()]) {
       if (group === UNKNOWN_GROUP || table.replicas.has(group)) continue
       if (table.damaged.has(group) || hasState(data, group)) continue
       const { replica } = groupLog
-      if (table.whyNot({ group, replica })?.kind === 'tombstone') log.destroy(group)
+      if (table.findConflict({ group, replica })?.kind === 'tombstone') log.destroy(group)
       else if (groupLog.lastIndex() === 0) this.#add(group, uninitialisedRecord(group, replica))
       else table.markDamaged(group, 'its state is missing although it has a log')
     }
   }
 
-  #recall(group: number, state: Uint8Array): void {
+  #recoverTombstone(group: number, state: Uint8Array): void {
     const { table } = this.#options
     const tombstone = decodeTombstone(state)
     if (typeof tombstone === 'string') table.markDamaged(group, tombstone)
-    else table.recallTombstone(group, tombstone)
+    else table.recoverTombstone(group, tombstone)
   }
 
   #recoverInitialised(group: number, state: Uint8Array | undefined): void {
@@ -127,31 +127,31 @@ export class ReplicaCreation {
   }
 
   /** Creates this store's replica of the placement group at cluster bootstrap. */
-  async foundPlacement(shard: Shard): Promise<void> {
+  async bootstrapPlacement(shard: Shard): Promise<void> {
     const own = shard.replicas.find((replica) => replica.store === this.#options.storeId)
     if (own === undefined || this.#options.table.damaged.has(shard.id)) return
     await this.#initialise([initialRecord(shard, own.id)])
   }
 
   /** Creates the bootstrap replicas that the map assigns to this store. Later members use `createOnMessage`. */
-  foundExpected(map: ShardMap): void {
-    this.#founding = this.#founding.then(() => this.#foundExpected(map))
+  bootstrapFromMap(map: ShardMap): void {
+    this.#pending = this.#pending.then(() => this.#bootstrapFromMap(map))
   }
 
-  async #foundExpected(map: ShardMap): Promise<void> {
+  async #bootstrapFromMap(map: ShardMap): Promise<void> {
     const { storeId, table, fence, events } = this.#options
     const founded: Shard[] = []
     const records: StateRecord[] = []
     if (this.#options.isStopping()) return
     for (const shard of map.placement === undefined ? map.shards : [map.placement, ...map.shards]) {
       const own = shard.replicas.find((replica) => replica.store === storeId)
-      if (own === undefined || !isFoundingShard(shard)) continue
+      if (own === undefined || !isBootstrapShard(shard)) continue
       // The replica may have existed here before; `CorruptReplicaCleanup` handles it.
       if (fence.lossOf(own.id) !== undefined) continue
       const present = table.replicas.get(shard.id)
       if (present?.isInitialised === true || present?.installing === true) continue
       // The map may be stale: the replica was already destroyed, or its keys have another owner.
-      if (table.whyNot({ group: shard.id, replica: own.id, keys: dataRange(shard) }) !== undefined) continue
+      if (table.findConflict({ group: shard.id, replica: own.id, keys: dataRange(shard) }) !== undefined) continue
       founded.push(shard)
       records.push(initialRecord(shard, own.id))
     }
@@ -178,11 +178,11 @@ export class ReplicaCreation {
         if (lead) this.campaignUntilLed(replica)
       }
     })
-    this.#founding = Promise.all([this.#founding, created])
+    this.#pending = Promise.all([this.#pending, created])
   }
 
   /** Creates an uninitialised replica for a message to an unknown group. Returns undefined if that is not allowed. */
-  call(group: number, message: Message): Replica | undefined {
+  createOnMessage(group: number, message: Message): Replica | undefined {
     switch (message.type) {
       case 'AppendEntries':
       case 'Heartbeat':
@@ -192,7 +192,7 @@ export class ReplicaCreation {
       default:
         return undefined
     }
-    if (this.#options.table.whyNot({ group, replica: message.to }) !== undefined) return undefined
+    if (this.#options.table.findConflict({ group, replica: message.to }) !== undefined) return undefined
     this.#options.events.emit({ type: 'replica_called', group, data: { replica: message.to } })
     return this.#add(group, uninitialisedRecord(group, message.to))
   }
@@ -206,7 +206,7 @@ export class ReplicaCreation {
   }
 
   /** Recreates, without data, a group that has no surviving replica. Rejects if the disk fails. */
-  found(record: StateRecord): Promise<void> {
+  recreateEmpty(record: StateRecord): Promise<void> {
     const { data, table } = this.#options
     const { shard, replica } = record
     const found = async (): Promise<void> => {
@@ -217,7 +217,7 @@ export class ReplicaCreation {
       const begun = (await this.#initialise([record])).get(shard.id)
       if (begun?.id === replica) this.campaignUntilLed(begun)
     }
-    return this.#keepBusy(found())
+    return this.#track(found())
   }
 
   /**
@@ -229,7 +229,7 @@ export class ReplicaCreation {
    *
    * In the opposite order, the replica could lead in a term lower than that of its last entry.
    */
-  renew(replica: Replica, record: StateRecord, written: () => Promise<void>): Promise<void> {
+  forceConfiguration(replica: Replica, record: StateRecord, written: () => Promise<void>): Promise<void> {
     const { data, table, gone, isStopping } = this.#options
     const { group, id, raft } = replica
     const { log } = replica.log
@@ -249,12 +249,12 @@ export class ReplicaCreation {
       successor.raft.settlePledge(0)
       this.campaignUntilLed(successor)
     }
-    return this.#keepBusy(renewed())
+    return this.#track(renewed())
   }
 
-  #keepBusy(work: Promise<void>): Promise<void> {
+  #track(work: Promise<void>): Promise<void> {
     // The caller receives any failure through the returned promise.
-    this.#founding = Promise.all([this.#founding, work.catch(() => {})])
+    this.#pending = Promise.all([this.#pending, work.catch(() => {})])
     return work
   }
 
@@ -312,7 +312,7 @@ export class ReplicaCreation {
     const replica = new Replica(group, record, groupLog, machine, raft, random, clock.nowMs(), events, mayHavePledged)
     table.add(replica)
     this.#options.liveness.membershipChanged()
-    this.#options.keeper.recall(replica)
+    this.#options.retention.resume(replica)
     events.emit({ type: 'replica_created', group, index: record.appliedIndex, data: { replica: replica.id } })
     // A recovered replica may already have committed entries to apply.
     this.#options.wake(replica)

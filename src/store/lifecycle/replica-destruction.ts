@@ -48,7 +48,7 @@ export class ReplicaDestruction {
   }
 
   /** Destroys a merge source. No local replica may still need it to apply the merge. */
-  buryMerged(replica: Replica, into: ShardId): void {
+  destroyMerged(replica: Replica, into: ShardId): void {
     const { membership } = replica.shard.epoch
     this.#destroy(
       replica,
@@ -114,7 +114,7 @@ export class ReplicaDestruction {
   forgetMerged(replica: Replica, into: ShardId): void {
     const { group } = replica
     const { data, log } = this.#options
-    data.setState(group, encodeTombstone(this.#takenIn(replica, into)))
+    data.setState(group, encodeTombstone(this.#retireMergeSource(replica, into)))
     this.#run(group, NO_KEYS, async () => {
       await data.flush()
       log.destroy(group)
@@ -140,7 +140,7 @@ export class ReplicaDestruction {
       const rest = covered.end === undefined ? NO_KEYS : { start: covered.end, end: shard.end }
       return {
         deletion: table.claim('deletion', group, rest),
-        tombstone: encodeTombstone(this.#takenIn(replica, into)),
+        tombstone: encodeTombstone(this.#retireMergeSource(replica, into)),
       }
     })
     if (displaced.length > 0 || table.damaged.size > 0) await data.flush()
@@ -158,24 +158,24 @@ export class ReplicaDestruction {
   /** At startup, retires replicas that a snapshot displaced just before a crash and that have no tombstone yet. */
   settleMerges(): void {
     const { replicas } = this.#options.table
-    for (const taker of [...replicas.values()]) {
-      for (const { shard } of taker.absorbed) {
+    for (const target of [...replicas.values()]) {
+      for (const { shard } of target.absorbed) {
         const replica = replicas.get(shard)
-        if (replica !== undefined && (!replica.isInitialised || rangesOverlap(replica.shard, taker.shard)))
-          this.forgetMerged(replica, taker.group)
+        if (replica !== undefined && (!replica.isInitialised || rangesOverlap(replica.shard, target.shard)))
+          this.forgetMerged(replica, target.group)
       }
     }
   }
 
   /** Stops a merge source and returns its tombstone, which the caller must persist. */
-  #takenIn(replica: Replica, into: ShardId): Tombstone {
+  #retireMergeSource(replica: Replica, into: ShardId): Tombstone {
     const { group } = replica
     const { table } = this.#options
     const wasHere = table.retire(replica)
     assert(wasHere, `merged group ${group} must have a replica on this store`)
     const tombstone = { replica: replica.id, membership: replica.shard.epoch.membership, mergedInto: into }
     replica.queue.clear()
-    table.bury(group, tombstone)
+    table.addTombstone(group, tombstone)
     this.#options.gone(replica, `it was merged into shard ${into}`)
     return tombstone
   }
@@ -211,7 +211,7 @@ export class ReplicaDestruction {
 
   async #delete(group: number, range: KeyRange, tombstone: Tombstone): Promise<void> {
     await this.#options.data.destroyGroup(group, range, encodeTombstone(tombstone))
-    this.#options.table.bury(group, tombstone)
+    this.#options.table.addTombstone(group, tombstone)
   }
 
   #soon(): Promise<void> {

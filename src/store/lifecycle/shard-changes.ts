@@ -4,13 +4,13 @@ import type { StateMachine } from '../../machine/index.ts'
 import type { Reply } from '../../protocol/index.ts'
 import type { Entry } from '../../raft/index.ts'
 import type { DataStore } from '../../storage/index.ts'
+import { invalidChange, staleEpoch } from '../replica/errors.ts'
 import { initialRecord } from '../replica/initial-state.ts'
-import { impossible, staleEpoch } from '../replica/refusals.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ReplicaTable } from '../replica/replica-table.ts'
 import { decodeShardCommand, type ShardCommand } from '../replica/shard-command.ts'
 import type { Absorbed, StateRecord } from '../replica/state-record.ts'
-import type { ChangeKeeper } from '../turn/change-keeper.ts'
+import type { ChangeRetention } from '../turn/change-retention.ts'
 import type { ReplicaCreation } from './replica-creation.ts'
 import type { ReplicaDestruction } from './replica-destruction.ts'
 import { isAt, planSplit } from './split-plan.ts'
@@ -27,7 +27,7 @@ export interface ShardChangesOptions {
   readonly table: ReplicaTable
   readonly creation: ReplicaCreation
   readonly destruction: ReplicaDestruction
-  readonly keeper: ChangeKeeper
+  readonly retention: ChangeRetention
   readonly createMachine: (shard: Shard, saved: Uint8Array) => StateMachine
   readonly wake: (replica: Replica) => void
   /** Reports a changed shard descriptor to the placement driver. */
@@ -96,12 +96,12 @@ export class ShardChanges {
     const plan = planSplit(shard, command.cuts)
     if (!plan.ok || replica.merging !== undefined || group === PLACEMENT_SHARD) {
       this.#applied(replica, entry)
-      return { kind: 'error', error: impossible(group, plan.ok ? `shard ${group} cannot be split` : plan.message) }
+      return { kind: 'error', error: invalidChange(group, plan.ok ? `shard ${group} cannot be split` : plan.message) }
     }
-    const { events, creation, createMachine, changed, keeper } = this.#options
+    const { events, creation, createMachine, changed, retention } = this.#options
     const [left, ...children] = plan.parts as readonly [Shard, ...Shard[]]
     const saved = replica.machine.save()
-    const pasts = keeper.split(replica, left, children)
+    const histories = retention.split(replica, left, children)
     replica.machine = createMachine(left, saved)
     replica.reshape(left, undefined, replica.absorbed)
     // Divide the size until the next estimate. Otherwise the parent would be split again and the children look empty.
@@ -126,7 +126,7 @@ export class ShardChanges {
     creation.createChildren(created, isLeader, (child) => {
       const place = children.findIndex(({ id }) => id === child.group)
       child.load = loads[place] ?? child.load
-      keeper.adopt(child, pasts[place])
+      retention.adopt(child, histories[place])
       Object.assign(child, size)
     })
     events.emit({
@@ -146,18 +146,18 @@ export class ShardChanges {
    */
   #isSuperseded(child: Shard, replica: number): boolean {
     const { table } = this.#options
-    const hindrance = table.whyNot({ group: child.id, replica })
-    switch (hindrance?.kind) {
+    const conflict = table.findConflict({ group: child.id, replica })
+    switch (conflict?.kind) {
       case 'tombstone':
       case 'deletion':
         return true
       case 'damage':
-        table.markDamaged(child.id, hindrance.reason)
+        table.markDamaged(child.id, conflict.reason)
         return true
       default: {
-        const isHere = hindrance?.kind === 'arrival' || table.replicas.get(child.id)?.isInitialised === true
+        const isHere = conflict?.kind === 'arrival' || table.replicas.get(child.id)?.isInitialised === true
         assert(!isHere, `shard ${child.id} exists on this store before its split was applied`)
-        return hindrance !== undefined
+        return conflict !== undefined
       }
     }
   }
@@ -174,7 +174,7 @@ export class ShardChanges {
     const fit = mergeShards(target, shard)
     if (!fit.ok || replica.merging !== undefined || group === PLACEMENT_SHARD) {
       this.#applied(replica, entry)
-      return { kind: 'error', error: impossible(group, fit.ok ? `shard ${group} cannot be merged` : fit.message) }
+      return { kind: 'error', error: invalidChange(group, fit.ok ? `shard ${group} cannot be merged` : fit.message) }
     }
     const stopped: Shard = { ...shard, epoch: { ...shard.epoch, range: shard.epoch.range + 1 } }
     replica.machine = this.#options.createMachine(stopped, replica.machine.save())
@@ -199,7 +199,10 @@ export class ShardChanges {
     const fit = mergeShards(shard, source)
     if (!fit.ok || replica.merging !== undefined) {
       this.#applied(replica, entry)
-      return { kind: 'error', error: impossible(group, fit.ok ? `shard ${group} is being merged itself` : fit.message) }
+      return {
+        kind: 'error',
+        error: invalidChange(group, fit.ok ? `shard ${group} is being merged itself` : fit.message),
+      }
     }
     const { table, destruction, events } = this.#options
     const neighbour = table.replicas.get(source.id)
@@ -231,7 +234,7 @@ export class ShardChanges {
     )
     const absorb = replica.machine.absorb?.bind(replica.machine)
     assert(absorb !== undefined, `group ${group}: its machine cannot be merged`)
-    this.#options.keeper.merge(replica, neighbour)
+    this.#options.retention.merge(replica, neighbour)
     absorb(neighbour.machine.save())
     const absorbed: Absorbed[] = [
       ...replica.absorbed,
@@ -264,7 +267,10 @@ export class ShardChanges {
     const { shard, group } = replica
     if (!fits) {
       this.#applied(replica, entry)
-      return { kind: 'error', error: impossible(group, `the merge state of shard ${group} does not allow this step`) }
+      return {
+        kind: 'error',
+        error: invalidChange(group, `the merge state of shard ${group} does not allow this step`),
+      }
     }
     const next: Shard = { ...shard, epoch: { ...shard.epoch, range: shard.epoch.range + 1 } }
     return this.#newShard(replica, entry, next, replica.absorbed)

@@ -18,7 +18,8 @@ export function planSplit(
     parts.unshift(split.right)
   }
   const ids = [shard.id, ...parts.map((part) => part.id)]
-  if (new Set(ids).size !== ids.length) return { ok: false, reason: 'invalid', message: 'the resulting shards must have distinct ids' }
+  if (new Set(ids).size !== ids.length)
+    return { ok: false, reason: 'invalid', message: 'the resulting shards must have distinct ids' }
   return { ok: true, parts: [left, ...parts] }
 }
 

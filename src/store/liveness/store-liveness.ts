@@ -116,7 +116,7 @@ export class StoreLiveness {
 
   /** This replica has ceased to lead in `term`, or in an earlier one. */
   leadershipLost(replica: Replica, term: number): void {
-    replica.watchers.clear()
+    replica.supporters.clear()
     for (const { store } of replica.shard.replicas)
       if (store !== this.#options.storeId) this.#say(store, { group: replica.group, replica: replica.id, term })
   }
@@ -209,7 +209,8 @@ export class StoreLiveness {
 
   #unwatchAll(store: StoreId): void {
     for (const replica of this.#options.replicas.values()) {
-      for (const member of replica.watchers.keys()) if (replica.storeOf(member) === store) this.unwatch(replica, member)
+      for (const member of replica.supporters.keys())
+        if (replica.storeOf(member) === store) this.unwatch(replica, member)
     }
   }
 
@@ -300,7 +301,7 @@ export class StoreLiveness {
 
   /** A member has given up its support of this leader, or seems to have: it is sent heartbeats again. */
   unwatch(replica: Replica, member: ReplicaId): void {
-    if (!replica.watchers.delete(member)) return
+    if (!replica.supporters.delete(member)) return
     replica.raft.setWatching(member, false)
     this.#options.wake(replica)
   }
@@ -323,7 +324,7 @@ export class StoreLiveness {
         away = [...away, id]
         continue
       }
-      const watcher = replica.watchers.get(id)
+      const watcher = replica.supporters.get(id)
       if (watcher !== undefined && watcher.term === term && watcher.index === commitIndex) continue
       isWatched = false
       if (!watch || this.#table.seriesOf(store) === undefined) continue
@@ -380,7 +381,7 @@ export class StoreLiveness {
       const replica = this.#options.replicas.get(group)
       if (replica?.id !== leader || !replica.raft.isLeader || replica.raft.term !== term) continue
       if (replica.storeOf(member) !== from) continue
-      replica.watchers.set(member, { series, term, index })
+      replica.supporters.set(member, { series, term, index })
       replica.raft.setWatching(member, true)
     }
   }
@@ -400,7 +401,7 @@ export class StoreLiveness {
   #supportedReadIndex(replica: Replica): number | undefined {
     const { term } = replica.raft
     return replica.raft.supportedReadIndex((member) => {
-      const watcher = replica.watchers.get(member)
+      const watcher = replica.supporters.get(member)
       const store = replica.storeOf(member)
       if (watcher === undefined || watcher.term !== term || store === undefined) return false
       return this.#table.isSupportedBy(store, watcher.series)

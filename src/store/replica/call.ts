@@ -1,6 +1,6 @@
 import { decodeRequest, type ErrorValue, encodeReply, type Reply, type Request } from '../../protocol/index.ts'
 import type { IncomingRequest } from '../../transport/index.ts'
-import { withinLimits } from './answer-size.ts'
+import { withinLimits } from './response-size.ts'
 
 /**
  * An accepted local or remote request, which must receive exactly one response. Times use the store's monotonic clock.

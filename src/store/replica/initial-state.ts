@@ -52,7 +52,7 @@ export function uninitialisedRecord(group: number, replica: number): StateRecord
 }
 
 /** Whether the shard is unchanged since bootstrap, in which case its members create their own replicas. */
-export function isFoundingShard(shard: Shard): boolean {
+export function isBootstrapShard(shard: Shard): boolean {
   return shard.epoch.membership === 1 && shard.epoch.range === 1
 }
 

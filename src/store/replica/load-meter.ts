@@ -17,7 +17,7 @@ const SMOOTHING_MS = 5_000
 const WEIGHED_MS_MAX = 1_500
 const SAMPLED_FROM_LEAST = 10
 /** Below this many requests per second, a shard is idle. */
-const STILL = 0.01
+const IDLE_RATE = 0.01
 /** Target limit on sampled shards per store. Further samples would use memory without being reported. */
 const SAMPLED_SHARDS_MAX = 64
 
@@ -94,7 +94,7 @@ export class LoadMeter {
 
   /** Folds the counts of the last `elapsedMs` into the averages. `sampledFrom` is the sampling threshold. */
   roll(elapsedMs: number, sampledFrom = SAMPLED_FROM_LEAST): void {
-    if (elapsedMs <= 0 || this.isStill) return
+    if (elapsedMs <= 0 || this.isIdle) return
     const weighedMs = Math.min(elapsedMs, WEIGHED_MS_MAX)
     const weight = weighedMs / SMOOTHING_MS
     if (this.isWarmingUp) this.#warmUpMs -= Math.ceil(weighedMs)
@@ -113,11 +113,11 @@ export class LoadMeter {
   }
 
   /** Whether there are no new requests and the averages have decayed to zero. */
-  get isStill(): boolean {
+  get isIdle(): boolean {
     return (
       !this.isWarmingUp &&
       this.#reads + this.#writes === 0 &&
-      this.#readsPerSecond + this.#writesPerSecond < STILL &&
+      this.#readsPerSecond + this.#writesPerSecond < IDLE_RATE &&
       this.#sampler === undefined
     )
   }

@@ -21,7 +21,7 @@ interface Activity {
 interface Member {
   readonly isLeader: boolean
   readonly isTicking: boolean
-  readonly watchers: ReadonlyMap<ReplicaId, unknown>
+  readonly supporters: ReadonlyMap<ReplicaId, unknown>
   readonly shard: Shard
   readonly raft: Pick<RaftNode, 'status'>
 }
@@ -44,7 +44,7 @@ export class MemberHealth {
     const silent: SilentMember[] = []
     const behind: StoreId[] = []
     // In a quiescent group where all followers fortify the leader, all are reachable and up to date.
-    const isCalm = !replica.isTicking && replica.watchers.size === replica.shard.replicas.length - 1
+    const isCalm = !replica.isTicking && replica.supporters.size === replica.shard.replicas.length - 1
     if (!replica.isLeader || isCalm) this.#active.clear()
     else {
       const { progress, lastIndex } = replica.raft.status()
@@ -54,7 +54,7 @@ export class MemberHealth {
         // `recentlyActive` is unsuitable: CheckQuorum clears it periodically, so this periodic sample could always fall
         // between a reset and the next response.
         const known = this.#active.get(store)
-        const isHeard = replica.isTicking ? seen.heardLately : replica.watchers.has(id)
+        const isHeard = replica.isTicking ? seen.heardLately : replica.supporters.has(id)
         const isActive = known === undefined || isHeard || seen.heardOrder !== known.heardOrder
         const activeMs = isActive ? nowMs : known.ms
         if (isActive) this.#active.set(store, { ms: nowMs, heardOrder: seen.heardOrder })

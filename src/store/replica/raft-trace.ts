@@ -13,13 +13,13 @@ export interface TracedReplica {
 /** Returns the event's group, and the store of `member` as its peer. */
 type Where = (member?: ReplicaId) => { readonly group: number; readonly peer?: string }
 
-type Told<Kind extends TraceEvent['kind']> = (
+type Translator<Kind extends TraceEvent['kind']> = (
   event: Extract<TraceEvent, { readonly kind: Kind }>,
   at: Where,
 ) => EventRecord
 
 /** Omitted because the store emits more detailed events for roles, membership and snapshots. */
-type Untold =
+type Omitted =
   | 'membership-switched'
   | 'became-follower'
   | 'became-pre-candidate'
@@ -30,7 +30,7 @@ type Untold =
   | 'leader-forgotten'
   | 'forget-leader-refused'
 
-const TOLD: { readonly [Kind in Exclude<TraceEvent['kind'], Untold>]: Told<Kind> } = {
+const TRANSLATORS: { readonly [Kind in Exclude<TraceEvent['kind'], Omitted>]: Translator<Kind> } = {
   'vote-cast': ({ candidate, term, isPreVote }, at) => ({
     type: 'vote_granted',
     ...at(candidate),
@@ -73,9 +73,11 @@ export function raftTrace(replica: TracedReplica, events: EventSink): (event: Tr
     const peer = member === undefined ? undefined : replica.storeOf(member)
     return peer === undefined ? { group } : { group, peer }
   }
-  const told = TOLD as Readonly<Record<string, ((event: TraceEvent, at: Where) => EventRecord) | undefined>>
+  const translators = TRANSLATORS as Readonly<
+    Record<string, ((event: TraceEvent, at: Where) => EventRecord) | undefined>
+  >
   return (event) => {
-    const record = told[event.kind]?.(event, at)
+    const record = translators[event.kind]?.(event, at)
     if (record !== undefined) events.emit(record)
   }
 }

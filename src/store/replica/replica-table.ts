@@ -43,7 +43,7 @@ export interface Candidate {
   readonly absorbed?: readonly Absorbed[]
 }
 
-export interface Hindrance {
+export interface Conflict {
   /** In order of precedence. All kinds except `keys` concern the group itself. */
   readonly kind: 'tombstone' | 'deletion' | 'arrival' | 'damage' | 'successor' | 'keys'
   /** A human-readable clause, which may be sent to other stores. */
@@ -109,13 +109,13 @@ export class ReplicaTable {
   }
 
   /** Records a tombstone written by this process. */
-  bury(group: ShardId, tombstone: Tombstone): void {
+  addTombstone(group: ShardId, tombstone: Tombstone): void {
     this.#tombstones.set(group, tombstone)
     this.#fresh.add(group)
   }
 
   /** Records a tombstone found on disk at startup. */
-  recallTombstone(group: ShardId, tombstone: Tombstone): void {
+  recoverTombstone(group: ShardId, tombstone: Tombstone): void {
     this.#tombstones.set(group, tombstone)
     this.#fresh.delete(group)
   }
@@ -130,7 +130,7 @@ export class ReplicaTable {
   }
 
   /** Whether a tombstone forbids creating this replica. */
-  isBuried(group: ShardId, replica: ReplicaId): boolean {
+  isTombstoned(group: ShardId, replica: ReplicaId): boolean {
     const tombstone = this.#tombstones.get(group)
     if (tombstone === undefined) return false
     return tombstone.mergedInto !== undefined || replica <= tombstone.replica
@@ -195,8 +195,8 @@ export class ReplicaTable {
    * Returns what prevents the candidate from existing here with its range, or undefined if nothing does. A running
    * replica with the same id is not a conflict; the caller must avoid creating it twice.
    */
-  whyNot({ group, replica, keys, absorbed = [] }: Candidate): Hindrance | undefined {
-    if (this.isBuried(group, replica)) return { kind: 'tombstone', reason: `replica ${replica} was destroyed here` }
+  findConflict({ group, replica, keys, absorbed = [] }: Candidate): Conflict | undefined {
+    if (this.isTombstoned(group, replica)) return { kind: 'tombstone', reason: `replica ${replica} was destroyed here` }
     if (this.isBeingDeleted(group)) return { kind: 'deletion', reason: DELETING }
     if (this.isArriving(group)) return { kind: 'arrival', reason: 'the replica is already being initialised' }
     const loss = this.#damaged.get(group) ?? this.#lossOf(group, replica)
@@ -204,7 +204,7 @@ export class ReplicaTable {
     const present = this.#replicas.get(group)
     if (present !== undefined && present.id !== replica)
       return { kind: 'successor', reason: `the group has replica ${present.id} here` }
-    const reason = keys === undefined ? undefined : this.#whoHas(keys, group, absorbed)
+    const reason = keys === undefined ? undefined : this.#rangeConflict(keys, group, absorbed)
     return reason === undefined ? undefined : { kind: 'keys', reason }
   }
 
@@ -219,7 +219,7 @@ export class ReplicaTable {
   }
 
   /** Describes the claim or replica that keeps `group` from owning `keys`, if any. */
-  #whoHas(keys: KeyRange, group: ShardId, absorbed: readonly Absorbed[]): string | undefined {
+  #rangeConflict(keys: KeyRange, group: ShardId, absorbed: readonly Absorbed[]): string | undefined {
     if (this.#claimOn(keys, 'deletion') !== undefined) return DELETING
     const promised = this.#claimOn(keys, 'snapshot', group)
     if (promised !== undefined)
@@ -232,10 +232,10 @@ export class ReplicaTable {
       const merge = absorbed.find(({ shard }) => shard === owner.group)
       if (owner.installing || merge === undefined)
         return `shard ${owner.group} holds keys of this range here and is behind`
-      const taker = this.#takerBehind(owner, merge, group)
+      const target = this.#laggingMergeTarget(owner, merge, group)
       // A merge target that is displaced too no longer needs its source.
-      if (taker !== undefined && !owners.includes(taker))
-        return `shard ${taker.group} has yet to absorb shard ${owner.group} here`
+      if (target !== undefined && !owners.includes(target))
+        return `shard ${target.group} has yet to absorb shard ${owner.group} here`
     }
     return undefined
   }
@@ -247,7 +247,7 @@ export class ReplicaTable {
    * Example: while this store is down, shard 2 absorbs shard 3 and then splits off shard 22. The store returns with old
    * replicas of 2 and 3. If a snapshot of 22 displaced 3, the replica of 2 could never apply the merge.
    */
-  #takerBehind(source: Replica, { range }: Absorbed, group: ShardId): Replica | undefined {
+  #laggingMergeTarget(source: Replica, { range }: Absorbed, group: ShardId): Replica | undefined {
     for (const other of this.#replicas.values()) {
       if (other.group === group || other === source || !other.isInitialised) continue
       if (other.shard.end === source.shard.start && other.shard.epoch.range < range) return other

@@ -14,14 +14,13 @@ import type { GroupLog, GroupState } from '../../storage/index.ts'
 import type { ChangeBuffer } from '../changes/change-buffer.ts'
 import { ApplyQueue } from './apply-queue.ts'
 import { campaignRank } from './campaign-rank.ts'
-import type { Contention } from './contention.ts'
+import type { ConflictFilter } from './conflict-filter.ts'
 import { FollowerReads } from './follower-reads.ts'
 import { Freshness } from './freshness.ts'
 import { LoadMeter } from './load-meter.ts'
 import { MemberHealth } from './member-health.ts'
 import { raftTrace } from './raft-trace.ts'
 import { ReplicaLog } from './replica-log.ts'
-import type { ShardRest } from './shard-rest.ts'
 import {
   type Absorbed,
   encodeDescriptor,
@@ -30,9 +29,10 @@ import {
   type StateRecord,
   type Watched,
 } from './state-record.ts'
-import type { WaitingQuestions } from './waiting-questions.ts'
+import type { WaitingPolls } from './waiting-polls.ts'
 import { WaitingReads } from './waiting-reads.ts'
 import { WaitingWrites } from './waiting-writes.ts'
+import type { WriteBarrier } from './write-barrier.ts'
 
 /** The settings of every group's Raft core, from the configuration section `raft`. */
 export interface RaftSettings {
@@ -57,7 +57,7 @@ export const RAFT_SETTINGS_DEFAULT: RaftSettings = {
 /**
  * A follower's promise not to campaign or vote against a leader. It holds while this store supports the leader's store.
  */
-export interface Pledge {
+export interface Fortification {
   readonly store: StoreId
   readonly leader: ReplicaId
   readonly term: number
@@ -66,7 +66,7 @@ export interface Pledge {
 /**
  * A follower that fortifies this leader for the duration of one support epoch. `index` is the commit index it knows.
  */
-export interface Watcher {
+export interface Supporter {
   readonly series: number
   readonly term: number
   readonly index: number
@@ -94,9 +94,9 @@ export class Replica {
   /** True exactly while it is in the loop's ticking set. Other replicas are quiescent or queued for an election. */
   isTicking = false
   /** The last leader it fortified since the process started. The Raft core knows whether the promise still holds. */
-  pledge: Pledge | undefined
+  pledge: Fortification | undefined
   /** The followers that fortify this leader (see `StoreLiveness`). Empty on a follower. */
-  readonly watchers = new Map<ReplicaId, Watcher>()
+  readonly supporters = new Map<ReplicaId, Supporter>()
   /** True exactly while it is in the loop's list of replicas whose writes wait for the running log write. */
   held = false
   /** While a snapshot is being installed, no Ready is taken and nothing is applied. */
@@ -119,16 +119,16 @@ export class Replica {
   sizedMs = 0
   unsizedBytes = 0
   /** The local time at which this object was created. */
-  readonly bornMs: number
+  readonly createdMs: number
   /** Incremented when the replica's data is replaced or deleted, which invalidates reads in flight. */
   dataGeneration = 0
   /** The change history, present while the shard is watched. Managed by `ChangeRetention`. */
   changes: ChangeBuffer | undefined
   /** Long-poll requests that wait for changes, if any. */
-  questions: WaitingQuestions | undefined
+  polls: WaitingPolls | undefined
   /** Present while a cross-shard snapshot holds back this leader's proposals. Managed by `src/store/views/`. */
-  rest: ShardRest | undefined
-  contention: Contention | undefined
+  barrier: WriteBarrier | undefined
+  contention: ConflictFilter | undefined
   /** Children split off since the process started, as of their split, newest first. None overlaps this shard. */
   splitOff: readonly Shard[] = []
   #isRetired = false
@@ -170,7 +170,7 @@ export class Replica {
     this.#absorbed = record.absorbed
     this.#watched = record.watched
     this.#descriptor = encodeDescriptor(record)
-    this.bornMs = nowMs
+    this.createdMs = nowMs
     // The placement group holds no user data, so its size is always zero.
     this.isSized = group === PLACEMENT_SHARD
     this.#appliedIndex = record.appliedIndex
@@ -254,7 +254,7 @@ export class Replica {
 
   /** Whether it is campaigning, or has won but is not yet fortified by any follower. */
   get isSeekingSupport(): boolean {
-    return this.isTicking && this.raft.role !== 'follower' && this.watchers.size === 0
+    return this.isTicking && this.raft.role !== 'follower' && this.supporters.size === 0
   }
 
   /** See `campaignRank`. */

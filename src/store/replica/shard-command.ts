@@ -79,11 +79,15 @@ export function decodeShardCommand(bytes: Uint8Array): ShardCommand | string {
     case 'split': {
       const cuts = Array.isArray(first) ? first.map(cutFromPlain) : []
       const whole = cuts.filter((cut) => cut !== undefined)
-      return whole.length === 0 || whole.length !== cuts.length ? 'a split must have valid cuts' : { kind, epoch, cuts: whole }
+      return whole.length === 0 || whole.length !== cuts.length
+        ? 'a split must have valid cuts'
+        : { kind, epoch, cuts: whole }
     }
     case 'prepare-merge': {
       const target = shardFromPlain(second)
-      return !isCount(first) || isUnreadable(target) ? 'prepare-merge must have a target' : { kind, epoch, indexMin: first, target }
+      return !isCount(first) || isUnreadable(target)
+        ? 'prepare-merge must have a target'
+        : { kind, epoch, indexMin: first, target }
     }
     case 'commit-merge': {
       const source = shardFromPlain(first)

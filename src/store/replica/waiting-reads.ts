@@ -79,7 +79,7 @@ export class WaitingReads {
   }
 
   /** Requeues the reads of the current round after a leader change, since the new leader does not know the round. */
-  askAgain(): void {
+  restartRound(): void {
     this.#queued = this.takeUnconfirmed()
   }
 

@@ -2,7 +2,7 @@ import type { Replica as Member, Shard, StoreId } from '../../../shard-map/index
 import { EMPTY_BYTES, unreachable } from '../../base/index.ts'
 import type { ErrorValue, MembershipStep } from '../../protocol/index.ts'
 import type { MembershipChange, ProgressStatus } from '../../raft/index.ts'
-import { impossible, notYet } from '../replica/refusals.ts'
+import { invalidChange, notReady } from '../replica/errors.ts'
 import { encodeNewReplicas } from '../replica/shard-membership.ts'
 
 /**
@@ -44,7 +44,7 @@ export function isStepDone(shard: Shard, step: MembershipStep): boolean {
 }
 
 /** The request's membership epoch must equal the shard's. */
-export function judgeStep(step: MembershipStep, context: StepContext): StepVerdict {
+export function validateStep(step: MembershipStep, context: StepContext): StepVerdict {
   const { shard } = context
   switch (step.kind) {
     case 'add-learner':
@@ -60,10 +60,14 @@ export function judgeStep(step: MembershipStep, context: StepContext): StepVerdi
     case 'remove-learner': {
       const member = shard.replicas.find((replica) => replica.store === step.store)
       if (member === undefined) return { kind: 'done' }
-      if (isJoint(shard)) return refuse(impossible(shard.id, `shard ${shard.id} must leave its joint membership first`))
+      if (isJoint(shard))
+        return refuse(invalidChange(shard.id, `shard ${shard.id} must leave its joint membership first`))
       if (member.role !== 'learner') {
         return refuse(
-          impossible(shard.id, `the replica of shard ${shard.id} on store ${step.store} is a voter: demote it first`),
+          invalidChange(
+            shard.id,
+            `the replica of shard ${shard.id} on store ${step.store} is a voter: demote it first`,
+          ),
         )
       }
       return propose(simple('remove', member.id))
@@ -74,15 +78,15 @@ export function judgeStep(step: MembershipStep, context: StepContext): StepVerdi
 }
 
 function addLearner(store: StoreId, replica: number, shard: Shard): StepVerdict {
-  if (isJoint(shard)) return refuse(impossible(shard.id, `shard ${shard.id} must leave its joint membership first`))
+  if (isJoint(shard)) return refuse(invalidChange(shard.id, `shard ${shard.id} must leave its joint membership first`))
   const present = shard.replicas.find((member) => member.store === store)
   if (present !== undefined) {
     return present.id === replica
       ? { kind: 'done' }
-      : refuse(impossible(shard.id, `store ${store} holds replica ${present.id} of shard ${shard.id} already`))
+      : refuse(invalidChange(shard.id, `store ${store} holds replica ${present.id} of shard ${shard.id} already`))
   }
   if (shard.replicas.some((member) => member.id >= replica)) {
-    return refuse(impossible(shard.id, `replica id ${replica} must exceed all replica ids of shard ${shard.id}`))
+    return refuse(invalidChange(shard.id, `replica id ${replica} must exceed all replica ids of shard ${shard.id}`))
   }
   return propose({ ...simple('add-learner', replica), context: encodeNewReplicas({ [replica]: store }) })
 }
@@ -95,12 +99,12 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
     // with it.
     return isStepDone(shard, step)
       ? { kind: 'done' }
-      : refuse(impossible(id, `shard ${id} is in a joint membership already`))
+      : refuse(invalidChange(id, `shard ${id} is in a joint membership already`))
   }
   const operations: { readonly kind: 'add-voter' | 'add-learner'; readonly replica: number }[] = []
   for (const store of step.promote) {
     const member = shard.replicas.find((replica) => replica.store === store)
-    if (member?.role !== 'learner') return refuse(impossible(id, `store ${store} holds no learner of shard ${id}`))
+    if (member?.role !== 'learner') return refuse(invalidChange(id, `store ${store} holds no learner of shard ${id}`))
     const seen = progress.get(member.id)
     const behind = lastIndex - (seen?.matchIndex ?? 0)
     // A new learner counts as active before its first response, and lags little if the log is short. Only a match index
@@ -112,22 +116,22 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
           ? 'is still receiving its snapshot'
           : `is ${behind} entries behind, or is not responding`
       const allowed = `at most ${step.lagEntriesMax} are allowed`
-      return refuse(notYet(id, `the learner of shard ${id} on store ${store} ${how}; ${allowed}`))
+      return refuse(notReady(id, `the learner of shard ${id} on store ${store} ${how}; ${allowed}`))
     }
     operations.push({ kind: 'add-voter', replica: member.id })
   }
   for (const store of step.demote) {
     const member = shard.replicas.find((replica) => replica.store === store)
     if (member?.role !== 'voter' || step.promote.includes(store)) {
-      return refuse(impossible(id, `store ${store} holds no voter of shard ${id}`))
+      return refuse(invalidChange(id, `store ${store} holds no voter of shard ${id}`))
     }
     operations.push({ kind: 'add-learner', replica: member.id })
   }
-  if (operations.length === 0) return refuse(impossible(id, 'a joint membership must change at least one voter'))
+  if (operations.length === 0) return refuse(invalidChange(id, 'a joint membership must change at least one voter'))
   const voters = shard.replicas.filter((replica) => replica.role === 'voter').length
   const left = voters + step.promote.length - step.demote.length
   if (left < Math.max(1, step.votersMin)) {
-    return refuse(impossible(id, `shard ${id} would keep ${left} voters, but must have at least ${step.votersMin}`))
+    return refuse(invalidChange(id, `shard ${id} would keep ${left} voters, but must have at least ${step.votersMin}`))
   }
   // Joint consensus needs a majority of the new voters. Without one, nothing could commit, not even a rollback.
   const stay = shard.replicas.filter(
@@ -136,7 +140,7 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
   const silent = stay.filter((member) => member.store !== self && progress.get(member.id)?.heardLately !== true)
   if (2 * silent.length >= stay.length) {
     const who = silent.map(({ store }) => store).join(', ')
-    return refuse(notYet(id, `the new voters of shard ${id} would have no quorum: no response from ${who}`))
+    return refuse(notReady(id, `the new voters of shard ${id} would have no quorum: no response from ${who}`))
   }
   return propose({ transition: 'joint-explicit', operations, context: EMPTY_BYTES })
 }
@@ -150,7 +154,7 @@ function handOver({ shard, progress }: StepContext): StepVerdict {
     if (best === undefined || match > (progress.get(best.id)?.matchIndex ?? 0)) best = member
   }
   return best === undefined
-    ? refuse(impossible(shard.id, `shard ${shard.id} has no other voter to take over leadership`))
+    ? refuse(invalidChange(shard.id, `shard ${shard.id} has no other voter to take over leadership`))
     : { kind: 'hand-over', to: best }
 }
 

@@ -2,7 +2,7 @@ import { compareEpochs, mergeShards, type Shard } from '../../../shard-map/index
 import type { ErrorValue, ShardRequest } from '../../protocol/index.ts'
 import type { Entry } from '../../raft/index.ts'
 import { isAt } from '../lifecycle/split-plan.ts'
-import { impossible, notYet, staleEpoch } from '../replica/refusals.ts'
+import { invalidChange, notReady, staleEpoch } from '../replica/errors.ts'
 import { hasAbsorbed, type Replica } from '../replica/replica.ts'
 import type { ShardCommand } from '../replica/shard-command.ts'
 
@@ -34,10 +34,10 @@ const CARRIED_ENTRIES_MAX = 1_000
 const CARRIED_BYTES_MAX = 512 * 1024
 
 /** Runs at the source's leader. `localTarget` is the target's replica on the same store. */
-export function judgePrepare(
+export function validatePrepare(
   source: Replica,
   request: Requested<'prepare-merge'>,
-  besideIt: Replica | undefined,
+  localTarget: Replica | undefined,
   compactEntries: number,
 ): MergeVerdict {
   const { shard, merging, group, raft } = source
@@ -46,11 +46,11 @@ export function judgePrepare(
     return done(shard)
   if (!isAt(shard, epoch)) return refuse(staleEpoch(group, source.successors))
   if (merging !== undefined)
-    return refuse(impossible(group, `shard ${group} is being merged into ${merging.target.id}`))
+    return refuse(invalidChange(group, `shard ${group} is being merged into ${merging.target.id}`))
   const fit = mergeShards(target, shard)
-  if (!fit.ok) return refuse(impossible(group, fit.message))
+  if (!fit.ok) return refuse(invalidChange(group, fit.message))
   // This merge could never commit. If the local replica lags and misses that, the merge is rolled back later.
-  if (isStoppedAt(besideIt, target)) return refuse(impossible(group, `shard ${target.id} is being merged itself`))
+  if (isFrozenAt(localTarget, target)) return refuse(invalidChange(group, `shard ${target.id} is being merged itself`))
   const { lastIndex, progress } = raft.status()
   // Committed entries are never truncated, even if the leader changes.
   let indexMin = raft.commitIndex
@@ -59,7 +59,7 @@ export function judgePrepare(
     const seen = progress.get(id)
     if (seen === undefined || seen.matchIndex === 0 || seen.state === 'snapshot')
       return refuse(
-        notYet(group, `the replica of shard ${group} on store ${store} has no state or has not responded`),
+        notReady(group, `the replica of shard ${group} on store ${store} has no state or has not responded`),
       )
     indexMin = Math.min(indexMin, seen.matchIndex)
   }
@@ -67,13 +67,13 @@ export function judgePrepare(
   const lagMax = Math.min(CARRIED_ENTRIES_MAX, Math.floor(compactEntries / 2))
   if (lag > lagMax || carried(source, indexMin, lastIndex) === undefined) {
     const allowed = `at most ${lagMax} entries and ${CARRIED_BYTES_MAX} bytes are allowed`
-    return refuse(notYet(group, `a replica of shard ${group} is ${lag} entries behind; ${allowed}`))
+    return refuse(notReady(group, `a replica of shard ${group} is ${lag} entries behind; ${allowed}`))
   }
   return propose({ kind: 'prepare-merge', epoch, indexMin, target })
 }
 
 /** Runs at the target's leader. `source` is the source's replica on the same store. */
-export function judgeCommit(
+export function validateCommit(
   target: Replica,
   request: Requested<'commit-merge'>,
   source: Replica | undefined,
@@ -81,48 +81,50 @@ export function judgeCommit(
   const { shard, group } = target
   if (hasAbsorbed(target, request.source.id)) return done(shard)
   if (!isAt(shard, request.epoch)) return refuse(staleEpoch(group, target.successors))
-  if (target.merging !== undefined) return refuse(impossible(group, `shard ${group} is being merged itself`))
+  if (target.merging !== undefined) return refuse(invalidChange(group, `shard ${group} is being merged itself`))
   const fit = mergeShards(shard, request.source)
-  if (!fit.ok) return refuse(impossible(group, fit.message))
+  if (!fit.ok) return refuse(invalidChange(group, fit.message))
   const merging = source?.merging
   if (source === undefined || merging === undefined || !isAt(source.shard, request.source.epoch)) {
-    return refuse(notYet(group, `the replica of shard ${request.source.id} on this store is not prepared yet`))
+    return refuse(notReady(group, `the replica of shard ${request.source.id} on this store is not prepared yet`))
   }
   if (merging.target.id !== group || !isAt(shard, merging.target.epoch)) {
     return refuse(
-      impossible(group, `shard ${source.group} was prepared for another epoch of shard ${group}: roll it back`),
+      invalidChange(group, `shard ${source.group} was prepared for another epoch of shard ${group}: roll it back`),
     )
   }
   const previousTerm = source.raft.termOf(merging.indexMin)
   const entries = carried(source, merging.indexMin, merging.index)
   if (previousTerm === undefined || entries === undefined) {
-    return refuse(impossible(group, `the last entries of shard ${source.group} are not in the log here: roll it back`))
+    return refuse(
+      invalidChange(group, `the last entries of shard ${source.group} are not in the log here: roll it back`),
+    )
   }
   return propose({ kind: 'commit-merge', epoch: shard.epoch, source: source.shard, previousTerm, entries })
 }
 
 /** Runs at the target's leader. A target that is frozen, or whose epoch has advanced, is already fenced. */
-export function judgeFence(target: Replica, request: Requested<'fence-merge'>): MergeVerdict {
+export function validateFence(target: Replica, request: Requested<'fence-merge'>): MergeVerdict {
   const { shard, group, merging } = target
   if (hasAbsorbed(target, request.source))
-    return refuse(impossible(group, `shard ${group} has already absorbed shard ${request.source}`))
+    return refuse(invalidChange(group, `shard ${group} has already absorbed shard ${request.source}`))
   // Advancing a frozen shard's epoch would invalidate its own pending merge.
   if (!isAt(shard, request.epoch) || merging !== undefined) return done(shard)
   return propose({ kind: 'fence-merge', epoch: shard.epoch })
 }
 
 /** Runs at the source's leader. `localTarget` is the target's replica on the same store. */
-export function judgeRollback(
+export function validateRollback(
   source: Replica,
   request: Requested<'rollback-merge'>,
-  besideIt: Replica | undefined,
+  localTarget: Replica | undefined,
 ): MergeVerdict {
   const { shard, group, merging } = source
   const { target, epoch } = request
   if (!isAt(shard, epoch)) return merging === undefined ? done(shard) : refuse(staleEpoch(group, source.successors))
-  if (merging === undefined) return refuse(impossible(group, `shard ${group} is not being merged`))
-  if (!isBeyond(target, merging.target) && !isStoppedAt(besideIt, merging.target)) {
-    return refuse(impossible(group, `shard ${merging.target.id} may still absorb shard ${group}: fence it first`))
+  if (merging === undefined) return refuse(invalidChange(group, `shard ${group} is not being merged`))
+  if (!isBeyond(target, merging.target) && !isFrozenAt(localTarget, merging.target)) {
+    return refuse(invalidChange(group, `shard ${merging.target.id} may still absorb shard ${group}: fence it first`))
   }
   return propose({ kind: 'rollback-merge', epoch })
 }
@@ -141,9 +143,9 @@ function isBeyond(fenced: Shard, prepared: Shard): boolean {
  * Whether the local replica shows the target frozen at the given range epoch. Applied state is committed, so true is
  * reliable. A lagging replica yields false, and the driver retries.
  */
-function isStoppedAt(besideIt: Replica | undefined, target: Shard): boolean {
-  if (besideIt?.merging === undefined || besideIt.group !== target.id) return false
-  return besideIt.shard.epoch.range === target.epoch.range
+function isFrozenAt(localTarget: Replica | undefined, target: Shard): boolean {
+  if (localTarget?.merging === undefined || localTarget.group !== target.id) return false
+  return localTarget.shard.epoch.range === target.epoch.range
 }
 
 /** Returns the entries in (`after`, `last`], or undefined if some are missing or they exceed the size limit. */

@@ -3,8 +3,8 @@ import type { StoreRecovery } from '../lifecycle/recovery.ts'
 import type { Call } from '../replica/call.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
+import type { DiskMonitor } from '../upkeep/disk-monitor.ts'
 import type { DiskReserve } from '../upkeep/disk-reserve.ts'
-import type { DiskWatch } from '../upkeep/disk-watch.ts'
 import type { Readiness } from '../upkeep/readiness.ts'
 import type { SettingsCache } from '../upkeep/settings-cache.ts'
 import type { Shutdown } from '../upkeep/shutdown.ts'
@@ -15,7 +15,7 @@ export interface RequestContext extends StoreContext {
   readonly settings: SettingsCache
   readonly recovery: Pick<StoreRecovery, 'handle'>
   readonly shutdown: Shutdown
-  readonly disk: DiskWatch
+  readonly disk: DiskMonitor
   readonly reserve: DiskReserve
   readonly readiness: Readiness
   readonly views: PinnedViews

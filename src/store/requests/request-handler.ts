@@ -4,26 +4,26 @@ import type { ErrorValue, Request, ViewRequest } from '../../protocol/index.ts'
 import { DataStoreError } from '../../storage/index.ts'
 import { findMiddleKey } from '../lifecycle/middle-key.ts'
 import { answerError, type Call, LocalCall } from '../replica/call.ts'
-import { damageIn } from '../replica/damage.ts'
-import { dataRange } from '../replica/initial-state.ts'
+import { corruptionIn } from '../replica/corruption.ts'
 import {
   closing,
   deadlinePassed,
+  diagnosticsUnavailable,
   formatNotInUse,
-  impossible,
+  frozenForMerge,
+  invalidChange,
   lagging,
   leavingStore,
   notLeader,
-  notYet,
+  notReady,
   outcomeUnknown,
   quorumLost,
   replicaDamaged,
   shardNotHere,
   staleEpoch,
-  stopped,
   unknownCommand,
-  unremembered,
-} from '../replica/refusals.ts'
+} from '../replica/errors.ts'
+import { dataRange } from '../replica/initial-state.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Maintenance } from '../upkeep/maintenance.ts'
 import { describeAll, describeReplica } from './describe.ts'
@@ -39,7 +39,7 @@ import { ShardRequests } from './shard-requests.ts'
 export const QUORUM_LOST_AFTER_MS = 3_000
 
 /** Limits concurrent split-key searches, each of which reads several megabytes. */
-const MIDDLES_SOUGHT_MAX = 2
+const SPLIT_KEY_SEARCHES_MAX = 2
 
 type StoreRequest = Request & { readonly kind: 'store-leaves' | 'store-room' | 'identify' | 'recover' }
 
@@ -72,7 +72,7 @@ export class RequestHandler {
   readonly #maintenance: Pick<Maintenance, 'upkeep'>
   readonly #shardRequests: ShardRequests
   #transfers: Transfer[] = []
-  #middlesSought = 0
+  #splitKeySearches = 0
   #closed = false
 
   constructor(store: RequestContext, maintenance: Pick<Maintenance, 'upkeep'>) {
@@ -140,16 +140,16 @@ export class RequestHandler {
         this.#upkeep(call, request.compact)
         return
       default:
-        this.#aboutCluster(call, request)
+        this.#clusterRequest(call, request)
     }
   }
 
   /** Handles requests that do not address a data shard. */
-  #aboutCluster(call: Call, request: ClusterRequest): void {
+  #clusterRequest(call: Call, request: ClusterRequest): void {
     switch (request.kind) {
       case 'map':
-        if (request.isConfirmed === true) this.#askDriver(call)
-        else this.#tellMap(call, request.since)
+        if (request.isConfirmed === true) this.#forwardToDriver(call)
+        else this.#sendMap(call, request.since)
         return
       case 'learn-settings':
         this.#store.settings.learn(request.config)
@@ -159,16 +159,16 @@ export class RequestHandler {
       case 'store-room':
       case 'identify':
       case 'recover':
-        this.#ofStores(call, request)
+        this.#storeRequest(call, request)
         return
       case 'recall':
-        this.#recall(call, request)
+        this.#diagnostics(call, request)
         return
       case 'store-heartbeat':
       case 'placement-status':
       case 'allocate-ids':
       case 'operate':
-        this.#askDriver(call)
+        this.#forwardToDriver(call)
         return
       default:
         unreachable(request)
@@ -177,30 +177,30 @@ export class RequestHandler {
 
   #changes(call: Call, request: Extract<Call['request'], { kind: 'changes' }>): void {
     const replica = this.#dataReplica(call, request.shard)
-    if (replica !== undefined) this.#store.loop.questions.submit(replica, call, request)
+    if (replica !== undefined) this.#store.loop.polls.submit(replica, call, request)
   }
 
   #describeReplica(call: Call, shard: number): void {
     const replica = this.#store.replicas.get(shard)
-    if (replica === undefined) this.#refuseMissing(call, shard)
+    if (replica === undefined) this.#rejectMissing(call, shard)
     else call.answer({ kind: 'describe-replica', replica: describeReplica(this.#store, replica) })
   }
 
   /** Handles store-level notifications, identity queries and recovery steps. */
-  #ofStores(call: Call, request: StoreRequest): void {
+  #storeRequest(call: Call, request: StoreRequest): void {
     const store = this.#store
-    if (request.kind === 'store-leaves') store.shutdown.told(call, request)
-    else if (request.kind === 'store-room') store.reserve.told(call, request)
+    if (request.kind === 'store-leaves') store.shutdown.onAnnouncement(call, request)
+    else if (request.kind === 'store-room') store.reserve.onPeerState(call, request)
     else if (request.kind === 'recover') store.recovery.handle(call, request.step)
     else call.answer({ kind: 'identity', life: store.options.identify?.(request.store) })
   }
 
-  #tellMap(call: Call, since: number): void {
+  #sendMap(call: Call, since: number): void {
     const { map, leaders } = this.#store.map
     call.answer({ kind: 'map', map: map.version > since ? map : undefined, leaders })
   }
 
-  #askDriver(call: Call): void {
+  #forwardToDriver(call: Call): void {
     const { placement } = this.#store
     if (placement !== undefined) placement.handle(call)
     else answerError(call, notLeader(PLACEMENT_SHARD, this.#store.map.leaders[PLACEMENT_SHARD]))
@@ -220,26 +220,26 @@ export class RequestHandler {
 
   /** Fails requests whose deadline has passed or whose group has lost its quorum. Called several times per second. */
   sweep(nowMs: number): void {
-    this.#store.loop.questions.sweep(nowMs)
+    this.#store.loop.polls.sweep(nowMs)
     for (const replica of this.#store.loop.active) {
       if (replica.writes.size === 0 && replica.reads.size === 0) continue
       const leaderlessMs = replica.leaderlessSinceMs === undefined ? 0 : nowMs - replica.leaderlessSinceMs
-      const hopeless = leaderlessMs > QUORUM_LOST_AFTER_MS
-      const over = (call: Call): boolean => hopeless || call.deadlineMs <= nowMs
+      const isQuorumLost = leaderlessMs > QUORUM_LOST_AFTER_MS
+      const over = (call: Call): boolean => isQuorumLost || call.deadlineMs <= nowMs
       for (const { call, proposed } of replica.writes.remove(over)) {
         const outcome = proposed ? 'unknown' : 'none'
         answerError(
           call,
-          hopeless ? quorumLost(replica.group, outcome, leaderlessMs) : deadlinePassed(replica.group, outcome),
+          isQuorumLost ? quorumLost(replica.group, outcome, leaderlessMs) : deadlinePassed(replica.group, outcome),
         )
       }
       for (const call of replica.reads.remove(over)) {
         answerError(
           call,
-          hopeless ? quorumLost(replica.group, 'none', leaderlessMs) : deadlinePassed(replica.group, 'none'),
+          isQuorumLost ? quorumLost(replica.group, 'none', leaderlessMs) : deadlinePassed(replica.group, 'none'),
         )
       }
-      if (!replica.isLeader) this.#sendOn(replica, nowMs)
+      if (!replica.isLeader) this.#redirectOverdueReads(replica, nowMs)
     }
     this.#transfers = this.#transfers.filter((transfer) => {
       if (transfer.call.deadlineMs > nowMs) return true
@@ -253,10 +253,10 @@ export class RequestHandler {
   }
 
   /** Redirects overdue follower reads to the leader. */
-  #sendOn(replica: Replica, nowMs: number): void {
+  #redirectOverdueReads(replica: Replica, nowMs: number): void {
     const { reads, followerReads } = replica
     for (const call of reads.remove(({ arrivedMs }) => followerReads.isOverdue(arrivedMs, nowMs)))
-      this.#refuseFollower(call, replica)
+      this.#rejectNotLeader(call, replica)
     if (reads.wantsRound) this.#store.loop.wake(replica)
   }
 
@@ -277,7 +277,7 @@ export class RequestHandler {
   /** Fails all pending requests and rejects new ones. */
   close(): void {
     this.#closed = true
-    this.#store.loop.questions.close()
+    this.#store.loop.polls.close()
     this.#store.loop.locks.close()
     this.#store.loop.precedence.close()
     this.#store.loop.conflicts.close()
@@ -295,7 +295,7 @@ export class RequestHandler {
   #dataReplica(call: Call, shard: number): Replica | undefined {
     const replica = this.#store.replicas.get(shard)
     if (replica !== undefined && shard !== PLACEMENT_SHARD && replica.isInitialised) return replica
-    this.#refuseMissing(call, shard)
+    this.#rejectMissing(call, shard)
     return undefined
   }
 
@@ -309,7 +309,7 @@ export class RequestHandler {
       this.#store.loop.stale.submit(replica, call)
       return
     }
-    if (!replica.isLeader && call instanceof LocalCall && replica.followerReads.takes(replica, request)) {
+    if (!replica.isLeader && call instanceof LocalCall && replica.followerReads.accept(replica, request)) {
       this.#store.loop.submitRead(replica, call)
       return
     }
@@ -324,9 +324,9 @@ export class RequestHandler {
 
   /** Whether the replica is an unfrozen leader at the caller's range epoch. Rejects the call otherwise. */
   #serves(call: Call, replica: Replica, rangeEpoch: number): boolean {
-    if (!replica.isLeader) this.#refuseFollower(call, replica)
+    if (!replica.isLeader) this.#rejectNotLeader(call, replica)
     else if (rangeEpoch !== replica.shard.epoch.range) answerError(call, staleEpoch(replica.group, replica.successors))
-    else if (replica.merging !== undefined) answerError(call, stopped(replica.group, this.#store.id))
+    else if (replica.merging !== undefined) answerError(call, frozenForMerge(replica.group, this.#store.id))
     else return true
     return false
   }
@@ -349,8 +349,8 @@ export class RequestHandler {
 
   /** Rejects a command that this store or an older one cannot apply. In the log, it would stop their replicas. */
   #unreadable({ group, machine }: Replica, command: Uint8Array): ErrorValue | undefined {
-    const strange = machine.unknown?.(command)
-    if (strange !== undefined) return unknownCommand(group, strange)
+    const unknown = machine.unknown?.(command)
+    if (unknown !== undefined) return unknownCommand(group, unknown)
     const format = machine.format?.(command) ?? FORMAT_FIRST
     if (format === FORMAT_FIRST) return undefined
     const why = this.#store.formats.whyNotYet(format)
@@ -374,29 +374,32 @@ export class RequestHandler {
       findMiddleOfLoad(call, replica)
       return
     }
-    if (this.#middlesSought >= MIDDLES_SOUGHT_MAX) {
-      answerError(call, notYet(shard, `this store is already searching for the split keys of ${MIDDLES_SOUGHT_MAX} shards`))
+    if (this.#splitKeySearches >= SPLIT_KEY_SEARCHES_MAX) {
+      answerError(
+        call,
+        notReady(shard, `this store is already searching for the split keys of ${SPLIT_KEY_SEARCHES_MAX} shards`),
+      )
       return
     }
-    this.#middlesSought++
+    this.#splitKeySearches++
     findMiddleKey(this.#store.options.data, dataRange(replica.shard)).then(
       (key) => {
-        this.#middlesSought--
+        this.#splitKeySearches--
         call.answer({ kind: 'middle', key })
       },
       (error: unknown) => {
         // The engine is unreadable or closing.
-        this.#middlesSought--
-        answerError(call, notYet(shard, `the data of shard ${shard} cannot be read: ${String(error)}`))
-        if (damageIn(error) !== undefined) this.#store.loop.contain(replica, error)
+        this.#splitKeySearches--
+        answerError(call, notReady(shard, `the data of shard ${shard} cannot be read: ${String(error)}`))
+        if (corruptionIn(error) !== undefined) this.#store.loop.contain(replica, error)
       },
     )
   }
 
-  #recall(call: Call, { what, query }: Extract<Call['request'], { kind: 'recall' }>): void {
+  #diagnostics(call: Call, { what, query }: Extract<Call['request'], { kind: 'recall' }>): void {
     const { recall } = this.#store.options
     const remembered = what === 'write-parts' ? Promise.resolve(this.#partsOf(query)) : recall?.(what, query)
-    const refuse = (why: string): void => answerError(call, unremembered(this.#store.id, why))
+    const refuse = (why: string): void => answerError(call, diagnosticsUnavailable(this.#store.id, why))
     if (remembered === undefined) {
       refuse('it records no diagnostics')
       return
@@ -417,7 +420,7 @@ export class RequestHandler {
   }
 
   #upkeep(call: Call, compact: number | undefined): void {
-    const refuse = (why: string): void => answerError(call, notYet(compact ?? PLACEMENT_SHARD, why))
+    const refuse = (why: string): void => answerError(call, notReady(compact ?? PLACEMENT_SHARD, why))
     this.#maintenance.upkeep(compact).then(
       (hindrance) => (hindrance === undefined ? call.answer({ kind: 'done' }) : refuse(hindrance)),
       (error: unknown) => {
@@ -432,12 +435,12 @@ export class RequestHandler {
   #leading(call: Call, shard: number): Replica | undefined {
     const replica = this.#store.replicas.get(shard)
     if (replica?.isLeader === true) return replica
-    if (replica === undefined) this.#refuseMissing(call, shard)
-    else this.#refuseFollower(call, replica)
+    if (replica === undefined) this.#rejectMissing(call, shard)
+    else this.#rejectNotLeader(call, replica)
     return undefined
   }
 
-  #refuseMissing(call: Call, shard: number): void {
+  #rejectMissing(call: Call, shard: number): void {
     const damage = this.#store.damaged.get(shard)
     if (damage !== undefined) answerError(call, replicaDamaged(shard, damage))
     else answerError(call, shardNotHere(shard, this.#knownOf(shard)))
@@ -446,11 +449,11 @@ export class RequestHandler {
   /** Returns the shards that hold this shard's keys, to this store's knowledge. */
   #knownOf(shard: number): readonly Shard[] {
     const into = this.#store.mergedInto(shard)
-    const taker = into === undefined ? undefined : this.#store.replicas.get(into)
-    return taker === undefined ? this.#store.map.map.shards.filter(({ id }) => id === shard) : [taker.shard]
+    const target = into === undefined ? undefined : this.#store.replicas.get(into)
+    return target === undefined ? this.#store.map.map.shards.filter(({ id }) => id === shard) : [target.shard]
   }
 
-  #refuseFollower(call: Call, replica: Replica): void {
+  #rejectNotLeader(call: Call, replica: Replica): void {
     const leaderlessMs =
       replica.leaderlessSinceMs === undefined ? 0 : this.#store.options.clock.nowMs() - replica.leaderlessSinceMs
     if (leaderlessMs > QUORUM_LOST_AFTER_MS) answerError(call, quorumLost(replica.group, 'none', leaderlessMs))
@@ -498,7 +501,7 @@ export class RequestHandler {
 function findMiddleOfLoad(call: Call, { group, shard, load }: Replica): void {
   const middle = middleOfLoad(shard, load.sampler?.parts(1) ?? [], PLAN_SETTINGS_DEFAULT)
   if (middle.ok) call.answer({ kind: 'middle', key: middle.key })
-  else answerError(call, impossible(group, middle.message))
+  else answerError(call, invalidChange(group, middle.message))
 }
 
 /**

@@ -28,7 +28,7 @@ export class RouterPort {
   /** Chooses the store for the first attempt of a linearizable read, which a local follower may serve. */
   whomToRead(group: number): StoreId | undefined {
     const replica = this.#store.replicas.get(group)
-    if (replica?.followerReads.suits(replica, this.#store.options.clock.nowMs()) === true) return this.id
+    if (replica?.followerReads.shouldServe(replica, this.#store.options.clock.nowMs()) === true) return this.id
     return this.whomToAsk(group)
   }
 
@@ -36,6 +36,6 @@ export class RouterPort {
   vouch(group: number): Voucher | undefined {
     const replica = this.#store.replicas.get(group)
     if (replica === undefined || replica.isRetired) return undefined
-    return replica.followerReads.passOn(replica, this.#store.options.clock.nowMs())
+    return replica.followerReads.forward(replica, this.#store.options.clock.nowMs())
   }
 }

@@ -4,11 +4,17 @@ import type { ShardRequest } from '../../protocol/index.ts'
 import type { ProposeMembershipResult } from '../../raft/index.ts'
 import { isAt, planSplit } from '../lifecycle/split-plan.ts'
 import { answerError, type Call } from '../replica/call.ts'
-import { impossible, notLeader, notYet, overloaded, staleEpoch } from '../replica/refusals.ts'
+import { invalidChange, notLeader, notReady, overloaded, staleEpoch } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { encodeShardCommand, type ShardCommand } from '../replica/shard-command.ts'
-import { isStepDone, judgeStep } from './membership-steps.ts'
-import { judgeCommit, judgeFence, judgePrepare, judgeRollback, type MergeVerdict } from './merge-requests.ts'
+import { isStepDone, validateStep } from './membership-steps.ts'
+import {
+  type MergeVerdict,
+  validateCommit,
+  validateFence,
+  validatePrepare,
+  validateRollback,
+} from './merge-requests.ts'
 
 /**
  * Handles split, merge and membership requests at the leader. Each is validated against the applied shard descriptor
@@ -34,7 +40,7 @@ export class ShardRequests {
   /** `replica` must be the leader. */
   handle(replica: Replica, call: Call, request: ShardRequest): void {
     if (replica.group === PLACEMENT_SHARD && request.kind !== 'change-membership') {
-      answerError(call, impossible(replica.group, 'the placement shard cannot be split or merged'))
+      answerError(call, invalidChange(replica.group, 'the placement shard cannot be split or merged'))
       return
     }
     switch (request.kind) {
@@ -46,20 +52,25 @@ export class ShardRequests {
         return
       case 'prepare-merge': {
         const target = this.#context.replicas.get(request.target.id)
-        this.#merge(replica, call, request.epoch, judgePrepare(replica, request, target, this.#context.compactEntries))
+        this.#merge(
+          replica,
+          call,
+          request.epoch,
+          validatePrepare(replica, request, target, this.#context.compactEntries),
+        )
         return
       }
       case 'commit-merge': {
         const source = this.#context.replicas.get(request.source.id)
-        this.#merge(replica, call, request.epoch, judgeCommit(replica, request, source))
+        this.#merge(replica, call, request.epoch, validateCommit(replica, request, source))
         return
       }
       case 'fence-merge':
-        this.#merge(replica, call, request.epoch, judgeFence(replica, request))
+        this.#merge(replica, call, request.epoch, validateFence(replica, request))
         return
       case 'rollback-merge': {
         const target = replica.merging && this.#context.replicas.get(replica.merging.target.id)
-        this.#merge(replica, call, request.epoch, judgeRollback(replica, request, target))
+        this.#merge(replica, call, request.epoch, validateRollback(replica, request, target))
         return
       }
       default:
@@ -79,12 +90,15 @@ export class ShardRequests {
       return
     }
     if (replica.merging !== undefined) {
-      answerError(call, notYet(group, `shard ${group} is being merged into shard ${replica.merging.target.id}`))
+      answerError(call, notReady(group, `shard ${group} is being merged into shard ${replica.merging.target.id}`))
       return
     }
     const used = cuts.find((each) => replica.absorbed.some((absorbed) => absorbed.shard === each.shard))
     if (used !== undefined) {
-      answerError(call, impossible(group, `shard ${used.shard} was merged into shard ${group}, and its id cannot be reused`))
+      answerError(
+        call,
+        invalidChange(group, `shard ${used.shard} was merged into shard ${group}, and its id cannot be reused`),
+      )
       return
     }
     const plan = planSplit(shard, cuts)
@@ -94,7 +108,10 @@ export class ShardRequests {
     if (!plan.ok || cut !== undefined || cuts.length === 0 || cuts.length > CUTS_MAX) {
       answerError(
         call,
-        impossible(group, plan.ok ? `a split must have 1 to ${CUTS_MAX} cuts with valid keys and distinct replica ids` : plan.message),
+        invalidChange(
+          group,
+          plan.ok ? `a split must have 1 to ${CUTS_MAX} cuts with valid keys and distinct replica ids` : plan.message,
+        ),
       )
       return
     }
@@ -123,7 +140,7 @@ export class ShardRequests {
     const { shard, group } = replica
     if (epoch.membership <= shard.epoch.membership && epoch.range <= shard.epoch.range) return false
     const asked = epochToText(epoch)
-    answerError(call, notYet(group, `this leader of shard ${group} has not applied epoch ${asked} yet`))
+    answerError(call, notReady(group, `this leader of shard ${group} has not applied epoch ${asked} yet`))
     return true
   }
 
@@ -136,7 +153,7 @@ export class ShardRequests {
       this.#context.wake(replica)
     } else if (proposed.reason === 'overloaded') answerError(call, overloaded(group))
     else if (proposed.reason === 'transferring')
-      answerError(call, notYet(group, `shard ${group} is transferring its leadership`))
+      answerError(call, notReady(group, `shard ${group} is transferring its leadership`))
     else answerError(call, notLeader(group, replica.leaderStore))
   }
 
@@ -150,11 +167,11 @@ export class ShardRequests {
       return
     }
     if (replica.merging !== undefined) {
-      answerError(call, notYet(group, `shard ${group} is being merged into shard ${replica.merging.target.id}`))
+      answerError(call, notReady(group, `shard ${group} is being merged into shard ${replica.merging.target.id}`))
       return
     }
     const { lastIndex, progress } = replica.raft.status()
-    const verdict = judgeStep(step, { shard, self: this.#context.storeId, lastIndex, progress })
+    const verdict = validateStep(step, { shard, self: this.#context.storeId, lastIndex, progress })
     switch (verdict.kind) {
       case 'done':
         call.answer({ kind: 'shards', shards: [shard] })
@@ -167,7 +184,10 @@ export class ShardRequests {
         this.#context.wake(replica)
         answerError(
           call,
-          notYet(group, `the leader of shard ${group} is being demoted and must first transfer leadership to store ${verdict.to.store}`),
+          notReady(
+            group,
+            `the leader of shard ${group} is being demoted and must first transfer leadership to store ${verdict.to.store}`,
+          ),
         )
         return
       case 'propose':
@@ -194,19 +214,22 @@ export class ShardRequests {
         answerError(call, notLeader(group, replica.leaderStore))
         return
       case 'transferring':
-        answerError(call, notYet(group, `shard ${group} is transferring its leadership`))
+        answerError(call, notReady(group, `shard ${group} is transferring its leadership`))
         return
       case 'overloaded':
         answerError(call, overloaded(group))
         return
       case 'change-pending':
-        answerError(call, notYet(group, `another membership change of shard ${group} is in progress`))
+        answerError(call, notReady(group, `another membership change of shard ${group} is in progress`))
         return
       case 'joint':
       case 'not-joint':
       case 'illegal':
       case 'malformed':
-        answerError(call, impossible(group, `the membership of shard ${group} does not allow this change: ${reason}`))
+        answerError(
+          call,
+          invalidChange(group, `the membership of shard ${group} does not allow this change: ${reason}`),
+        )
         return
       default:
         unreachable(reason)

@@ -1,7 +1,7 @@
 import type { StateMachine } from '../../machine/index.ts'
 import type { SnapshotMeta } from '../../raft/index.ts'
 import { answerError } from '../replica/call.ts'
-import { notLeader, outcomeUnknown } from '../replica/refusals.ts'
+import { notLeader, outcomeUnknown } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StateRecord } from '../replica/state-record.ts'
 

@@ -127,11 +127,11 @@ export class SnapshotReceiver {
     }
     const promised = decodeStateRecord(item.state)
     if (replica.installing || item.term < replica.raft.term || item.index <= replica.raft.commitIndex) {
-      if (!replica.installing && typeof promised !== 'string') this.#tellPosition(replica, item, promised)
+      if (!replica.installing && typeof promised !== 'string') this.#reportPosition(replica, item, promised)
       this.#abort(store, item.transfer, 'the snapshot is not needed')
       return
     }
-    const refusal = typeof promised === 'string' ? promised : this.#whyNot(replica, promised)
+    const refusal = typeof promised === 'string' ? promised : this.#rejectionReason(replica, promised)
     if (refusal !== undefined) {
       this.#failed(item.group, store, refusal)
       this.#abort(store, item.transfer, refusal)
@@ -156,12 +156,12 @@ export class SnapshotReceiver {
   }
 
   /** Returns why the snapshot cannot be installed now, or undefined if it can. */
-  #whyNot(replica: Replica, { shard, machine, absorbed }: StateRecord): string | undefined {
+  #rejectionReason(replica: Replica, { shard, machine, absorbed }: StateRecord): string | undefined {
     const { group, id } = replica
-    const hindrance = this.#options.table.whyNot({ group, replica: id, keys: dataRange(shard), absorbed })
-    if (replica.isRetired || hindrance?.kind === 'arrival') return 'the replica is already being initialised'
+    const conflict = this.#options.table.findConflict({ group, replica: id, keys: dataRange(shard), absorbed })
+    if (replica.isRetired || conflict?.kind === 'arrival') return 'the replica is already being initialised'
     if (shard.id !== group) return `it holds shard ${shard.id}`
-    return this.#whyUnreadable(shard, machine) ?? hindrance?.reason
+    return this.#whyUnreadable(shard, machine) ?? conflict?.reason
   }
 
   /**
@@ -182,7 +182,7 @@ export class SnapshotReceiver {
    * Passes an obsolete snapshot's metadata to the core, which responds with its log position. Otherwise a leader with
    * outdated progress, for example from before this replica was bootstrapped, would offer the snapshot forever.
    */
-  #tellPosition(replica: Replica, item: Extract<SnapshotItem, { kind: 'begin' }>, record: StateRecord): void {
+  #reportPosition(replica: Replica, item: Extract<SnapshotItem, { kind: 'begin' }>, record: StateRecord): void {
     const { appliedTerm: term, membership } = record
     const snapshot = { index: item.index, term, membership }
     this.#options.receive(replica, {
@@ -228,7 +228,7 @@ export class SnapshotReceiver {
       return
     }
     // Other replicas and claims may have changed since the transfer began.
-    const refusal = this.#whyNot(replica, record)
+    const refusal = this.#rejectionReason(replica, record)
     if (refusal !== undefined) {
       this.#drop(incoming, refusal)
       return

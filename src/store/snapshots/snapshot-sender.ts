@@ -4,13 +4,13 @@ import { encodeSnapshotItem, type SnapshotItem } from '../../protocol/index.ts'
 import type { Message, ReplicaId } from '../../raft/index.ts'
 import type { DataStore, KeyRange, SnapshotExport } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
-import { damageIn } from '../replica/damage.ts'
+import { corruptionIn } from '../replica/corruption.ts'
 import { dataRange } from '../replica/initial-state.ts'
 import { sameRange } from '../replica/ranges.ts'
 import type { Replica } from '../replica/replica.ts'
 import { decodeStateRecord } from '../replica/state-record.ts'
 import type { ByteBudget } from './byte-budget.ts'
-import { SnapshotTurns } from './snapshot-turns.ts'
+import { SnapshotQueue } from './snapshot-queue.ts'
 
 /**
  * Sends Raft snapshots to replicas that need compacted entries. A worker reads a point-in-time view of the data store.
@@ -69,7 +69,7 @@ export class SnapshotSender {
   readonly #damaged: (replica: Replica, reason: string) => void
   readonly #transfers = new Map<number, Transfer>()
   readonly #budget: ByteBudget
-  readonly #turns = new SnapshotTurns<Replica>()
+  readonly #queue = new SnapshotQueue<Replica>()
   #lastId: number
 
   /**
@@ -114,12 +114,12 @@ export class SnapshotSender {
       if (transfer.replica === replica && transfer.to === message.to)
         this.#stop(transfer, 'replaced by a newer transfer')
     }
-    const isTurn = store !== undefined && this.#turns.isTurnOf(store, replica, this.#clock.nowMs())
+    const isTurn = store !== undefined && this.#queue.isTurnOf(store, replica, this.#clock.nowMs())
     if (!isTurn || this.#transfers.size >= TRANSFERS_MAX) {
       this.#report(replica, message.to, false)
       return
     }
-    this.#turns.begins(store, replica)
+    this.#queue.begins(store, replica)
     const range = dataRange(replica.shard)
     const transfer: Transfer = {
       id: ++this.#lastId,
@@ -142,7 +142,7 @@ export class SnapshotSender {
     this.#run(transfer, message).catch((error: unknown) => {
       // The export failed, for example because the worker died. Only corruption also stops the replica.
       this.#end(transfer, error instanceof Error ? error.message : String(error))
-      const reason = damageIn(error)
+      const reason = corruptionIn(error)
       if (reason !== undefined) this.#damaged(replica, reason)
     })
   }
@@ -163,7 +163,7 @@ export class SnapshotSender {
   aborted(store: StoreId, id: number, reason: string): void {
     const transfer = this.#transfers.get(id)
     if (transfer === undefined || transfer.store !== store) return
-    this.#turns.refused(store, this.#clock.nowMs())
+    this.#queue.refused(store, this.#clock.nowMs())
     this.#end(transfer, `rejected by the receiver: ${reason}`)
   }
 
@@ -177,7 +177,7 @@ export class SnapshotSender {
 
   /** Aborts the transfers of a replica that stepped down or left the store. */
   stop(replica: Replica): void {
-    this.#turns.leaves(replica)
+    this.#queue.leaves(replica)
     for (const transfer of this.#transfers.values()) {
       if (transfer.replica === replica) this.#end(transfer, 'the replica no longer leads')
     }
@@ -193,7 +193,8 @@ export class SnapshotSender {
     if (typeof record === 'string') throw new Error(record)
     if (!this.#transfers.has(transfer.id)) return
     // The range was chosen before the state was read. A split or merge in between would make them inconsistent.
-    if (!sameRange(dataRange(record.shard), transfer.range)) throw new Error('the range of the shard changed during the export')
+    if (!sameRange(dataRange(record.shard), transfer.range))
+      throw new Error('the range of the shard changed during the export')
     this.#events.emit({
       type: 'snapshot_sending',
       group: transfer.replica.group,
@@ -231,8 +232,8 @@ export class SnapshotSender {
   }
 
   /** Waits until `condition` holds or the transfer ends. Checks after each acknowledgement and at `dueMs`. */
-  async #until(transfer: Transfer, dueMs: number | undefined, isSo: () => boolean): Promise<void> {
-    while (!isSo() && this.#transfers.has(transfer.id)) {
+  async #until(transfer: Transfer, dueMs: number | undefined, condition: () => boolean): Promise<void> {
+    while (!condition() && this.#transfers.has(transfer.id)) {
       await new Promise<void>((resolve) => {
         transfer.wakeUp = resolve
         if (dueMs !== undefined) this.#clock.after(Math.max(0, dueMs - this.#clock.nowMs()), resolve)
@@ -251,8 +252,8 @@ export class SnapshotSender {
     transfer.timer?.cancel()
     // Allow for the delay that bandwidth limits can add on both sides.
     const heldBytes = 2 * TRANSFERS_MAX * CHUNKS_UNACKNOWLEDGED_MAX * LIMITS.snapshotChunkBytes
-    const patienceMs = PROGRESS_TIMEOUT_MS + (heldBytes * 1000) / this.#budget.bytesPerSecond
-    transfer.timer = this.#clock.after(patienceMs, () => this.#end(transfer, 'no progress'))
+    const timeoutMs = PROGRESS_TIMEOUT_MS + (heldBytes * 1000) / this.#budget.bytesPerSecond
+    transfer.timer = this.#clock.after(timeoutMs, () => this.#end(transfer, 'no progress'))
   }
 
   /** Ends the transfer and reports the result to the core. An undefined `failure` means success. */

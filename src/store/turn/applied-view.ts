@@ -8,27 +8,27 @@ import type { Change } from '../../protocol/index.ts'
 import type { DataKey, DataStore, LazyPut, LazyRow } from '../../storage/index.ts'
 import type { ChangeBuffer } from '../changes/change-buffer.ts'
 import type { Replica } from '../replica/replica.ts'
-import type { ChangeKeeper } from './change-keeper.ts'
+import type { ChangeRetention } from './change-retention.ts'
 
 /** A change made by the current entry. `isKnown` is false if the previous value was not read. */
-interface Noted {
+interface CapturedChange {
   readonly change: Change
   readonly isKnown: boolean
 }
 
 export class AppliedView implements MachineData {
   readonly #data: DataStore
-  readonly #keeper: ChangeKeeper
+  readonly #retention: ChangeRetention
   readonly fetched = new Map<DataKey, Uint8Array | undefined>()
   found: MachineData['found'] = []
   #replica: Replica | undefined
   #group = 0
   #changes: ChangeBuffer | undefined
-  #noted: Noted[] = []
+  #captured: CapturedChange[] = []
 
-  constructor(data: DataStore, keeper: ChangeKeeper) {
+  constructor(data: DataStore, retention: ChangeRetention) {
     this.#data = data
-    this.#keeper = keeper
+    this.#retention = retention
   }
 
   /** Selects the replica whose entry is applied next. */
@@ -46,7 +46,7 @@ export class AppliedView implements MachineData {
   }
 
   put(key: DataKey, value: Uint8Array): void {
-    if (this.#changes !== undefined) this.#notePut(key, value, this.#changes.keepsPrevious)
+    if (this.#changes !== undefined) this.#capturePut(key, value, this.#changes.keepsPrevious)
     this.#data.put(this.#group, key, value)
   }
 
@@ -54,7 +54,7 @@ export class AppliedView implements MachineData {
     if (this.#changes !== undefined) {
       const previous = this.#changes.keepsPrevious ? this.#before(key) : undefined
       // Deletes always read the key first, except that a range delete omits previous values beyond its memory limit.
-      this.#noted.push({
+      this.#captured.push({
         change: { key, revision, value: undefined, isExpired, previous: previous?.value },
         isKnown: true,
       })
@@ -84,36 +84,36 @@ export class AppliedView implements MachineData {
   }
 
   keepChanges(withPrevious: boolean): void {
-    this.#keeper.begin(present(this.#replica, 'the replica'), withPrevious)
+    this.#retention.begin(present(this.#replica, 'the replica'), withPrevious)
   }
 
   /** Whether the last applied entry produced changes for the history. */
-  get hasNoted(): boolean {
-    return this.#noted.length > 0
+  get hasChanges(): boolean {
+    return this.#captured.length > 0
   }
 
   /**
    * Appends the captured changes to the history in revision order. Values overwritten within an atomic command are
    * omitted, because no reader could observe them.
    */
-  handOn(command: Uint8Array): void {
-    const noted = this.#noted
-    this.#noted = []
+  publishChanges(command: Uint8Array): void {
+    const captured = this.#captured
+    this.#captured = []
     const changes = present(this.#changes, 'the changes of a watched shard')
-    if (noted.length > 1) noted.sort((one, other) => one.change.revision - other.change.revision)
-    const lastOf = noted.length > 1 && isAtomicCommand(command) ? lastRevisions(noted) : undefined
-    for (const { change, isKnown } of noted) {
+    if (captured.length > 1) captured.sort((one, other) => one.change.revision - other.change.revision)
+    const lastOf = captured.length > 1 && isAtomicCommand(command) ? lastRevisions(captured) : undefined
+    for (const { change, isKnown } of captured) {
       // A TTL refresh keeps the record's revision and is not a change.
       if (change.revision <= changes.revision) continue
       if (lastOf === undefined || lastOf.get(change.key) === change.revision) changes.add(change, isKnown)
     }
   }
 
-  #notePut(key: DataKey, record: Uint8Array, withPrevious: boolean): void {
+  #capturePut(key: DataKey, record: Uint8Array, withPrevious: boolean): void {
     const { revision, value } = present(decodeRecord(record), 'a record in a format this version knows')
     const previous = withPrevious ? this.#before(key) : undefined
     const change = { key, revision, value, isExpired: false, previous: previous?.value }
-    this.#noted.push({ change, isKnown: previous !== undefined })
+    this.#captured.push({ change, isKnown: previous !== undefined })
   }
 
   /** Returns the key's current value, or undefined if it is neither in memory nor prefetched. */
@@ -126,6 +126,6 @@ export class AppliedView implements MachineData {
   }
 }
 
-function lastRevisions(noted: readonly Noted[]): ReadonlyMap<DataKey, number> {
-  return new Map(noted.map(({ change }) => [change.key, change.revision]))
+function lastRevisions(captured: readonly CapturedChange[]): ReadonlyMap<DataKey, number> {
+  return new Map(captured.map(({ change }) => [change.key, change.revision]))
 }

@@ -12,17 +12,17 @@ import {
 import type { Reply } from '../../protocol/index.ts'
 import { decodeMembershipChange, type Entry } from '../../raft/index.ts'
 import type { DataKey, DataStore } from '../../storage/index.ts'
+import type { LockWaits } from '../contention/lock-waits.ts'
 import type { Call } from '../replica/call.ts'
 import { answerError } from '../replica/call.ts'
-import { Contention } from '../replica/contention.ts'
-import { damageIn } from '../replica/damage.ts'
-import { notLeader } from '../replica/refusals.ts'
+import { ConflictFilter } from '../replica/conflict-filter.ts'
+import { corruptionIn } from '../replica/corruption.ts'
+import { notLeader } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { shardWithMembership } from '../replica/shard-membership.ts'
 import { AppliedView } from './applied-view.ts'
-import type { ChangeKeeper } from './change-keeper.ts'
+import type { ChangeRetention } from './change-retention.ts'
 import type { FetchedValues, Fetcher } from './fetcher.ts'
-import type { LockWaits } from './lock-waits.ts'
 import type { SlowWrites } from './slow-writes.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
@@ -64,7 +64,7 @@ export class Applier {
     changeShard: (replica: Replica, entry: Entry) => Reply | undefined,
     stuck: (replica: Replica, reason: string) => void,
     traces: TracedWrites,
-    keeper: ChangeKeeper,
+    retention: ChangeRetention,
     slow: SlowWrites,
     locks: LockWaits,
   ) {
@@ -78,7 +78,7 @@ export class Applier {
     this.#membershipChanged = membershipChanged
     this.#changeShard = changeShard
     this.#stuck = stuck
-    this.#view = new AppliedView(data, keeper)
+    this.#view = new AppliedView(data, retention)
   }
 
   /** Applies entries up to the per-turn limits and schedules a turn for the rest. Returns whether any were applied. */
@@ -113,11 +113,11 @@ export class Applier {
         return this.#applyShardChange(replica, entry)
       }
       if (entry.type === 'normal' && entry.data.length > 0) {
-        const strange = machine.unknown?.(entry.data)
-        if (strange !== undefined) {
+        const unknown = machine.unknown?.(entry.data)
+        if (unknown !== undefined) {
           // Skipping the command would diverge from replicas that know it. A newer release can resume here.
           if (count > 0) break
-          this.#stuck(replica, `log entry ${entry.index} cannot be applied: ${strange}`)
+          this.#stuck(replica, `log entry ${entry.index} cannot be applied: ${unknown}`)
           return false
         }
         const keysBefore = needs.keys.length
@@ -142,7 +142,7 @@ export class Applier {
             needs.ranges.length = 0
             break
           }
-          this.#fetchMuch(replica, {
+          this.#fetchForCommand(replica, {
             keys: needs.keys.slice(),
             heads: needs.heads.slice(),
             ranges: needs.ranges.slice(),
@@ -180,7 +180,7 @@ export class Applier {
   }
 
   /** Fetches the keys, headers and ranges of one command. The shard's data cannot change while the queue waits. */
-  #fetchMuch(replica: Replica, { keys, heads, ranges }: Needs): void {
+  #fetchForCommand(replica: Replica, { keys, heads, ranges }: Needs): void {
     replica.queue.fetching = true
     const epoch = replica.queue.epoch
     const [first] = ranges
@@ -197,7 +197,7 @@ export class Applier {
         this.#applyFetched(replica, 1)
       },
       (error: unknown) => {
-        const reason = damageIn(error)
+        const reason = corruptionIn(error)
         if (reason === undefined) throw error
         this.#damaged(replica, epoch, reason)
       },
@@ -274,20 +274,20 @@ export class Applier {
     }
     if (entry.data.length === 0) {
       replica.appliedNothing()
-      replica.writes.applied(entry.index, entry.term, (call) => refuseLost(call, replica))
+      replica.writes.applied(entry.index, entry.term, (call) => rejectOverwritten(call, replica))
       return
     }
     replica.unsizedBytes += entry.data.length
     this.#view.replica = replica
     const result = (replica.machine as StateMachine<KvResult>).apply(entry.data, this.#view)
-    if (this.#view.hasNoted) this.#view.handOn(entry.data)
-    const call = replica.writes.applied(entry.index, entry.term, (lost) => refuseLost(lost, replica))
+    if (this.#view.hasChanges) this.#view.publishChanges(entry.data)
+    const call = replica.writes.applied(entry.index, entry.term, (lost) => rejectOverwritten(lost, replica))
     if (call === undefined) return
     if (result.kind === 'locked') {
       this.#locks.wait(replica, call, result)
       return
     }
-    if (result.kind === 'conflict') replica.contention ??= new Contention(this.#data)
+    if (result.kind === 'conflict') replica.contention ??= new ConflictFilter(this.#data)
     replica.load.wrote(entry.data)
     const committedMs = replica.queue.committedMs
     const { request } = call
@@ -295,7 +295,7 @@ export class Applier {
       this.#traces.applied(replica, entry.index, call, committedMs)
     const timing = { raftMs: committedMs - call.arrivedMs, applyMs: Math.max(0, startedMs - committedMs) }
     if (timing.raftMs >= this.#slow.afterMs) this.#slow.keep(replica.group, call, committedMs, timing)
-    call.answer({ kind: 'write', result: placed(call, result), timing, epoch: replica.shard.epoch })
+    call.answer({ kind: 'write', result: withResumeKey(call, result), timing, epoch: replica.shard.epoch })
   }
 
   /** Returns false if the change must wait for another replica on this store. */
@@ -304,12 +304,12 @@ export class Applier {
     if (reply === undefined) return false
     replica.queue.drop(1)
     replica.raft.applied(entry.index)
-    replica.writes.applied(entry.index, entry.term, (lost) => refuseLost(lost, replica))?.answer(reply)
+    replica.writes.applied(entry.index, entry.term, (lost) => rejectOverwritten(lost, replica))?.answer(reply)
     return true
   }
 
   #applyMembership(replica: Replica, entry: Entry): void {
-    const call = replica.writes.applied(entry.index, entry.term, (lost) => refuseLost(lost, replica))
+    const call = replica.writes.applied(entry.index, entry.term, (lost) => rejectOverwritten(lost, replica))
     const change = decodeMembershipChange(entry.data)
     assert(change.ok, `group ${replica.group}: the membership entry at ${entry.index} cannot be read`)
     const before = replica.shard
@@ -320,7 +320,7 @@ export class Applier {
   }
 }
 
-function refuseLost(call: Call, replica: Replica): void {
+function rejectOverwritten(call: Call, replica: Replica): void {
   answerError(call, notLeader(replica.group, replica.leaderStore))
 }
 
@@ -331,7 +331,7 @@ function addWritten(command: Uint8Array, keys: DataKey[], from: number): void {
 }
 
 /** Adds the resume key to the result of a range delete, if the caller supports it. */
-function placed({ request }: Call, result: KvResult): KvResult {
+function withResumeKey({ request }: Call, result: KvResult): KvResult {
   if (result.kind !== 'delete-range' || result.next === undefined) return result
   if (request.kind !== 'write' || request.withPlace !== true) return result
   return { kind: 'range-deleted', deleted: result.deleted, next: result.next }

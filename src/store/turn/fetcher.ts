@@ -1,5 +1,5 @@
 import type { DataKey, DataStore } from '../../storage/index.ts'
-import { damageIn } from '../replica/damage.ts'
+import { corruptionIn } from '../replica/corruption.ts'
 
 /**
  * Batches the engine reads of one turn, from the applier and the read server, into one `getMany`. If the batch hits
@@ -53,7 +53,7 @@ export class Fetcher {
   }
 
   #failed(waiters: readonly Waiter[], keys: readonly DataKey[], error: unknown): void {
-    const reason = damageIn(error)
+    const reason = corruptionIn(error)
     const [first] = waiters
     if (reason === undefined || first === undefined) this.#onError(error)
     else if (waiters.length === 1) first.damaged(reason)

@@ -19,7 +19,7 @@ import type { RaftSettings, Replica } from '../replica/replica.ts'
 /** Callbacks from the loop to the store. They run inside a turn and must be synchronous. */
 export interface LoopHooks {
   /** A replica became active while all were quiescent. */
-  roused(): void
+  becameActive(): void
   /** A replica's leader or role changed. */
   leadershipChanged(replica: Replica): void
   /** `before` is the descriptor before the membership entry; it is absent after a snapshot installation. */
@@ -32,7 +32,7 @@ export interface LoopHooks {
   /** The replica's log or data is unreadable. It must stop; other replicas may continue. */
   replicaDamaged(replica: Replica, reason: string): void
   /** The shared log was rolled back and has lost votes or entries. All replicas must stop. */
-  setBack(reason: string): void
+  logRolledBack(reason: string): void
   /** The log can no longer be written. The store must stop. */
   logFailed(error: LogStoreError): void
 }

@@ -15,34 +15,34 @@ import {
 import { type AppendAck, type AppendWork, ForgottenEntriesError, type Message, type Ready } from '../../raft/index.ts'
 import type { LogStore } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
+import { ConflictPacing } from '../contention/conflict-pacing.ts'
+import { DeferredWrites } from '../contention/deferred-writes.ts'
+import { HotKeyQueue } from '../contention/hot-key-queue.ts'
+import { LockWaits } from '../contention/lock-waits.ts'
 import { StoreLiveness } from '../liveness/store-liveness.ts'
 import type { Call, LogWrite } from '../replica/call.ts'
-import type { Contention } from '../replica/contention.ts'
-import { damageIn, rethrow } from '../replica/damage.ts'
+import type { ConflictFilter } from '../replica/conflict-filter.ts'
+import { corruptionIn, rethrow } from '../replica/corruption.ts'
 import type { Replica } from '../replica/replica.ts'
 import { adoptSnapshot, beginInstall } from '../snapshots/install-snapshot.ts'
 import { OfferedSnapshots } from '../snapshots/offered-snapshots.ts'
 import type { ReceivedSnapshot } from '../snapshots/snapshot-receiver.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
 import { Applier } from './applier.ts'
-import { CampaignPace } from './campaign-pace.ts'
-import { ChangeKeeper } from './change-keeper.ts'
-import { ChangeQuestions } from './change-questions.ts'
-import { ConflictPacing } from './conflict-pacing.ts'
-import { DeferredWrites } from './deferred-writes.ts'
+import { ChangePolls } from './change-polls.ts'
+import { ChangeRetention } from './change-retention.ts'
+import { ElectionLimiter } from './election-limiter.ts'
 import { Fetcher } from './fetcher.ts'
-import { LivelyReplicas } from './lively-replicas.ts'
-import { LockWaits } from './lock-waits.ts'
 import type { LoopHooks, LoopOptions } from './loop-hooks.ts'
 import { type LoopStats, newLoopStats } from './loop-stats.ts'
 import { Outgoing } from './outgoing.ts'
-import { PrecedenceKeeper } from './precedence.ts'
-import { Pulse } from './pulse.ts'
 import { ReadServer } from './read-server.ts'
+import { RecentlyActive } from './recently-active.ts'
 import { recordReceived } from './rpc-recording.ts'
 import { SlowWrites } from './slow-writes.ts'
 import { StaleReads } from './stale-reads.ts'
-import { beginReads, confirmVouched, proposeWrites, refuseOvertaken, refuseReads } from './submission.ts'
+import { beginReads, confirmVouched, proposeWrites, refuseOvertaken, rejectReads } from './submission.ts'
+import { TickScheduler } from './tick-scheduler.ts'
 import { TracedWrites } from './traced-writes.ts'
 import { noteLeadership, noteLogWork, noteSync } from './turn-events.ts'
 
@@ -71,15 +71,15 @@ export class Loop {
   readonly stats: LoopStats = newLoopStats()
   readonly traces: TracedWrites
   readonly stale: StaleReads
-  readonly lively = new LivelyReplicas()
+  readonly recentlyActive = new RecentlyActive()
   /** Tracks store-level liveness, which lets idle groups quiesce. */
   readonly liveness: StoreLiveness
   /** Retains the change history of watched shards. */
-  readonly keeper: ChangeKeeper
-  readonly questions: ChangeQuestions
+  readonly retention: ChangeRetention
+  readonly polls: ChangePolls
   readonly slow = new SlowWrites()
   readonly locks: LockWaits
-  readonly precedence: PrecedenceKeeper
+  readonly precedence: HotKeyQueue
   readonly conflicts: ConflictPacing
   readonly #deferred: DeferredWrites
   readonly #clock: Clock
@@ -102,7 +102,7 @@ export class Loop {
   readonly #ticking = new Set<Replica>()
   readonly #heartbeatTicks: number
   #ticks = 0
-  readonly #campaigns = new CampaignPace<Replica>()
+  readonly #elections = new ElectionLimiter<Replica>()
   #unsynced: PendingAppend[] = []
   #unwritten: (() => void)[] = []
   /** Replicas whose queued writes wait for the running log write to complete. */
@@ -112,7 +112,7 @@ export class Loop {
   #logWrite: LogWrite = { startedMs: undefined, durableMs: undefined }
   #syncStartedMs = 0
   #scheduled = false
-  readonly #pulse: Pulse
+  readonly #ticker: TickScheduler
   #lateTimer: Timer | undefined
   #stopped = false
   #nowMs = 0
@@ -133,10 +133,10 @@ export class Loop {
     const damaged = (replica: Replica, reason: string): void => this.#hooks.replicaDamaged(replica, reason)
     this.#fetcher = new Fetcher(options.data, crash)
     const passed = new PassedTime(options.clock)
-    this.keeper = new ChangeKeeper(options.clock, options.watchHistoryBytes)
-    this.questions = new ChangeQuestions({
+    this.retention = new ChangeRetention(options.clock, options.watchHistoryBytes)
+    this.polls = new ChangePolls({
       clock: options.clock,
-      keeper: this.keeper,
+      retention: this.retention,
       formats: options.formats,
       leasedReadIndex: (replica) => this.liveness.leasedReadIndex(replica),
       submitRead: (replica, call) => this.submitRead(replica, call),
@@ -145,7 +145,7 @@ export class Loop {
     const again = (replica: Replica, call: Call): void => this.#resubmit(replica, call)
     this.#deferred = new DeferredWrites(options.clock, (replica) => this.#proposeSoon(replica))
     this.locks = new LockWaits(options.clock, options.storeId, again, () => this.#deferred.release())
-    this.precedence = new PrecedenceKeeper(options.clock, options.data, again)
+    this.precedence = new HotKeyQueue(options.clock, options.data, again)
     this.conflicts = new ConflictPacing(options.clock, options.data)
     this.#applier = new Applier(
       options.data,
@@ -156,7 +156,7 @@ export class Loop {
       (replica, entry) => this.#hooks.changeShard(replica, entry),
       damaged,
       this.traces,
-      this.keeper,
+      this.retention,
       this.slow,
       this.locks,
     )
@@ -169,12 +169,12 @@ export class Loop {
       crash,
       this.traces,
       options.time,
-      this.questions,
+      this.polls,
       this.locks,
       this.precedence,
     )
     const serve = (replica: Replica, calls: readonly Call[]): void => {
-      this.lively.add(replica)
+      this.recentlyActive.add(replica)
       this.#reader.serve(replica, calls)
       this.#schedule()
     }
@@ -190,7 +190,7 @@ export class Loop {
       contain: (replica, error) => this.contain(replica, error),
       isStuck: () => this.#isStuck,
     })
-    this.#pulse = this.#newPulse()
+    this.#ticker = this.#newTicker()
   }
 
   /** Submits a request again after it has waited for another transaction. */
@@ -199,10 +199,10 @@ export class Loop {
     else this.submitRead(replica, call)
   }
 
-  #newPulse(): Pulse {
-    return new Pulse({
+  #newTicker(): TickScheduler {
+    return new TickScheduler({
       clock: this.#clock,
-      isAwake: () => this.#ticking.size > 0 || this.#campaigns.hasWaiting || !this.traces.isIdle,
+      isAwake: () => this.#ticking.size > 0 || this.#elections.hasWaiting || !this.traces.isIdle,
       restMs: (nowMs) => this.liveness.restMs(nowMs),
       due: () => this.#schedule(),
     })
@@ -216,7 +216,7 @@ export class Loop {
   /** `tickMs` is the length of one Raft tick. */
   start(tickMs: number, sender: SnapshotSender): void {
     this.#outgoing.snapshots = sender
-    this.#pulse.start(tickMs)
+    this.#ticker.start(tickMs)
   }
 
   get #isStuck(): boolean {
@@ -225,11 +225,11 @@ export class Loop {
 
   stop(): void {
     this.#stopped = true
-    this.#pulse.stop()
+    this.#ticker.stop()
     this.#lateTimer?.cancel()
     this.#deferred.stop()
     this.stale.close()
-    this.keeper.stop()
+    this.retention.stop()
   }
 
   /** Marks the replica as dirty and schedules a turn. */
@@ -247,9 +247,9 @@ export class Loop {
     if (replica.isTicking) return
     replica.isTicking = true
     this.#ticking.add(replica)
-    this.lively.add(replica)
-    this.#pulse.rouse()
-    if (this.#ticking.size === 1) this.#hooks.roused()
+    this.recentlyActive.add(replica)
+    this.#ticker.resume()
+    if (this.#ticking.size === 1) this.#hooks.becameActive()
   }
 
   /** Queues an incoming Raft message. */
@@ -269,7 +269,7 @@ export class Loop {
   submitWrite(replica: Replica, call: Call): void {
     const { request } = call
     // Requests and snapshots may wait for the locks that it ends.
-    const isAwaited = !this.locks.isEmpty || replica.rest !== undefined
+    const isAwaited = !this.locks.isEmpty || replica.barrier !== undefined
     if (request.kind === 'write' && request.isDeferrable === true && !isAwaited && !replica.writes.hasQueued) {
       this.#deferred.add(replica, call)
       return
@@ -301,10 +301,10 @@ export class Loop {
   /** Releases all loop state of a replica that has left the store. */
   forget(replica: Replica): void {
     this.liveness.gone(replica)
-    this.#pulse.rouse()
-    this.questions.gone(replica)
-    this.locks.gone(replica)
-    this.precedence.gone(replica)
+    this.#ticker.resume()
+    this.polls.gone(replica)
+    this.locks.replicaRemoved(replica)
+    this.precedence.replicaRemoved(replica)
     this.#snapshots.drop(replica)
   }
 
@@ -335,7 +335,7 @@ export class Loop {
     this.#rpc?.stamp()
     this.#nowMs = this.#clock.nowMs()
     this.#drain()
-    if (this.#pulse.isDue) this.#tick()
+    if (this.#ticker.isDue) this.#tick()
     const dirty = this.#dirty
     this.#dirty = []
     for (const replica of dirty) {
@@ -346,7 +346,7 @@ export class Loop {
         this.contain(replica, error)
       }
     }
-    this.conflicts.look()
+    this.conflicts.releaseWritten()
     this.#sync()
     this.#fetcher.flush()
     this.#transport.flush()
@@ -378,7 +378,7 @@ export class Loop {
 
   #tick(): void {
     this.#ticks++
-    this.#campaigns.begin(this.#pulse.take(this.#nowMs), (replica) => this.#keepTicking(replica))
+    this.#elections.begin(this.#ticker.take(this.#nowMs), (replica) => this.#keepTicking(replica))
     this.traces.sweep(this.#nowMs)
     this.liveness.tick(this.#nowMs)
     const isStuck = this.#isStuck
@@ -391,7 +391,7 @@ export class Loop {
       }
     }
     this.liveness.flush()
-    this.#pulse.handled()
+    this.#ticker.handled()
   }
 
   /** Returns false if the replica needs no more ticks until it is woken. */
@@ -400,7 +400,7 @@ export class Loop {
     if (raft.isAboutToCampaign && replica.group !== PLACEMENT_SHARD) {
       // Repeated campaigns go last: their group may lack a quorum, and must not delay groups that have one.
       const rank = raft.role === 'follower' ? replica.rank : Number.POSITIVE_INFINITY
-      if (!this.#campaigns.take(replica, rank)) return hasWork(replica)
+      if (!this.#elections.take(replica, rank)) return hasWork(replica)
     }
     try {
       // A tick can encounter corruption, because a replica reads its unapplied entries before it campaigns.
@@ -414,7 +414,7 @@ export class Loop {
   }
 
   #process(replica: Replica): void {
-    if (replica.rest !== undefined) this.#deferred.release()
+    if (replica.barrier !== undefined) this.#deferred.release()
     if (replica.installing || this.#replicas.get(replica.group) !== replica) return
     // Proposals accumulate during a log write. They could not be persisted any earlier, and will share one frame.
     if (!this.#syncing)
@@ -429,10 +429,10 @@ export class Loop {
       if (replica.contention !== undefined && replica.writes.hasQueued) this.#compete(replica, replica.contention)
     }
     if (replica.freshness.settle(replica.appliedIndex)) this.stale.settled(replica)
-    if (replica.questions !== undefined) this.questions.look(replica, replica.questions)
-    if (!this.locks.isEmpty) this.locks.look(replica)
-    if (!this.precedence.isEmpty) this.precedence.look(replica)
-    if (replica.rest !== undefined) replica.rest.look(replica.group)
+    if (replica.polls !== undefined) this.polls.wakeWaiters(replica, replica.polls)
+    if (!this.locks.isEmpty) this.locks.wakeWaiters(replica)
+    if (!this.precedence.isEmpty) this.precedence.wakeWaiters(replica)
+    if (replica.barrier !== undefined) replica.barrier.afterTurn(replica.group)
     const servable = replica.reads.takeServable(replica.appliedIndex)
     if (servable !== undefined) {
       this.stats.readsServed += servable.length
@@ -443,15 +443,15 @@ export class Loop {
   }
 
   /** Of the transactions that waited for others, those that can still succeed go on. */
-  #compete(replica: Replica, contention: Contention): void {
+  #compete(replica: Replica, contention: ConflictFilter): void {
     refuseOvertaken(replica, contention, this.conflicts)
     if (replica.writes.hasQueued && !this.#syncing) this.wake(replica)
   }
 
   /** Confines corruption to the affected replica, and reports a rolled-back log. Rethrows any other error as a bug. */
   contain(replica: Replica, error: unknown): void {
-    if (error instanceof ForgottenEntriesError) this.#hooks.setBack(error.message)
-    else this.#hooks.replicaDamaged(replica, damageIn(error) ?? rethrow(error))
+    if (error instanceof ForgottenEntriesError) this.#hooks.logRolledBack(error.message)
+    else this.#hooks.replicaDamaged(replica, corruptionIn(error) ?? rethrow(error))
   }
 
   /** Postpones the replica's queued writes until the running log write completes. */
@@ -496,16 +496,16 @@ export class Loop {
     if (change.won) this.stats.elections++
     if (change.lost) {
       this.liveness.leadershipLost(replica, replica.raft.term)
-      refuseReads(replica)
-      this.questions.leadershipLost(replica)
+      rejectReads(replica)
+      this.polls.leadershipLost(replica)
       this.#outgoing.snapshots?.stop(replica)
       // Transactions that waited for others are sent on to the next leader.
       replica.contention = undefined
       if (replica.writes.hasQueued) this.wake(replica)
     }
-    if (change.isNews) replica.reads.askAgain()
-    if (change.isNews) this.stats.leadershipChanges++
-    if (change.isNews) this.#hooks.leadershipChanged(replica)
+    if (change.hasChanged) replica.reads.restartRound()
+    if (change.hasChanged) this.stats.leadershipChanges++
+    if (change.hasChanged) this.#hooks.leadershipChanged(replica)
   }
 
   #sync(): void {
@@ -534,7 +534,7 @@ export class Loop {
       if (error !== undefined) {
         // Drop the responses in `pending`: nothing may be acknowledged after a failed write.
         this.#stopped = true
-        this.#pulse.stop()
+        this.#ticker.stop()
         this.#hooks.logFailed(error)
         return
       }
@@ -571,7 +571,7 @@ export class Loop {
         if (this.#stopped) return
         const { record } = snapshot
         adoptSnapshot(replica, record, meta, this.#hooks.createMachine(record.shard, record.machine))
-        this.keeper.recall(replica)
+        this.retention.resume(replica)
         this.#append(replica, append)
         replica.installing = false
         snapshot.confirm()

@@ -2,16 +2,16 @@ import { appended, type Clock, type ClusterTime, EMPTY_BYTES, extended, type Pas
 import { decisionRow, decodeDecision, type KvRecord, type Met } from '../../machine/index.ts'
 import type { DecisionRequest, Found, Item, ListRequest, Request } from '../../protocol/index.ts'
 import type { DataKey, DataStore, ScanOptions, ScanPage } from '../../storage/index.ts'
+import type { HotKeyQueue } from '../contention/hot-key-queue.ts'
+import type { LockWaits } from '../contention/lock-waits.ts'
 import { answerError, type Call } from '../replica/call.ts'
-import { damageIn } from '../replica/damage.ts'
+import { corruptionIn } from '../replica/corruption.ts'
+import { notLeader, replicaDamaged, replicaReplaced, staleEpoch } from '../replica/errors.ts'
 import { ageMs } from '../replica/freshness.ts'
-import { notLeader, replicaDamaged, replicaReplaced, staleEpoch } from '../replica/refusals.ts'
 import type { Replica } from '../replica/replica.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
-import type { ChangeQuestions } from './change-questions.ts'
+import type { ChangePolls } from './change-polls.ts'
 import type { FetchedValues, Fetcher } from './fetcher.ts'
-import type { LockWaits } from './lock-waits.ts'
-import type { PrecedenceKeeper } from './precedence.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
 /**
@@ -30,9 +30,9 @@ export class ReadServer {
   readonly #damaged: (replica: Replica, reason: string) => void
   readonly #traces: TracedWrites
   readonly #time: ClusterTime
-  readonly #questions: ChangeQuestions
+  readonly #polls: ChangePolls
   readonly #locks: LockWaits
-  readonly #precedence: PrecedenceKeeper
+  readonly #precedence: HotKeyQueue
 
   /** `damaged` is called if a replica's data is corrupt, and `crash` for any other read error. */
   constructor(
@@ -44,14 +44,14 @@ export class ReadServer {
     crash: (error: unknown) => void,
     traces: TracedWrites,
     time: ClusterTime,
-    questions: ChangeQuestions,
+    polls: ChangePolls,
     locks: LockWaits,
-    precedence: PrecedenceKeeper,
+    precedence: HotKeyQueue,
   ) {
     this.#locks = locks
     this.#precedence = precedence
     this.#time = time
-    this.#questions = questions
+    this.#polls = polls
     this.#damaged = damaged
     this.#traces = traces
     this.#data = data
@@ -70,8 +70,8 @@ export class ReadServer {
       if (request.kind === 'read-shard') call.answer({ kind: 'shards', shards: [replica.shard] })
       // A transfer to the current leader only needs its leadership confirmed.
       if (request.kind === 'transfer-leader') call.answer({ kind: 'done' })
-      if (request.kind === 'changes') this.#questions.serve(replica, call, request)
-      if (!isOfData(request)) continue
+      if (request.kind === 'changes') this.#polls.serve(replica, call, request)
+      if (!isDataRead(request)) continue
       if (request.rangeEpoch !== replica.shard.epoch.range) {
         answerError(call, staleEpoch(replica.group, replica.successors))
         continue
@@ -121,11 +121,11 @@ export class ReadServer {
       }
       this.#answerGet(replica, call, found, confirmedMs, asOfMs)
     }
-    this.#fetcher.fetch(keys, run, (reason) => this.#refuse(replica, dataGeneration, call, reason))
+    this.#fetcher.fetch(keys, run, (reason) => this.#rejectCorrupt(replica, dataGeneration, call, reason))
   }
 
   /** Rejects a read that hit corruption. The replica keeps running if its data has been replaced since. */
-  #refuse(replica: Replica, dataGeneration: number, call: Call, reason: string): void {
+  #rejectCorrupt(replica: Replica, dataGeneration: number, call: Call, reason: string): void {
     if (replica.dataGeneration === dataGeneration) this.#damaged(replica, reason)
     answerError(call, replicaDamaged(replica.group, reason))
   }
@@ -140,7 +140,7 @@ export class ReadServer {
     const { request } = call
     if (request.kind === 'get' && request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
     const isAsked = request.kind === 'get' && request.withLifetimes === true
-    const values = isAsked ? this.#withLifetimes(replica, records) : records
+    const values = isAsked ? this.#withTtls(replica, records) : records
     call.answer({
       kind: 'get',
       values,
@@ -151,10 +151,10 @@ export class ReadServer {
   }
 
   /** Adds remaining TTLs. Returns the same array if no record has a TTL. */
-  #withLifetimes(replica: Replica, records: readonly (KvRecord | undefined)[]): readonly (Found | undefined)[] {
+  #withTtls(replica: Replica, records: readonly (KvRecord | undefined)[]): readonly (Found | undefined)[] {
     for (const record of records) {
       if (record?.dueMs === undefined) continue
-      return records.map((each) => each && extended(each, this.#lifetime(replica, each)))
+      return records.map((each) => each && extended(each, this.#remainingTtl(replica, each)))
     }
     return records
   }
@@ -163,7 +163,7 @@ export class ReadServer {
    * Returns a lower bound of the remaining TTL, rounded to seconds; the grace period covers the rounding. A store that
    * does not know cluster time yet uses the time in its log.
    */
-  #lifetime({ machine }: Replica, { dueMs }: KvRecord): { readonly expiresInSeconds?: number } {
+  #remainingTtl({ machine }: Replica, { dueMs }: KvRecord): { readonly expiresInSeconds?: number } {
     if (dueMs === undefined) return {}
     const nowMs = this.#time.high() ?? machine.clockMs ?? 0
     return { expiresInSeconds: secondsLeft(dueMs, nowMs) }
@@ -186,7 +186,7 @@ export class ReadServer {
         const record = readRecord(value)
         const item = { key, value: request.keysOnly ? EMPTY_BYTES : record.value, revision: record.revision }
         const isLimited = record.dueMs !== undefined && request.withLifetimes === true
-        return isLimited ? extended(item, this.#lifetime(replica, record)) : item
+        return isLimited ? extended(item, this.#remainingTtl(replica, record)) : item
       })
       if (request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
       call.answer({
@@ -225,7 +225,9 @@ export class ReadServer {
       if (replica.dataGeneration !== dataGeneration) answerError(call, replicaReplaced(replica.group))
       else call.answer({ kind: 'decision', clockMs, decision: row && decodeDecision(row) })
     }
-    this.#fetcher.fetch([decisionRow(request)], run, (reason) => this.#refuse(replica, dataGeneration, call, reason))
+    this.#fetcher.fetch([decisionRow(request)], run, (reason) =>
+      this.#rejectCorrupt(replica, dataGeneration, call, reason),
+    )
   }
 
   /** Only the leader lets requests wait for locks, because it learns of their release first. */
@@ -260,9 +262,9 @@ export class ReadServer {
         else answerError(call, replicaReplaced(replica.group))
       },
       (error: unknown) => {
-        const reason = damageIn(error)
+        const reason = corruptionIn(error)
         if (reason === undefined) this.#crash(error)
-        else this.#refuse(replica, dataGeneration, call, reason)
+        else this.#rejectCorrupt(replica, dataGeneration, call, reason)
       },
     )
   }
@@ -279,7 +281,7 @@ type GetRequest = Request & { readonly kind: 'get' }
 type DataRead = Request & { readonly kind: 'get' | 'scan' | 'list' | 'decision' | 'locks' }
 
 /** Whether the request reads the shard's keys, and so depends on the range epoch it was routed with. */
-function isOfData(request: Request): request is DataRead {
+function isDataRead(request: Request): request is DataRead {
   const { kind } = request
   return kind === 'get' || kind === 'scan' || kind === 'list' || kind === 'decision' || kind === 'locks'
 }

@@ -1,6 +1,6 @@
 import type { Clock, PassedTime, Timer } from '../../base/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
-import { closing, replicaReplaced } from '../replica/refusals.ts'
+import { closing, replicaReplaced } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /**
@@ -9,7 +9,7 @@ import type { Replica } from '../replica/replica.ts'
  */
 
 /** Reads are served immediately if the data is known to be at most this old. */
-const KNOWN_ENOUGH_MS = 1_000
+const FRESH_ENOUGH_MS = 1_000
 /** Allows for a round trip, plus the next heartbeat in case that carries the commit index. */
 const WAIT_MS_MAX = 250
 
@@ -45,8 +45,8 @@ export class StaleReads {
       this.#answer(replica, [call])
       return
     }
-    const isAsking = this.ask(replica)
-    if (!isAsking || this.#passed.nowMs() - replica.freshness.asOfMs <= KNOWN_ENOUGH_MS) this.#answer(replica, [call])
+    const isAsking = this.refresh(replica)
+    if (!isAsking || this.#passed.nowMs() - replica.freshness.asOfMs <= FRESH_ENOUGH_MS) this.#answer(replica, [call])
     else this.#wait(replica, call, nowMs)
   }
 
@@ -68,7 +68,7 @@ export class StaleReads {
   }
 
   /** Starts a freshness round unless one was started recently. Returns whether a response can be expected. */
-  ask(replica: Replica): boolean {
+  refresh(replica: Replica): boolean {
     const { freshness } = replica
     const nowMs = this.#passed.nowMs()
     if (replica.leaderStore === undefined || replica.isRetired) return false

@@ -9,7 +9,7 @@ import type { HeardMap, Life, Recalled, Reply, Request } from '../../protocol/in
 import type { DataStore, DiskLimits, DiskSpace, FormatMark, LogStore } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { Call } from '../replica/call.ts'
-import type { SetBack } from '../replica/damage.ts'
+import type { DirectoryRollback } from '../replica/corruption.ts'
 import type { RecoveryNotes } from '../replica/recovery-notes.ts'
 import type { RaftSettings, Replica } from '../replica/replica.ts'
 import type { SnapshotBudgets } from '../snapshots/byte-budget.ts'
@@ -44,7 +44,7 @@ export interface StoreOptions {
   /** Serves a diagnostics query. Resolves with undefined if the query is invalid. */
   readonly recall?: ((what: Recalled, query: unknown) => Promise<unknown>) | undefined
   /** Persists a detected directory rollback for later starts. */
-  readonly onSetBack?: (setBack: SetBack) => void
+  readonly onSetBack?: (rollback: DirectoryRollback) => void
   /** Persists fenced stores and recovery reports. */
   readonly recovery?: RecoveryNotes
   /** Measures disk usage. Resolves with undefined if it is unknown. */

@@ -1,12 +1,12 @@
 import { assert, type ClusterTime, LIMITS, present } from '../../base/index.ts'
 import type { KvResult } from '../../machine/index.ts'
 import type { Reply } from '../../protocol/index.ts'
+import type { ConflictPacing } from '../contention/conflict-pacing.ts'
 import { answerError, type Call, type LogWrite } from '../replica/call.ts'
-import type { Contention, Overtaken } from '../replica/contention.ts'
-import { notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/refusals.ts'
+import type { ConflictFilter, InvalidatedRead } from '../replica/conflict-filter.ts'
+import { notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
-import type { ShardRest } from '../replica/shard-rest.ts'
-import type { ConflictPacing } from './conflict-pacing.ts'
+import type { WriteBarrier } from '../replica/write-barrier.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
 /** `leasedReadIndex` returns the index that a read must wait for, or undefined if the replica holds no valid lease. */
@@ -31,13 +31,13 @@ export function proposeWrites(
   const calls: Call[] = []
   const commands: Uint8Array[] = []
   const queued = replica.writes.takeQueued()
-  for (const call of replica.rest === undefined ? queued : whatMayGo(replica, replica.rest, queued)) {
+  for (const call of replica.barrier === undefined ? queued : passBarrier(replica, replica.barrier, queued)) {
     assert(call.request.kind === 'write', 'the write queue must contain only writes')
     if (call.request.rangeEpoch !== replica.shard.epoch.range) {
       answerError(call, staleEpoch(replica.group, replica.successors))
       continue
     }
-    const command = stamped(replica, call.request.command, time)
+    const command = withTimestamp(replica, call.request.command, time)
     if (command === undefined) {
       answerError(call, timeUnknown(replica.group, replica.leaderStore))
       continue
@@ -46,7 +46,7 @@ export function proposeWrites(
     calls.push(call)
     commands.push(command)
   }
-  if (replica.contention?.isOver === true) replica.contention = undefined
+  if (replica.contention?.isUnneeded === true) replica.contention = undefined
   if (calls.length === 0) return 0
   const proposed = replica.raft.propose(commands)
   if (!proposed.ok) {
@@ -71,32 +71,33 @@ export function proposeWrites(
 /** Of two transactions that have read the same, one that can only fail by now is refused, and one of which nobody knows yet waits. */
 function mayCompete(
   replica: Replica,
-  contention: Contention,
+  contention: ConflictFilter,
   call: Call,
   command: Uint8Array,
   pacing: ConflictPacing,
 ): boolean {
-  const prospect = contention.judge(replica.machine, command, replica.appliedIndex)
+  const prospect = contention.evaluate(replica.machine, command, replica.appliedIndex)
   if (prospect === 'waits') replica.writes.enqueue(call)
   else if (prospect !== undefined) refuseLoser(replica, call, prospect, pacing)
   return prospect === undefined
 }
 
 /** Something has been applied: those that wait may know by now that they fail, whether the log can be written or not. */
-export function refuseOvertaken(replica: Replica, contention: Contention, pacing: ConflictPacing): void {
+export function refuseOvertaken(replica: Replica, contention: ConflictFilter, pacing: ConflictPacing): void {
   for (const call of replica.writes.takeQueued()) {
-    const refusal = call.request.kind === 'write' && contention.refusal(replica.machine, call.request.command)
+    const refusal =
+      call.request.kind === 'write' && contention.findInvalidatedRead(replica.machine, call.request.command)
     if (refusal) refuseLoser(replica, call, refusal, pacing)
     else replica.writes.enqueue(call)
   }
 }
 
-function refuseLoser(replica: Replica, call: Call, { index, key }: Overtaken, pacing: ConflictPacing): void {
+function refuseLoser(replica: Replica, call: Call, { index, key }: InvalidatedRead, pacing: ConflictPacing): void {
   const reply = refusalOf(replica, call, { kind: 'conflict', index })
   const { request } = call
   // A transaction over several shards holds locks elsewhere until it hears.
   if (request.kind === 'write' && replica.machine.transactionStep?.(request.command) !== undefined) call.answer(reply)
-  else pacing.refuse(key, call, reply)
+  else pacing.reject(key, call, reply)
 }
 
 /** The answer to a write that gets no entry in the log. It counts as load all the same. */
@@ -109,8 +110,8 @@ function refusalOf({ shard, load }: Replica, call: Call, result: KvResult): Repl
 const NO_LOCKS = { kind: 'locks-full' } as const
 
 /** Returns the writes that may pass the barrier, and requeues or rejects the others. */
-function whatMayGo(replica: Replica, rest: ShardRest, calls: readonly Call[]): readonly Call[] {
-  const { proposed, waiting, refused } = rest.judge(replica.machine, calls)
+function passBarrier(replica: Replica, barrier: WriteBarrier, calls: readonly Call[]): readonly Call[] {
+  const { proposed, waiting, refused } = barrier.partition(replica.machine, calls)
   for (const call of waiting) replica.writes.enqueue(call)
   for (const call of refused) call.answer(refusalOf(replica, call, NO_LOCKS))
   return proposed
@@ -120,7 +121,7 @@ function whatMayGo(replica: Replica, rest: ShardRest, calls: readonly Call[]): r
  * Stamps a command that needs the time with the upper bound of cluster time. That bound is never before the request was
  * sent, so a TTL cannot expire early despite clock skew. Returns undefined if cluster time is unknown.
  */
-function stamped({ machine }: Replica, command: Uint8Array, time: ClusterTime): Uint8Array | undefined {
+function withTimestamp({ machine }: Replica, command: Uint8Array, time: ClusterTime): Uint8Array | undefined {
   if (machine.needsTime?.(command) !== true || machine.stamped === undefined) return command
   const highMs = time.high()
   return highMs === undefined ? undefined : machine.stamped(command, highMs + LIMITS.ttlGraceMs)
@@ -156,13 +157,13 @@ export function beginReads(replica: Replica, leases: Leases): boolean {
     return true
   }
   if (round.reason === 'not-leader') {
-    refuseReads(replica)
+    rejectReads(replica)
     return true
   }
   // A new leader must first commit an entry of its term (Raft §8). That commit wakes the replica again.
   return false
 }
 
-export function refuseReads(replica: Replica): void {
+export function rejectReads(replica: Replica): void {
   for (const call of replica.reads.takeUnconfirmed()) answerError(call, notLeader(replica.group, replica.leaderStore))
 }

@@ -34,7 +34,7 @@ export interface LeadershipChange {
   readonly won: boolean
   /** This replica stepped down. */
   readonly lost: boolean
-  readonly isNews: boolean
+  readonly hasChanged: boolean
 }
 
 export function noteLeadership(replica: Replica, nowMs: number, events: EventSink): LeadershipChange {
@@ -61,6 +61,6 @@ export function noteLeadership(replica: Replica, nowMs: number, events: EventSin
   return {
     won,
     lost: previousRole === 'leader' && role !== 'leader',
-    isNews: previousLeader !== leader || previousRole !== role,
+    hasChanged: previousLeader !== leader || previousRole !== role,
   }
 }

@@ -16,16 +16,16 @@ import { type DiskState, isShortOfRoom } from '../../base/index.ts'
 import { type ErrorValue, encodeRequest, type Request } from '../../protocol/index.ts'
 import type { ReplicaId } from '../../raft/index.ts'
 import type { Call } from '../replica/call.ts'
-import { noRoom } from '../replica/refusals.ts'
+import { diskFull } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
-import type { DiskWatch } from './disk-watch.ts'
+import type { DiskMonitor } from './disk-monitor.ts'
 
 /** A store low on space repeats its notification, for leaders that are new or missed it. */
 const REPEAT_MS = 3_000
 /** A notification that is not repeated expires after this long. */
 const FORGET_MS = 15_000
-const ANSWER_TIMEOUT_MS = 1_000
+const REQUEST_TIMEOUT_MS = 1_000
 /** Catching up needs temporary space, so it must shrink the replica by at least this much and by at least 10%. */
 const GAIN_BYTES_MIN = 1024 * 1024
 
@@ -36,14 +36,14 @@ interface PeerRoom {
   readonly bytes: ReadonlyMap<number, number>
 }
 
-type Host = StoreContext & { readonly disk: Pick<DiskWatch, 'state'> }
+type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state'> }
 
 export class DiskReserve {
   readonly #store: Host
   /** Contains only peers that are low on space. */
   readonly #peers = new Map<StoreId, PeerRoom>()
-  #saidMs = Number.NEGATIVE_INFINITY
-  #said: DiskState = 'ample'
+  #announcedMs = Number.NEGATIVE_INFINITY
+  #announced: DiskState = 'ample'
 
   constructor(store: Host) {
     this.#store = store
@@ -61,27 +61,27 @@ export class DiskReserve {
     const { silent } = replica.members
     const isUseful = (store: StoreId): boolean => !isShort(store) && !silent.some((member) => member.store === store)
     const isServed = disk.state !== 'exhausted' && isQuorum(replica, isUseful)
-    return isServed ? undefined : noRoom(replica.group, short)
+    return isServed ? undefined : diskFull(replica.group, short)
   }
 
   /** Notifies peers, if necessary, after each measurement of the local disk. */
-  looked(): void {
+  onMeasured(): void {
     const { disk, options } = this.#store
     const { state } = disk
     const nowMs = options.clock.nowMs()
-    const isNews = isShortOfRoom(state) ? state !== this.#said : isShortOfRoom(this.#said)
-    if (!isNews && (!isShortOfRoom(state) || nowMs - this.#saidMs < REPEAT_MS)) return
-    this.#said = state
-    this.#saidMs = nowMs
-    this.#tell(state)
+    const isNews = isShortOfRoom(state) ? state !== this.#announced : isShortOfRoom(this.#announced)
+    if (!isNews && (!isShortOfRoom(state) || nowMs - this.#announcedMs < REPEAT_MS)) return
+    this.#announced = state
+    this.#announcedMs = nowMs
+    this.#notifyPeers(state)
   }
 
   /** Handles a peer's disk notification. */
-  told(call: Call, { store, state, bytes }: Request & { readonly kind: 'store-room' }): void {
+  onPeerState(call: Call, { store, state, bytes }: Request & { readonly kind: 'store-room' }): void {
     if (isShortOfRoom(state)) {
       this.#peers.set(store, { state, heardMs: this.#store.options.clock.nowMs(), bytes: new Map(bytes) })
     } else this.#peers.delete(store)
-    this.#steer(store)
+    this.#updateReplication(store)
     call.answer({ kind: 'done' })
   }
 
@@ -90,7 +90,7 @@ export class DiskReserve {
     for (const [store, { heardMs }] of this.#peers) {
       if (nowMs - heardMs < FORGET_MS) continue
       this.#peers.delete(store)
-      this.#steer(store)
+      this.#updateReplication(store)
     }
   }
 
@@ -98,7 +98,7 @@ export class DiskReserve {
     return store === this.#store.id ? this.#store.disk.state : (this.#peers.get(store)?.state ?? 'ample')
   }
 
-  #tell(state: DiskState): void {
+  #notifyPeers(state: DiskState): void {
     const { options, id, replicas } = this.#store
     const { transport } = options
     const ledBy = new Map<StoreId, [number, number][]>()
@@ -111,7 +111,7 @@ export class DiskReserve {
       transport.request(
         peer,
         encodeRequest({ kind: 'store-room', store: id, state, bytes }),
-        ANSWER_TIMEOUT_MS,
+        REQUEST_TIMEOUT_MS,
         () => {},
       )
     }
@@ -119,7 +119,7 @@ export class DiskReserve {
   }
 
   /** Applies rules 2 and 3 to the peer's replicas of all groups led here. */
-  #steer(store: StoreId): void {
+  #updateReplication(store: StoreId): void {
     const room = this.#peers.get(store)
     const shrinking = room?.state === 'exhausted' ? this.#mostShrunken(room) : undefined
     for (const replica of this.#store.replicas.values()) {

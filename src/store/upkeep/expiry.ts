@@ -12,9 +12,9 @@ import { encodeKvCommand, type KvDue } from '../../machine/index.ts'
 import { DataStoreError, dueRowsFrom, readDueRowKey } from '../../storage/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
-import type { Unfinished } from './unfinished.ts'
+import type { OrphanSweeper } from './orphan-sweeper.ts'
 
-const LOOK_MS = 500
+const INTERVAL_MS = 500
 /** Index entries per scan, about one millisecond of work. */
 const PAGE_ROWS = 512
 /**
@@ -29,9 +29,9 @@ const WAVE_KEYS = LIMITS.expireKeysMax
  * mass expiry to about 20,000 keys per second and leaves time for requests.
  */
 const WAVE_MS_MIN = 25
-const REST_RATIO = 0.35
+const PAUSE_RATIO = 0.35
 /** A shard that does not commit within this time may lack a quorum, and must not delay expiry in other shards. */
-const SILENT_MS = 1_000
+const PROPOSAL_TIMEOUT_MS = 1_000
 /** Retry delay after a failed index scan. */
 const FAILED_MS = 10_000
 const EVERYTHING = { start: '', end: undefined }
@@ -39,7 +39,7 @@ const EVERYTHING = { start: '', end: undefined }
 type Entry = readonly [replica: Replica, due: readonly KvDue[]]
 
 interface Host extends StoreContext {
-  readonly unfinished: Pick<Unfinished, 'deletable'>
+  readonly unfinished: Pick<OrphanSweeper, 'deletable'>
 }
 
 interface Round {
@@ -56,9 +56,9 @@ export class Expiry {
   readonly #store: Host
   /** No key that this store is responsible for expires before this time. */
   #nextMs = 0
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #sweptMs = Number.NEGATIVE_INFINITY
   #running: Promise<void> | undefined
-  #rest: { readonly timer: Timer; readonly end: () => void } | undefined
+  #pause: { readonly timer: Timer; readonly end: () => void } | undefined
   #stopped = false
 
   constructor(store: Host) {
@@ -73,9 +73,9 @@ export class Expiry {
   /** Called several times a second. */
   sweep(nowMs: number): void {
     const { formats, time, options } = this.#store
-    if (formats.inUse < FORMAT_LIFETIMES || nowMs - this.#lookedMs < LOOK_MS) return
+    if (formats.inUse < FORMAT_LIFETIMES || nowMs - this.#sweptMs < INTERVAL_MS) return
     if (this.#running !== undefined || this.#stopped) return
-    this.#lookedMs = nowMs
+    this.#sweptMs = nowMs
     this.#lower(options.data.takeEarliestDue())
     // Reading cluster time makes the driver persist it more often, so avoid that while no key has a TTL.
     if (this.#nextMs === Number.POSITIVE_INFINITY) return
@@ -89,8 +89,8 @@ export class Expiry {
   /** Resolves when the current scan has ended. Pending proposals must already have been failed. */
   async stop(): Promise<void> {
     this.#stopped = true
-    this.#rest?.timer.cancel()
-    this.#rest?.end()
+    this.#pause?.timer.cancel()
+    this.#pause?.end()
     await this.#running
   }
 
@@ -126,9 +126,9 @@ export class Expiry {
     for (const wave of waves) {
       const startedMs = clock.nowMs()
       await Promise.all(wave.map(([replica, due]) => this.#send(replica, due, clockMs, silent)))
-      await this.#restAfter(clock.nowMs() - startedMs)
+      await this.#pauseAfter(clock.nowMs() - startedMs)
     }
-    if (waves.length === 0) await this.#restAfter(0)
+    if (waves.length === 0) await this.#pauseAfter(0)
   }
 
   /** Schedules a retry after an index read error. On corruption, a scrub identifies the affected replicas. */
@@ -136,7 +136,7 @@ export class Expiry {
     this.#lower(fromMs)
     if (this.#stopped) return
     const { clock, data, logger } = this.#store.options
-    this.#lookedMs = clock.nowMs() + FAILED_MS - LOOK_MS
+    this.#sweptMs = clock.nowMs() + FAILED_MS - INTERVAL_MS
     logger.log('warn', `the expiry index could not be read: ${error.message}`)
     if (error.code === 'DAMAGED') data.examine(EVERYTHING)
   }
@@ -216,7 +216,7 @@ export class Expiry {
     const rangeEpoch = now.epoch.range
     const command = encodeKvCommand({ kind: 'expire', rangeEpoch, clockMs, rows })
     await new Promise<void>((resolve) => {
-      this.#store.request({ kind: 'write', shard, rangeEpoch, command }, SILENT_MS, (reply) => {
+      this.#store.request({ kind: 'write', shard, rangeEpoch, command }, PROPOSAL_TIMEOUT_MS, (reply) => {
         const isDone = reply.kind === 'write' && reply.result.kind === 'delete-range'
         if (!isDone) silent.add(replica)
         // Locked keys are retried after their transaction has ended.
@@ -226,11 +226,11 @@ export class Expiry {
     })
   }
 
-  #restAfter(tookMs: number): Promise<void> {
+  #pauseAfter(tookMs: number): Promise<void> {
     if (this.#stopped) return Promise.resolve()
-    const ms = Math.max(WAVE_MS_MIN - tookMs, REST_RATIO * tookMs)
+    const ms = Math.max(WAVE_MS_MIN - tookMs, PAUSE_RATIO * tookMs)
     return new Promise((resolve) => {
-      this.#rest = { timer: this.#store.options.clock.after(ms, resolve), end: resolve }
+      this.#pause = { timer: this.#store.options.clock.after(ms, resolve), end: resolve }
     })
   }
 }

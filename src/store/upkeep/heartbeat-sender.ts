@@ -3,14 +3,14 @@ import { type Timer, untilBeat } from '../../base/index.ts'
 import { askStore, type Reply, type Request, type ShardFigures, type StoreHeartbeat } from '../../protocol/index.ts'
 import type { IdFence } from '../lifecycle/id-fence.ts'
 import type { Replica } from '../replica/replica.ts'
-import { isWholeRound } from '../turn/lively-replicas.ts'
+import { isFullScanRound } from '../turn/recently-active.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { ClusterClock } from './cluster-clock.ts'
-import type { DiskWatch } from './disk-watch.ts'
+import type { DiskMonitor } from './disk-monitor.ts'
 import type { Formats } from './formats.ts'
-import { figuresOf, isNews, isStill, sampleBusiest } from './heartbeat-figures.ts'
 import type { Readiness } from './readiness.ts'
 import type { SettingsCache } from './settings-cache.ts'
+import { isSignificant, isUnchanged, sampleBusiest, statisticsOf } from './shard-statistics.ts'
 
 /**
  * Sends store heartbeats to the placement driver and applies the shard map in its responses. Heartbeats are
@@ -20,10 +20,10 @@ import type { SettingsCache } from './settings-cache.ts'
 const INTERVAL_MS = 1_000
 /** Used after a failed heartbeat, and while the store is unregistered or has unreported changes. */
 const EAGER_INTERVAL_MS = 100
-const ANSWER_TIMEOUT_MS = 2_000
+const REQUEST_TIMEOUT_MS = 2_000
 
 interface Host extends StoreContext {
-  readonly disk: Pick<DiskWatch, 'figures' | 'state'>
+  readonly disk: Pick<DiskMonitor, 'figures' | 'state'>
   readonly settings: SettingsCache
   readonly formats: Formats
   readonly time: ClusterClock
@@ -43,7 +43,7 @@ export class HeartbeatSender {
   readonly #reported = new Map<number, ShardFigures>()
   #timer: Timer | undefined
   #stopped = false
-  #isAsking = false
+  #isInFlight = false
   #isHurried = false
   #sequence = 0
   /** Log sync totals at the last heartbeat. */
@@ -87,7 +87,7 @@ export class HeartbeatSender {
   /** Sends the next heartbeat as soon as possible. */
   hurry(): void {
     this.#isHurried = true
-    if (this.#isAsking || this.#timer === undefined) return
+    if (this.#isInFlight || this.#timer === undefined) return
     this.#timer.cancel()
     this.#arm(0)
   }
@@ -104,7 +104,7 @@ export class HeartbeatSender {
 
   #send(): void {
     const { transport, clock } = this.#store.options
-    this.#isAsking = true
+    this.#isInFlight = true
     this.#isHurried = false
     const heartbeat = this.#compose()
     const request: Request = { kind: 'store-heartbeat', heartbeat }
@@ -114,7 +114,7 @@ export class HeartbeatSender {
     const target = this.#chooseTarget()
     const done = (reply: Reply | undefined): void => {
       if (this.#stopped) return
-      this.#isAsking = false
+      this.#isInFlight = false
       if (reply !== undefined && target !== this.#store.id) this.#store.readiness.heard()
       if (reply?.kind === 'store-heartbeat') {
         this.#heardMs = clock.nowMs()
@@ -148,11 +148,11 @@ export class HeartbeatSender {
       this.#arm(this.#isHurried ? 0 : eager ? EAGER_INTERVAL_MS : untilBeat(clock, INTERVAL_MS))
     }
     if (target === this.#store.id) {
-      this.#store.request(request, ANSWER_TIMEOUT_MS, done)
+      this.#store.request(request, REQUEST_TIMEOUT_MS, done)
     } else if (target === undefined) {
       clock.soon(() => done(undefined))
     } else {
-      askStore(transport, target, request, ANSWER_TIMEOUT_MS, (reply) => done(reply))
+      askStore(transport, target, request, REQUEST_TIMEOUT_MS, (reply) => done(reply))
       transport.flush()
     }
   }
@@ -162,27 +162,27 @@ export class HeartbeatSender {
     const { replicas } = store
     const led: StoreHeartbeat['led'][number][] = []
     const noLongerLed: number[] = []
-    const isWhole = this.#full || isWholeRound(this.#sequence, replicas.size)
-    const looked = (isWhole ? [...replicas.values()] : this.#whereNewsMayBe()).filter(
+    const isFullScan = this.#full || isFullScanRound(this.#sequence, replicas.size)
+    const candidates = (isFullScan ? [...replicas.values()] : this.#possiblyChanged()).filter(
       ({ group }) => group !== PLACEMENT_SHARD,
     )
-    const sampled = sampleBusiest(looked.filter(({ isLeader }) => isLeader))
-    for (const replica of looked) {
+    const sampled = sampleBusiest(candidates.filter(({ isLeader }) => isLeader))
+    for (const replica of candidates) {
       if (replica.isLeader) {
         const { shard } = replica
         const reported = this.#reported.get(replica.group)
         const isDue = this.#full || this.#changed.has(replica.group) || reported === undefined
-        if (!isDue && isStill(replica, reported)) continue
-        const figures = sampled.get(replica.group) ?? figuresOf(replica)
-        if (isDue || isNews(figures, reported)) led.push({ shard, term: replica.raft.term, ...figures })
+        if (!isDue && isUnchanged(replica, reported)) continue
+        const figures = sampled.get(replica.group) ?? statisticsOf(replica)
+        if (isDue || isSignificant(figures, reported)) led.push({ shard, term: replica.raft.term, ...figures })
       } else if (this.#reported.has(replica.group)) {
         noLongerLed.push(replica.group)
       }
     }
     // Also report shards that were merged or moved off this store.
-    for (const group of isWhole ? this.#reported.keys() : this.#changed)
+    for (const group of isFullScan ? this.#reported.keys() : this.#changed)
       if (!replicas.has(group) && this.#reported.has(group)) noLongerLed.push(group)
-    if (isWhole || looked.length > 0 || replicas.size !== this.#held.replicas) this.#held = heldBy(replicas)
+    if (isFullScan || candidates.length > 0 || replicas.size !== this.#held.replicas) this.#held = heldBy(replicas)
     const disk = store.disk.figures
     return {
       info: store.options.info,
@@ -207,10 +207,10 @@ export class HeartbeatSender {
     }
   }
 
-  #whereNewsMayBe(): Replica[] {
+  #possiblyChanged(): Replica[] {
     const { replicas, loop } = this.#store
     const groups = new Set(this.#changed)
-    for (const { group } of loop.lively.all) groups.add(group)
+    for (const { group } of loop.recentlyActive.all) groups.add(group)
     // A changed group may no longer have a replica here.
     return [...groups].flatMap((group) => replicas.get(group) ?? [])
   }

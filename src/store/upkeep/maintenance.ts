@@ -1,13 +1,13 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { type Timer, untilBeat } from '../../base/index.ts'
 import { DataStoreError, type RangeSize } from '../../storage/index.ts'
-import { damageIn } from '../replica/damage.ts'
+import { corruptionIn } from '../replica/corruption.ts'
 import { SamplingThreshold } from '../replica/load-meter.ts'
 import type { Replica } from '../replica/replica.ts'
 import { appliedPosition } from '../replica/state-record.ts'
 import { isTombstone } from '../replica/tombstone.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
-import { isWholeRound } from '../turn/lively-replicas.ts'
+import { isFullScanRound } from '../turn/recently-active.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import { dueForSizing } from './sizing-order.ts'
 
@@ -93,7 +93,7 @@ export class Maintenance {
   }
 
   /** Returns to the regular step interval when an idle store becomes active. */
-  roused(): void {
+  becameActive(): void {
     if (!this.#isIdle || this.#timer === undefined) return
     this.#timer.cancel()
     this.#arm()
@@ -110,9 +110,9 @@ export class Maintenance {
       let isUnsized = false
       const {
         replicas,
-        loop: { lively },
+        loop: { recentlyActive },
       } = this.#store
-      for (const replica of isWholeRound(this.#round, replicas.size) ? replicas.values() : lively.all) {
+      for (const replica of isFullScanRound(this.#round, replicas.size) ? replicas.values() : recentlyActive.all) {
         replica.load.roll(nowMs - this.#lastRollMs, this.#sampling.requestsPerSecond)
         if (replica.load.sampler !== undefined) sampled++
         if (hasChanged(replica)) this.#toSize.add(replica)
@@ -120,7 +120,7 @@ export class Maintenance {
         // Staggered, because there may be thousands of groups.
         if ((replica.group + this.#round) % MEMBER_ROUNDS === 0) replica.members.observe(replica, this.#store.id, nowMs)
       }
-      lively.age()
+      recentlyActive.age()
       this.#sampling.adapt(sampled)
       this.#lastRollMs = nowMs
       // A new shard has no size at all, so do not wait for the regular estimate.
@@ -260,8 +260,8 @@ export class Maintenance {
   }
 
   async #estimate(): Promise<void> {
-    const { lively } = this.#store.loop
-    for (const replica of lively.all) this.#toSize.add(replica)
+    const { recentlyActive } = this.#store.loop
+    for (const replica of recentlyActive.all) this.#toSize.add(replica)
     for (const replica of this.#toSize) if (replica.isRetired || !hasChanged(replica)) this.#toSize.delete(replica)
     const due = dueForSizing([...this.#toSize])
     const itemsMax = Math.max(COUNTED_ITEMS_MIN, Math.floor(COUNTED_ITEMS / due.length))
@@ -275,7 +275,7 @@ export class Maintenance {
       // A split during the scan has made this result obsolete.
       if (replica.shard.end !== shard.end) continue
       // The estimate may come long after the last write, and heartbeats check only recently active replicas.
-      if (!replica.isSized || replica.bytes !== size.bytes || replica.keys !== size.keys) lively.add(replica)
+      if (!replica.isSized || replica.bytes !== size.bytes || replica.keys !== size.keys) recentlyActive.add(replica)
       replica.bytes = size.bytes
       replica.keys = size.keys
       replica.isSized = true
@@ -288,7 +288,7 @@ export class Maintenance {
     try {
       return await this.#store.options.data.surveySize(replica.shard, replica.changedIndex, itemsMax)
     } catch (error) {
-      if (damageIn(error) === undefined) throw error
+      if (corruptionIn(error) === undefined) throw error
       this.#store.loop.contain(replica, error)
       return undefined
     }

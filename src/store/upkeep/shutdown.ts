@@ -2,7 +2,7 @@ import type { StoreId } from '../../../shard-map/index.ts'
 import { askStore, type Request } from '../../protocol/index.ts'
 import { type Message, NO_REPLICA } from '../../raft/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
-import { closing } from '../replica/refusals.ts'
+import { closing } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
@@ -14,7 +14,7 @@ import type { StoreContext } from '../turn/store-context.ts'
 const HAND_OVER_MS = 3_000
 const HAND_OVER_POLL_MS = 50
 /** A live store responds in about a millisecond, and a dead one never does. */
-const TELL_MS_MAX = 100
+const ANNOUNCE_TIMEOUT_MS = 100
 /** Validity of an announcement; longer than a shutdown takes. A store that restarts sooner revokes it. */
 const LEAVING_MS = 10_000
 
@@ -39,7 +39,7 @@ export class Shutdown {
   }
 
   /** Handles a peer's announcement or revocation. Responds with `DRAINING` if this store is stopping too. */
-  told(call: Call, { store, isBack }: Request & { readonly kind: 'store-leaves' }): void {
+  onAnnouncement(call: Call, { store, isBack }: Request & { readonly kind: 'store-leaves' }): void {
     if (isBack) this.#leaving.delete(store)
     else this.#note(store)
     if (this.#isLeaving) answerError(call, closing('none'))
@@ -51,16 +51,16 @@ export class Shutdown {
    * transfer target. If the message is lost, the announcement expires.
    */
   returned(): void {
-    void this.#tell(true)
+    void this.#announce(true)
   }
 
   async handOver(): Promise<void> {
     const { clock } = this.#store.options
     this.#isLeaving = true
-    await this.#tell(false)
+    await this.#announce(false)
     const deadlineMs = clock.nowMs() + HAND_OVER_MS
     const waiting = new Set([...this.#store.replicas.values()].filter((replica) => replica.isLeader))
-    for (const replica of waiting) if (!this.giveAway(replica)) waiting.delete(replica)
+    for (const replica of waiting) if (!this.transferLeadership(replica)) waiting.delete(replica)
     while (waiting.size > 0 && clock.nowMs() < deadlineMs) {
       await new Promise<void>((resolve) => {
         clock.after(HAND_OVER_POLL_MS, resolve)
@@ -68,7 +68,7 @@ export class Shutdown {
       for (const replica of waiting) {
         // The core aborts a transfer after an election timeout. Retry with the replica that is now most up to date.
         if (replica.isLeader) {
-          if (!this.giveAway(replica)) waiting.delete(replica)
+          if (!this.transferLeadership(replica)) waiting.delete(replica)
         }
         // Wait until this replica's proposals are applied under the new leader, so that their outcome is known.
         else if (replica.writes.size === 0) waiting.delete(replica)
@@ -77,7 +77,7 @@ export class Shutdown {
   }
 
   /** Notifies all stores that share a group with this one. Resolves on their responses or after a short timeout. */
-  #tell(isBack: boolean): Promise<void> {
+  #announce(isBack: boolean): Promise<void> {
     const { options, id, replicas } = this.#store
     const { transport, clock } = options
     const peers = new Set([...replicas.values()].flatMap(({ shard }) => shard.replicas.map(({ store }) => store)))
@@ -86,9 +86,9 @@ export class Shutdown {
     const request = { kind: 'store-leaves', store: id, isBack } as const
     return new Promise((resolve) => {
       let open = peers.size
-      clock.after(TELL_MS_MAX, resolve)
+      clock.after(ANNOUNCE_TIMEOUT_MS, resolve)
       for (const peer of peers) {
-        askStore(transport, peer, request, TELL_MS_MAX, (reply) => {
+        askStore(transport, peer, request, ANNOUNCE_TIMEOUT_MS, (reply) => {
           // Releases that do not know this request reject it with a different code.
           if (reply?.kind === 'error' && reply.error.code === 'DRAINING') this.#note(peer)
           if (--open === 0) resolve()
@@ -103,10 +103,10 @@ export class Shutdown {
   }
 
   /** Starts or continues a leadership transfer. Returns false if no member is eligible. */
-  giveAway(replica: Replica): boolean {
+  transferLeadership(replica: Replica): boolean {
     const { transferee } = replica.raft.status()
-    const heir = transferee === NO_REPLICA ? undefined : replica.storeOf(transferee)
-    if (heir !== undefined && !this.isLeaving(heir)) return true
+    const successor = transferee === NO_REPLICA ? undefined : replica.storeOf(transferee)
+    if (successor !== undefined && !this.isLeaving(successor)) return true
     const target = this.#mostCaughtUp(replica)
     // A transfer to itself aborts the current one, which unblocks writes.
     replica.raft.transferLeader(target ?? replica.id)

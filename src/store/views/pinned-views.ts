@@ -3,7 +3,7 @@ import { EMPTY_BYTES, extended, isShortOfRoom, LIMITS } from '../../base/index.t
 import { type Item, type KeySpan, overloaded, type Reply, type ViewRequest } from '../../protocol/index.ts'
 import { type DataKey, type DataStore, DataStoreError, type PinnedData } from '../../storage/index.ts'
 import { answerError, type Call, LocalCall } from '../replica/call.ts'
-import { notYet, snapshotLost } from '../replica/refusals.ts'
+import { notReady, snapshotLost } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
 import type { StoreContext } from '../turn/store-context.ts'
@@ -92,7 +92,10 @@ export class PinnedViews {
       return
     }
     flush().then(waitForTransactions, (error: unknown) => {
-      answerError(call, notYet(replicas[0]?.group ?? 0, `what is applied could not be made durable: ${String(error)}`))
+      answerError(
+        call,
+        notReady(replicas[0]?.group ?? 0, `what is applied could not be made durable: ${String(error)}`),
+      )
       // The disk failed, which ends the store; everything else is a bug, and ends the process.
       if (!(error instanceof DataStoreError)) throw error
     })
@@ -101,7 +104,7 @@ export class PinnedViews {
   #afterTransactions(call: Call, replicas: readonly Replica[]): void {
     const { clock } = this.#options
     const begin = (): void => {
-      if (this.#isClosed) answerError(call, notYet(replicas[0]?.group ?? 0, 'the store is being stopped'))
+      if (this.#isClosed) answerError(call, notReady(replicas[0]?.group ?? 0, 'the store is being stopped'))
       // New ones have to wait for some time more: until the shards rest, most likely.
       else this.#rest(call, replicas, DRAIN_MS, true, () => call.answer({ kind: 'done' }))
     }
@@ -124,7 +127,7 @@ export class PinnedViews {
       return
     }
     if (areTired(replicas, this.#options.clock.nowMs())) {
-      answerError(call, notYet(replicas[0]?.group ?? 0, 'another snapshot is being taken'))
+      answerError(call, notReady(replicas[0]?.group ?? 0, 'another snapshot is being taken'))
       return
     }
     this.#rest(call, replicas, request.restMs, false, (rest) => {
@@ -141,7 +144,7 @@ export class PinnedViews {
   #pinAtOnce(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
     const unready = replicas.find((replica) => !showsAllWrites(replica))
     if (unready !== undefined) {
-      answerError(call, notYet(unready.group, `shard ${unready.group} is busy with what it has to show`))
+      answerError(call, notReady(unready.group, `shard ${unready.group} is busy with what it has to show`))
       return
     }
     const view = this.#take(replicas, request, undefined)
@@ -177,7 +180,7 @@ export class PinnedViews {
       over: (unsettled) => {
         if (!this.#rests.delete(rest) || unsettled === undefined) return
         const what = isDraining ? 'has transactions that do not end' : 'does not come to rest: its writes take long'
-        answerError(call, notYet(unsettled.group, `shard ${unsettled.group} ${what}`))
+        answerError(call, notReady(unsettled.group, `shard ${unsettled.group} ${what}`))
       },
     })
     this.#rests.add(rest)
@@ -253,7 +256,7 @@ export class PinnedViews {
 
   #refuse(call: Call, view: View, { replica: { group } }: Mark): void {
     this.#giveUp(view, 'one of its shards did not rest')
-    answerError(call, notYet(group, `shard ${group} has changed while it was pinned`))
+    answerError(call, notReady(group, `shard ${group} has changed while it was pinned`))
   }
 
   /** The view is sound if this store still leads all of its shards; otherwise `done` hears of one that it does not. */

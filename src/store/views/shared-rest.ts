@@ -1,6 +1,6 @@
 import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
 import type { Replica } from '../replica/replica.ts'
-import { hasOpenTransactions, type RestHolder, ShardRest } from '../replica/shard-rest.ts'
+import { type BarrierHolder, hasOpenTransactions, WriteBarrier } from '../replica/write-barrier.ts'
 
 /**
  * Has some shards that this store leads rest together, and calls `settled` in the turn in which all of them have come to rest: everything that their leader had proposed is applied, and no transaction is
@@ -24,7 +24,7 @@ export interface RestOptions {
 /** Who comes later waits for the next rest: writes must not wait for one snapshot after the other. */
 const JOINED_MS_MAX = LIMITS.restMsMax / 10
 
-export class SharedRest implements RestHolder {
+export class SharedRest implements BarrierHolder {
   readonly isDraining: boolean
   readonly #options: RestOptions
   readonly #unsettled: Map<number, Replica>
@@ -43,8 +43,8 @@ export class SharedRest implements RestHolder {
       options.over(unsettled)
     })
     for (const replica of replicas) {
-      replica.rest ??= new ShardRest()
-      replica.rest.hold(this, clock.nowMs(), replica.writes.hasQueued)
+      replica.barrier ??= new WriteBarrier()
+      replica.barrier.hold(this, clock.nowMs(), replica.writes.hasQueued)
       wake(replica)
     }
   }
@@ -53,7 +53,7 @@ export class SharedRest implements RestHolder {
     return this.#isSettled
   }
 
-  look(group: number): void {
+  afterTurn(group: number): void {
     if (this.#isSettled || this.#hasEnded) return
     const looked = this.#unsettled.get(group)
     if (looked === undefined || !this.#isAtRest(looked)) return
@@ -73,10 +73,10 @@ export class SharedRest implements RestHolder {
     this.#timer.cancel()
     let hasRefused = false
     for (const replica of this.#options.replicas) {
-      const { rest } = replica
+      const { barrier: rest } = replica
       hasRefused ||= rest?.hasRefused === true
       if (rest === undefined || rest.release(this)) continue
-      replica.rest = undefined
+      replica.barrier = undefined
       this.#options.wake(replica)
     }
     this.#options.ended(hasRefused)
@@ -101,14 +101,14 @@ export function showsAllWrites(replica: Replica): boolean {
 
 /** Whether nothing is on its way either. */
 function isApplied(replica: Replica): boolean {
-  const { raft, appliedIndex, rest, writes } = replica
+  const { raft, appliedIndex, barrier: rest, writes } = replica
   const hasBegun = rest === undefined || rest.hasBegun || !writes.hasQueued
   return hasBegun && appliedIndex === raft.lastIndex && showsAllWrites(replica)
 }
 
 /** Whether one of them has rested for others for so long that its writes have to go first. */
 export function areTired(replicas: readonly Replica[], nowMs: number): boolean {
-  return replicas.some(({ rest }) => nowMs - (rest?.beganMs ?? nowMs) > JOINED_MS_MAX)
+  return replicas.some(({ barrier: rest }) => nowMs - (rest?.beganMs ?? nowMs) > JOINED_MS_MAX)
 }
 
 /** Where a shard was when it was pinned. */

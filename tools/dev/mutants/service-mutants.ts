@@ -87,7 +87,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     area: 'store',
     file: 'src/store/turn/loop.ts',
     before:
-      '        this.#stopped = true\n        this.#pulse.stop()\n        this.#hooks.logFailed(error)\n        return',
+      '        this.#stopped = true\n        this.#ticker.stop()\n        this.#hooks.logFailed(error)\n        return',
     after: "        this.#logger.log('error', error.message, {})",
     breaks: 'a store whose log failed acknowledges nothing and stops',
   },
@@ -95,8 +95,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'let time pass before messages are read',
     area: 'store',
     file: 'src/store/turn/loop.ts',
-    before: '    this.#drain()\n    if (this.#pulse.isDue) this.#tick()',
-    after: '    if (this.#pulse.isDue) this.#tick()\n    this.#drain()',
+    before: '    this.#drain()\n    if (this.#ticker.isDue) this.#tick()',
+    after: '    if (this.#ticker.isDue) this.#tick()\n    this.#drain()',
     breaks: 'a paused store starts no election that a queued heartbeat prevents',
   },
   {
@@ -218,7 +218,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
   {
     id: 'forget damage when the process ends',
     area: 'store',
-    file: 'src/store/lifecycle/damaged-replicas.ts',
+    file: 'src/store/lifecycle/corrupt-replica-cleanup.ts',
     before: 'if (state !== undefined) data.setLastState(group, withDamageMark(state))',
     after: 'if (state !== undefined) data.setState(group, state)',
     breaks: 'a damaged replica does not come back to life with keys that others have got since',
@@ -258,7 +258,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
   {
     id: 'keep the turn of a snapshot that was refused',
     area: 'store',
-    file: 'src/store/snapshots/snapshot-turns.ts',
+    file: 'src/store/snapshots/snapshot-queue.ts',
     before: '    line.waiting.delete(waiter)\n    if (line.waiting.size === 0) this.#lines.delete(store)',
     after: '    if (line.waiting.size === 0) this.#lines.delete(store)',
     breaks: 'every group that waits for a receiver comes to its turn',
@@ -370,15 +370,15 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
   {
     id: 'let replicas vote that were put back',
     area: 'store',
-    file: 'src/store/lifecycle/damaged-replicas.ts',
-    before: '    ...forgetfulOf({ log, data }, setBack),\n',
+    file: 'src/store/lifecycle/corrupt-replica-cleanup.ts',
+    before: '    ...rolledBackGroups({ log, data }, setBack),\n',
     after: '',
     breaks: 'what a store has forgotten does not vote',
   },
   {
     id: 'begin a replica anew while its group has one that was forgotten',
     area: 'store',
-    file: 'src/store/lifecycle/damaged-replicas.ts',
+    file: 'src/store/lifecycle/corrupt-replica-cleanup.ts',
     before: 'member.id === id || (member.store === storeId && this.#isLost(member.id))',
     after: 'member.id === id',
     breaks: 'a new replica is never taken for one that voted before',

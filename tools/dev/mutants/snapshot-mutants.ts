@@ -29,7 +29,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     id: 'pin while a transaction holds keys',
     area: 'snapshots',
-    file: 'src/store/replica/shard-rest.ts',
+    file: 'src/store/replica/write-barrier.ts',
     before: 'return machine.locks !== undefined',
     after: 'return machine.locks === null',
     breaks: 'a snapshot never has half of a transaction',
@@ -37,7 +37,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     id: 'propose writes while their shard rests',
     area: 'snapshots',
-    file: 'src/store/replica/shard-rest.ts',
+    file: 'src/store/replica/write-barrier.ts',
     before: "return isDraining || step === 'finish' ? 'proposed' : 'waiting'",
     after: "return isDraining || step !== 'decide' ? 'proposed' : 'waiting'",
     breaks: 'a busy shard comes to rest',

@@ -119,7 +119,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'forget a decision without asking who still needs it',
     area: 'transactions',
-    file: 'src/store/upkeep/unfinished.ts',
+    file: 'src/store/upkeep/orphan-sweeper.ts',
     before: '((await this.settler?.finished(parts)) ?? NOTHING)',
     after: 'new Set(parts)',
     breaks: 'a decision to commit is kept while a part is unfinished',

@@ -39,9 +39,9 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     id: 'say that nothing has changed without asking the leader',
     area: 'watches',
-    file: 'src/store/turn/change-questions.ts',
-    before: 'if (leased !== undefined && leased <= replica.appliedIndex) return this.#settle(replica, question, true)',
-    after: 'if (leased !== 0) return this.#settle(replica, question, true)',
+    file: 'src/store/turn/change-polls.ts',
+    before: 'if (leased !== undefined && leased <= replica.appliedIndex) return this.#tryComplete(replica, poll, true)',
+    after: 'if (leased !== 0) return this.#tryComplete(replica, poll, true)',
     breaks: 'a replica that was removed unheard does not say for ever that nothing changes',
   },
   {
@@ -91,8 +91,8 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     id: 'propose to keep changes before every store can read that',
     area: 'watches',
-    file: 'src/store/turn/change-questions.ts',
-    before: '    if (hindrance !== undefined) return notYet(group, hindrance)\n',
+    file: 'src/store/turn/change-polls.ts',
+    before: '    if (hindrance !== undefined) return notReady(group, hindrance)\n',
     after: '',
     breaks: 'a log never holds what a store of the cluster cannot read',
   },

@@ -1,0 +1,89 @@
+/**
+ * Requests that have met a key which a transaction holds. Nearly always the transaction ends within milliseconds, and then they are served as if they came now. Those for which it takes longer are told
+ * who holds the key: their router then finds out what has become of him. Only leaders have such requests; a follower sends its readers on to them.
+ *
+ * Invariant: nothing has happened for a request that waits here. It holds nothing itself, so nobody waits in a circle.
+ */
+import type { Clock, Timer } from '../../base/index.ts'
+import type { Met } from '../../machine/index.ts'
+import { answerError, type Call } from '../replica/call.ts'
+import { closing, locked } from '../replica/errors.ts'
+import type { Replica } from '../replica/replica.ts'
+
+/** A transaction holds keys for two log writes and three messages. */
+const WAIT_MS_MAX = 20
+
+interface Waiting {
+  readonly replica: Replica
+  readonly call: Call
+  readonly met: Met
+  readonly untilMs: number
+}
+
+export class LockWaits {
+  readonly #clock: Clock
+  readonly #storeId: string
+  readonly #resubmit: (replica: Replica, call: Call) => void
+  readonly #began: () => void
+  #waiting: Waiting[] = []
+  #timer: Timer | undefined
+
+  /** `began`: a request has begun to wait. */
+  constructor(clock: Clock, storeId: string, resubmit: (replica: Replica, call: Call) => void, began: () => void) {
+    this.#clock = clock
+    this.#storeId = storeId
+    this.#resubmit = resubmit
+    this.#began = began
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.length === 0
+  }
+
+  wait(replica: Replica, call: Call, met: Met): void {
+    this.#waiting.push({ replica, call, met, untilMs: this.#clock.nowMs() + WAIT_MS_MAX })
+    this.#timer ??= this.#clock.after(WAIT_MS_MAX, this.#sweep)
+    this.#began()
+  }
+
+  /** The replica may have applied something. */
+  wakeWaiters(replica: Replica): void {
+    const { locks } = replica.machine
+    this.#take(
+      (waiting) => waiting.replica === replica && locks?.get(waiting.met.holder) === undefined,
+      ({ call }) => this.#resubmit(replica, call),
+    )
+  }
+
+  /** The replica has left the store. */
+  replicaRemoved(replica: Replica): void {
+    this.#take((waiting) => waiting.replica === replica, this.#reject)
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+    this.#take(
+      () => true,
+      ({ call }) => answerError(call, closing('none')),
+    )
+  }
+
+  readonly #sweep = (): void => {
+    const nowMs = this.#clock.nowMs()
+    this.#take(({ untilMs }) => untilMs <= nowMs, this.#reject)
+    const [next] = this.#waiting
+    this.#timer = next && this.#clock.after(next.untilMs - nowMs, this.#sweep)
+  }
+
+  readonly #reject = ({ replica, call, met }: Waiting): void => {
+    answerError(call, locked(replica.group, this.#storeId, met))
+  }
+
+  /** A request that is taken out may come back at once. */
+  #take(isDue: (waiting: Waiting) => boolean, handle: (waiting: Waiting) => void): void {
+    const due = this.#waiting.filter(isDue)
+    if (due.length === 0) return
+    this.#waiting = this.#waiting.filter((waiting) => !isDue(waiting))
+    for (const waiting of due) handle(waiting)
+  }
+}

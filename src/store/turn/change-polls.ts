@@ -1,0 +1,222 @@
+/**
+ * Serves the long-poll requests behind watches. A poll completes as soon as the replica has matching changes, or with
+ * an empty response after its wait time. An empty response is confirmed like a linearizable read; otherwise a replica
+ * that was removed without noticing would report "no changes" forever.
+ *
+ * At the leader, each poll also starts or renews history retention on all replicas (see `ChangeRetention`).
+ */
+import { type Clock, FORMAT_WATCH, type FormatsInUse, LIMITS } from '../../base/index.ts'
+import { encodeKvCommand } from '../../machine/index.ts'
+import { type ChangesRequest, type ErrorValue, errorValue, type Reply } from '../../protocol/index.ts'
+import { answerError, type Call, LocalCall } from '../replica/call.ts'
+import { closing, frozenForMerge, notLeader, notReady, replicaReplaced, staleEpoch } from '../replica/errors.ts'
+import type { Replica } from '../replica/replica.ts'
+import { type WaitingPoll, WaitingPolls } from '../replica/waiting-polls.ts'
+import { type ChangeRetention, RENEW_MS } from './change-retention.ts'
+
+/** Timeout for committing and applying a `watched` entry. */
+const PROPOSAL_MS = 5_000
+
+export interface ChangePollsOptions {
+  readonly clock: Clock
+  readonly retention: ChangeRetention
+  readonly formats: FormatsInUse
+  /** Returns the read index under a valid lease, or undefined if a ReadIndex round is needed. */
+  readonly leasedReadIndex: (replica: Replica) => number | undefined
+  readonly submitRead: (replica: Replica, call: Call) => void
+  readonly submitWrite: (replica: Replica, call: Call) => void
+}
+
+export class ChangePolls {
+  readonly #options: ChangePollsOptions
+  readonly #polled = new Set<Replica>()
+  /** Leaders that have proposed `watched` and not applied it yet. */
+  readonly #proposing = new Set<Replica>()
+
+  constructor(options: ChangePollsOptions) {
+    this.#options = options
+  }
+
+  /** The number of waiting polls. */
+  get size(): number {
+    let size = 0
+    for (const { polls } of this.#polled) size += polls?.size ?? 0
+    return size
+  }
+
+  /** `request` must be the request of `call`, and `replica` must belong to a data shard. */
+  submit(replica: Replica, call: Call, request: ChangesRequest): void {
+    this.#supersede(replica, request.feed)
+    const refusal =
+      validatePoll(replica, request) ??
+      (replica.isLeader ? this.#ensureRetention(replica, request.withPrevious) : undefined)
+    if (refusal !== undefined) {
+      answerError(call, refusal)
+      return
+    }
+    const dueMs = call.arrivedMs + Math.min(request.waitMs, LIMITS.changesWaitMsMax)
+    const poll: WaitingPoll = { call, request, dueMs, after: request.after }
+    if (this.#tryComplete(replica, poll)) return
+    replica.polls ??= new WaitingPolls()
+    replica.polls.add(poll)
+    this.#polled.add(replica)
+  }
+
+  /** Re-evaluates the replica's polls if its applied index has advanced. */
+  wakeWaiters(replica: Replica, polls: WaitingPolls): void {
+    if (polls.checkedIndex === replica.appliedIndex) return
+    polls.checkedIndex = replica.appliedIndex
+    this.#removeCompleted(replica, (poll) => this.#tryComplete(replica, poll))
+  }
+
+  /** Completes a poll whose ReadIndex round has been confirmed. Called by `ReadServer`. */
+  serve(replica: Replica, call: Call, request: ChangesRequest): void {
+    const poll: WaitingPoll = { call, request, dueMs: 0, after: request.after }
+    if (!this.#tryComplete(replica, poll, true)) answerError(call, notReady(replica.group, NOT_KEPT))
+  }
+
+  /** Completes polls whose wait time has elapsed. */
+  sweep(nowMs: number): void {
+    for (const replica of this.#polled) {
+      this.#removeCompleted(replica, (poll) => {
+        if (poll.dueMs > nowMs) return false
+        if (replica.changes !== undefined) return this.#confirm(replica, poll)
+        if (poll.call.deadlineMs > nowMs) return false
+        answerError(poll.call, notReady(replica.group, NOT_KEPT))
+        return true
+      })
+    }
+  }
+
+  /** Redirects polls to the new leader, which sees changes first. */
+  leadershipLost(replica: Replica): void {
+    this.#proposing.delete(replica)
+    this.#rejectAll(replica, notLeader(replica.group, replica.leaderStore))
+  }
+
+  /** Fails the polls and discards the history of a replica that has left the store. */
+  gone(replica: Replica): void {
+    this.#proposing.delete(replica)
+    this.#rejectAll(replica, replicaReplaced(replica.group))
+    this.#options.retention.end(replica)
+  }
+
+  close(): void {
+    for (const replica of this.#polled) this.#rejectAll(replica, closing('none'))
+  }
+
+  #rejectAll(replica: Replica, error: ErrorValue): void {
+    this.#removeCompleted(replica, ({ call }) => {
+      answerError(call, error)
+      return true
+    })
+  }
+
+  #removeCompleted(replica: Replica, isAnswered: (poll: WaitingPoll) => boolean): void {
+    replica.polls?.remove(isAnswered)
+    if (replica.polls?.size !== 0) return
+    replica.polls = undefined
+    this.#polled.delete(replica)
+  }
+
+  /** Completes the feed's previous poll, which its caller has abandoned. */
+  #supersede(replica: Replica, feed: number): void {
+    if (replica.polls === undefined) return
+    this.#removeCompleted(replica, ({ call, request }) => {
+      if (request.feed !== feed) return false
+      call.answer({ kind: 'changes', more: false, sections: [] })
+      return true
+    })
+  }
+
+  /**
+   * Returns true if the poll was completed or handed to a ReadIndex round. `isConfirmed` means that the replica has
+   * applied everything committed before the poll arrived.
+   */
+  #tryComplete(replica: Replica, poll: WaitingPoll, isConfirmed = false): boolean {
+    const { call, request, after } = poll
+    const { changes, group, machine } = replica
+    const refusal = validatePoll(replica, request)
+    if (refusal !== undefined) {
+      answerError(call, refusal)
+      return true
+    }
+    const isKept = changes !== undefined && (!request.withPrevious || changes.keepsPrevious)
+    // Wait for the `watched` entry that the leader has proposed.
+    if (!isKept && replica.isLeader) return false
+    if (!isKept && after.length === 0) {
+      answerError(call, notLeader(group, replica.leaderStore))
+      return true
+    }
+    const { spans, bytesMax, withPrevious } = request
+    const asked = { after, spans, bytesMax, withPrevious }
+    if (!isKept || (after.length > 0 && !changes.reaches(asked))) {
+      answerError(
+        call,
+        errorValue(
+          'WATCH_COMPACTED',
+          `this replica of shard ${group} does not retain changes back to the requested revision`,
+        ),
+      )
+      return true
+    }
+    const present = machine.revision ?? 0
+    if (after.length > 0) {
+      const answer = changes.read(asked, present)
+      if (!answer.isEmpty || answer.more || isConfirmed) {
+        call.answer({ kind: 'changes', more: answer.more, sections: answer.sections })
+        return true
+      }
+      // No change matched, so the next evaluation can start here.
+      poll.after = [{ start: replica.shard.start, revision: present }]
+    } else if (isConfirmed) {
+      const { start, end } = replica.shard
+      call.answer({ kind: 'changes', more: false, sections: [{ start, end, revision: present, changes: NOTHING }] })
+      return true
+    }
+    return (after.length === 0 || this.#options.clock.nowMs() >= poll.dueMs) && this.#confirm(replica, poll)
+  }
+
+  /** Confirms that nothing has changed: immediately under a lease, otherwise through a ReadIndex round. */
+  #confirm(replica: Replica, poll: WaitingPoll): boolean {
+    const leased = replica.isLeader ? this.#options.leasedReadIndex(replica) : undefined
+    if (leased !== undefined && leased <= replica.appliedIndex) return this.#tryComplete(replica, poll, true)
+    this.#options.submitRead(replica, poll.call)
+    return true
+  }
+
+  /** Proposes a `watched` entry if retention must be started or renewed. Returns an error if that is impossible. */
+  #ensureRetention(replica: Replica, withPrevious: boolean): ErrorValue | undefined {
+    const { retention, formats, clock, submitWrite } = this.#options
+    const { group, machine, shard } = replica
+    if (machine.revision === undefined)
+      return errorValue(
+        'INVALID_ARGUMENT',
+        `the state machine of shard ${group} has no revisions and cannot be watched`,
+      )
+    if (retention.sinceRenewalMs(replica, withPrevious) < RENEW_MS || this.#proposing.has(replica)) return undefined
+    const hindrance = formats.whyNotYet(FORMAT_WATCH)
+    if (hindrance !== undefined) return notReady(group, hindrance)
+    this.#proposing.add(replica)
+    const command = encodeKvCommand({ kind: 'watched', rangeEpoch: shard.epoch.range, withPrevious })
+    const request = { kind: 'write', shard: group, rangeEpoch: shard.epoch.range, command } as const
+    const ended = (reply: Reply): void => {
+      this.#proposing.delete(replica)
+      // Fail polls only if no history exists. A failed renewal is retried by later polls before retention lapses.
+      if (reply.kind === 'error' && replica.changes === undefined) this.#rejectAll(replica, reply.error)
+    }
+    submitWrite(replica, new LocalCall(request, clock.nowMs(), PROPOSAL_MS, ended))
+    return undefined
+  }
+}
+
+const NOTHING = new Uint8Array(0)
+const NOT_KEPT = 'this shard does not retain a change history yet'
+
+function validatePoll(replica: Replica, { rangeEpoch }: ChangesRequest): ErrorValue | undefined {
+  const { group, shard, merging, successors, leaderStore } = replica
+  if (replica.installing) return replicaReplaced(group)
+  if (rangeEpoch !== shard.epoch.range) return staleEpoch(group, successors)
+  if (merging === undefined) return undefined
+  return leaderStore === undefined ? replicaReplaced(group) : frozenForMerge(group, leaderStore)
+}

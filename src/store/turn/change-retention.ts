@@ -1,0 +1,132 @@
+/**
+ * Decides which replicas retain a change history, and carries histories through splits and merges. A `watched` log
+ * entry starts or renews retention on all replicas of a shard. Each replica lets it lapse by its own clock.
+ */
+import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
+import { ChangeBuffer } from '../changes/change-buffer.ts'
+import { ChangeHistory } from '../changes/change-history.ts'
+import type { Replica } from '../replica/replica.ts'
+
+/** Retention period after the last `watched` entry. Active watches renew it at half this interval. */
+const RETENTION_MS = 10 * 60_000
+export const RENEW_MS = RETENTION_MS / 2
+const SWEEP_MS = 10_000
+
+/** Local times at which the last `watched` entry was applied, and the last one that requested previous values. */
+interface Renewal {
+  readonly changesMs: number
+  readonly previousMs: number
+}
+
+const NEVER_RENEWED: Renewal = { changesMs: Number.NEGATIVE_INFINITY, previousMs: Number.NEGATIVE_INFINITY }
+
+export class ChangeRetention {
+  readonly history: ChangeHistory
+  readonly #clock: Clock
+  readonly #renewals = new Map<Replica, Renewal>()
+  #timer: Timer | undefined
+
+  constructor(clock: Clock, historyBytes: number = LIMITS.watchHistoryBytesDefault) {
+    this.#clock = clock
+    this.history = new ChangeHistory(historyBytes)
+  }
+
+  /** The number of shards with a change history. */
+  get size(): number {
+    return this.#renewals.size
+  }
+
+  /** Returns the time since retention was last renewed, or Infinity if the shard is not watched. */
+  sinceRenewalMs(replica: Replica, withPrevious: boolean): number {
+    const renewal = this.#renewals.get(replica)
+    if (renewal === undefined) return Number.POSITIVE_INFINITY
+    return this.#clock.nowMs() - (withPrevious ? renewal.previousMs : renewal.changesMs)
+  }
+
+  /** Starts or renews retention at the entry being applied. */
+  begin(replica: Replica, withPrevious: boolean): void {
+    const revision = replica.machine.revision
+    // A state machine without revisions cannot be watched.
+    if (revision === undefined) return
+    const nowMs = this.#clock.nowMs()
+    const previousMs = withPrevious ? nowMs : (this.#renewals.get(replica)?.previousMs ?? Number.NEGATIVE_INFINITY)
+    replica.changes ??= new ChangeBuffer(this.history, replica.shard, revision)
+    if (withPrevious) replica.changes.keepPrevious(revision)
+    this.#note(replica, { changesMs: nowMs, previousMs })
+  }
+
+  /** Resumes retention with an empty history after a restart, split or snapshot, if the state is marked as watched. */
+  resume(replica: Replica): void {
+    if (replica.watched === undefined) return
+    const withPrevious = replica.watched === 'previous'
+    if (replica.changes === undefined) this.begin(replica, withPrevious)
+    else if (replica.machine.revision !== undefined) replica.changes.reset(replica.shard, replica.machine.revision)
+  }
+
+  /** Restricts the replica's history to `left`, and returns the histories of `children`. */
+  split(replica: Replica, left: Replica['shard'], children: readonly Replica['shard'][]): readonly ChangeBuffer[] {
+    const { changes } = replica
+    if (changes === undefined) return []
+    const histories = children.map((child) => changes.splitOff(child))
+    changes.shrink(left)
+    return histories
+  }
+
+  /** Gives a split child the history inherited from its parent. */
+  adopt(child: Replica, history: ChangeBuffer | undefined): void {
+    if (history === undefined) return
+    // The child has just started and applied nothing, so its own history is empty.
+    child.changes?.close()
+    child.changes = history
+  }
+
+  /** Joins the histories of two shards. Must be called before their state machines are merged. */
+  merge(left: Replica, right: Replica): void {
+    const revisions = [left.machine.revision, right.machine.revision] as const
+    if ((left.changes === undefined && right.changes === undefined) || revisions[0] === undefined) return
+    const taken = right.changes ?? new ChangeBuffer(this.history, right.shard, revisions[1] ?? 0)
+    right.changes = undefined
+    left.changes ??= new ChangeBuffer(this.history, left.shard, revisions[0])
+    left.changes.join(taken)
+    const one = this.#renewals.get(left) ?? NEVER_RENEWED
+    const other = this.#renewals.get(right) ?? NEVER_RENEWED
+    // One side may not have retained previous values until now.
+    if (left.changes.keepsPrevious) left.changes.keepPrevious(Math.max(revisions[0], revisions[1] ?? 0))
+    this.#note(left, {
+      changesMs: Math.max(one.changesMs, other.changesMs),
+      previousMs: Math.max(one.previousMs, other.previousMs),
+    })
+  }
+
+  /** Discards the history of a replica that has left the store or is no longer watched. */
+  end(replica: Replica): void {
+    replica.changes?.close()
+    replica.changes = undefined
+    this.#renewals.delete(replica)
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  #note(replica: Replica, renewal: Renewal): void {
+    this.#renewals.set(replica, renewal)
+    replica.watched = renewal.previousMs === Number.NEGATIVE_INFINITY ? 'changes' : 'previous'
+    this.#timer ??= this.#clock.after(SWEEP_MS, () => this.#sweep())
+  }
+
+  #sweep(): void {
+    this.#timer = undefined
+    const oldestMs = this.#clock.nowMs() - RETENTION_MS
+    for (const [replica, renewal] of this.#renewals) {
+      if (renewal.changesMs < oldestMs) {
+        this.end(replica)
+        replica.watched = undefined
+      } else if (renewal.previousMs !== Number.NEGATIVE_INFINITY && renewal.previousMs < oldestMs) {
+        replica.changes?.forgetPrevious()
+        this.#note(replica, { ...renewal, previousMs: Number.NEGATIVE_INFINITY })
+      }
+    }
+    if (this.#renewals.size > 0) this.#timer ??= this.#clock.after(SWEEP_MS, () => this.#sweep())
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * Measures disk usage once per second and emits events at the thresholds. If usage cannot be measured, as for an
+ * in-memory store, the state is `ample`. `DiskReserve` acts on the state.
+ */
+import {
+  type Clock,
+  type DiskFigures,
+  type DiskState,
+  type EventSink,
+  isShortOfRoom,
+  type Timer,
+  untilBeat,
+} from '../../base/index.ts'
+import {
+  type DiskJudgement,
+  type DiskLimits,
+  type DiskSpace,
+  judgeDisk,
+  reserveBytes,
+  UNKNOWN_DISK,
+} from '../../storage/index.ts'
+
+const INTERVAL_MS = 1_000
+
+export interface DiskMonitorOptions {
+  readonly clock: Clock
+  readonly events: EventSink
+  /** Must resolve with undefined instead of rejecting. Absent if there is no disk. */
+  readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
+  readonly diskLimits: DiskLimits
+}
+
+export class DiskMonitor {
+  readonly #options: DiskMonitorOptions
+  /** Called after each successful measurement. */
+  readonly #onMeasured: () => void
+  #figures: DiskFigures | undefined
+  #judgement: DiskJudgement = UNKNOWN_DISK
+  #timer: Timer | undefined
+  #stopped = false
+
+  constructor(options: DiskMonitorOptions, onMeasured: () => void) {
+    this.#options = options
+    this.#onMeasured = onMeasured
+  }
+
+  /** The last successful measurement, if any. */
+  get figures(): DiskFigures | undefined {
+    return this.#figures
+  }
+
+  get state(): DiskState {
+    return this.#judgement.state
+  }
+
+  start(): void {
+    const { diskSpace, clock } = this.#options
+    if (diskSpace === undefined) return
+    const again = (): void => {
+      if (!this.#stopped) this.#timer = clock.after(untilBeat(clock, INTERVAL_MS), measure)
+    }
+    const measure = (): void => {
+      void diskSpace().then((space) => {
+        // A failed measurement keeps the previous state.
+        if (space !== undefined && !this.#stopped) this.#take(space)
+        again()
+      })
+    }
+    measure()
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#timer?.cancel()
+  }
+
+  #take(space: DiskSpace): void {
+    const { diskLimits } = this.#options
+    const before = this.#judgement
+    const now = judgeDisk(space, diskLimits, before)
+    this.#judgement = now
+    this.#figures = {
+      ...space,
+      reserveBytes: Math.round(reserveBytes(diskLimits, space.capacityBytes)),
+      state: now.state,
+    }
+    this.#emitEvents(this.#figures, before, now)
+    this.#onMeasured()
+  }
+
+  #emitEvents(
+    { capacityBytes, availableBytes, reserveBytes }: DiskFigures,
+    before: DiskJudgement,
+    now: DiskJudgement,
+  ): void {
+    const { events } = this.#options
+    if (now.mark > before.mark) {
+      const markPercent = Math.round(now.mark * 1000) / 10
+      events.emit({ type: 'disk_filling', data: { markPercent, availableBytes, capacityBytes } })
+    }
+    const data = { availableBytes, reserveBytes, capacityBytes }
+    const isShort = isShortOfRoom(now.state)
+    if (isShort === isShortOfRoom(before.state)) return
+    events.emit({ type: isShort ? 'disk_reserve_reached' : 'disk_reserve_restored', data })
+  }
+}

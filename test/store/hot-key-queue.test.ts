@@ -1,0 +1,129 @@
+/** Transactions that have read the same value of a key: one goes on, the others wait, and nobody for long. Virtual time. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { encodeRecord } from '../../src/machine/kv/record.ts'
+import { HotKeyQueue } from '../../src/store/contention/hot-key-queue.ts'
+import { LocalCall } from '../../src/store/replica/call.ts'
+import type { Replica } from '../../src/store/replica/replica.ts'
+import { VirtualClock } from '../transport/clocks.ts'
+
+const KEY = 'k'
+
+class World {
+  readonly clock = new VirtualClock()
+  readonly replica = { group: 2, isLeader: true } as unknown as Replica
+  readonly refused: string[] = []
+  /** Those that may go on, or hear that the key was written, in the order in which they were told. */
+  readonly told: string[] = []
+  readonly keeper: HotKeyQueue
+  #revision = 1
+  #record: Uint8Array | null = encodeRecord(1, new Uint8Array(0))
+  readonly #asked = new Map<LocalCall, { readonly who: string; readonly name: number; readonly revision: number }>()
+
+  constructor() {
+    this.keeper = new HotKeyQueue(this.clock, { peek: () => this.#record }, (_, call) => this.#come(call as LocalCall))
+  }
+
+  /** With what it has read of the key: what is there now. */
+  ask(who: string, revision = this.#revision): void {
+    const call = new LocalCall({ kind: 'identify', store: who }, this.clock.nowMs(), 1_000, (reply) => {
+      if (reply.kind === 'error') this.refused.push(`${who} ${reply.error.code}`)
+    })
+    this.#asked.set(call, { who, name: who.charCodeAt(0), revision })
+    this.#come(call)
+  }
+
+  write(): void {
+    this.#record = encodeRecord(++this.#revision, new Uint8Array(0))
+    this.keeper.wakeWaiters(this.replica)
+  }
+
+  delete(): void {
+    this.#record = null
+    this.keeper.wakeWaiters(this.replica)
+  }
+
+  #come(call: LocalCall): void {
+    const asked = this.#asked.get(call)
+    assert(asked !== undefined)
+    // As `ReadServer` does.
+    if (!this.replica.isLeader || this.keeper.admits(this.replica, call, KEY, asked)) this.told.push(asked.who)
+  }
+}
+
+test('one goes first; when it has written, another one hears of it, and goes next while the rest still waits', () => {
+  const world = new World()
+  for (const who of ['a', 'b', 'c', 'd']) world.ask(who)
+  assert.deepEqual(world.told, ['a'])
+  world.write()
+  assert.deepEqual(world.told, ['a', 'b'])
+  // It has read again.
+  world.ask('b')
+  assert.deepEqual(world.told, ['a', 'b', 'b'])
+  world.clock.advance(50)
+  assert.deepEqual(world.told, ['a', 'b', 'b'])
+  world.write()
+  assert.deepEqual(world.told, ['a', 'b', 'b', 'c'])
+})
+
+test('nobody waits for a key that was deleted', () => {
+  const world = new World()
+  for (const who of ['a', 'b']) world.ask(who)
+  world.delete()
+  assert.deepEqual(world.told, ['a', 'b'])
+  for (const who of ['c', 'd']) world.ask(who)
+  assert.deepEqual(world.told, ['a', 'b', 'c', 'd'])
+})
+
+test('whoever was told and does not come back is not waited for, nor who has died, nor who fails by something else', () => {
+  const world = new World()
+  for (const who of ['a', 'b', 'c', 'd']) world.ask(who)
+  world.write()
+  world.clock.advance(15)
+  assert.deepEqual(world.told, ['a', 'b', 'c'], 'b has not come back')
+  world.ask('e')
+  world.ask('f')
+  assert.deepEqual(world.told, ['a', 'b', 'c', 'e'])
+  world.ask('e', 0)
+  assert.deepEqual(world.told, ['a', 'b', 'c', 'e', 'd', 'e'], 'e has given up')
+  world.ask('g')
+  world.clock.advance(125)
+  assert.ok(world.told.includes('f'), `g is silent, and f still waits: ${world.told}`)
+})
+
+test('nobody waits longer than a quarter of a second, for a key that was written already, or at a replica that does not lead', () => {
+  const world = new World()
+  world.ask('a')
+  world.ask('b')
+  for (let i = 0; i < 30; i++) {
+    world.ask('a')
+    world.clock.advance(10)
+  }
+  assert.ok(world.told.includes('b'))
+  world.write()
+  world.ask('c')
+  world.ask('d', 1)
+  assert.deepEqual(world.told.slice(-2), ['c', 'd'])
+  world.ask('e')
+  assert.equal(world.told.at(-1), 'd')
+  Object.assign(world.replica, { isLeader: false })
+  world.clock.advance(10)
+  assert.equal(world.told.at(-1), 'e')
+})
+
+test('who waits at a replica that goes, or a store that stops, is told so, and then nothing is left to do', () => {
+  const world = new World()
+  for (const who of ['a', 'b']) world.ask(who)
+  world.keeper.replicaRemoved(world.replica)
+  assert.deepEqual(world.refused, ['b NOT_LEADER'])
+  world.ask('c')
+  world.keeper.close()
+  assert.equal(world.refused.length, 2)
+  assert.equal(world.keeper.isEmpty, true)
+  const quiet = new World()
+  quiet.ask('a')
+  quiet.clock.advance(1_000)
+  const { fired } = quiet.clock
+  quiet.clock.advance(10_000)
+  assert.equal(quiet.clock.fired, fired)
+})

@@ -1,0 +1,44 @@
+/** A store whose groups rest sleeps until it has to ask others for support, and gets up in time for what begins. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Clock } from '../../src/base/index.ts'
+import type { SnapshotSender } from '../../src/store/snapshots/snapshot-sender.ts'
+import { VirtualClock } from '../transport/clocks.ts'
+import { bareLoop, stubReplica } from './bare-loop.ts'
+
+const TICK_MS = 50
+
+test('time passes for a replica within a tick of its beginning, and a store without any is woken a few times a second', () => {
+  const time = new VirtualClock()
+  let wakeUps = 0
+  const clock: Clock = {
+    nowMs: () => time.nowMs(),
+    wallMs: () => time.wallMs(),
+    soon: (run) => time.soon(run),
+    after: (delayMs, run) =>
+      time.after(delayMs, () => {
+        wakeUps++
+        run()
+      }),
+  }
+  const ticksMs: number[] = []
+  const replica = stubReplica({ tick: () => ticksMs.push(time.nowMs()) })
+  let roused = 0
+  const loop = bareLoop({ clock, hooks: { becameActive: () => roused++ } })
+
+  loop.start(TICK_MS, {} as SnapshotSender)
+  time.advance(10_000)
+  assert.ok(wakeUps >= 40 && wakeUps <= 60, `${wakeUps} times in ten seconds`)
+
+  // In the middle of its sleep.
+  time.advance(70)
+  const beganMs = time.nowMs()
+  loop.wake(replica)
+  assert.equal(roused, 1)
+  time.advance(4 * TICK_MS)
+  assert.deepEqual(
+    ticksMs.map((ms) => ms - beganMs),
+    [1, 2, 3, 4].map((count) => count * TICK_MS),
+  )
+  loop.stop()
+})

@@ -1,0 +1,94 @@
+/** What a store does about transactions that somebody has left unfinished, and which decisions about them may be forgotten. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FORMAT_LOCKS, KeyMap } from '../../src/base/index.ts'
+import { decisionRow, type Met } from '../../src/machine/index.ts'
+import { encodeDecision } from '../../src/machine/kv/decision.ts'
+import { newHold } from '../../src/machine/kv/hold.ts'
+import { LockTable } from '../../src/machine/kv/lock-table.ts'
+import type { CommittedPart } from '../../src/protocol/index.ts'
+import { RecentlyActive } from '../../src/store/turn/recently-active.ts'
+import { OrphanSweeper } from '../../src/store/upkeep/orphan-sweeper.ts'
+
+const PART = { part: 1, number: 7, span: { start: 'x', end: 'y' } }
+
+class Scene {
+  nowMs = 0
+  readonly rows = new Map<string, Uint8Array>()
+  readonly settled: Met[] = []
+  readonly asked: CommittedPart[] = []
+  /** Of parts that hold nothing any more. */
+  over: readonly string[] = []
+  locks: LockTable | undefined
+  isLeader = true
+  readonly unfinished: OrphanSweeper
+
+  constructor() {
+    const scene = this
+    const replica = {
+      get isLeader() {
+        return scene.isLeader
+      },
+      machine: {
+        get locks() {
+          return scene.locks
+        },
+      },
+    }
+    this.unfinished = new OrphanSweeper({
+      formats: { inUse: FORMAT_LOCKS },
+      replicas: new Map([[2, replica]]),
+      loop: { lively: new RecentlyActive() },
+      options: {
+        clock: { nowMs: () => this.nowMs },
+        data: { getMany: async (keys: readonly string[]) => keys.map((key) => this.rows.get(key)) },
+      },
+    } as unknown as ConstructorParameters<typeof OrphanSweeper>[0])
+    this.unfinished.settler = {
+      settle: (lock) => this.settled.push(lock),
+      finished: async (parts) => {
+        this.asked.push(...parts)
+        return new Set(parts.filter(({ id }) => this.over.includes(id)))
+      },
+    }
+  }
+
+  decide(id: string, isCommitted: boolean): { readonly key: string; readonly dueMs: number } {
+    const key = decisionRow({ id, home: 'a' })
+    this.rows.set(key, encodeDecision(isCommitted ? { isCommitted, parts: [PART] } : { isCommitted }, 10_000))
+    return { key, dueMs: 10_000 }
+  }
+}
+
+test('the decision to commit stays for as long as a part of the transaction is held anywhere', async () => {
+  const scene = new Scene()
+  const [committed, aborted] = [scene.decide('committed       ', true), scene.decide('given up        ', false)]
+  const record = { key: 'k', dueMs: 9_000 }
+  const due = [committed, record, aborted]
+  assert.deepEqual(await scene.unfinished.deletable([record]), [record])
+  assert.deepEqual(await scene.unfinished.deletable(due), [record, aborted])
+  assert.deepEqual(scene.asked, [{ ...PART, id: 'committed       ' }])
+  scene.over = ['committed       ']
+  scene.nowMs = 9_000
+  assert.deepEqual(await scene.unfinished.deletable(due), [record, aborted], 'other shards are asked every ten seconds')
+  assert.equal(scene.asked.length, 1)
+  scene.nowMs = 10_000
+  assert.deepEqual(await scene.unfinished.deletable(due), due)
+})
+
+test('a key that is held for a second is reported, by the leader alone', () => {
+  const scene = new Scene()
+  const holder = { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 }
+  scene.locks = new LockTable([newHold(holder, new KeyMap([['x', 'write']]), [])])
+  const sweepAt = (nowMs: number): void => {
+    scene.nowMs = nowMs
+    scene.unfinished.sweep(nowMs)
+  }
+  for (const nowMs of [100, 600, 1_000]) sweepAt(nowMs)
+  assert.deepEqual(scene.settled, [])
+  sweepAt(1_200)
+  assert.deepEqual(scene.settled, [{ key: 'x', holder }])
+  scene.isLeader = false
+  sweepAt(2_000)
+  assert.equal(scene.settled.length, 1)
+})

@@ -1,0 +1,77 @@
+/** Which replicas a store looks after every second: those where something happens, and for some rounds after that. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Replica } from '../../src/store/replica/replica.ts'
+import { isFullScanRound, RecentlyActive } from '../../src/store/turn/recently-active.ts'
+
+interface Fake {
+  isRetired: boolean
+  isTicking: boolean
+  isLeader: boolean
+  readonly load: { isStill: boolean }
+  readonly supporters: Map<number, object>
+  readonly shard: { readonly replicas: readonly object[] }
+}
+
+function resting(): Fake {
+  return {
+    isRetired: false,
+    isTicking: false,
+    isLeader: false,
+    load: { isStill: true },
+    supporters: new Map(),
+    shard: { replicas: [{}, {}, {}] },
+  }
+}
+
+function rounds(change: (replica: Fake) => void): number {
+  const lively = new RecentlyActive()
+  const replica = resting()
+  change(replica)
+  lively.add(replica as unknown as Replica)
+  for (let round = 0; round < 100; round++) {
+    if ([...lively.all].length === 0) return round
+    lively.age()
+  }
+  return Number.POSITIVE_INFINITY
+}
+
+test('a replica is looked after while anything can be new in it, and for a while after that', () => {
+  const quiet = rounds(() => {})
+  assert.ok(quiet >= 5 && quiet <= 20, `${quiet}`)
+  const forEver = [
+    (replica: Fake) => {
+      replica.isTicking = true
+    },
+    (replica: Fake) => {
+      replica.load.isStill = false
+    },
+    // Its leader has to find out for how long a member has been away.
+    (replica: Fake) => {
+      replica.isLeader = true
+      replica.watchers.set(1, {})
+    },
+  ]
+  for (const change of forEver) assert.equal(rounds(change), Number.POSITIVE_INFINITY)
+  const isWatched = (replica: Fake): void => {
+    replica.isLeader = true
+    for (const member of [1, 2]) replica.watchers.set(member, {})
+  }
+  assert.equal(rounds(isWatched), quiet)
+  const isGone = (replica: Fake): void => {
+    replica.isTicking = true
+    replica.isRetired = true
+  }
+  assert.equal(rounds(isGone), 0)
+})
+
+test('now and then a round is for all replicas', () => {
+  const whole = Array.from({ length: 100 }, (_, round) => round).filter((round) => isFullScanRound(round, 8))
+  assert.ok(whole.length >= 5 && whole.length <= 20, `${whole}`)
+})
+
+test('whole rounds cost a store with thousands of replicas no more than one with a thousand, but they do come', () => {
+  const rounds = Array.from({ length: 1_000 }, (_, round) => round)
+  const wholeOf = (replicas: number): number => rounds.filter((round) => isFullScanRound(round, replicas)).length
+  assert.deepEqual([0, 1_000, 5_000, 1_000_000].map(wholeOf), [100, 100, 20, 10])
+})
