@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { LIMITS } from '../../src/base/index.ts'
 import type { Entry } from '../../src/raft/index.ts'
 import type { DataStore } from '../../src/storage/index.ts'
-import type { LockWaits } from '../../src/store/contention/lock-waits.ts'
+import type { ContentionManager } from '../../src/store/contention/contention-manager.ts'
 import { ApplyQueue } from '../../src/store/replica/apply-queue.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { Applier } from '../../src/store/turn/applier.ts'
@@ -41,7 +41,7 @@ test('thousands of small entries take several turns, in order, each with its sta
     {} as TracedWrites,
     {} as ChangeRetention,
     new SlowWrites(),
-    {} as LockWaits,
+    {} as ContentionManager,
   )
   const most = LIMITS.applyEntriesPerTurnMax
   const entries = Array.from({ length: 2 * most + 3 }, (_, i): Entry => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeKvCommand, encodeRecord, type KvCommand, KvMachine, type KvWrite } from '../../src/machine/index.ts'
 import { FlotillaError, type Reply } from '../../src/protocol/index.ts'
-import { ConflictFilter } from '../../src/store/replica/conflict-filter.ts'
+import { ConflictFilter } from '../../src/store/contention/conflict-filter.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from './cluster.ts'
 
@@ -111,7 +111,7 @@ test('who waits for a transaction that nobody can commit hears so when the leade
     }
     await commit(cluster, 0)
     await commit(cluster, 7)
-    assert(leader.contention !== undefined)
+    assert(cluster.store(leader.leaderStore ?? '').loop.contention.isContended(leader))
     for (const id of ['s1', 's2', 's3']) if (id !== at) cluster.crash(id)
     void ask(1)
     await poll('it is in the log', 5_000, async () => leader.writes.size === 1 && !leader.writes.hasQueued)

@@ -69,7 +69,7 @@ test('where the shard has writes to propose anyway it is not deferred', () => {
 test('a request that meets a lock does not wait for the deferral, whichever came first', () => {
   const { loop, one, call, write } = setUp()
   const before = write(one, true)
-  loop.locks.wait(one, call(), LOCK)
+  loop.contention.waitForLock(one, call(), LOCK)
   assertQueued(one, [before])
   assertQueued(one, [write(one, true)])
 })

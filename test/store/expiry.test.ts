@@ -5,7 +5,7 @@ import { FORMAT_LIFETIMES, LIMITS, SIDE_ROW_OUTCOME, sideRowOf, silentLogger } f
 import { decodeKvCommand, encodeKvCommand, type KvCommand, type KvDue, KvMachine } from '../../src/machine/index.ts'
 import type { Reply, Request } from '../../src/protocol/index.ts'
 import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../../src/storage/index.ts'
-import type { ConflictPacing } from '../../src/store/contention/conflict-pacing.ts'
+import { ContentionManager } from '../../src/store/contention/contention-manager.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { proposeWrites } from '../../src/store/turn/submission.ts'
 import type { TracedWrites } from '../../src/store/turn/traced-writes.ts'
@@ -191,7 +191,14 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
       },
     },
   } as unknown as Replica
-  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, {} as ConflictPacing)
+  const contention = new ContentionManager({
+    storeId: 's1',
+    clock: new VirtualClock(),
+    data: { peek: () => undefined },
+    resubmit: () => assert.fail(),
+    proposeSoon: () => assert.fail(),
+  })
+  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, contention)
   return { commands: commands.map((each) => decodeKvCommand(each)), replies }
 }
 

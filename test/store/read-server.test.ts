@@ -9,8 +9,7 @@ import { LockTable } from '../../src/machine/kv/lock-table.ts'
 import type { LockMode } from '../../src/machine/kv/lock-types.ts'
 import type { Reply, Request } from '../../src/protocol/index.ts'
 import type { DataStore } from '../../src/storage/index.ts'
-import { HotKeyQueue } from '../../src/store/contention/hot-key-queue.ts'
-import type { LockWaits } from '../../src/store/contention/lock-waits.ts'
+import type { ContentionManager } from '../../src/store/contention/contention-manager.ts'
 import { LocalCall } from '../../src/store/replica/call.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import type { ChangePolls } from '../../src/store/turn/change-polls.ts'
@@ -71,12 +70,11 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     { low: () => undefined, high: () => highMs },
     {} as ChangePolls,
     {
-      wait: (_replica: Replica, call: LocalCall, met: Met) => {
+      waitForLock: (_replica: Replica, call: LocalCall, met: Met) => {
         about.waits?.(met)
         call.answer({ kind: 'done' })
       },
-    } as unknown as LockWaits,
-    new HotKeyQueue(new VirtualClock(), data, () => assert.fail()),
+    } as unknown as ContentionManager,
   )
   const shared = { shard: 2, rangeEpoch, consistency, withLifetimes } as const
   const request: Request =

@@ -2,7 +2,17 @@
 import { type Repository, resolveImport } from './repository.ts'
 
 /** Each folder of the store may import those before it. */
-const STORE_ORDER = ['replica', 'snapshots', 'liveness', 'turn', 'lifecycle', 'upkeep', 'views', 'requests']
+const STORE_ORDER = [
+  'replica',
+  'snapshots',
+  'liveness',
+  'contention',
+  'turn',
+  'lifecycle',
+  'upkeep',
+  'views',
+  'requests',
+]
 const STORE_FILE = /^src\/store\/(?:([\w-]+)\/)?[\w-]+\.ts$/
 
 export function storeFolders({ sources }: Repository): string[] {

@@ -24,16 +24,13 @@ export class LockWaits {
   readonly #clock: Clock
   readonly #storeId: string
   readonly #resubmit: (replica: Replica, call: Call) => void
-  readonly #began: () => void
   #waiting: Waiting[] = []
   #timer: Timer | undefined
 
-  /** `began`: a request has begun to wait. */
-  constructor(clock: Clock, storeId: string, resubmit: (replica: Replica, call: Call) => void, began: () => void) {
+  constructor(clock: Clock, storeId: string, resubmit: (replica: Replica, call: Call) => void) {
     this.#clock = clock
     this.#storeId = storeId
     this.#resubmit = resubmit
-    this.#began = began
   }
 
   get isEmpty(): boolean {
@@ -43,7 +40,6 @@ export class LockWaits {
   wait(replica: Replica, call: Call, met: Met): void {
     this.#waiting.push({ replica, call, met, untilMs: this.#clock.nowMs() + WAIT_MS_MAX })
     this.#timer ??= this.#clock.after(WAIT_MS_MAX, this.#sweep)
-    this.#began()
   }
 
   /** The replica may have applied something. */

@@ -1,6 +1,7 @@
 import { PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../../../shard-map/index.ts'
 import { assert, DEFAULTS, type EventSink, LIMITS, type Random } from '../../base/index.ts'
-import type { StateMachine } from '../../machine/index.ts'
+import type { KvResult, StateMachine } from '../../machine/index.ts'
+import type { Reply } from '../../protocol/index.ts'
 import {
   type HardState,
   type InitialState,
@@ -13,8 +14,8 @@ import {
 import type { GroupLog, GroupState } from '../../storage/index.ts'
 import type { ChangeBuffer } from '../changes/change-buffer.ts'
 import { ApplyQueue } from './apply-queue.ts'
+import type { Call } from './call.ts'
 import { campaignRank } from './campaign-rank.ts'
-import type { ConflictFilter } from './conflict-filter.ts'
 import { FollowerReads } from './follower-reads.ts'
 import { Freshness } from './freshness.ts'
 import { LoadMeter } from './load-meter.ts'
@@ -128,7 +129,6 @@ export class Replica {
   polls: WaitingPolls | undefined
   /** Present while a cross-shard snapshot holds back this leader's proposals. Managed by `src/store/views/`. */
   barrier: WriteBarrier | undefined
-  contention: ConflictFilter | undefined
   /** Children split off since the process started, as of their split, newest first. None overlaps this shard. */
   splitOff: readonly Shard[] = []
   #isRetired = false
@@ -403,4 +403,10 @@ function storesById(shard: Shard): Map<ReplicaId, StoreId> {
 /** Whether the replica has applied a recent merge with `group` as its source. */
 export function hasAbsorbed({ absorbed }: Pick<Replica, 'absorbed'>, group: ShardId): boolean {
   return absorbed.some(({ shard }) => shard === group)
+}
+
+/** Builds the response to a write that is rejected without a log entry, and counts the write as load. */
+export function unloggedWriteReply({ shard, load }: Replica, call: Call, result: KvResult): Reply {
+  if (call.request.kind === 'write') load.wrote(call.request.command)
+  return { kind: 'write', result, timing: { raftMs: 0, applyMs: 0 }, epoch: shard.epoch }
 }

@@ -278,9 +278,7 @@ export class RequestHandler {
   close(): void {
     this.#closed = true
     this.#store.loop.polls.close()
-    this.#store.loop.locks.close()
-    this.#store.loop.precedence.close()
-    this.#store.loop.conflicts.close()
+    this.#store.loop.contention.close()
     for (const replica of this.#store.replicas.values()) {
       for (const { call, proposed } of replica.writes.remove(() => true)) {
         answerError(call, closing(proposed ? 'unknown' : 'none'))

@@ -12,10 +12,9 @@ import {
 import type { Reply } from '../../protocol/index.ts'
 import { decodeMembershipChange, type Entry } from '../../raft/index.ts'
 import type { DataKey, DataStore } from '../../storage/index.ts'
-import type { LockWaits } from '../contention/lock-waits.ts'
+import type { ContentionManager } from '../contention/contention-manager.ts'
 import type { Call } from '../replica/call.ts'
 import { answerError } from '../replica/call.ts'
-import { ConflictFilter } from '../replica/conflict-filter.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { notLeader } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -53,7 +52,7 @@ export class Applier {
   readonly #view: AppliedView
   readonly #traces: TracedWrites
   readonly #slow: SlowWrites
-  readonly #locks: LockWaits
+  readonly #contention: ContentionManager
 
   constructor(
     data: DataStore,
@@ -66,10 +65,10 @@ export class Applier {
     traces: TracedWrites,
     retention: ChangeRetention,
     slow: SlowWrites,
-    locks: LockWaits,
+    contention: ContentionManager,
   ) {
     this.#slow = slow
-    this.#locks = locks
+    this.#contention = contention
     this.#traces = traces
     this.#data = data
     this.#clock = clock
@@ -284,10 +283,10 @@ export class Applier {
     const call = replica.writes.applied(entry.index, entry.term, (lost) => rejectOverwritten(lost, replica))
     if (call === undefined) return
     if (result.kind === 'locked') {
-      this.#locks.wait(replica, call, result)
+      this.#contention.waitForLock(replica, call, result)
       return
     }
-    if (result.kind === 'conflict') replica.contention ??= new ConflictFilter(this.#data)
+    if (result.kind === 'conflict') this.#contention.conflictApplied(replica)
     replica.load.wrote(entry.data)
     const committedMs = replica.queue.committedMs
     const { request } = call

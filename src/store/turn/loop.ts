@@ -15,13 +15,9 @@ import {
 import { type AppendAck, type AppendWork, ForgottenEntriesError, type Message, type Ready } from '../../raft/index.ts'
 import type { LogStore } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
-import { ConflictPacing } from '../contention/conflict-pacing.ts'
-import { DeferredWrites } from '../contention/deferred-writes.ts'
-import { HotKeyQueue } from '../contention/hot-key-queue.ts'
-import { LockWaits } from '../contention/lock-waits.ts'
+import { ContentionManager } from '../contention/contention-manager.ts'
 import { StoreLiveness } from '../liveness/store-liveness.ts'
 import type { Call, LogWrite } from '../replica/call.ts'
-import type { ConflictFilter } from '../replica/conflict-filter.ts'
 import { corruptionIn, rethrow } from '../replica/corruption.ts'
 import type { Replica } from '../replica/replica.ts'
 import { adoptSnapshot, beginInstall } from '../snapshots/install-snapshot.ts'
@@ -41,7 +37,7 @@ import { RecentlyActive } from './recently-active.ts'
 import { recordReceived } from './rpc-recording.ts'
 import { SlowWrites } from './slow-writes.ts'
 import { StaleReads } from './stale-reads.ts'
-import { beginReads, confirmVouched, proposeWrites, refuseOvertaken, rejectReads } from './submission.ts'
+import { beginReads, confirmVouched, proposeWrites, rejectReads } from './submission.ts'
 import { TickScheduler } from './tick-scheduler.ts'
 import { TracedWrites } from './traced-writes.ts'
 import { noteLeadership, noteLogWork, noteSync } from './turn-events.ts'
@@ -78,10 +74,7 @@ export class Loop {
   readonly retention: ChangeRetention
   readonly polls: ChangePolls
   readonly slow = new SlowWrites()
-  readonly locks: LockWaits
-  readonly precedence: HotKeyQueue
-  readonly conflicts: ConflictPacing
-  readonly #deferred: DeferredWrites
+  readonly contention: ContentionManager
   readonly #clock: Clock
   readonly #log: LogStore
   readonly #transport: Transport
@@ -142,11 +135,11 @@ export class Loop {
       submitRead: (replica, call) => this.submitRead(replica, call),
       submitWrite: (replica, call) => this.submitWrite(replica, call),
     })
-    const again = (replica: Replica, call: Call): void => this.#resubmit(replica, call)
-    this.#deferred = new DeferredWrites(options.clock, (replica) => this.#proposeSoon(replica))
-    this.locks = new LockWaits(options.clock, options.storeId, again, () => this.#deferred.release())
-    this.precedence = new HotKeyQueue(options.clock, options.data, again)
-    this.conflicts = new ConflictPacing(options.clock, options.data)
+    this.contention = new ContentionManager({
+      ...options,
+      resubmit: (replica, call) => this.#resubmit(replica, call),
+      proposeSoon: (replica) => this.#proposeSoon(replica),
+    })
     this.#applier = new Applier(
       options.data,
       options.clock,
@@ -158,7 +151,7 @@ export class Loop {
       this.traces,
       this.retention,
       this.slow,
-      this.locks,
+      this.contention,
     )
     this.#reader = new ReadServer(
       options.data,
@@ -170,8 +163,7 @@ export class Loop {
       this.traces,
       options.time,
       this.polls,
-      this.locks,
-      this.precedence,
+      this.contention,
     )
     const serve = (replica: Replica, calls: readonly Call[]): void => {
       this.recentlyActive.add(replica)
@@ -227,7 +219,7 @@ export class Loop {
     this.#stopped = true
     this.#ticker.stop()
     this.#lateTimer?.cancel()
-    this.#deferred.stop()
+    this.contention.stop()
     this.stale.close()
     this.retention.stop()
   }
@@ -267,14 +259,7 @@ export class Loop {
   }
 
   submitWrite(replica: Replica, call: Call): void {
-    const { request } = call
-    // Requests and snapshots may wait for the locks that it ends.
-    const isAwaited = !this.locks.isEmpty || replica.barrier !== undefined
-    if (request.kind === 'write' && request.isDeferrable === true && !isAwaited && !replica.writes.hasQueued) {
-      this.#deferred.add(replica, call)
-      return
-    }
-    this.#deferred.release()
+    if (this.contention.tryDefer(replica, call)) return
     replica.writes.enqueue(call)
     this.#proposeSoon(replica)
   }
@@ -303,8 +288,7 @@ export class Loop {
     this.liveness.gone(replica)
     this.#ticker.resume()
     this.polls.gone(replica)
-    this.locks.replicaRemoved(replica)
-    this.precedence.replicaRemoved(replica)
+    this.contention.replicaRemoved(replica)
     this.#snapshots.drop(replica)
   }
 
@@ -346,7 +330,7 @@ export class Loop {
         this.contain(replica, error)
       }
     }
-    this.conflicts.releaseWritten()
+    this.contention.endTurn()
     this.#sync()
     this.#fetcher.flush()
     this.#transport.flush()
@@ -414,38 +398,38 @@ export class Loop {
   }
 
   #process(replica: Replica): void {
-    if (replica.barrier !== undefined) this.#deferred.release()
+    this.contention.beforePropose(replica)
     if (replica.installing || this.#replicas.get(replica.group) !== replica) return
     // Proposals accumulate during a log write. They could not be persisted any earlier, and will share one frame.
     if (!this.#syncing)
-      this.stats.writesProposed += proposeWrites(replica, this.traces, this.#time, this.#logWrite, this.conflicts)
+      this.stats.writesProposed += proposeWrites(replica, this.traces, this.#time, this.#logWrite, this.contention)
     const readsWait = !beginReads(replica, this.liveness)
     if (replica.raft.hasReady()) this.#perform(replica, replica.raft.ready())
     // The Ready may have started a snapshot installation. Reads must wait for it.
     if (replica.installing) return
-    const appliedBefore = replica.appliedIndex
-    if (this.#applier.run(replica)) {
-      this.stats.entriesApplied += replica.appliedIndex - appliedBefore
-      if (replica.contention !== undefined && replica.writes.hasQueued) this.#compete(replica, replica.contention)
-    }
-    if (replica.freshness.settle(replica.appliedIndex)) this.stale.settled(replica)
-    if (replica.polls !== undefined) this.polls.wakeWaiters(replica, replica.polls)
-    if (!this.locks.isEmpty) this.locks.wakeWaiters(replica)
-    if (!this.precedence.isEmpty) this.precedence.wakeWaiters(replica)
-    if (replica.barrier !== undefined) replica.barrier.afterTurn(replica.group)
-    const servable = replica.reads.takeServable(replica.appliedIndex)
-    if (servable !== undefined) {
-      this.stats.readsServed += servable.length
-      this.#reader.serve(replica, servable)
-    }
+    this.#apply(replica)
+    this.#serveWaiters(replica)
     if (replica.raft.hasReady() || (!readsWait && replica.reads.wantsRound)) this.wake(replica)
     if (replica.writes.hasQueued && !replica.held) this.#hold(replica)
   }
 
-  /** Of the transactions that waited for others, those that can still succeed go on. */
-  #compete(replica: Replica, contention: ConflictFilter): void {
-    refuseOvertaken(replica, contention, this.conflicts)
-    if (replica.writes.hasQueued && !this.#syncing) this.wake(replica)
+  #apply(replica: Replica): void {
+    const appliedBefore = replica.appliedIndex
+    if (!this.#applier.run(replica)) return
+    this.stats.entriesApplied += replica.appliedIndex - appliedBefore
+    if (this.contention.afterApply(replica) && !this.#syncing) this.wake(replica)
+  }
+
+  /** Resumes everything that waits for the applied index, which a completed fetch also advances between turns. */
+  #serveWaiters(replica: Replica): void {
+    if (replica.freshness.settle(replica.appliedIndex)) this.stale.settled(replica)
+    if (replica.polls !== undefined) this.polls.wakeWaiters(replica, replica.polls)
+    this.contention.wakeWaiters(replica)
+    replica.barrier?.afterTurn(replica.group)
+    const servable = replica.reads.takeServable(replica.appliedIndex)
+    if (servable === undefined) return
+    this.stats.readsServed += servable.length
+    this.#reader.serve(replica, servable)
   }
 
   /** Confines corruption to the affected replica, and reports a rolled-back log. Rethrows any other error as a bug. */
@@ -499,8 +483,8 @@ export class Loop {
       rejectReads(replica)
       this.polls.leadershipLost(replica)
       this.#outgoing.snapshots?.stop(replica)
-      // Transactions that waited for others are sent on to the next leader.
-      replica.contention = undefined
+      this.contention.abandonProposals(replica)
+      // The next turn redirects the queued writes to the new leader.
       if (replica.writes.hasQueued) this.wake(replica)
     }
     if (change.hasChanged) replica.reads.restartRound()

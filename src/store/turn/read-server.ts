@@ -2,8 +2,7 @@ import { appended, type Clock, type ClusterTime, EMPTY_BYTES, extended, type Pas
 import { decisionRow, decodeDecision, type KvRecord, type Met } from '../../machine/index.ts'
 import type { DecisionRequest, Found, Item, ListRequest, Request } from '../../protocol/index.ts'
 import type { DataKey, DataStore, ScanOptions, ScanPage } from '../../storage/index.ts'
-import type { HotKeyQueue } from '../contention/hot-key-queue.ts'
-import type { LockWaits } from '../contention/lock-waits.ts'
+import type { ContentionManager } from '../contention/contention-manager.ts'
 import { answerError, type Call } from '../replica/call.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { notLeader, replicaDamaged, replicaReplaced, staleEpoch } from '../replica/errors.ts'
@@ -31,8 +30,7 @@ export class ReadServer {
   readonly #traces: TracedWrites
   readonly #time: ClusterTime
   readonly #polls: ChangePolls
-  readonly #locks: LockWaits
-  readonly #precedence: HotKeyQueue
+  readonly #contention: ContentionManager
 
   /** `damaged` is called if a replica's data is corrupt, and `crash` for any other read error. */
   constructor(
@@ -45,11 +43,9 @@ export class ReadServer {
     traces: TracedWrites,
     time: ClusterTime,
     polls: ChangePolls,
-    locks: LockWaits,
-    precedence: HotKeyQueue,
+    contention: ContentionManager,
   ) {
-    this.#locks = locks
-    this.#precedence = precedence
+    this.#contention = contention
     this.#time = time
     this.#polls = polls
     this.#damaged = damaged
@@ -88,7 +84,7 @@ export class ReadServer {
     const { keys, precedence } = request
     const [key] = keys
     if (precedence !== undefined && key !== undefined && replica.isLeader)
-      if (!this.#precedence.admits(replica, call, key, precedence)) return
+      if (!this.#contention.admitRead(replica, call, key, precedence)) return
     const met = replica.machine.locks?.againstAny(keys, 'read')
     if (met !== undefined) {
       if (request.consistency === 'linearizable') {
@@ -232,7 +228,7 @@ export class ReadServer {
 
   /** Only the leader lets requests wait for locks, because it learns of their release first. */
   #locked(replica: Replica, call: Call, met: Met): void {
-    if (replica.isLeader) this.#locks.wait(replica, call, met)
+    if (replica.isLeader) this.#contention.waitForLock(replica, call, met)
     else answerError(call, notLeader(replica.group, replica.leaderStore))
   }
 

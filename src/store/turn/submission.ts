@@ -1,11 +1,8 @@
 import { assert, type ClusterTime, LIMITS, present } from '../../base/index.ts'
-import type { KvResult } from '../../machine/index.ts'
-import type { Reply } from '../../protocol/index.ts'
-import type { ConflictPacing } from '../contention/conflict-pacing.ts'
+import type { ContentionManager } from '../contention/contention-manager.ts'
 import { answerError, type Call, type LogWrite } from '../replica/call.ts'
-import type { ConflictFilter, InvalidatedRead } from '../replica/conflict-filter.ts'
 import { notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
-import type { Replica } from '../replica/replica.ts'
+import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
 import type { WriteBarrier } from '../replica/write-barrier.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
@@ -25,7 +22,7 @@ export function proposeWrites(
   traces: TracedWrites,
   time: ClusterTime,
   logWrite: LogWrite,
-  pacing: ConflictPacing,
+  contention: ContentionManager,
 ): number {
   if (!replica.writes.hasQueued) return 0
   const calls: Call[] = []
@@ -42,15 +39,14 @@ export function proposeWrites(
       answerError(call, timeUnknown(replica.group, replica.leaderStore))
       continue
     }
-    if (replica.contention !== undefined && !mayCompete(replica, replica.contention, call, command, pacing)) continue
+    if (!contention.admitWrite(replica, call, command)) continue
     calls.push(call)
     commands.push(command)
   }
-  if (replica.contention?.isUnneeded === true) replica.contention = undefined
   if (calls.length === 0) return 0
   const proposed = replica.raft.propose(commands)
   if (!proposed.ok) {
-    replica.contention = undefined
+    contention.abandonProposals(replica)
     const refusal =
       proposed.reason === 'overloaded'
         ? overloaded(replica.group)
@@ -59,51 +55,13 @@ export function proposeWrites(
     return 0
   }
   if (proposed.forwarded) assert(false, `group ${replica.group}: a proposal was forwarded`)
-  replica.contention?.proposed(proposed.firstIndex + calls.length - 1)
+  contention.proposed(replica, proposed.firstIndex + calls.length - 1)
   for (let i = 0; i < calls.length; i++) {
     const call = present(calls[i], 'call')
     call.logWrite = logWrite
     propose(replica, proposed.firstIndex + i, proposed.term, call, traces)
   }
   return calls.length
-}
-
-/** Of two transactions that have read the same, one that can only fail by now is refused, and one of which nobody knows yet waits. */
-function mayCompete(
-  replica: Replica,
-  contention: ConflictFilter,
-  call: Call,
-  command: Uint8Array,
-  pacing: ConflictPacing,
-): boolean {
-  const prospect = contention.evaluate(replica.machine, command, replica.appliedIndex)
-  if (prospect === 'waits') replica.writes.enqueue(call)
-  else if (prospect !== undefined) refuseLoser(replica, call, prospect, pacing)
-  return prospect === undefined
-}
-
-/** Something has been applied: those that wait may know by now that they fail, whether the log can be written or not. */
-export function refuseOvertaken(replica: Replica, contention: ConflictFilter, pacing: ConflictPacing): void {
-  for (const call of replica.writes.takeQueued()) {
-    const refusal =
-      call.request.kind === 'write' && contention.findInvalidatedRead(replica.machine, call.request.command)
-    if (refusal) refuseLoser(replica, call, refusal, pacing)
-    else replica.writes.enqueue(call)
-  }
-}
-
-function refuseLoser(replica: Replica, call: Call, { index, key }: InvalidatedRead, pacing: ConflictPacing): void {
-  const reply = refusalOf(replica, call, { kind: 'conflict', index })
-  const { request } = call
-  // A transaction over several shards holds locks elsewhere until it hears.
-  if (request.kind === 'write' && replica.machine.transactionStep?.(request.command) !== undefined) call.answer(reply)
-  else pacing.reject(key, call, reply)
-}
-
-/** The answer to a write that gets no entry in the log. It counts as load all the same. */
-function refusalOf({ shard, load }: Replica, call: Call, result: KvResult): Reply {
-  if (call.request.kind === 'write') load.wrote(call.request.command)
-  return { kind: 'write', result, timing: { raftMs: 0, applyMs: 0 }, epoch: shard.epoch }
 }
 
 /** Makes the coordinator release its locks on other shards, which would block the snapshot, and retry. */
@@ -113,7 +71,7 @@ const NO_LOCKS = { kind: 'locks-full' } as const
 function passBarrier(replica: Replica, barrier: WriteBarrier, calls: readonly Call[]): readonly Call[] {
   const { proposed, waiting, refused } = barrier.partition(replica.machine, calls)
   for (const call of waiting) replica.writes.enqueue(call)
-  for (const call of refused) call.answer(refusalOf(replica, call, NO_LOCKS))
+  for (const call of refused) call.answer(unloggedWriteReply(replica, call, NO_LOCKS))
   return proposed
 }
 

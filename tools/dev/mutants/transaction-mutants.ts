@@ -22,7 +22,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'wait for transactions that the next leader may remove from the log',
     area: 'transactions',
     file: 'src/store/turn/loop.ts',
-    before: 'replica.contention = undefined\n',
+    before: 'this.contention.abandonProposals(replica)\n',
     after: '',
     breaks: 'nobody waits for what never comes',
   },
