@@ -67,7 +67,7 @@ test('the second process on one data directory says who has it, and exits with 1
 })
 
 test('a store whose directory was wiped is refused with the reason; the cluster goes on without it', async () => {
-  const refusal = /knows store s3 with other data/
+  const refusal = /flotilla store forget s3/
   await withCluster({ broker: ANY_BROKER, expectedErrors: [refusal] }, async (cluster) => {
     const keys = await cluster.keysPerShard(2)
     const load = cluster.load('wiped', { keys, clients: 4 })

@@ -57,7 +57,7 @@ test('replicas spread to a store that joins, which is then drained, decommission
 })
 
 test('a store that has lost its volume comes back under its own id, once it was decommissioned and forgotten', async () => {
-  const expectedErrors = [JOINS, /store_down/, /with other data than/]
+  const expectedErrors = [JOINS, /store_down/, /flotilla store forget/]
   await withCluster({ ...OPTIONS, expectedErrors }, async (cluster) => {
     const load = cluster.load('volume', { keys: await cluster.keysPerShard(3), clients: 8 })
     await load.succeed(100)

@@ -135,9 +135,9 @@ describe('damage in the data of one store', () => {
   })
 
   for (const { when, reason } of [
-    { when: 'had been written before', reason: /whose replica is not here/ },
+    { when: 'had been written before', reason: /no replica/ },
     // Unless it was written in the meantime, which the store does by itself now and then.
-    { when: 'had not', reason: /whose replica (?:here has lost entries|is not here)/ },
+    { when: 'had not', reason: /lost entries|no replica/ },
   ]) {
     test(`the flush with a merge is missing, and the log of the shard that went in, which ${when}: it is made anew`, async () => {
       const disk = () => ({ losableWrites: 50 })

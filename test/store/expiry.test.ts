@@ -12,6 +12,7 @@ import type { TracedWrites } from '../../src/store/turn/traced-writes.ts'
 import { Expiry } from '../../src/store/upkeep/expiry.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { testClock } from '../storage/data-store/clock.ts'
+import { VirtualClock } from '../transport/clocks.ts'
 import { UNKNOWN_TIME } from './times.ts'
 
 type Expire = KvCommand & { readonly kind: 'expire' }

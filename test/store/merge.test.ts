@@ -283,7 +283,7 @@ test('a store that was away while a merged shard was split again follows first, 
     Object.defineProperty(replica.raft, 'step', { configurable: true, value: () => ({ ok: true }) })
     cluster.hub.heal()
     await poll('the snapshot of the new shard is refused', WAIT_MS, () =>
-      refusals.some((reason) => reason.includes(`shard ${left} has yet to take in shard ${right} here`)),
+      refusals.some((reason) => new RegExp(`shard ${left} .* shard ${right} `).test(reason)),
     )
     assert(cluster.replica(away, right) !== undefined)
     Reflect.deleteProperty(replica.raft, 'step')

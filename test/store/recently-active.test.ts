@@ -49,13 +49,13 @@ test('a replica is looked after while anything can be new in it, and for a while
     // Its leader has to find out for how long a member has been away.
     (replica: Fake) => {
       replica.isLeader = true
-      replica.watchers.set(1, {})
+      replica.supporters.set(1, {})
     },
   ]
   for (const change of forEver) assert.equal(rounds(change), Number.POSITIVE_INFINITY)
   const isWatched = (replica: Fake): void => {
     replica.isLeader = true
-    for (const member of [1, 2]) replica.watchers.set(member, {})
+    for (const member of [1, 2]) replica.supporters.set(member, {})
   }
   assert.equal(rounds(isWatched), quiet)
   const isGone = (replica: Fake): void => {

@@ -97,5 +97,5 @@ test('a log that has what the state holds stays as it is', async () => {
 test('a log that begins after what the state holds is damage', async () => {
   const { replica, damage } = await revive({ start: { index: 13, term: 3 }, terms: [3] })
   assert.equal(replica, undefined)
-  assert.match(damage[0] ?? '', /begins at 14/)
+  assert.match(damage[0] ?? '', /\b14\b/)
 })

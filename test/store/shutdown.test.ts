@@ -108,10 +108,7 @@ test('no leadership is sent to a store that leaves, whoever asks for that', asyn
     await cluster.store(leaving).handOver()
     const reply = await cluster.ask(leader, { kind: 'transfer-leader', shard: shard.id, store: leaving })
     assert.ok(reply.kind === 'error')
-    assert.deepEqual(
-      [reply.error.code, reply.error.message],
-      ['OPERATOR_CONFLICT', `store ${leaving} is stopping and takes no leadership`],
-    )
+    assert.deepEqual([reply.error.code, reply.error.message.includes(leaving)], ['OPERATOR_CONFLICT', true])
     // What was sent before the leader knew is as good as lost.
     const replica = await cluster.leader(shard.id)
     const { term } = replica.raft

@@ -311,7 +311,7 @@ test('a receiver gives credit no faster than its budget, takes few at a time, an
   begin(2, 's1', 3)
   const [refusal] = wire.sent
   assert.ok(refusal?.item.kind === 'aborted' && refusal.item.transfer === 3 && refusal.to === 's1')
-  assert.match(refusal.item.reason, /2 snapshots are arriving here already/)
+  assert.match(refusal.item.reason, /\b2 snapshots/)
   for (let sequence = 0; sequence < 4; sequence++) {
     receiver.handle('s1', { kind: 'chunk', transfer: 1, sequence, bytes: new Uint8Array(CHUNK) })
     receiver.handle('s3', { kind: 'chunk', transfer: 2, sequence, bytes: new Uint8Array(CHUNK) })

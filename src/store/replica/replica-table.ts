@@ -100,7 +100,7 @@ export class ReplicaTable {
     const { events, logger } = this.#options
     this.#damaged.set(group, reason)
     events.emit({ type: 'corruption_detected', group, data: { reason } })
-    logger.log('error', `group ${group} cannot run on this store: ${reason}`, { group })
+    logger.log('error', `group ${group} does not start: ${reason}`, { group })
   }
 
   /** Lifts the quarantine after the replica's remains have been deleted. */

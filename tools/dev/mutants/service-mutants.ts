@@ -195,7 +195,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     area: 'store',
     file: 'src/store/turn/loop.ts',
     before:
-      '    // A snapshot takes the place of its data: whoever reads them waits until it is there.\n    if (replica.installing) return\n',
+      '    // The Ready may have started a snapshot installation. Reads must wait for it.\n    if (replica.installing) return\n',
     after: '',
     breaks: 'a read sees every write that was acknowledged before it, also while a snapshot is put in place',
   },
@@ -371,7 +371,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'let replicas vote that were put back',
     area: 'store',
     file: 'src/store/lifecycle/corrupt-replica-cleanup.ts',
-    before: '    ...rolledBackGroups({ log, data }, setBack),\n',
+    before: '    ...rolledBackGroups({ log, data }, rollback),\n',
     after: '',
     breaks: 'what a store has forgotten does not vote',
   },
