@@ -1,34 +1,36 @@
 /**
- * Transactions that want the same keys. Of all that have read one value only one can write; the others fail by it, and that needs no entry in the log. So while transactions are in one another's way, the
- * leader of their shard has each wait for those that are about to write what it compares, and refuses it as soon as a key that it has read was written: a revision that was overwritten never comes back.
+ * Early validation of optimistic transactions at the leader. Revisions never recur, so a transaction that read an
+ * overwritten revision is certain to fail, and is rejected without a log entry. A transaction whose read set overlaps
+ * an unapplied proposal waits until that proposal is applied.
  *
- * A shard without conflicts has no such object, and that costs it a look at a field. None outlasts a leadership: the next leader may remove from the log what others wait for.
+ * Only shards with recent conflicts have a filter. It must not outlive the leadership, because the next leader may
+ * truncate the proposals that transactions wait for.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { type Comparison, isOvertaken, type StateMachine } from '../../machine/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 
-/** The check of a transaction that can never hold again. */
+/** A read-set entry that can never pass validation again, and its position in the read set. */
 export interface InvalidatedRead {
   readonly index: number
   readonly key: Key
 }
 
-/** What transactions that were proposed together write. */
+/** The combined write set of one batch of proposals. */
 interface PendingWriteSet {
   readonly keys: ReadonlySet<Key>
-  /** Of the last of them. */
+  /** The log index of the batch's last entry. */
   readonly index: number
 }
 
-/** After so many transactions that were in nobody's way, nobody looks any more. */
+/** The filter is dropped after this many consecutive transactions without a conflict. */
 const UNCONTENDED_MAX = 1_000
 
 export class ConflictFilter {
   readonly #data: Pick<DataStore, 'peek'>
   /** Oldest first. */
   #writing: PendingWriteSet[] = []
-  /** Of what is about to be proposed. */
+  /** The write set of the batch being assembled. */
   #next = new Set<Key>()
   #uncontended = 0
 
@@ -40,13 +42,16 @@ export class ConflictFilter {
     return this.#uncontended >= UNCONTENDED_MAX
   }
 
-  /** Why a write that waits is bound to fail; undefined while that is open. */
+  /** Returns the read that makes the command certain to fail, if any. */
   findInvalidatedRead(machine: StateMachine, command: Uint8Array): InvalidatedRead | undefined {
     const comparison = machine.comparison?.(command)
     return comparison && this.#invalidatedRead(comparison)
   }
 
-  /** The same for one that may be proposed next. `waits`: that depends on what is in the log and not applied yet. */
+  /**
+   * Evaluates a command that is about to be proposed. Returns its invalidated read, `waits` if its outcome depends on
+   * unapplied proposals, or undefined if it is admitted.
+   */
   evaluate(machine: StateMachine, command: Uint8Array, appliedIndex: number): InvalidatedRead | 'waits' | undefined {
     const comparison = machine.comparison?.(command)
     if (comparison === undefined) return undefined
@@ -70,7 +75,7 @@ export class ConflictFilter {
     return { index, key: check.key }
   }
 
-  /** All that was found open since the last call is in the log now, and the last of it at `index`. */
+  /** Records that the commands admitted since the last call were appended to the log, ending at `index`. */
   proposed(index: number): void {
     if (this.#next.size === 0) return
     this.#writing.push({ keys: this.#next, index })

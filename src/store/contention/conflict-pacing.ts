@@ -1,9 +1,10 @@
 /**
- * Spaces out the refusals of transactions that lost the race for one key. Told at once, all losers read the key again at once, and again all but one lose: n clients make
- * n attempts for each commit. So the leader tells the first loser at once, and one more each time the key is written. When nobody writes it, the losers are
- * evidently not retrying, and twice as many are told every few milliseconds.
+ * Paces conflict responses for a hot key to avoid a thundering herd. If all losers were rejected together, they would
+ * retry together, and n clients would make n attempts per commit. The leader therefore rejects the first loser
+ * immediately, and one more after each write to the key. If no write follows, the losers are not retrying, and the
+ * number released doubles with every sweep.
  *
- * Only the moment of the answer changes: the refusal is final, and the transaction holds nothing. The loop owns one.
+ * Only the timing of the response changes: the rejection is final, and the transaction holds no locks.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock, Timer } from '../../base/index.ts'
@@ -11,10 +12,10 @@ import type { Reply } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
 
-/** About what a client takes to read again and commit. */
+/** Roughly the time a client needs to read again and commit. */
 const SWEEP_MS = 5
 const HELD_MS_MAX = 100
-/** Every turn looks at each of these keys. Refusals about further keys, and beyond so many for one, leave at once. */
+/** Every turn checks each paced key. Responses beyond either limit are sent immediately. */
 const KEYS_MAX = 64
 const HELD_PER_KEY_MAX = 1_000
 
@@ -27,7 +28,7 @@ interface Held {
 interface Queue {
   /** Oldest first. */
   readonly held: Held[]
-  /** The key's record at the last look; a write makes it another object. */
+  /** The key's record at the last check. Writes are detected by object identity. */
   record: Uint8Array | null | undefined
   /** Sweeps since the last write. */
   quietSweeps: number
@@ -44,11 +45,11 @@ export class ConflictPacing {
     this.#data = data
   }
 
-  /** Answers `call`, which failed because `key` was written, now or soon. */
+  /** Sends `reply`, a conflict on `key`, now or after a short delay. */
   reject(key: Key, call: Call, reply: Reply): void {
     const queue = this.#queues.get(key)
     const untilMs = this.#clock.nowMs() + HELD_MS_MAX
-    // A caller that gave up waiting could not know that nothing was written.
+    // A timeout would turn the caller's definite failure into an unknown outcome.
     const hasTime = untilMs + HELD_MS_MAX < call.deadlineMs
     if (queue !== undefined && hasTime && queue.held.length < HELD_PER_KEY_MAX) {
       queue.held.push({ call, reply, untilMs })
@@ -61,7 +62,7 @@ export class ConflictPacing {
     call.answer(reply)
   }
 
-  /** Entries may have been applied. */
+  /** Releases one response for each key that was written since the last call. */
   releaseWritten(): void {
     if (this.#queues.size === 0) return
     for (const [key, queue] of this.#queues) {
@@ -74,7 +75,7 @@ export class ConflictPacing {
     }
   }
 
-  /** The store shuts down. */
+  /** Releases all responses. */
   close(): void {
     this.#timer?.cancel()
     this.#timer = undefined

@@ -1,24 +1,25 @@
 /**
- * Writes that nobody waits for, kept back until the store has another one to propose, so that they share its messages and its log writes on all replicas. Routers ask for that with the last
- * step of a transaction on a key that many want (`src/router/transactions/go-first.ts`): the next transaction is about to begin, and a round for that step alone would be in its way.
+ * Holds back writes that no client waits for until the store has another write to propose, so that both share messages
+ * and log writes. Coordinators request this for intent resolution on a hot key, where a separate Raft round would delay
+ * the next transaction.
  *
- * The writes stay in their replica's `WaitingWrites`, so whatever refuses waiting writes refuses them too. The loop owns one.
+ * Deferred writes stay in their replica's `WaitingWrites`, so deadlines and shutdown apply to them as usual.
  */
 import type { Clock, Timer } from '../../base/index.ts'
 import type { Call } from '../replica/call.ts'
 import type { Replica } from '../replica/replica.ts'
 
-/** Somewhat more than a transaction over several shards takes. */
+/** Slightly longer than a cross-shard transaction takes. */
 const DEFERRED_MS_MAX = 15
 
 export class DeferredWrites {
   readonly #clock: Clock
   readonly #queued: (replica: Replica) => void
   readonly #replicas = new Set<Replica>()
-  /** Runs while there are any. */
+  /** Set exactly while writes are deferred. */
   #timer: Timer | undefined
 
-  /** `queued`: the replica has writes to propose now. */
+  /** `queued` is called when a replica's deferred writes are ready to be proposed. */
   constructor(clock: Clock, queued: (replica: Replica) => void) {
     this.#clock = clock
     this.#queued = queued
@@ -30,7 +31,7 @@ export class DeferredWrites {
     this.#timer ??= this.#clock.after(DEFERRED_MS_MAX, () => this.release())
   }
 
-  /** Another write has come, or somebody waits for locks that these may end. */
+  /** Moves all deferred writes into their replicas' queues. */
   release(): void {
     if (this.#timer === undefined) return
     this.stop()

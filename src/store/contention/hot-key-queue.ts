@@ -1,9 +1,10 @@
 /**
- * Who may go first. Of transactions over several shards that have read the same value of a key only one can commit, and each of the others would prepare its parts for nothing. So the leader of the key lets one of
- * them go on, and has the others wait until the key was written. Then one of them hears what it is now, begins anew and goes next, while the others
- * still wait.
+ * An advisory wait queue for hot keys. Of the cross-shard transactions that read the same revision, only one can
+ * commit, and the others would prepare in vain. The key's leader therefore grants precedence to one and queues the
+ * rest. When the key is written, the oldest waiter receives the new value, retries and goes next.
  *
- * Nothing relies on it. Who has waited for long goes on as if nobody were in the way, and the shards judge each transaction as they always do.
+ * Safety does not depend on the queue. A waiter that times out proceeds, and shards validate every transaction as
+ * usual.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock, Timer } from '../../base/index.ts'
@@ -14,13 +15,13 @@ import { answerError, type Call } from '../replica/call.ts'
 import { closing, notLeader } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 
-/** Several times what a commit takes. Whoever fails says so, unless it has died. */
+/** Duration of a grant, several times that of a commit. A transaction that aborts releases it earlier. */
 const GRANT_MS = 100
 const WAIT_MS_MAX = 250
-/** In which somebody who was told what the key is now comes back. Then it is the next one's turn. */
+/** Time allowed for a woken waiter to retry before the next one is woken. */
 const RETURN_MS = 10
 const SWEEP_MS = 10
-/** Whoever comes takes the place. */
+/** The owner of a grant that the next request may take. */
 const UNASSIGNED = -1
 
 interface Grant {
@@ -49,12 +50,12 @@ export class HotKeyQueue {
     this.#resubmit = resubmit
   }
 
-  /** Nobody waits. */
+  /** Whether no request is waiting. */
   get isEmpty(): boolean {
     return this.#waiting.length === 0
   }
 
-  /** Whether a read of the key is answered now; otherwise it comes back later. `replica` leads. */
+  /** Returns true if the read is served now, or queues it. Revision 0 releases the caller's grant. Leader only. */
   admits(replica: Replica, call: Call, key: Key, { name, revision }: Precedence): boolean {
     const nowMs = this.#clock.nowMs()
     const grant = this.#grants.get(key)
@@ -74,12 +75,11 @@ export class HotKeyQueue {
     return true
   }
 
-  /** The replica may have applied something. */
+  /** Called after the replica may have applied entries. */
   wakeWaiters(replica: Replica): void {
     this.#wake((waiting) => waiting.replica === replica)
   }
 
-  /** The replica has left the store. */
   replicaRemoved(replica: Replica): void {
     this.#take(
       (waiting) => waiting.replica === replica,
@@ -103,7 +103,7 @@ export class HotKeyQueue {
     this.#timer = isOver ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
   }
 
-  /** Who has waited longest for a key that nobody is about to write. */
+  /** Resubmits the oldest waiter of each key without an active grant, and all that timed out or lost their leader. */
   #wake(isConcerned: (waiting: Waiting) => boolean): void {
     const nowMs = this.#clock.nowMs()
     this.#take(
@@ -124,13 +124,13 @@ export class HotKeyQueue {
     return untilMs <= nowMs || this.#isWritten(key, revision)
   }
 
-  /** Or deleted: no transaction that has read this revision can write it any more. */
+  /** Whether the key was overwritten or deleted after `revision`. */
   #isWritten(key: Key, revision: number): boolean {
     const record = this.#data.peek(key)
     return record === null || isOvertaken({ key, revision }, record)
   }
 
-  /** Who is taken out may come back at once. */
+  /** Removes waiters before handling them, because `handle` may queue them again synchronously. */
   #take(isDue: (waiting: Waiting) => boolean, handle: (waiting: Waiting) => void): void {
     const due = new Set(this.#waiting.filter(isDue))
     if (due.size === 0) return

@@ -1,8 +1,9 @@
 /**
- * Requests that have met a key which a transaction holds. Nearly always the transaction ends within milliseconds, and then they are served as if they came now. Those for which it takes longer are told
- * who holds the key: their router then finds out what has become of him. Only leaders have such requests; a follower sends its readers on to them.
+ * Parks requests at the leader when they hit a transaction's lock. Locks are usually released within milliseconds, and
+ * the request is then resubmitted. After a timeout, the response names the lock holder, so that the router can resolve
+ * it.
  *
- * Invariant: nothing has happened for a request that waits here. It holds nothing itself, so nobody waits in a circle.
+ * A parked request has had no effect and holds no locks here, and its wait is bounded, so it cannot deadlock.
  */
 import type { Clock, Timer } from '../../base/index.ts'
 import type { Met } from '../../machine/index.ts'
@@ -10,7 +11,7 @@ import { answerError, type Call } from '../replica/call.ts'
 import { closing, locked } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 
-/** A transaction holds keys for two log writes and three messages. */
+/** A transaction normally holds its locks for two log writes and three messages. */
 const WAIT_MS_MAX = 20
 
 interface Waiting {
@@ -42,7 +43,7 @@ export class LockWaits {
     this.#timer ??= this.#clock.after(WAIT_MS_MAX, this.#sweep)
   }
 
-  /** The replica may have applied something. */
+  /** Resubmits the replica's requests whose lock holder has been resolved. */
   wakeWaiters(replica: Replica): void {
     const { locks } = replica.machine
     this.#take(
@@ -51,7 +52,6 @@ export class LockWaits {
     )
   }
 
-  /** The replica has left the store. */
   replicaRemoved(replica: Replica): void {
     this.#take((waiting) => waiting.replica === replica, this.#reject)
   }
@@ -75,7 +75,7 @@ export class LockWaits {
     answerError(call, locked(replica.group, this.#storeId, met))
   }
 
-  /** A request that is taken out may come back at once. */
+  /** Removes waiters before handling them, because `handle` may park them again synchronously. */
   #take(isDue: (waiting: Waiting) => boolean, handle: (waiting: Waiting) => void): void {
     const due = this.#waiting.filter(isDue)
     if (due.length === 0) return

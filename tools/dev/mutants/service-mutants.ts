@@ -1,4 +1,4 @@
-/** Bugs planted in the transport, the store’s loop and the router. See `mutant.ts`. */
+/** Mutants of the transport, the store and the router. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
 export const SERVICE_MUTANTS: readonly Mutant[] = [
@@ -8,7 +8,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/transport/pending-requests.ts',
     before: 'return place !== undefined && place.done !== undefined && place.generation === Math.floor(id / PLACES)',
     after: 'return place !== undefined && place.done !== undefined',
-    breaks: 'an answer belongs to its request',
+    breaks: 'a response is delivered to its own request',
   },
   {
     id: 'take answers meant for an earlier process',
@@ -16,7 +16,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/transport/receiver.ts',
     before: 'const takesReplies = this.#reader.toSession === this.#identity.session',
     after: 'const takesReplies = this.#reader.session > 0',
-    breaks: 'an answer belongs to its request, across restarts',
+    breaks: 'a response is delivered to its own request, across restarts',
   },
   {
     id: 'deliver frames twice',
@@ -32,7 +32,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/transport/pending-requests.ts',
     before: 'if (stream !== undefined && stream.outbox.lastTaken < frameNumber) {',
     after: 'if (stream !== undefined) {',
-    breaks: 'a write of which nothing is known is not repeated',
+    breaks: 'a write with an unknown outcome is not retried',
   },
   {
     id: 'believe a goodbye in spite of lost answers',
@@ -40,7 +40,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/transport/pending-requests.ts',
     before: "if (hasLeft && isComplete && place.openedMs > gapMs) this.#finish(index, 'not-sent')",
     after: "if (hasLeft && isComplete) this.#finish(index, 'not-sent')",
-    breaks: 'a write of which nothing is known is not repeated',
+    breaks: 'a write with an unknown outcome is not retried',
   },
   {
     id: 'call every goodbye complete',
@@ -48,7 +48,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/transport/sender.ts',
     before: 'const isComplete = stream.peer.owedAnswers === 0 && stream.outbox.queuedBytes === 0',
     after: 'const isComplete = true',
-    breaks: 'who leaves owing answers says so',
+    breaks: 'a closing peer reports that it has unanswered requests',
   },
   {
     id: 'join fragments with a hole between them',
@@ -64,7 +64,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/transport/assembly.ts',
     before: '    this.#budget.bytes -= body.length\n',
     after: '',
-    breaks: 'memory for fragments is bounded and comes back',
+    breaks: 'reassembly memory is bounded and released',
   },
   {
     id: 'let ended requests leave',
@@ -72,7 +72,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/transport/pending-requests.ts',
     before: '      stream.outbox.hasEndedRequests = true\n',
     after: '',
-    breaks: 'a request called not sent is never sent',
+    breaks: 'a request reported as not sent is never sent',
   },
   {
     id: 'answer before the log write ended',
@@ -105,7 +105,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/requests/request-handler.ts',
     before: "const outcome = proposed ? 'unknown' : 'none'",
     after: "const outcome = proposed ? 'none' : 'none'",
-    breaks: 'outcome none means that it did not and will not happen',
+    breaks: 'a write with outcome none is never applied',
   },
   {
     id: 'promise nothing happened when a snapshot skipped it',
@@ -114,7 +114,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     before:
       'answerError(call, proposed ? outcomeUnknown(replica.group) : notLeader(replica.group, replica.leaderStore))',
     after: 'answerError(call, notLeader(replica.group, replica.leaderStore))',
-    breaks: 'outcome none means that it did not and will not happen',
+    breaks: 'a write with outcome none is never applied',
   },
   {
     id: 'answer by index and not by term',
@@ -122,7 +122,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/replica/waiting-writes.ts',
     before: 'if (oldest.index === index && oldest.term === term) return oldest.call',
     after: 'if (oldest.index === index) return oldest.call',
-    breaks: 'a write that another leader overwrote is not called done',
+    breaks: 'a write overwritten by another leader is not acknowledged',
   },
   {
     id: 'record one entry less than was applied',
@@ -155,7 +155,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/snapshots/install-snapshot.ts',
     before: '  replica.log.log.reset(meta.index, meta.term)\n',
     after: '',
-    breaks: 'log and data fit together after a snapshot',
+    breaks: 'log and data are consistent after a snapshot',
   },
   {
     id: 'offer a snapshot that is not durable',
@@ -164,7 +164,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     before: '  snapshot(): SnapshotMeta | undefined {\n    return this.#flushed',
     after:
       "  snapshot(): SnapshotMeta | undefined {\n    const index = this.log.lastIndex()\n    const term = this.log.term(index)\n    if (typeof term === 'number') return { ...this.#flushed, index, term }\n    return this.#flushed",
-    breaks: 'a snapshot holds what its index says',
+    breaks: 'a snapshot contains all entries up to its index',
   },
   {
     id: 'accept messages of a store that lost its data',
@@ -172,7 +172,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/lifecycle/inbox.ts',
     before: "if (known === undefined || known.incarnation === '' || known.incarnation === incarnation) return false",
     after: 'if (known === undefined || incarnation.length > 0) return false',
-    breaks: 'a store that forgot its votes takes no part',
+    breaks: 'a store that lost its votes does not participate',
   },
   {
     id: 'split under the id of a shard that was taken in',
@@ -180,7 +180,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/requests/shard-requests.ts',
     before: 'const used = cuts.find((each) => replica.absorbed.some((absorbed) => absorbed.shard === each.shard))',
     after: 'const used = cuts.find((each) => each.shard < 0)',
-    breaks: 'a shard that was merged away does not come back, and its keys stay where they are',
+    breaks: 'the id of a merged shard is never reused, so its keys are preserved',
   },
   {
     id: 'displace a shard that another replica has yet to take in',
@@ -188,7 +188,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/replica/replica-table.ts',
     before: 'if (other.shard.end === source.shard.start && other.shard.epoch.range < range) return other',
     after: 'if (other.shard.end === source.shard.start && other.shard.epoch.range < 0) return other',
-    breaks: 'a store that was away while shards were merged and split again can follow',
+    breaks: 'a store that missed a merge and a later split can catch up',
   },
   {
     id: 'read linearizably what a snapshot is about to replace',
@@ -197,7 +197,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     before:
       '    // The Ready may have started a snapshot installation. Reads must wait for it.\n    if (replica.installing) return\n',
     after: '',
-    breaks: 'a read sees every write that was acknowledged before it, also while a snapshot is put in place',
+    breaks: 'reads are linearizable during a snapshot installation',
   },
   {
     id: 'call what is left under a snapshot as young as it was',
@@ -205,7 +205,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/turn/stale-reads.ts',
     before: 'if (replica.isReadable) this.#serve(replica, calls)',
     after: 'if (!replica.isRetired) this.#serve(replica, calls)',
-    breaks: 'a stale read is no older than it says, also while a snapshot is put in place',
+    breaks: 'the staleness bound holds during a snapshot installation',
   },
   {
     id: 'let a range delete begin anew with each slice',
@@ -213,7 +213,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/turn/applier.ts',
     before: "return { kind: 'range-deleted', deleted: result.deleted, next: result.next }",
     after: 'return result',
-    breaks: 'a range delete deletes nothing that is written behind it',
+    breaks: 'a range delete spares keys written behind its cursor',
   },
   {
     id: 'forget damage when the process ends',
@@ -221,7 +221,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/lifecycle/corrupt-replica-cleanup.ts',
     before: 'if (state !== undefined) data.setLastState(group, withDamageMark(state))',
     after: 'if (state !== undefined) data.setState(group, state)',
-    breaks: 'a damaged replica does not come back to life with keys that others have got since',
+    breaks: 'a corrupt replica does not restart over keys that have a new owner',
   },
   {
     id: 'take any id for one from after the damage',
@@ -229,7 +229,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/lifecycle/id-fence.ts',
     before: 'if (fence === undefined || replica > fence) return undefined',
     after: 'if (fence === undefined || replica > 0) return undefined',
-    breaks: 'a replica that lost its votes does not begin again',
+    breaks: 'a replica that lost its votes is not recreated',
   },
   {
     id: 'forget what a loss in the log can concern',
@@ -237,7 +237,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/lifecycle/id-fence.ts',
     before: '    log.create(UNKNOWN_GROUP, reply.first, { index: 0, term: 0 })\n',
     after: '',
-    breaks: 'a replica that lost its votes does not begin again, also not in the next process',
+    breaks: 'a replica that lost its votes is not recreated after a restart',
   },
   {
     id: 'promote a learner that has stored nothing',
@@ -245,7 +245,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/requests/membership-steps.ts',
     before: 'const isThere = seen !== undefined && seen.matchIndex > 0 && seen.heardLately',
     after: 'const isThere = seen !== undefined && seen.heardLately',
-    breaks: 'a voter is one that has shown that it is there',
+    breaks: 'only a learner that has stored entries is promoted',
   },
   {
     id: 'enter a joint membership whose voters are silent',
@@ -253,7 +253,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/requests/membership-steps.ts',
     before: 'if (2 * silent.length >= stay.length) {',
     after: 'if (silent.length >= stay.length) {',
-    breaks: 'a group is not led to where it can commit nothing, not even the way back',
+    breaks: 'a joint configuration is entered only if the new voters have a quorum',
   },
   {
     id: 'keep the turn of a snapshot that was refused',
@@ -261,7 +261,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/snapshots/snapshot-queue.ts',
     before: '    line.waiting.delete(waiter)\n    if (line.waiting.size === 0) this.#lines.delete(store)',
     after: '    if (line.waiting.size === 0) this.#lines.delete(store)',
-    breaks: 'every group that waits for a receiver comes to its turn',
+    breaks: 'no group starves while waiting to send a snapshot',
   },
   {
     id: 'take a broken answer for no delivery',
@@ -269,7 +269,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/router/channel.ts',
     before: "done(reply.ok ? reply.value : 'no-answer')",
     after: "done(reply.ok ? reply.value : 'not-sent')",
-    breaks: 'a write of which nothing is known is not repeated',
+    breaks: 'a write with an unknown outcome is not retried',
   },
   {
     id: 'repeat a write of unknown outcome',
@@ -293,7 +293,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/router/routed-call.ts',
     before: "const outcome = this.#target.isRead || this.#attempts === 0 ? 'none' : 'unknown'",
     after: "const outcome = this.#attempts < 1000 ? 'none' : 'unknown'",
-    breaks: 'outcome none means that it did not and will not happen',
+    breaks: 'a write with outcome none is never applied',
   },
   {
     id: 'begin a page with the last key of the one before',
@@ -325,7 +325,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/server/identity/claim.ts',
     before: 'if (replies === undefined) return GRANTED\n  // Any answer is a sign of life',
     after: 'if (replies?.length !== 0) return GRANTED\n  // Any answer is a sign of life',
-    breaks: 'one process at most acts under a store id',
+    breaks: 'at most one process uses a store id',
   },
   {
     id: 'take an older copy of a directory for the newest',
@@ -333,7 +333,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/server/identity/claim.ts',
     before: 'life.stamp >= self.stamp',
     after: 'life.stamp >= 2 * self.stamp + 1000',
-    breaks: 'what a store has forgotten does not vote',
+    breaks: 'replicas of a rolled-back directory do not vote',
   },
   {
     id: 'let the process prevail that knows less',
@@ -341,7 +341,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/server/identity/lives.ts',
     before: 'return one.stamp > other.stamp ||',
     after: 'return one.stamp < other.stamp ||',
-    breaks: 'of two processes under one id the one goes on that forgets nothing',
+    breaks: 'of two processes with one store id, the one with the newer directory continues',
   },
   {
     id: 'go on beside a process that prevails',
@@ -349,7 +349,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/server/identity/presence.ts',
     before: 'if (isAhead(life, self)) {',
     after: 'if (isAhead(life, self) && life.session === self.session) {',
-    breaks: 'one process at most acts under a store id',
+    breaks: 'at most one process uses a store id',
   },
   {
     id: 'hear whoever spoke last under an address',
@@ -357,7 +357,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/transport/peer.ts',
     before: "if (admission === 'now' && isLater) return true",
     after: 'if (isLater || session > 0) return true',
-    breaks: 'a newcomer does not cut off the store that lives',
+    breaks: 'a duplicate process does not disconnect the running store',
   },
   {
     id: 'share the notes of the broker among questions',
@@ -365,7 +365,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/transport/frame-transport.ts',
     before: 'noteSubjectOf(this.#clusterId, this.address, ++this.#notes)',
     after: 'noteSubjectOf(this.#clusterId, this.address, Math.min(1, ++this.#notes))',
-    breaks: 'that nobody has one address says nothing of another',
+    breaks: 'a no-responders notice affects only the address it concerns',
   },
   {
     id: 'let replicas vote that were put back',
@@ -373,7 +373,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/lifecycle/corrupt-replica-cleanup.ts',
     before: '    ...rolledBackGroups({ log, data }, rollback),\n',
     after: '',
-    breaks: 'what a store has forgotten does not vote',
+    breaks: 'replicas of a rolled-back directory do not vote',
   },
   {
     id: 'begin a replica anew while its group has one that was forgotten',
@@ -381,7 +381,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/lifecycle/corrupt-replica-cleanup.ts',
     before: 'member.id === id || (member.store === storeId && this.#isLost(member.id))',
     after: 'member.id === id',
-    breaks: 'a new replica is never taken for one that voted before',
+    breaks: 'a new replica never assumes the identity of one that has voted',
   },
   {
     id: 'go on with a log that lacks what was acknowledged',
@@ -389,6 +389,6 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/follower.ts',
     before: 'if (message.commitIndex > core.log.lastIndex) throw',
     after: 'if (message.commitIndex < 0) throw',
-    breaks: 'a log that was put back ends replicas, not the store',
+    breaks: 'a rolled-back log stops the replicas, not the store',
   },
 ]
