@@ -1,4 +1,4 @@
-/** A whole cluster in this process, over a network that loses, repeats, delays and cuts: what clients see stays linearizable. */
+/** Histories of an in-process cluster stay linearizable under message loss, duplication, delay and partitions. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -21,7 +21,7 @@ async function withFaults(
 ): Promise<void> {
   const hub = createMemoryHub({ clock: systemClock, random: new SeededRandom(1) })
   const cluster = await createCluster({ stores: 3, shards: 4, hub, ...options })
-  // Short deadlines: a client that waits for a lost answer sees nothing of what comes after.
+  // Short timeouts keep clients issuing operations after a lost response.
   const load = new Workload(name, new ClientTarget(cluster, 1_000), { keys: KEYS, clients: 12, thinkMsMax: 4 }).start()
   try {
     await load.succeed(200)
@@ -37,15 +37,15 @@ async function withFaults(
   }
 }
 
-test('frames are lost, repeated and delayed', async () => {
+test('linearizable when frames are lost, duplicated and delayed', async () => {
   await withFaults('lossy', {}, async (_cluster, hub, load) => {
     hub.faults = { lostPerMille: 20, repeatedPerMille: 20, delayMsMin: 0, delayMsMax: 4 }
     await load.succeed(600)
-    assert(load.counts.unknown > 0, 'no answer was ever lost: the faults did nothing')
+    assert(load.counts.unknown > 0, 'the faults must cause at least one lost response')
   })
 })
 
-test('each store in turn is cut off from the others, in both directions and in one', async () => {
+test('linearizable under symmetric and asymmetric partitions of each store', async () => {
   await withFaults('cut', {}, async (cluster, hub, load) => {
     for (const [round, id] of cluster.stores.entries()) {
       const others = cluster.stores.filter((other) => other !== id)
@@ -59,7 +59,7 @@ test('each store in turn is cut off from the others, in both directions and in o
   })
 })
 
-test('the broker goes away and comes back, several times', async () => {
+test('linearizable across repeated broker outages', async () => {
   await withFaults('broker', {}, async (_cluster, hub, load) => {
     for (const awayMs of [50, 700, 1_500]) {
       hub.stop()
@@ -70,7 +70,7 @@ test('the broker goes away and comes back, several times', async () => {
   })
 })
 
-test('each store in turn stops and comes back from its disk', async () => {
+test('linearizable across a rolling restart', async () => {
   const dir = mkdtempSync(path.join(tmpdir(), 'flotilla-embedded-'))
   try {
     await withFaults('restarts', { dir }, async (cluster, _hub, load) => {

@@ -1,4 +1,4 @@
-/** Stale reads in a cluster in one process: what they say of their age holds while a replica is cut off, behind, or freshly started. */
+/** The staleness bound of stale reads holds on partitioned, lagging and newly started replicas. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { present, SeededRandom } from '../../src/base/index.ts'
@@ -17,7 +17,7 @@ interface World {
   readonly leader: string
   readonly follower: string
   readonly third: string
-  /** Reads the key at one store, stale. */
+  /** Performs a stale read at one store. */
   read(store: string): Promise<{ readonly value: string | undefined; readonly stalenessMs: number }>
 }
 
@@ -69,20 +69,20 @@ async function withWorld(run: (world: World) => Promise<void>): Promise<void> {
   }
 }
 
-test('every replica of a healthy shard says that it is young, from the first read on', async () => {
+test('every healthy replica reports low staleness from its first read', async () => {
   await withWorld(async ({ cluster, read }) => {
     for (const store of cluster.stores) {
       const calledMs = performance.now()
       const first = await read(store)
       assert(first.stalenessMs < UNKNOWN_MS, `${store} does not know its age`)
-      // What a replica has known for less than a second it does not ask for again.
+      // A read does not wait for a new bound if the current one is less than a second old.
       const mostMs = Math.max(1_000, performance.now() - calledMs + 1)
       assert(first.stalenessMs <= mostMs, `${store}: ${first.stalenessMs} ms`)
     }
   })
 })
 
-test('a replica that is cut off says how long, and a leader that lost its quorum does not call itself young', async () => {
+test('a partitioned follower or leader reports growing staleness', async () => {
   for (const which of ['follower', 'leader'] as const) {
     await withWorld(async ({ cluster, hub, leader, follower, third, read }) => {
       const lonely = which === 'leader' ? leader : follower
@@ -101,7 +101,7 @@ test('a replica that is cut off says how long, and a leader that lost its quorum
       assert(old.stalenessMs >= leastMs - 50, `${which}: ${old.stalenessMs} ms, but ${leastMs} ms ago v1 was written`)
       hub.heal()
       const healedMs = performance.now()
-      await poll('the replica has what was written meanwhile, and knows it', 20_000, async () => {
+      await poll('the replica catches up and reports low staleness', 20_000, async () => {
         const now = await read(lonely)
         return now.value === 'v1' && now.stalenessMs < performance.now() - healedMs
       })
@@ -109,10 +109,10 @@ test('a replica that is cut off says how long, and a leader that lost its quorum
   }
 })
 
-test('a replica that hears its leader and lacks its entries does not call itself young', async () => {
+test('heartbeats without entries do not reduce reported staleness', async () => {
   await withWorld(async ({ cluster, hub, leader, follower, read }) => {
     await poll('the replica has the value', 10_000, async () => (await read(follower)).value === 'v0')
-    // What is small passes: heartbeats and their like. What carries the entry does not.
+    // Deliver small frames such as heartbeats, and drop the one with the entry.
     hub.policy = ({ from, to, channel, bytes }) =>
       from === leader && to === follower && channel === 'raft' && bytes.length > 2_000 ? [] : undefined
     await cluster.put(KEY, 'v1'.padEnd(4_000, '.'))

@@ -1,4 +1,4 @@
-/** How much of what is committed one turn applies: a replica that catches up must not hold the loop of its store. */
+/** Applying is limited per turn, so that a replica that is catching up cannot block the store loop. */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ import type { Fetcher } from '../../src/store/turn/fetcher.ts'
 import { SlowWrites } from '../../src/store/turn/slow-writes.ts'
 import type { TracedWrites } from '../../src/store/turn/traced-writes.ts'
 
-test('thousands of small entries take several turns, in order, each with its state record', () => {
+test('a large backlog is applied in order over several turns, with one state record each', () => {
   const applied: number[] = []
   const states: number[] = []
   let wakes = 0
@@ -49,7 +49,7 @@ test('thousands of small entries take several turns, in order, each with its sta
   })
   replica.queue.push(entries, 0)
   assert(applier.run(replica))
-  assert.deepEqual([applied.length, wakes], [most, 1], 'the rest is asked another turn for')
+  assert.deepEqual([applied.length, wakes], [most, 1], 'another turn is scheduled for the remainder')
   while (applier.run(replica));
   assert.deepEqual(states, [most, 2 * most, 2 * most + 3])
   assert.deepEqual([applied.at(-1), wakes], [2 * most + 3, 2])

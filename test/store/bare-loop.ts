@@ -1,4 +1,4 @@
-/** A loop that no store stands behind: for what it does by itself. */
+/** A `Loop` with stubbed dependencies, for testing it without a store. */
 import { FORMAT_READ, SeededRandom, silentEvents, silentLogger } from '../../src/base/index.ts'
 import type { DataStore, LogStore } from '../../src/storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT, type Replica } from '../../src/store/replica/replica.ts'
@@ -28,7 +28,7 @@ export function bareLoop(
   })
 }
 
-/** A replica that takes in a snapshot: its core hears messages and time, and nothing follows from either. */
+/** A stub marked as installing a snapshot, so the loop delivers messages and ticks but takes no Ready. */
 export function stubReplica(raft: object): Replica {
   const state = {
     group: 7,

@@ -1,4 +1,4 @@
-/** Who campaigns first: one voter of each group, and each store about as often as the others. */
+/** Campaign ranks are unique within a group and evenly distributed across stores. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planBootstrap, type Shard } from '../../shard-map/index.ts'
@@ -13,13 +13,13 @@ function founded(storeCount: number, replicas: number): readonly Shard[] {
   return planBootstrap({ stores, replicas, shards: 900 }).change.shards
 }
 
-/** The store that goes first; the ranks of all that stand must be 0, 1, and so on. */
+/** Returns the store with rank 0, and asserts that the candidates' ranks are consecutive. */
 function firstOf({ id, replicas }: Shard, leader: number): string {
   const voters = replicas.map((replica) => replica.id)
   const standing = replicas.filter((replica) => replica.id !== leader)
   const ranks = standing.map((replica) => campaignRank(id, voters, replica.id, leader))
   assert.deepEqual([...ranks].sort(), [...standing.keys()])
-  return standing[ranks.indexOf(0)]?.store ?? assert.fail('nobody goes first')
+  return standing[ranks.indexOf(0)]?.store ?? assert.fail('no voter has rank 0')
 }
 
 function assertEven(firsts: readonly string[], stores: number): void {
@@ -33,7 +33,7 @@ for (const [stores, replicas] of [
   [5, 3],
   [5, 5],
 ] as const) {
-  test(`each of ${stores} stores goes first equally often where shards of ${replicas} replicas have no leader`, () => {
+  test(`${stores} stores rank first equally often in leaderless shards of ${replicas} replicas`, () => {
     assertEven(
       founded(stores, replicas).map((shard) => firstOf(shard, NO_REPLICA)),
       stores,
@@ -42,7 +42,7 @@ for (const [stores, replicas] of [
 }
 
 for (const stores of [3, 5]) {
-  test(`what one of ${stores} stores led is shared evenly among the others`, () => {
+  test(`the leaderships of one of ${stores} stores are spread evenly over the others`, () => {
     const led = founded(stores, stores).filter(({ replicas }) => replicas[0]?.store === 's1')
     assertEven(
       led.map((shard) => firstOf(shard, shard.replicas[0]?.id ?? NO_REPLICA)),
@@ -51,6 +51,6 @@ for (const stores of [3, 5]) {
   })
 }
 
-test('a replica that does not vote comes last', () => {
+test('a non-voter ranks last', () => {
   assert.equal(campaignRank(7, [1, 2, 3], 4, NO_REPLICA), 3)
 })

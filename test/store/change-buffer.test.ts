@@ -1,6 +1,6 @@
 /**
- * What a replica keeps for those who watch, against a model that forgets nothing: whoever asks from a position gets exactly what changed after it, or hears that this is not here,
- * through splits, merges, restarts and a history that is too small.
+ * Checks the change history against a model with unlimited retention. Across splits, merges, restarts and eviction, a
+ * reader receives exactly the changes after its position or learns that they were compacted.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -23,7 +23,7 @@ function changeOf(key: string, revision: number, bytes = 10): Change {
   return { key, revision, value: Buffer.alloc(bytes, revision), isExpired: false, previous: undefined }
 }
 
-/** Reads to the end, in as many steps as it takes. */
+/** Reads all pages. */
 function readAll(buffer: ChangeBuffer, question: ChangeQuery, present: number): { seen: Change[]; after: Positions } {
   const seen: Change[] = []
   let { after } = question
@@ -53,7 +53,7 @@ test('a position at the floor is served, one below it is not', () => {
   assert.deepEqual(readAll(buffer, from(8), 8).seen, [])
 })
 
-test('a merged shard has the past of both sides, each with its own floor', () => {
+test('a merged shard keeps both histories, each with its own floor', () => {
   const history = new ChangeHistory(1 << 20)
   const left = new ChangeBuffer(history, { start: '', end: 'm' }, 900)
   const right = new ChangeBuffer(history, { start: 'm', end: undefined }, 10)
@@ -76,7 +76,7 @@ test('a merged shard has the past of both sides, each with its own floor', () =>
   assert.deepEqual(readAll(left, { ...EVERYTHING, after: at(901, 10) }, 902).seen.length, 2)
 })
 
-test('what was there before each change is complete from its own floor on', () => {
+test('previous values have a separate floor', () => {
   const buffer = new ChangeBuffer(new ChangeHistory(1 << 20), ALL, 0)
   const reaches = (revision: number): boolean =>
     buffer.reaches({ ...EVERYTHING, withPrevious: true, after: [{ start: '', revision }] })
@@ -85,14 +85,14 @@ test('what was there before each change is complete from its own floor on', () =
   buffer.keepPrevious(1)
   buffer.add({ ...changeOf('a', 2), previous: Buffer.from('before') }, true)
   assert.deepEqual([reaches(0), reaches(1)], [false, true])
-  // Nobody had looked for this one yet.
+  // The previous value of this change was not read.
   buffer.add(changeOf('a', 3), false)
   assert.deepEqual([reaches(2), reaches(3)], [false, true])
   buffer.forgetPrevious()
   assert.equal(reaches(3), false)
 })
 
-test('a quiet shard keeps what is new although its block is the oldest', () => {
+test('the oldest block is not evicted while it receives new changes', () => {
   const history = new ChangeHistory(256 * 1024)
   const quiet = new ChangeBuffer(history, ALL, 0)
   const busy = new ChangeBuffer(history, ALL, 0)
@@ -109,7 +109,7 @@ test('a quiet shard keeps what is new although its block is the oldest', () => {
   assert.equal(history.bytes, 0)
 })
 
-test('who is up to date pays nothing for the past that is kept', () => {
+test('the cost of an up-to-date read does not depend on the history length', () => {
   const buffer = new ChangeBuffer(new ChangeHistory(64 << 20), ALL, 0)
   const read = (revision: number): number => {
     const question = { ...EVERYTHING, after: [{ start: '', revision }] }
@@ -125,7 +125,7 @@ test('who is up to date pays nothing for the past that is kept', () => {
   assert.ok(longMs < 10 * shortMs + 50, `${shortMs} ms with one change before, ${longMs} ms with 30,000`)
 })
 
-/** A shard of the model: its buffer, its range and its counter. */
+/** A model shard with its buffer, range and revision counter. */
 interface Part {
   readonly buffer: ChangeBuffer
   readonly span: KeySpan
@@ -144,7 +144,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('restart' as const), at: fc.nat(7) }) },
 )
 
-test('a reader that follows a range through splits and merges sees each change of each key once, or hears what is gone', () => {
+test('across splits and merges, a reader sees each change exactly once or is told of compaction', () => {
   let served = 0
   let refused = 0
   fc.assert(
@@ -163,7 +163,7 @@ test('a reader that follows a range through splits and merges sees each change o
             const question = { after, spans: [span], bytesMax, withPrevious: false }
             if (!buffer.reaches(question)) {
               refused++
-              // It must have missed something, or have been behind what the history still had: then it begins again from here.
+              // The reader's position was compacted, so it restarts from the current revision.
               for (const key of KEYS.filter((key) => key >= span.start && (span.end === undefined || key < span.end)))
                 seen.set(key, [...(written.get(key) ?? [])])
               after = raiseWithin(after, span, revision, undefined)
@@ -211,5 +211,5 @@ test('a reader that follows a range through splits and merges sees each change o
     ),
     { numRuns: 300 },
   )
-  assert.ok(served > 100 && refused > 10, `${served} questions were served, ${refused} refused`)
+  assert.ok(served > 100 && refused > 10, `${served} queries were served, ${refused} rejected`)
 })

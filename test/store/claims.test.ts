@@ -1,7 +1,4 @@
-/**
- * Whoever has a claim on keys here and no replica to show for it must be reckoned with all the same: a shard that was split off a moment ago, whose first state is being made
- * durable, and one that is being deleted.
- */
+/** Key-range claims are respected even without a running replica: for unflushed split children and for deletions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Shard } from '../../shard-map/index.ts'
@@ -26,11 +23,11 @@ interface Scene {
   readonly lifecycle: Lifecycle
   readonly table: ReplicaTable
   readonly data: DataStore
-  /** Nothing that was written becomes durable before this is called. */
+  /** Flushes complete only when this is called. */
   readonly makeDurable: () => void
 }
 
-/** A store without replicas, with a disk that is slow. */
+/** Creates an empty store with a slow disk. */
 async function withStore(run: (scene: Scene) => Promise<void>): Promise<void> {
   const data = await openDataStore({
     engine: { kind: 'memory', disk: new MemoryDisk() },
@@ -82,11 +79,11 @@ function split({ lifecycle, table }: Scene): void {
   lifecycle.creation.createChildren([initialRecord(CHILD, 60)], false, () => {})
 }
 
-test('a snapshot that takes the place of a shard takes that of its youngest child, too', async () => {
+test('a snapshot that displaces a shard also displaces its pending split child', async () => {
   await withStore(async (scene) => {
     const { lifecycle, table, makeDurable } = scene
     split(scene)
-    // Shard 4 took both in elsewhere. Its snapshot was accepted before the split was applied here.
+    // Shard 4 absorbed both elsewhere. Its snapshot was accepted before the split was applied here.
     const displacing = lifecycle.displace(4, { start: 'a', end: undefined })
     makeDurable()
     const bury = await displacing
@@ -97,11 +94,11 @@ test('a snapshot that takes the place of a shard takes that of its youngest chil
   })
 })
 
-test('a shard that was just split off does not begin where it turns out that the directory was put back', async () => {
+test('a pending split child does not start after a directory rollback is detected', async () => {
   await withStore(async (scene) => {
     const { lifecycle, table, data, makeDurable } = scene
     split(scene)
-    // It may have been split off here before, and have voted.
+    // It may have existed here, and voted, before the rollback.
     lifecycle.quarantine.handleRollback('entry 9 is missing')
     makeDurable()
     await lifecycle.creation.settled()
@@ -111,7 +108,7 @@ test('a shard that was just split off does not begin where it turns out that the
   })
 })
 
-test('no shard is founded over keys that are still being deleted, or promised to a snapshot', async () => {
+test('no replica is bootstrapped in a range claimed by a deletion or a snapshot', async () => {
   await withStore(async ({ lifecycle, table, makeDurable }) => {
     makeDurable()
     const map = bootstrapped(1, 1)

@@ -1,4 +1,4 @@
-/** For people, when a test of a cluster has failed: every replica of every store. */
+/** Formats the state of every replica, to diagnose a failed cluster test. */
 import type { Store } from '../../src/store/index.ts'
 
 export function dumpCluster(failures: readonly string[], stores: readonly Store[]): string {

@@ -1,4 +1,4 @@
-/** What a test may wish of its cluster of stores; see `cluster.ts`. */
+/** Options of `TestCluster`. */
 import type { EventSink } from '../../src/base/index.ts'
 import type { PlacementOptions } from '../../src/placement/index.ts'
 import type { DiskSpace, MemoryDiskOptions } from '../../src/storage/index.ts'
@@ -13,14 +13,14 @@ export interface TestClusterOptions {
   readonly late?: readonly string[]
   readonly shards?: number
   readonly raft?: Partial<RaftSettings>
-  /** When what is written to a store's data becomes durable; at once when absent. */
+  /** Configures each store's data disk. By default, writes are durable immediately. */
   readonly disk?: (store: string) => MemoryDiskOptions
-  /** How full the disks are; unknown when absent. */
+  /** Reports disk usage, which is unknown by default. */
   readonly diskSpace?: (store: string) => DiskSpace
-  /** The newest format that each store reads, as if it ran an older release; that of this one when absent. */
+  /** The newest format that each store can read, to simulate older releases. */
   readonly formatRead?: (store: string) => number
-  /** Hears what the stores tell. */
+  /** Receives the events of all stores. */
   readonly events?: EventSink
-  /** Only leaders are balanced unless this says more: most tests want to change shards themselves. */
+  /** By default only leaders are balanced, because most tests change shards themselves. */
   readonly placement?: Pick<PlacementOptions, 'schedulers' | 'defaults'>
 }

@@ -1,6 +1,6 @@
 /**
- * A cluster of stores in this process whose disks survive their crashes: real stores, logs and data stores over memory. Tests ask stores directly,
- * as the placement driver does, and look inside.
+ * An in-process cluster of real stores on in-memory disks that survive crashes. It runs in virtual time by default (see
+ * `virtual-time.ts`). Tests can send requests directly to stores and inspect their state.
  */
 import assert from 'node:assert/strict'
 import { type Epoch, planPlacementShard, type Shard, type ShardId } from '../../shard-map/index.ts'
@@ -97,7 +97,7 @@ export class TestCluster {
     this.client = new RouterClient(this.router, () => this.router.close(), undefined, world)
   }
 
-  /** Runs `test` on a new cluster whose stores all run and whose shards all have leaders. */
+  /** Starts a cluster, waits until every shard has a leader, runs `test`, and shuts the cluster down. */
   static async with(options: TestClusterOptions, test: (cluster: TestCluster) => Promise<void>): Promise<void> {
     if (options.realTime !== true) return await withVirtualTime(TEST_SEED, () => TestCluster.#run(options, test))
     // The stores' timers do not keep the process alive.
@@ -142,7 +142,7 @@ export class TestCluster {
 
   store(id: string): Store {
     const running = this.#machines.get(id)?.running
-    assert(running !== undefined, `store ${id} does not run`)
+    assert(running !== undefined, `store ${id} is not running`)
     return running.store
   }
 
@@ -150,7 +150,7 @@ export class TestCluster {
     return this.#machines.get(id)?.running !== undefined
   }
 
-  /** What the store has its data on. */
+  /** Returns the store's data disk. */
   disk(id: string): MemoryDisk {
     return this.#machines.get(id)?.disk ?? assert.fail(`there is no store ${id}`)
   }
@@ -166,7 +166,7 @@ export class TestCluster {
 
   async start(id: string): Promise<void> {
     const machine = this.#machines.get(id)
-    assert(machine !== undefined && machine.running === undefined, `store ${id} runs`)
+    assert(machine !== undefined && machine.running === undefined, `store ${id} is unknown or already running`)
     const clock = new CrashableClock()
     const random = new SeededRandom(this.random.below(1 << 30))
     const onFatal = (error: Error): void => {
@@ -230,7 +230,7 @@ export class TestCluster {
     }
   }
 
-  /** In order: everything is flushed. */
+  /** Stops the store cleanly, flushing all data. */
   async stop(id: string): Promise<void> {
     const machine = this.#machines.get(id)
     const running = machine?.running
@@ -239,10 +239,10 @@ export class TestCluster {
     machine.running = undefined
   }
 
-  /** The power goes: unsynced bytes are lost, nobody is told. */
+  /** Simulates a power failure: unsynced data is lost. */
   crash(id: string): void {
     const machine = this.#machines.get(id)
-    assert(machine?.running !== undefined, `store ${id} does not run`)
+    assert(machine?.running !== undefined, `store ${id} is not running`)
     const { clock, store } = machine.running
     clock.isDead = true
     store.loop.stop()
@@ -251,7 +251,7 @@ export class TestCluster {
     machine.running = undefined
     const { transport } = store.options
     transport.close().catch(() => {
-      // It was dead before.
+      // Errors of a crashed store are irrelevant.
     })
   }
 
@@ -260,7 +260,7 @@ export class TestCluster {
     await this.start(id)
   }
 
-  /** The replica that leads the shard and has applied that it does. */
+  /** Waits until the leader with the highest term has applied its commit index. */
   leader(shard: ShardId): Promise<Replica> {
     return poll(`a leader of shard ${shard}`, WAIT_MS, () => {
       const leading = this.runningStores().flatMap((store) => {
@@ -281,7 +281,7 @@ export class TestCluster {
     return new Promise((resolve) => this.store(id).request(request, timeoutMs, resolve))
   }
 
-  /** Asks the leader of the request's shard until it is done, as the placement driver does; `isDone` sees it where only the answer was lost. */
+  /** Retries a shard change at the leader until it succeeds. `isDone` detects success after a lost response. */
   async change(
     request: Extract<Request, { epoch: Epoch }>,
     isDone?: (now: Replica) => boolean,
@@ -312,7 +312,7 @@ export class TestCluster {
     })
   }
 
-  /** The whole way of a replica from one store to another. */
+  /** Moves a replica between stores through joint consensus. */
   async move(shard: ShardId, from: string, to: string): Promise<Shard> {
     await this.member(shard, { kind: 'add-learner', store: to, replica: await this.nextId() })
     await this.member(shard, { kind: 'enter-joint', promote: [to], demote: [from], lagEntriesMax: 100, votersMin: 3 })
@@ -331,7 +331,7 @@ export class TestCluster {
     return await this.change({ kind: 'split', shard, epoch: now.epoch, cuts })
   }
 
-  /** Its leader, once it has applied all that was committed before it led: until then it may show the shard as it was. */
+  /** Waits until the leader has applied an entry of its own term. Before that, its descriptor may be stale. */
   async #current(shard: ShardId): Promise<Replica> {
     return await poll(`the leader of shard ${shard} is up to date`, WAIT_MS, async () => {
       const leader = await this.leader(shard)
@@ -340,7 +340,7 @@ export class TestCluster {
     })
   }
 
-  /** The right shard stops, to be taken in by the left one. Answers both as they are then. */
+  /** Freezes the right shard for a merge into the left one, and returns both descriptors. */
   async prepareMerge(left: ShardId, right: ShardId): Promise<{ readonly target: Shard; readonly source: Shard }> {
     const { shard: target } = await this.#current(left)
     const { shard } = await this.#current(right)
@@ -354,7 +354,7 @@ export class TestCluster {
     return merged ?? assert.fail('no shard came back')
   }
 
-  /** Gives a prepared merge up. */
+  /** Fences the target and resumes the source. */
   async rollBackMerge({ target, source }: { readonly target: Shard; readonly source: Shard }): Promise<Shard> {
     const [fenced] = await this.change({
       kind: 'fence-merge',
@@ -373,7 +373,7 @@ export class TestCluster {
     return load
   }
 
-  /** Waits until all members of the shard have applied the same, and compares what they hold, byte by byte. */
+  /** Waits until all running members have the same applied index and byte-identical state and data. */
   async agree(shard: ShardId): Promise<void> {
     await poll(`the replicas of shard ${shard} agree`, WAIT_MS, async () => {
       const leader = await this.leader(shard)
@@ -407,7 +407,7 @@ export class TestCluster {
     return this.runningStores().some((store) => store.replicas.get(shard)?.isLeader === true)
   }
 
-  /** Waits until every map has so many shards, all of them as their leaders have them and whole on every store. */
+  /** Waits until every map has `count` shards, each with a leader, a current descriptor and identical replicas. */
   async settle(count: number): Promise<void> {
     await poll(`maps of ${count} shards that are led`, WAIT_MS, () =>
       this.runningStores().every(({ map }) => {
@@ -422,7 +422,7 @@ export class TestCluster {
     this.checkNoOverlap()
   }
 
-  /** Waits until the map of every store says of this shard what its leader has applied. */
+  /** Waits until every store's map matches the descriptor that the shard's leader has applied. */
   async mapped(shard: ShardId): Promise<void> {
     await poll(`the map knows shard ${shard}`, WAIT_MS, async () => {
       const { shard: truth } = await this.leader(shard)

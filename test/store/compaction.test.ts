@@ -1,4 +1,4 @@
-/** Logs are shortened up to what a flush has made durable, not up to what was applied meanwhile. */
+/** Logs are compacted up to the flushed index, never up to a later applied index. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentEvents } from '../../src/base/index.ts'
@@ -24,8 +24,8 @@ const NO_BYTES = new Uint8Array(0)
 type Follower = Pick<ProgressStatus, 'matchIndex' | 'state' | 'heardLately'>
 
 /**
- * One flush of a store whose replica, with a log of 100 entries of this size, has applied up to `appliedIndex` when the flush, which took in all up to
- * `flushedIndex`, has ended. It leads when it has followers.
+ * Runs one flush that covers `flushedIndex` while the replica advances to `appliedIndex`. The log has 100 entries of
+ * the given size. The replica is the leader if followers are given.
  */
 async function flush(
   flushedIndex: number,
@@ -67,14 +67,14 @@ async function flush(
   return replicaLog
 }
 
-test('what was applied during the flush stays in the log, and so does what should be kept', async () => {
+test('compaction retains entries applied during the flush, plus the configured tail', async () => {
   const log = await flush(60, 95, 10)
   assert.deepEqual([log.flushed.index, log.flushed.term], [60, 2])
   assert.equal(log.firstIndex(), 51)
   assert.equal(log.lastIndex(), 100)
 })
 
-test('a log is not shortened before there is enough of it', async () => {
+test('a short log is not compacted', async () => {
   const log = await flush(19, 95, 10)
   assert.equal(log.flushed.index, 19)
   assert.equal(log.firstIndex(), 1)
@@ -83,9 +83,9 @@ test('a log is not shortened before there is enough of it', async () => {
 const KiB = 1024
 const FOLLOWING: Follower = { matchIndex: 40, state: 'replicate', heardLately: true }
 
-test('few entries of many bytes are shortened, but not in front of a follower that catches up', async () => {
-  assert.equal((await flush(60, 95, 1_000, 300 * KiB)).firstIndex(), 1, 'less than is enough')
-  assert.equal((await flush(60, 95, 1_000, 400 * KiB)).firstIndex(), 61, 'nobody needs it')
+test('a large log with few entries is compacted, but not past a follower that is catching up', async () => {
+  assert.equal((await flush(60, 95, 1_000, 300 * KiB)).firstIndex(), 1, 'below the size threshold')
+  assert.equal((await flush(60, 95, 1_000, 400 * KiB)).firstIndex(), 61, 'no follower needs the entries')
   assert.equal((await flush(60, 95, 1_000, 400 * KiB, [FOLLOWING, { ...FOLLOWING, matchIndex: 90 }])).firstIndex(), 41)
   const others: Follower[] = [
     { ...FOLLOWING, heardLately: false },
@@ -94,7 +94,7 @@ test('few entries of many bytes are shortened, but not in front of a follower th
   for (const other of others) assert.equal((await flush(60, 95, 1_000, 400 * KiB, [other])).firstIndex(), 61)
 })
 
-test('a log does not grow for a follower without end, in bytes or in entries', async () => {
+test('retention for a lagging follower is bounded in bytes and entries', async () => {
   assert.equal((await flush(60, 95, 1_000, 1_400 * KiB, [FOLLOWING])).firstIndex(), 61)
   assert.equal((await flush(60, 95, 10, 0, [{ ...FOLLOWING, matchIndex: 15 }])).firstIndex(), 51)
   assert.equal((await flush(60, 95, 10, 0, [FOLLOWING])).firstIndex(), 41)

@@ -1,4 +1,4 @@
-/** When the transactions that lost the race for a key hear of it. */
+/** The timing of conflict responses for a hot key. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConflictPacing } from '../../src/store/contention/conflict-pacing.ts'
@@ -25,7 +25,7 @@ function race() {
   return { clock, pacing, told, lose, write }
 }
 
-test('the first loser hears at once, and one more with each write of the key, oldest first', () => {
+test('the first conflict is returned immediately, then one per write in FIFO order', () => {
   const { pacing, told, lose, write } = race()
   lose(4)
   pacing.releaseWritten()
@@ -40,7 +40,7 @@ test('the first loser hears at once, and one more with each write of the key, ol
   assert.deepEqual(told, [0, 1, 4, 2, 3])
 })
 
-test('losers that do not retry are all told soon, and the key is forgotten', () => {
+test('without further writes, all responses are released quickly and the key is dropped', () => {
   const { clock, told, lose } = race()
   lose(1_000)
   clock.advance(55)
@@ -49,7 +49,7 @@ test('losers that do not retry are all told soon, and the key is forgotten', () 
   assert.equal(told.length, 1_001)
 })
 
-test('nobody waits for more than 100 ms, however long the queue is', () => {
+test('no response is held for more than 100 ms', () => {
   const { clock, told, lose, write } = race()
   lose(500)
   for (let ms = 0; ms < 100; ms += 2) {
@@ -60,7 +60,7 @@ test('nobody waits for more than 100 ms, however long the queue is', () => {
   assert.equal(told.length, 500)
 })
 
-test('a caller with little time, and whoever is beyond the limits, hears at once', () => {
+test('responses near their deadline or beyond the limits are not held', () => {
   const { told, lose } = race()
   lose(2)
   lose(1, 'a', 150)

@@ -1,4 +1,4 @@
-/** Transactions that want the same keys: which of them go into the log, which wait, and which are refused without it. */
+/** The conflict filter decides which contending transactions are proposed, delayed or rejected without a log entry. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeKvCommand, encodeRecord, type KvCommand, KvMachine, type KvWrite } from '../../src/machine/index.ts'
@@ -15,7 +15,7 @@ function transaction(key: string, revision: number, ...written: readonly string[
   return { kind: 'transaction', rangeEpoch: 1, checks: [{ key, revision }], ranges: [], operations: written.map(put) }
 }
 
-/** What becomes of commands where `a` is at revision 5 and `gone` is not there. */
+/** Evaluates a command against data in which `a` has revision 5 and `gone` is absent. */
 function judge(contention: ConflictFilter, command: KvCommand, appliedIndex = 0): unknown {
   return contention.evaluate(MACHINE, encodeKvCommand(command), appliedIndex)
 }
@@ -23,7 +23,7 @@ function judge(contention: ConflictFilter, command: KvCommand, appliedIndex = 0)
 const peek = (key: string): Uint8Array | null | undefined =>
   key === 'a' ? encodeRecord(5, Buffer.from('v')) : key === 'gone' ? null : undefined
 
-test('what has read a revision that was overwritten is refused; all else is for the log to tell', () => {
+test('only a read of an overwritten revision is rejected early', () => {
   const contention = new ConflictFilter({ peek })
   const conflict = { index: 0, key: 'a' }
   assert.deepEqual(judge(contention, transaction('a', 4, 'x')), conflict)
@@ -47,24 +47,24 @@ test('what has read a revision that was overwritten is refused; all else is for 
   })
   assert.deepEqual(judge(contention, decide({})), conflict)
   const once = { key: 'k', fingerprint: 1, askedMs: 1, results: [undefined] }
-  assert.equal(judge(contention, decide({ once })), undefined, 'it may have happened, and is answered as it was then')
+  assert.equal(judge(contention, decide({ once })), undefined, 'an idempotent retry must receive its original result')
   assert.equal(
     judge(contention, { kind: 'operations', rangeEpoch: 1, atomic: true, operations: [put('a')] }),
     undefined,
   )
 })
 
-test('who compares what another one is about to write waits until that is applied', () => {
+test('a transaction waits until a proposed write to its read set is applied', () => {
   const contention = new ConflictFilter({ peek })
   assert.equal(judge(contention, transaction('a', 5, 'a', 'b')), undefined)
   assert.equal(judge(contention, transaction('a', 5, 'c')), 'waits', 'they would be proposed together')
   contention.proposed(7)
   assert.equal(judge(contention, transaction('b', 5, 'c'), 6), 'waits')
-  assert.equal(judge(contention, transaction('c', 5, 'd'), 6), undefined, 'nobody writes that')
+  assert.equal(judge(contention, transaction('c', 5, 'd'), 6), undefined, 'no proposal writes that key')
   assert.equal(judge(contention, transaction('b', 5, 'e'), 7), undefined)
 })
 
-test('a shard where nobody is in anybody else’s way is left alone again', () => {
+test('the filter becomes unnecessary after 1,000 uncontended transactions', () => {
   const contention = new ConflictFilter({ peek })
   for (let i = 1; i < 1_000; i++) judge(contention, transaction('a', 5, `key ${i}`))
   assert.equal(contention.isUnneeded, false)
@@ -74,7 +74,7 @@ test('a shard where nobody is in anybody else’s way is left alone again', () =
   assert.equal(contention.isUnneeded, false)
 })
 
-/** Answers what became of a transaction that has read `a` at this revision and writes it. */
+/** Returns the result of a transaction that read `a` at `revision` and writes it. */
 function commit({ router }: TestCluster, revision: number): Promise<string> {
   return router.commit({ checks: [{ key: 'a', revision }], ranges: [], operations: [put('a')] }, {}).then(
     () => 'written',
@@ -82,12 +82,12 @@ function commit({ router }: TestCluster, revision: number): Promise<string> {
   )
 }
 
-test('of many that have read one value one writes, and the log has little more than that one', async () => {
+test('of many transactions that read one revision, one commits and few reach the log', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)
     assert.equal(await commit(cluster, 0), 'written')
-    assert.equal(await commit(cluster, 7), 'TRANSACTION_CONFLICT 0', 'from now on the shard is looked at')
+    assert.equal(await commit(cluster, 7), 'TRANSACTION_CONFLICT 0', 'the first conflict enables the filter')
     const leader = await cluster.leader(shard.id)
     for (let revision = 1; revision <= 5; revision++) {
       const before = leader.raft.commitIndex
@@ -99,7 +99,7 @@ test('of many that have read one value one writes, and the log has little more t
   })
 })
 
-test('who waits for a transaction that nobody can commit hears so when the leader steps down', async () => {
+test('a transaction waiting for an uncommittable proposal is rejected when the leader steps down', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)

@@ -1,4 +1,4 @@
-/** The clock of a store that may die: nothing it had planned happens afterwards. */
+/** A store's clock whose pending callbacks are dropped when the store crashes. */
 import type { Clock, Timer } from '../../src/base/index.ts'
 import { systemClock } from '../../src/server/system.ts'
 

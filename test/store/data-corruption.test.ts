@@ -1,6 +1,6 @@
 /**
- * Damage in the data of one store, which its engine does not notice: nobody is ever answered or sent what is damaged, the replica ends and says so, and the placement
- * driver has it made anew from its peers.
+ * Silent data corruption on one store. Corrupt data is never served or replicated; the replica is quarantined and
+ * rebuilt from its peers.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
@@ -15,7 +15,7 @@ import { withoutRepair } from './without-repair.ts'
 const LONG_WAIT_MS = 60_000
 const REPAIRING = { placement: { schedulers: ['repair'] } } as const
 
-/** One bit of what is stored under the key changes. */
+/** Flips one bit of the key's stored record. */
 function flip(disk: MemoryDisk, key: string): void {
   const stored = disk.entries().find((entry) => entry[0] === engineKey(key))?.[1]
   assert(stored !== undefined, `${key} is stored`)
@@ -28,9 +28,9 @@ async function flushed(cluster: TestCluster, id: string): Promise<void> {
   await cluster.store(id).options.data.flush()
 }
 
-/** Waits until a shard has three sound replicas again, one of them on the store, and no trace of damage there. */
+/** Waits until the shard has three identical voters other than `before`, and the store reports no corruption. */
 async function healed(cluster: TestCluster, id: string, shard: number, before: number): Promise<void> {
-  await poll(`shard ${shard} is whole again`, LONG_WAIT_MS, async () => {
+  await poll(`shard ${shard} is repaired`, LONG_WAIT_MS, async () => {
     const { replicas } = (await cluster.leader(shard)).shard
     const sound = replicas.filter((replica) => replica.role === 'voter' && replica.id !== before)
     return sound.length === 3 && replicas.length === 3 && cluster.store(id).damaged.size === 0
@@ -38,9 +38,9 @@ async function healed(cluster: TestCluster, id: string, shard: number, before: n
   await cluster.agree(shard)
 }
 
-describe('damage in the data of one store', () => {
+describe('data corruption on one store', () => {
   for (const who of ['the leader', 'a follower'] as const) {
-    test(`a value that changed on the disk of ${who} is never answered, and comes back from the others`, async () => {
+    test(`a corrupt value on ${who} is never served and is restored from peers`, async () => {
       await TestCluster.with(REPAIRING, async (cluster) => {
         const shard = cluster.store('s1').map.map.shards[0]?.id ?? 0
         for (const key of ['apple', 'pear']) await cluster.client.put(key, `value of ${key}`)
@@ -55,8 +55,8 @@ describe('damage in the data of one store', () => {
               .filter(([key]) => key === engineKey('apple') || key === engineKey('pear')).length === 2
           )
         })
-        // Until then nobody reads what is on the disk.
-        await poll('its memory has forgotten the value', LONG_WAIT_MS, async () => {
+        // Reads reach the disk only after the value has left memory.
+        await poll('the value is evicted from memory', LONG_WAIT_MS, async () => {
           await cluster.client.put('zebra', 'new')
           await flushed(cluster, victim)
           return cluster.store(victim).options.data.peek('apple') === undefined
@@ -68,7 +68,7 @@ describe('damage in the data of one store', () => {
         const reply = await cluster.ask(victim, { kind: 'get', shard, rangeEpoch, keys: ['apple'], consistency })
         assert(reply.kind === 'error' && /fails its checksum/.test(reply.error.message), JSON.stringify(reply))
         assert.match(cluster.store(victim).damaged.get(shard) ?? '', /fails its checksum/)
-        // Whoever asks the cluster hears nothing of it.
+        // Clients are unaffected.
         for (const key of ['apple', 'pear'])
           assert.equal(Buffer.from((await cluster.client.get(key)) ?? []).toString(), `value of ${key}`)
         await healed(cluster, victim, shard, before)
@@ -76,7 +76,7 @@ describe('damage in the data of one store', () => {
     })
   }
 
-  test('a damaged value is not handed on in a snapshot', async () => {
+  test('a corrupt value is not sent in a snapshot', async () => {
     await TestCluster.with({ stores: 4, founders: 3, ...REPAIRING }, async (cluster) => {
       const shard = cluster.store('s1').map.map.shards[0]?.id ?? 0
       for (let i = 0; i < 50; i++) await cluster.client.put(`key-${i}`, `value ${i}`)
@@ -87,12 +87,12 @@ describe('damage in the data of one store', () => {
       const added = await cluster.nextId()
       await withoutRepair(cluster, async () => {
         await cluster.member(shard, { kind: 'add-learner', store: 's4', replica: added })
-        await poll('the damage is seen, and another one leads', LONG_WAIT_MS, async () => {
+        await poll('the corruption is detected and leadership moves', LONG_WAIT_MS, async () => {
           return (await cluster.leaderStore(shard)) !== victim
         })
         await poll('the learner has everything', LONG_WAIT_MS, () => cluster.replica('s4', shard)?.isInitialised)
       })
-      await poll('sound voters and nobody else', LONG_WAIT_MS, async () => {
+      await poll('only healthy voters remain', LONG_WAIT_MS, async () => {
         const { replicas } = (await cluster.leader(shard)).shard
         return replicas.every(({ id }) => id !== before) && replicas.filter(({ role }) => role === 'voter').length === 3
       })
@@ -101,7 +101,7 @@ describe('damage in the data of one store', () => {
     })
   })
 
-  test('the flush with a split is missing and later ones of the new shard are there: both are made anew', async () => {
+  test('parent and child are rebuilt if the flush of a split is lost but later flushes of the child survive', async () => {
     const disk = () => ({ losableWrites: 10 })
     await TestCluster.with({ ...REPAIRING, disk }, async (cluster) => {
       const shard = cluster.store('s1').map.map.shards[0]?.id ?? 0
@@ -112,20 +112,20 @@ describe('damage in the data of one store', () => {
       assert(child !== undefined)
       await poll('the child is there', LONG_WAIT_MS, () => cluster.replica(victim, child.id)?.isInitialised)
       await flushed(cluster, victim)
-      // What was written before a split cannot be lost any more when the split is written: these are the split, and what came since.
+      // Flushing a split makes earlier writes permanent, so the losable writes start with the split.
       const after = cluster.disk(victim).losable
       assert(after > 0 && after < 10, `${after} writes`)
       await cluster.client.put('pear', 'new')
       // The later flush must contain the child's write; a flush of group 1 alone would leave the parent intact.
       await cluster.agree(child.id)
-      await poll('and has written', LONG_WAIT_MS, async () => {
+      await poll('the write to the child is flushed', LONG_WAIT_MS, async () => {
         await flushed(cluster, victim)
         return cluster.disk(victim).losable > after
       })
       cluster.crash(victim)
       cluster.disk(victim).loseWrites(0, after)
       await cluster.start(victim)
-      // Group 1 may have written between the two, and then lacks that as well.
+      // Group 1 may have lost a write as well.
       const damaged = [...cluster.store(victim).damaged.keys()].filter((id) => id !== PLACEMENT_SHARD)
       assert.deepEqual(damaged.sort(), [shard, child.id].sort())
       assert.match(cluster.store(victim).damaged.get(child.id) ?? '', /is missing/)
@@ -136,10 +136,10 @@ describe('damage in the data of one store', () => {
 
   for (const { when, reason } of [
     { when: 'had been written before', reason: /no replica/ },
-    // Unless it was written in the meantime, which the store does by itself now and then.
+    // A periodic flush may have written it anyway.
     { when: 'had not', reason: /lost entries|no replica/ },
   ]) {
-    test(`the flush with a merge is missing, and the log of the shard that went in, which ${when}: it is made anew`, async () => {
+    test(`a merge target is rebuilt after losing the flush of the merge and the log of the source, which ${when}`, async () => {
       const disk = () => ({ losableWrites: 50 })
       await TestCluster.with({ shards: 2, ...REPAIRING, disk }, async (cluster) => {
         const [left, right] = cluster.store('s1').map.map.shards
@@ -150,7 +150,7 @@ describe('damage in the data of one store', () => {
         await cluster.commitMerge(await cluster.prepareMerge(left.id, right.id))
         await poll('it has merged, too', LONG_WAIT_MS, () => !cluster.store(victim).replicas.has(right.id))
         await flushed(cluster, victim)
-        // The log of the right shard goes with the next write to the log.
+        // The source's log is destroyed by the next log write.
         for (let i = 0; i < 3; i++) await cluster.client.put('after', `${i}`)
         const before = cluster.replica(victim, left.id)?.id ?? 0
         cluster.crash(victim)
@@ -166,7 +166,7 @@ describe('damage in the data of one store', () => {
   }
 
   for (const what of ['everything', 'the records of a shard'] as const) {
-    test(`${what} in the data of a store is lost while it is down: its replicas do not run, and come back from the others`, async () => {
+    test(`replicas are quarantined and rebuilt after a stopped store loses ${what}`, async () => {
       await TestCluster.with({ shards: 2, ...REPAIRING }, async (cluster) => {
         const shards = cluster.store('s1').map.map.shards
         const [shard] = shards
@@ -190,13 +190,13 @@ describe('damage in the data of one store', () => {
         await cluster.start(victim)
         const hit = what === 'everything' ? [...before.keys()] : [shard.id]
         for (const group of hit) {
-          assert(cluster.store(victim).damaged.has(group), `group ${group} is called damaged`)
+          assert(cluster.store(victim).damaged.has(group), `group ${group} is reported as damaged`)
           assert(!cluster.store(victim).replicas.has(group), `group ${group} does not run, nor vote`)
         }
         for (const { start } of shards)
           assert.equal(Buffer.from((await cluster.client.get(`${start}!`)) ?? []).toString(), 'kept')
         for (const group of hit) if (group !== 1) await healed(cluster, victim, group, before.get(group) ?? 0)
-        // What was noted of the damage is forgotten when nobody needs it any more.
+        // The corruption records are removed after the repair.
         await cluster.restart(victim)
         assert.equal(cluster.store(victim).damaged.size, 0)
         assert.equal(cluster.disk(victim).notes, undefined)
@@ -204,7 +204,7 @@ describe('damage in the data of one store', () => {
     })
   }
 
-  test('a replica that lost records does not come back when the disk loses the last writes as well', async () => {
+  test('a replica that lost records stays quarantined if the latest writes are lost too', async () => {
     const disk = () => ({ losableWrites: 50 })
     await TestCluster.with({ shards: 2, placement: { schedulers: [] }, disk }, async (cluster) => {
       const [shard] = cluster.store('s1').map.map.shards
@@ -226,7 +226,7 @@ describe('damage in the data of one store', () => {
       await flushed(cluster, victim)
       cluster.crash(victim)
       const { losable } = cluster.disk(victim)
-      assert(losable > 0, 'what says that the replica has ended can be lost')
+      assert(losable > 0, 'the corruption mark must be losable')
       cluster.disk(victim).loseWrites(0, losable)
       await cluster.start(victim)
       assert(cluster.store(victim).damaged.has(shard.id))
@@ -234,7 +234,7 @@ describe('damage in the data of one store', () => {
     })
   })
 
-  test('a store that dies when a damaged replica is gone, and before that is noted, is done with it after a while', async () => {
+  test('cleanup completes after a crash that directly follows the deletion of a corrupt replica', async () => {
     await TestCluster.with({ shards: 2, ...REPAIRING }, async (cluster) => {
       const [shard] = cluster.store('s1').map.map.shards
       assert(shard !== undefined)
@@ -257,7 +257,7 @@ describe('damage in the data of one store', () => {
     })
   })
 
-  test('a store that lost its data engine does not call back a replica that had been removed before', async () => {
+  test('a store that lost its engine does not recreate a previously removed replica', async () => {
     await TestCluster.with({ stores: 4, founders: 3, ...REPAIRING }, async (cluster) => {
       const shard = cluster.store('s1').map.map.shards[0]?.id ?? 0
       const old = cluster.replica('s3', shard)?.id ?? 0
@@ -282,7 +282,7 @@ describe('damage in the data of one store', () => {
         assert.equal(cluster.store('s3').replicas.has(shard), false)
       }
       call()
-      await poll('the loss is covered', LONG_WAIT_MS, () => cluster.store('s3').damaged.size === 0)
+      await poll('the id fence is stored', LONG_WAIT_MS, () => cluster.store('s3').damaged.size === 0)
       call()
       await cluster.restart('s3')
       call()

@@ -1,4 +1,4 @@
-/** A write that nobody waits for stays out of the queue until the store has another one, somebody needs it, or its time is over. Virtual time. */
+/** A deferrable write is held until another write arrives, a request depends on it, or a timeout expires. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Met } from '../../src/machine/index.ts'
@@ -30,7 +30,7 @@ function setUp() {
   return { clock, loop, one: replica(), other: replica(), call, write }
 }
 
-/** The same calls, not equal ones. */
+/** Compares calls by identity. */
 function assertQueued({ writes }: Replica, calls: readonly Call[]): void {
   assert.deepEqual(
     writes.takeQueued().map((call) => calls.indexOf(call)),
@@ -38,7 +38,7 @@ function assertQueued({ writes }: Replica, calls: readonly Call[]): void {
   )
 }
 
-test('they go with the next write to any shard of the store, and before it', () => {
+test('deferred writes are queued ahead of the next write to any shard', () => {
   const { one, other, write } = setUp()
   const deferred = [write(one, true), write(one, true)]
   const elsewhere = write(other, true)
@@ -48,7 +48,7 @@ test('they go with the next write to any shard of the store, and before it', () 
   assert.equal(other.dirty, true)
 })
 
-test('without another write they go 15 ms after the first of them, each time', () => {
+test('deferred writes are released 15 ms after the first one', () => {
   const { clock, one, other, write } = setUp()
   for (let round = 0; round < 2; round++) {
     const first = write(one, true)
@@ -61,12 +61,12 @@ test('without another write they go 15 ms after the first of them, each time', (
   }
 })
 
-test('where the shard has writes to propose anyway it is not deferred', () => {
+test('a write is not deferred if its shard has queued writes', () => {
   const { one, write } = setUp()
   assertQueued(one, [write(one), write(one, true)])
 })
 
-test('a request that meets a lock does not wait for the deferral, whichever came first', () => {
+test('a lock wait releases deferred writes and prevents new deferrals', () => {
   const { loop, one, call, write } = setUp()
   const before = write(one, true)
   loop.contention.waitForLock(one, call(), LOCK)
@@ -74,7 +74,7 @@ test('a request that meets a lock does not wait for the deferral, whichever came
   assertQueued(one, [write(one, true)])
 })
 
-test('nor does a snapshot', () => {
+test('a write barrier releases deferred writes and prevents new deferrals', () => {
   const { clock, loop, one, write } = setUp()
   const before = write(one, true)
   one.barrier = new WriteBarrier()
@@ -84,7 +84,7 @@ test('nor does a snapshot', () => {
   assertQueued(one, [write(one, true)])
 })
 
-test('a deferred write counts as waiting, and when it is taken out to be refused it is not proposed later', () => {
+test('a deferred write counts as pending, and is not proposed after its removal', () => {
   const { clock, one, write } = setUp()
   const [refused, kept] = [write(one, true), write(one, true)]
   assert.equal(one.writes.size, 2)

@@ -1,6 +1,6 @@
 /**
- * A store dies in the middle of deleting a replica that was removed from its group, at each write of that, and starts again: it goes on, nothing of the
- * replica is left, no late message brings it back, and the next replica of the group begins with all the data.
+ * Crashes a store at every write of a replica deletion. After the restart the deletion completes, delayed messages do
+ * not recreate the replica, and its successor receives all data.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,13 +11,13 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
 
 const VICTIM = 's1'
-/** Deleted in several slices. */
+/** Enough keys to require several deletion slices. */
 const KEYS = Array.from({ length: 2_500 }, (_, number) => `k${String(number).padStart(5, '0')}`)
 
 class Guillotine {
-  /** Writes to the victim's data that still become durable. */
+  /** How many more writes to the victim's data become durable. */
   writes = Number.POSITIVE_INFINITY
-  /** Of the deletions since this was asked last. */
+  /** Describes the deletions since the last check. */
   state: 'none' | 'begun' | 'ended' = 'none'
 
   readonly schedule = (commit: () => void): void => {
@@ -26,7 +26,7 @@ class Guillotine {
     commit()
   }
 
-  /** The next deletion on the victim is cut off after `writes` of its writes, or when it has ended and nobody knows of it yet. */
+  /** Interrupts the victim's next deletion after `writes` writes, or just before it reports completion. */
   prepare(cluster: TestCluster, writes: number): void {
     const { data } = cluster.store(VICTIM).options
     const destroy = data.destroyGroup.bind(data)
@@ -56,7 +56,7 @@ function lateMessage(shard: Shard, to: number): Uint8Array {
   })
 }
 
-/** What the victim still has of the shard. */
+/** Returns the victim's remaining state for the shard. */
 async function remains(cluster: TestCluster, shard: number): Promise<object> {
   const { data, log } = cluster.store(VICTIM).options
   const values = await data.getMany(KEYS)
@@ -71,7 +71,7 @@ async function remains(cluster: TestCluster, shard: number): Promise<object> {
 
 const NOTHING = { runs: false, state: false, log: false, damaged: false, keys: 0 }
 
-test('a store that dies at any write of a deletion goes on with it, and the replica does not come back', async () => {
+test('a deletion interrupted at any write is completed, and the replica is not recreated', async () => {
   const guillotine = new Guillotine()
   const disk = (store: string) => (store === VICTIM ? { schedule: guillotine.schedule } : {})
   await TestCluster.with({ stores: 4, disk, placement: { schedulers: [] } }, async (cluster) => {
@@ -95,7 +95,7 @@ test('a store that dies at any write of a deletion goes on with it, and the repl
       cluster.crash(VICTIM)
       guillotine.writes = Number.POSITIVE_INFINITY
       await cluster.start(VICTIM)
-      // From its first write on the start alone finishes it; without that write the replica has to be found superfluous again.
+      // After the first write, startup completes the deletion. Before it, the replica must be found obsolete again.
       if (cuts > 0) assert.deepEqual(await remains(cluster, shard), NOTHING, `right after the start, ${cuts} writes`)
       await poll(`nothing to be left after ${cuts} writes`, WAIT_MS, async () => {
         const left = await remains(cluster, shard)
@@ -106,7 +106,7 @@ test('a store that dies at any write of a deletion goes on with it, and the repl
       assert.deepEqual(await remains(cluster, shard), NOTHING, 'a destroyed replica came back')
       await cluster.move(shard, 's4', VICTIM)
     }
-    // The tombstone, at least two slices, and the end.
+    // The tombstone, at least two slices, and the completion.
     assert.ok(cuts >= 4, `${cuts} cuts`)
     await cluster.agree(shard)
     assert.deepEqual(Buffer.from((await cluster.client.get(KEYS[0] ?? '')) ?? []).toString(), KEYS[0])

@@ -1,4 +1,4 @@
-/** A data directory that was put back to an earlier state: which replicas do not take part, and when others may begin in their places. */
+/** Which replicas are quarantined after a directory rollback, and when they may be replaced. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ShardMap } from '../../shard-map/index.ts'
@@ -13,7 +13,7 @@ import { tableOf } from './table.ts'
 
 const REASON = 'an older copy'
 
-/** A disk with a log of each of these replicas, by group, and nothing else. */
+/** Creates a disk that contains only a log for each given group and replica. */
 function diskWith(replicas: Readonly<Record<number, number>>): Pick<CleanupOptions, 'log' | 'data'> {
   const groups = new Map(Object.entries(replicas).map(([group, replica]) => [Number(group), { replica }]))
   return {
@@ -22,19 +22,19 @@ function diskWith(replicas: Readonly<Record<number, number>>): Pick<CleanupOptio
   } as unknown as Pick<CleanupOptions, 'log' | 'data'>
 }
 
-test('all that a directory held when it was put back is out, and whatever came later is not', () => {
+test('a rollback quarantines all replicas up to the fence, and no later ones', () => {
   const groups = (disk: Pick<CleanupOptions, 'log' | 'data'>, upTo: number | undefined): number[] =>
     corruptionOnDisk(disk, { reason: REASON, upTo }).map(([group]) => group)
   assert.deepEqual(corruptionOnDisk(diskWith({ 1: 1, 2: 6 }), undefined), [])
   assert.deepEqual(groups(diskWith({ 1: 1, 2: 6 }), undefined), [1, 2, UNKNOWN_GROUP])
-  // Nobody knows what else was here, until the log has the id, too.
+  // Unknown groups remain affected until the log contains the fence.
   assert.deepEqual(groups(diskWith({ 1: 1, 2: 6, 3: 41 }), 40), [1, 2, UNKNOWN_GROUP])
   assert.deepEqual(groups(diskWith({ 1: 1, 3: 41, [UNKNOWN_GROUP]: 30 }), 40), [1, UNKNOWN_GROUP])
   assert.deepEqual(groups(diskWith({ 1: 1, 3: 41, [UNKNOWN_GROUP]: 40 }), 40), [1])
 })
 
-test('what is left of a replica stays until its group has none here that was forgotten', () => {
-  // The directory has replica 6 of group 9. It was replaced by replica 30 before the directory was put back; ids up to 40 count as forgotten.
+test('a quarantined replica is kept until its group has removed all lost members on this store', () => {
+  // The directory has replica 6 of group 9, which replica 30 replaced before the rollback. The fence is 40.
   const table = tableOf()
   table.markDamaged(9, REASON)
   const destroyed: number[] = []
@@ -76,7 +76,7 @@ test('what is left of a replica stays until its group has none here that was for
   } as unknown as CleanupOptions)
   remains.sweep()
   assert.deepEqual([...table.damaged.keys()], [9, 10], 'a replica that was here without a trace is reported')
-  // In every second round it is the leader that is asked.
+  // The leader is queried in every second round.
   remains.sweep()
   assert.deepEqual(destroyed, [], 'the leader knows of one that the map does not list')
   isMapped = true

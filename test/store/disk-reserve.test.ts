@@ -1,4 +1,4 @@
-/** Nearly full disks: what stores refuse and what goes on, with one of them, with all, and when the group needs the one without room. */
+/** Behaviour when one disk, all disks, or a disk needed for the quorum is nearly full. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type EventRecord, type EventSink, silentEvents } from '../../src/base/index.ts'
@@ -33,7 +33,7 @@ class Disks {
   }
 }
 
-/** Until every store has looked at its disk and the others have heard of it. */
+/** Waits until the stores have measured their disks and notified their peers. */
 async function settled(cluster: TestCluster, state: string, ...stores: readonly string[]): Promise<void> {
   await poll(`${stores} to be ${state}`, WAIT_MS, () => stores.every((id) => cluster.store(id).disk.state === state))
   await new Promise((resolve) => setTimeout(resolve, 200))
@@ -44,7 +44,7 @@ const isDiskFull = (error: unknown): boolean =>
 
 async function refusesGrowth({ client }: TestCluster): Promise<void> {
   await assert.rejects(client.put('b', 'more'), isDiskFull)
-  await assert.rejects(client.put('a1', ''), isDiskFull, 'an overwritten value stands in the log, too')
+  await assert.rejects(client.put('a1', ''), isDiskFull, 'an overwrite also takes space in the log')
   const [deleted, put] = await client.batch([
     { op: 'delete', key: 'x' },
     { op: 'put', key: 'y', value: 'more' },
@@ -53,7 +53,7 @@ async function refusesGrowth({ client }: TestCluster): Promise<void> {
   assert.equal(deleted?.ok === false && deleted.error.code, 'DISK_FULL', 'they are one entry of the log')
 }
 
-test('with every reserve touched, all that takes nothing in goes on, and writes are back with the room', async () => {
+test('with all disks at their reserve, only writes that add data are rejected, until space is freed', async () => {
   const disks = new Disks()
   await TestCluster.with({ ...disks.options, shards: 2 }, async (cluster) => {
     const { client, router } = cluster
@@ -75,7 +75,7 @@ test('with every reserve touched, all that takes nothing in goes on, and writes 
     const range = await router.deleteRange('r', 's', {})
     assert.equal(range.deleted, 2)
 
-    // Elections, transfers and splits need the log, and have it.
+    // Elections, transfers and splits can still write to the log.
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)
     const leader = await cluster.leaderStore(shard.id)
@@ -96,7 +96,7 @@ test('with every reserve touched, all that takes nothing in goes on, and writes 
   })
 })
 
-test('a single store without room stops nobody: it stays a member, takes nothing more, and catches up', async () => {
+test('one full store does not block writes; it remains a member and catches up later', async () => {
   const disks = new Disks()
   await TestCluster.with({ ...disks.options, shards: 1 }, async (cluster) => {
     const { client } = cluster
@@ -120,7 +120,7 @@ test('a single store without room stops nobody: it stays a member, takes nothing
   })
 })
 
-test('a store without room gets everything that its group cannot do without it', async () => {
+test('a full store still receives entries if the quorum needs it', async () => {
   const disks = new Disks()
   await TestCluster.with({ ...disks.options, shards: 1 }, async (cluster) => {
     const { client } = cluster
@@ -136,7 +136,7 @@ test('a store without room gets everything that its group cannot do without it',
     cluster.crash(other)
     assert.equal(await client.del('a', { timeout: WAIT_MS }), true)
     assert.equal(Buffer.from((await client.get('d')) ?? '').toString(), 'two')
-    // A store that is silent for long cannot be counted on: then the room of the other one decides.
+    // After a long silence the stopped store no longer counts, so the quorum depends on the full one.
     await poll('writes that grow data to be refused', 2 * WAIT_MS, () =>
       client.put('e', 'three').then(
         () => undefined,
@@ -154,7 +154,7 @@ test('a store without room gets everything that its group cannot do without it',
   })
 })
 
-test('what was deleted elsewhere is deleted on a store without room, too, although writes go on', async () => {
+test('a full store catches up on deletes while writes continue', async () => {
   const disks = new Disks()
   await TestCluster.with({ ...disks.options, shards: 1 }, async (cluster) => {
     const { client, router } = cluster
@@ -165,7 +165,7 @@ test('what was deleted elsewhere is deleted on a store without room, too, althou
     const full = leader === 's3' ? 's2' : 's3'
     const replica = cluster.replica(full, shard.id)
     assert(replica !== undefined)
-    // Data are counted by 1 MiB every few seconds.
+    // Size estimation scans 1 MiB every few seconds.
     await poll('sizes', 2 * WAIT_MS, () => replica.bytes > 2_000_000)
     disks.set(EXHAUSTED, full)
     await settled(cluster, 'exhausted', full)

@@ -1,4 +1,4 @@
-/** Elections of thousands of groups: as many at once as the store can bear. */
+/** Rate limiting of elections on a store with thousands of groups. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ElectionLimiter } from '../../src/store/turn/election-limiter.ts'
@@ -10,7 +10,7 @@ interface Candidate {
 
 const candidate = (isSeekingSupport = false): Candidate => ({ wantsCampaign: true, isSeekingSupport })
 
-/** How many more may begin in this tick. The first that may not finds a leader. */
+/** Uses up this tick's allowance and returns it. The first candidate that is queued then finds a leader. */
 function fill(pace: ElectionLimiter<Candidate>, neverEnd = false): number {
   for (let count = 0; ; count++) {
     const next = candidate(neverEnd)
@@ -19,13 +19,13 @@ function fill(pace: ElectionLimiter<Candidate>, neverEnd = false): number {
   }
 }
 
-/** How many begin in the next tick, when everybody wants to. */
+/** Returns how many elections start in the next tick under unlimited demand. */
 function begun(pace: ElectionLimiter<Candidate>, isLate: boolean, neverEnd = false): number {
   pace.begin(isLate, () => {})
   return fill(pace, neverEnd)
 }
 
-test('fewer elections begin while ticks come late, but always some, and more again when they come in time', () => {
+test('the limit falls to a minimum while ticks are late, and recovers when they are on time', () => {
   const pace = new ElectionLimiter<Candidate>()
   const first = begun(pace, false)
   assert.ok(begun(pace, false) > first)
@@ -39,7 +39,7 @@ test('fewer elections begin while ticks come late, but always some, and more aga
   assert.ok(most > first)
 })
 
-test('those that wait go by rank, and one that has found a leader takes nobodyâ€™s turn', () => {
+test('waiters are admitted by rank, and one that found a leader uses no slot', () => {
   const pace = new ElectionLimiter<Candidate>()
   const inOneTick = begun(pace, false)
   const [first, led, second, retrying] = [candidate(), candidate(), candidate(), candidate()]
@@ -53,7 +53,7 @@ test('those that wait go by rank, and one that has found a leader takes nobodyâ€
   assert.ok([first, second, retrying].every((each) => pace.take(each, 0)))
 })
 
-test('a store helps others from the far end of their queues', () => {
+test('intermediate ranks are admitted from the back of their queues', () => {
   const pace = new ElectionLimiter<Candidate>()
   begun(pace, false)
   const waiting = [0, 0, 1, 1, Infinity, Infinity].map((rank) => {
@@ -69,7 +69,7 @@ test('a store helps others from the far end of their queues', () => {
   )
 })
 
-test('only so many elections are under way, and those that never end make room', () => {
+test('concurrent elections are limited, and stuck ones release their slots', () => {
   const pace = new ElectionLimiter<Candidate>()
   let underWay = 0
   for (let tick = 0; tick <= 20; tick++) underWay += begun(pace, false, true)

@@ -1,4 +1,4 @@
-/** Who ends lifetimes, and when: the part of a store that looks for what is due, over a real data store, with a time and a log that the test has in its hands. */
+/** TTL expiry over a real data store, with cluster time and proposals controlled by the test. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FORMAT_LIFETIMES, LIMITS, SIDE_ROW_OUTCOME, sideRowOf, silentLogger } from '../../src/base/index.ts'
@@ -28,13 +28,13 @@ class Scene {
   readonly time = { lowMs: 0 as number | undefined, highMs: 0 as number | undefined }
   formatInUse = FORMAT_LIFETIMES
   readonly replicas = new Map<number, Replica>()
-  /** What was proposed, and how it is answered. */
+  /** The proposals made so far. */
   readonly proposed: (Expire & { readonly shard: number })[] = []
   answer: () => Partial<Reply> = () => DONE
   readonly scans: ScanOptions[] = []
   readonly expiry: Expiry
   #nowMs = 0
-  /** Keys that logs have not said anything of yet. */
+  /** The number of keys in unanswered proposals. */
   #unanswered = 0
   unansweredMost = 0
 
@@ -80,7 +80,7 @@ class Scene {
     this.data.put(2, key, record)
   }
 
-  /** The next look, at a moment that the store knows to lie between these. Answers what was proposed because of it. */
+  /** Runs a sweep with the given bounds on cluster time, and returns its proposals. */
   async lookAt(lowMs: number | undefined, highMs = lowMs): Promise<string[]> {
     Object.assign(this.time, { lowMs, highMs })
     this.proposed.length = 0
@@ -103,20 +103,20 @@ async function withScene(run: (scene: Scene) => Promise<void>): Promise<void> {
   await data.close()
 }
 
-test('what is due for certain is named to the log of its shard, and nothing else', () =>
+test('only keys that have certainly expired are proposed, each to its own shard', () =>
   withScene(async (scene) => {
     scene.put('a', 1_000)
     scene.put('b', 2_000)
     scene.put('z', 1_000)
     assert.deepEqual(await scene.lookAt(999, 5_000), [], 'it may be early')
-    assert.deepEqual(await scene.lookAt(undefined, 5_000), [], 'the driver has not spoken')
+    assert.deepEqual(await scene.lookAt(undefined, 5_000), [], 'cluster time is unknown')
     assert.deepEqual(await scene.lookAt(1_000, 5_000), ['2: a 1000'])
     assert.deepEqual([scene.proposed[0]?.clockMs, scene.proposed[0]?.rangeEpoch], [1_000, 2])
     assert.deepEqual(await scene.lookAt(1_999, 5_000), [])
     assert.deepEqual(await scene.lookAt(2_000, 5_000), ['2: b 2000'])
   }))
 
-test('what lies beside a key goes by the log of the shard that has the key', () =>
+test('a metadata row expires through the shard that owns its key', () =>
   withScene(async (scene) => {
     const beside = (key: string): string => sideRowOf(key, SIDE_ROW_OUTCOME, 'id')
     for (const key of ['b\0', 'z']) scene.put(beside(key), 1_000)
@@ -125,7 +125,7 @@ test('what lies beside a key goes by the log of the shard that has the key', () 
     assert.equal(scene.proposed.length, 1)
   }))
 
-test('a shard that is led from now on has its keys looked at again, and so has what a log did not take', () =>
+test('keys are rescanned after gaining leadership and after a failed proposal', () =>
   withScene(async (scene) => {
     scene.put('z', 1_000)
     assert.deepEqual(await scene.lookAt(5_000), [])
@@ -137,17 +137,17 @@ test('a shard that is led from now on has its keys looked at again, and so has w
     assert.deepEqual(await scene.lookAt(5_000), ['3: z 1000'])
     scene.answer = () => DONE
     assert.deepEqual(await scene.lookAt(5_000), ['3: z 1000'])
-    assert.deepEqual(await scene.lookAt(5_000), [], 'the log has said it')
+    assert.deepEqual(await scene.lookAt(5_000), [], 'the deletion was committed')
   }))
 
-test('nothing is read while nothing can be due', () =>
+test('the index is not scanned while no key can have expired', () =>
   withScene(async (scene) => {
     scene.formatInUse = 1
     await scene.lookAt(1_000)
-    assert.equal(scene.scans.length, 0, 'nobody has ever used lifetimes')
+    assert.equal(scene.scans.length, 0, 'the cluster has never used TTLs')
     scene.formatInUse = FORMAT_LIFETIMES
     await scene.lookAt(1_000)
-    assert.equal(scene.scans.length, 1, 'after a start somebody has to look')
+    assert.equal(scene.scans.length, 1, 'one scan is needed after startup')
     for (let i = 0; i < 5; i++) await scene.lookAt(10_000 + i)
     assert.equal(scene.scans.length, 1)
     scene.put('a', 50_000)
@@ -156,14 +156,14 @@ test('nothing is read while nothing can be due', () =>
     assert.deepEqual(await scene.lookAt(50_000), ['2: a 50000'])
   }))
 
-test('many that are due at once go in rounds, each entry with a bounded number of keys', () =>
+test('mass expiry proceeds in rounds with a bounded number of keys per entry', () =>
   withScene(async (scene) => {
     const count = 5_000
     for (let i = 0; i < count; i++) scene.put(`a${i}`, 1_000 + (i % 7))
     scene.time.lowMs = 2_000
     scene.expiry.sweep(500)
     const proposed = (): number => scene.proposed.reduce((sum, { rows }) => sum + rows.length, 0)
-    await poll('all to be named', 10_000, () => proposed() >= count)
+    await poll('all keys to be proposed', 10_000, () => proposed() >= count)
     const keys = scene.proposed.flatMap(({ rows }) => rows.map(({ key }) => key))
     assert.equal(new Set(keys).size, count)
     assert.equal(keys.length, count, 'each once')
@@ -171,7 +171,7 @@ test('many that are due at once go in rounds, each entry with a bounded number o
     assert(scene.unansweredMost <= 512, `${scene.unansweredMost} keys at once`)
   }))
 
-/** What is proposed of a command when the store knows this of the time. */
+/** Proposes a put with a TTL at the given cluster time, and returns the commands and replies. */
 function stampedBy(time: { low: () => number | undefined; high: () => number | undefined }) {
   const machine = new KvMachine({ start: '', end: undefined, epoch: { range: 1 } })
   const put = { kind: 'put', key: 'a', value: Buffer.from('x'), condition: { kind: 'none' }, ttlSeconds: 30 } as const
@@ -203,7 +203,7 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
   return { commands: commands.map((each) => decodeKvCommand(each)), replies }
 }
 
-test('lifetimes begin with the latest moment that it may be, and a second more', () => {
+test('a TTL starts at the upper bound of cluster time plus the grace period', () => {
   const { commands } = stampedBy({ low: () => 10_000, high: () => 12_000 })
   assert.deepEqual(
     commands.map((command) => command.kind === 'operations' && command.lifetimesFromMs),
@@ -211,7 +211,7 @@ test('lifetimes begin with the latest moment that it may be, and a second more',
   )
 })
 
-test('a leader that does not know the time takes no lifetimes, and says so', () => {
+test('a leader without cluster time rejects writes with a TTL', () => {
   const { commands, replies } = stampedBy(UNKNOWN_TIME)
   assert.deepEqual(commands, [])
   const [reply] = replies

@@ -1,4 +1,4 @@
-/** Linearizable reads that a follower answers for the gateway of its own store: as fresh as the leader's, or not answered there. */
+/** Follower reads for the local gateway are linearizable. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
@@ -9,7 +9,7 @@ import { RouterPort } from '../../src/store/index.ts'
 import { LoadMeter } from '../../src/store/replica/load-meter.ts'
 import { TestCluster } from './cluster.ts'
 
-/** Another store than the one that leads the only shard, and a client of its gateway. */
+/** Returns a follower of the only shard, and a client that routes through its store. */
 async function atFollower(cluster: TestCluster) {
   const shard = cluster.store('s1').map.map.shards[0]?.id ?? 0
   const leader = await cluster.leaderStore(shard)
@@ -30,7 +30,7 @@ async function atFollower(cluster: TestCluster) {
 
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString()
 
-test('a follower answers most reads of its gateway, and each sees what was acknowledged before it', async () => {
+test('a follower serves most local reads, and each sees all acknowledged writes', async () => {
   await TestCluster.with({}, async (cluster) => {
     const { shard, store, router, client } = await atFollower(cluster)
     const servedBefore = store.loop.stats.readsServed
@@ -41,9 +41,9 @@ test('a follower answers most reads of its gateway, and each sees what was ackno
     }
     const served = store.loop.stats.readsServed - servedBefore
     assert.ok(served > 300, `${served} of 600 reads were answered by the follower`)
-    // The gateway goes on to tell its clients who leads.
+    // Responses still name the leader.
     for (let tries = 0; ; tries++) {
-      // A busy machine may let another one lead in between.
+      // Leadership may have moved in the meantime.
       const before = await cluster.leaderStore(shard)
       const answers = await Promise.all([1, 2, 3].map(() => router.get('counter', { consistency: 'linearizable' })))
       if ((await cluster.leaderStore(shard)) !== before && tries < 20) continue
@@ -53,7 +53,7 @@ test('a follower answers most reads of its gateway, and each sees what was ackno
   })
 })
 
-test('a follower that is cut off answers nothing from its past', async () => {
+test('a partitioned follower serves no linearizable reads', async () => {
   await TestCluster.with({}, async (cluster) => {
     const { id, client } = await atFollower(cluster)
     await cluster.client.put('color', 'red')
@@ -63,14 +63,14 @@ test('a follower that is cut off answers nothing from its past', async () => {
     await cluster.client.put('color', 'green')
     const answers = await Promise.allSettled(Array.from({ length: 20 }, () => client.get('color', { timeout: 1_500 })))
     const given = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [text(answer.value)] : []))
-    assert.deepEqual(given, [], 'it can know nothing')
+    assert.deepEqual(given, [], 'no read can be confirmed')
     cluster.hub.heal()
     await cluster.settle(1)
     assert.equal(text(await client.get('color')), 'green')
   })
 })
 
-test('what a follower answered counts for the load of the shard, but not for that of the leader’s store', () => {
+test('follower reads count towards the load of the shard, but not of the leader’s store', () => {
   const meter = new LoadMeter(new SeededRandom(1))
   for (let second = 0; second < 60; second++) {
     for (let i = 0; i < 10; i++) meter.read(['k'], 63)

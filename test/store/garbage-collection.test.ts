@@ -1,4 +1,4 @@
-/** Which replicas ask whether they still belong to their groups, and what they do about the answer. */
+/** Candidate selection and deletion in replica garbage collection. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Shard } from '../../shard-map/index.ts'
@@ -12,7 +12,7 @@ import { tableOf } from './table.ts'
 const MAP = bootstrapped(3, 2)
 const [LEFT] = MAP.shards as unknown as [Shard]
 
-test('a learner that believes in its leader asks all the same once its shard is on no map, and goes when that was merged away', () => {
+test('a learner whose shard has left the map is collected once the merge is confirmed', () => {
   const clock = new VirtualClock()
   const group = 77
   const replica = {
@@ -21,7 +21,7 @@ test('a learner that believes in its leader asks all the same once its shard is 
     shard: { ...LEFT, id: group },
     isLeader: false,
     isInitialised: true,
-    // It neither campaigns nor finds out that nobody leads it any more.
+    // A learner never campaigns, so it does not notice that its leader is gone.
     leaderlessSinceMs: undefined,
     createdMs: clock.nowMs(),
   } as unknown as Replica
@@ -47,14 +47,14 @@ test('a learner that believes in its leader asks all the same once its shard is 
   } as unknown as GarbageCollectionOptions)
   clock.advance(60_000)
   census.sweep()
-  assert.deepEqual(asked, [], 'on the map as it is here, it asks nobody')
+  assert.deepEqual(asked, [], 'no query is sent while the map lists the replica')
   mapped = MAP.shards
   census.sweep()
   assert.equal(asked.length, 1)
   assert.deepEqual(destroyed, [LEFT.id])
 })
 
-test('a shard that was just split off may not be on the map yet', () => {
+test('a new split child is not a candidate although the map lacks it', () => {
   const clock = new VirtualClock()
   const replica = {
     group: 77,
@@ -69,7 +69,7 @@ test('a shard that was just split off may not be on the map yet', () => {
     table: tableOf([replica as unknown as Replica]),
     map: () => MAP,
     leaderOf: () => undefined,
-    transport: { request: () => assert.fail('it asked'), flush: () => {} },
+    transport: { request: () => assert.fail('unexpected query'), flush: () => {} },
   } as unknown as GarbageCollectionOptions)
   clock.advance(2_000)
   census.sweep()

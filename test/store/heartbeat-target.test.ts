@@ -1,4 +1,4 @@
-/** Whom a store asks for the placement driver: its own replica's leader, unless that one has said that it does not lead. */
+/** How a store finds the placement driver when its local replica of group 1 names the wrong leader. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
@@ -14,7 +14,7 @@ const ANSWER: Reply = {
   answer: { resend: false, map: undefined, leaders: {}, config: undefined, snapshotBytesPerSecond: undefined },
 }
 
-/** A store whose replica of group 1 believes in `s2`, while `leader` leads; everybody else names it, but for `dead`, who does not answer. */
+/** The local replica names `s2` while `leader` leads. Other stores redirect to `leader`; `dead` does not respond. */
 function believing(dead?: string): {
   clock: VirtualClock
   asked: string[]
@@ -67,7 +67,7 @@ function believing(dead?: string): {
   return { clock, asked, lead, sender: new HeartbeatSender(store) }
 }
 
-test('a store whose replica believes in somebody who does not lead asks whom that one names, and stays with it', () => {
+test('heartbeats follow a redirect and stay with the new leader', () => {
   const { clock, asked, sender } = believing()
   sender.start()
   for (let i = 0; i < 50; i++) clock.advance(100)
@@ -77,7 +77,7 @@ test('a store whose replica believes in somebody who does not lead asks whom tha
   assert.ok(sender.unansweredMs <= 1_000)
 })
 
-test('when that one leads again, it is asked again', () => {
+test('heartbeats return to a former leader that is re-elected', () => {
   const { clock, asked, lead, sender } = believing()
   sender.start()
   for (let i = 0; i < 20; i++) clock.advance(100)
@@ -88,7 +88,7 @@ test('when that one leads again, it is asked again', () => {
   assert.ok(sender.unansweredMs <= 1_000)
 })
 
-test('a store whose replica believes in a dead leader finds the one that leads now', () => {
+test('heartbeats find the current leader when the known one is dead', () => {
   const { clock, asked, sender } = believing('s2')
   sender.start()
   for (let i = 0; i < 100; i++) clock.advance(100)

@@ -1,4 +1,4 @@
-/** Transactions that have read the same value of a key: one goes on, the others wait, and nobody for long. Virtual time. */
+/** Transactions that read the same revision of a key proceed one at a time, with bounded waits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeRecord } from '../../src/machine/kv/record.ts'
@@ -13,7 +13,7 @@ class World {
   readonly clock = new VirtualClock()
   readonly replica = { group: 2, isLeader: true } as unknown as Replica
   readonly refused: string[] = []
-  /** Those that may go on, or hear that the key was written, in the order in which they were told. */
+  /** The transactions that received a response, in order. */
   readonly told: string[] = []
   readonly keeper: HotKeyQueue
   #revision = 1
@@ -24,7 +24,7 @@ class World {
     this.keeper = new HotKeyQueue(this.clock, { peek: () => this.#record }, (_, call) => this.#come(call as LocalCall))
   }
 
-  /** With what it has read of the key: what is there now. */
+  /** Requests precedence, by default for the key's current revision. */
   ask(who: string, revision = this.#revision): void {
     const call = new LocalCall({ kind: 'identify', store: who }, this.clock.nowMs(), 1_000, (reply) => {
       if (reply.kind === 'error') this.refused.push(`${who} ${reply.error.code}`)
@@ -51,13 +51,13 @@ class World {
   }
 }
 
-test('one goes first; when it has written, another one hears of it, and goes next while the rest still waits', () => {
+test('each write wakes one waiter, which goes next while the others keep waiting', () => {
   const world = new World()
   for (const who of ['a', 'b', 'c', 'd']) world.ask(who)
   assert.deepEqual(world.told, ['a'])
   world.write()
   assert.deepEqual(world.told, ['a', 'b'])
-  // It has read again.
+  // The woken transaction retries with the new revision.
   world.ask('b')
   assert.deepEqual(world.told, ['a', 'b', 'b'])
   world.clock.advance(50)
@@ -66,7 +66,7 @@ test('one goes first; when it has written, another one hears of it, and goes nex
   assert.deepEqual(world.told, ['a', 'b', 'b', 'c'])
 })
 
-test('nobody waits for a key that was deleted', () => {
+test('requests do not wait for a deleted key', () => {
   const world = new World()
   for (const who of ['a', 'b']) world.ask(who)
   world.delete()
@@ -75,7 +75,7 @@ test('nobody waits for a key that was deleted', () => {
   assert.deepEqual(world.told, ['a', 'b', 'c', 'd'])
 })
 
-test('whoever was told and does not come back is not waited for, nor who has died, nor who fails by something else', () => {
+test('the queue advances if the holder does not retry, crashes or aborts', () => {
   const world = new World()
   for (const who of ['a', 'b', 'c', 'd']) world.ask(who)
   world.write()
@@ -91,7 +91,7 @@ test('whoever was told and does not come back is not waited for, nor who has die
   assert.ok(world.told.includes('f'), `g is silent, and f still waits: ${world.told}`)
 })
 
-test('nobody waits longer than a quarter of a second, for a key that was written already, or at a replica that does not lead', () => {
+test('requests do not wait beyond 250 ms, for an overwritten revision, or at a follower', () => {
   const world = new World()
   world.ask('a')
   world.ask('b')
@@ -111,7 +111,7 @@ test('nobody waits longer than a quarter of a second, for a key that was written
   assert.equal(world.told.at(-1), 'e')
 })
 
-test('who waits at a replica that goes, or a store that stops, is told so, and then nothing is left to do', () => {
+test('waiters are rejected when the replica is removed or the store stops', () => {
   const world = new World()
   for (const who of ['a', 'b']) world.ask(who)
   world.keeper.replicaRemoved(world.replica)

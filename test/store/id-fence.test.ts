@@ -1,6 +1,6 @@
 /**
- * A store whose log lost something that nobody can attribute: which replicas may begin there again. Those that got their ids later may, as the children of a
- * split; of all others nobody knows what they had promised.
+ * After a log loses records of an unknown group, only replicas with later ids, such as new split children, may be
+ * created. Any older one may have lost votes.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,7 +20,7 @@ import { tableOf } from './table.ts'
 const LONG_WAIT_MS = 60_000
 const UNKNOWN = 0
 
-/** A store that asks for ids: `answers` are given one after the other, undefined for none at all. */
+/** A stub store whose id requests receive `answers` in order; undefined means no response. */
 function asking(damaged: readonly number[], answers: (Reply | undefined)[], log: LogStore) {
   const asked: string[] = []
   const damage = new Map(damaged.map((group) => [group, 'bytes hold no readable batch']))
@@ -52,7 +52,7 @@ function asking(damaged: readonly number[], answers: (Reply | undefined)[], log:
   return { fence: new IdFence(host, () => damage.delete(UNKNOWN)), asked, damage }
 }
 
-/** A log that lost bytes of which nobody knows whose they were, and the files that it is on. */
+/** Creates a log with corruption that cannot be attributed to a group, and returns it with its files. */
 async function losing(): Promise<MemoryFiles> {
   const files = memoryFiles(4)
   const log = openLog(files)
@@ -77,13 +77,13 @@ function losses(fence: IdFence, ids: readonly number[]): boolean[] {
   return ids.map((id) => fence.lossOf(id) !== undefined)
 }
 
-test('an id is asked for until there is one, and parts what came later from what may have been here, also for the next process', async () => {
+test('the fence is requested until granted, separates old from new ids, and survives a restart', async () => {
   const files = await losing()
   const log = openLog(files)
   assert(damagedGroups(log).includes(UNKNOWN))
   const answers: (Reply | undefined)[] = [undefined, { kind: 'done' }, { kind: 'allocate-ids', first: 40 }]
   const { fence, asked, damage } = asking([UNKNOWN, 7], answers, log)
-  assert.match(fence.lossOf(1_000_000) ?? '', /no readable batch/, 'nobody knows')
+  assert.match(fence.lossOf(1_000_000) ?? '', /no readable batch/, 'without a fence, every id is affected')
   for (const driver of ['s2', 's3']) {
     fence.ask(driver)
     assert.deepEqual(losses(fence, [1_000_000]), [true])
@@ -93,9 +93,9 @@ test('an id is asked for until there is one, and parts what came later from what
   assert.match(fence.lossOf(40) ?? '', /\b40\b/)
   fence.ask('s2')
   assert.deepEqual(asked, ['s2', 's3', 'itself'])
-  assert.deepEqual([...damage.keys()], [7], 'it concerns nobody who begins now')
+  assert.deepEqual([...damage.keys()], [7], 'new replicas are unaffected')
 
-  // What is begun after it stands behind it in the log.
+  // Logs created later follow the fence in the shared log.
   log.create(50, 41, { index: 0, term: 0 })
   await sync(log)
   const behind = sizeOf(files)
@@ -110,7 +110,7 @@ test('an id is asked for until there is one, and parts what came later from what
   again.fence.ask('s2')
   assert.deepEqual(again.asked, [])
 
-  // New damage could be that of anybody once more.
+  // New corruption invalidates the fence.
   lose(files, behind + 100, behind + 500)
   const third = openLog(files)
   assert(damagedGroups(third).includes(UNKNOWN))
@@ -120,9 +120,9 @@ test('an id is asked for until there is one, and parts what came later from what
   assert.deepEqual(losses(anew.fence, [41, 90, 91]), [true, true, false])
 })
 
-test('an answer that comes when the store stops, or a second time, is too late', async () => {
+test('a duplicate response, or one during shutdown, is ignored', async () => {
   const log = openLog(await losing())
-  let answer: (reply: Reply) => void = () => assert.fail('nobody asked')
+  let answer: (reply: Reply) => void = () => assert.fail('no request was sent')
   const damaged = new Map([[UNKNOWN, 'bytes hold no readable batch']])
   const host = {
     id: 's1',
@@ -145,7 +145,7 @@ test('an answer that comes when the store stops, or a second time, is too late',
   assert.deepEqual(losses(fence, [41, 42]), [true, false])
 })
 
-test('a store whose log is sound, or whose damage has names, asks for nothing', () => {
+test('no fence is requested if the log is intact or all corruption is attributed', () => {
   for (const damaged of [[], [7]]) {
     const { fence, asked } = asking(damaged, [{ kind: 'allocate-ids', first: 40 }], openLog(memoryFiles(1)))
     fence.ask('s2')
@@ -154,7 +154,7 @@ test('a store whose log is sound, or whose damage has names, asks for nothing', 
   }
 })
 
-test('a replica without a log is born and called only with an id from after the damage', async () => {
+test('a replica without a log is created only if its id is above the fence', async () => {
   const data = await openDataStore({
     engine: { kind: 'memory', disk: new MemoryDisk() },
     overlayBytes: 1 << 20,
@@ -191,7 +191,7 @@ test('a replica without a log is born and called only with an id from after the 
   await data.close()
 })
 
-test('children of a split begin where a log lost something unknown before they had their ids; what is older stays away', async () => {
+test('split children with ids above the fence start, and older replicas do not', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: ['repair'] } }, async (cluster) => {
     const load = cluster.load('fence', ['alpha', 'delta', 'kilo', 'november', 'tango'])
     await load.succeed(200)
@@ -201,14 +201,14 @@ test('children of a split begin where a log lost something unknown before they h
     await cluster.store(victim).options.data.flush()
     await cluster.stop(victim)
     const files = cluster.files.get(victim)
-    // Whole batches are gone, with the names of those that they belonged to.
+    // Destroy whole batches, including their group ids.
     const logs = files?.paths().filter((path) => path.includes('log')) ?? []
     for (const path of logs) for (let at = 2_000; at < 6_000; at += 32) files?.flipBit(path, at, 3)
     await cluster.start(victim)
     const store = cluster.store(victim)
-    assert(store.damaged.has(UNKNOWN), 'the log says whose all the damage is: the test proves nothing')
+    assert(store.damaged.has(UNKNOWN), 'the test requires corruption of an unknown group')
     await poll(
-      'the damage is repaired, or concerns nobody who begins now',
+      'the corruption is repaired or fenced',
       LONG_WAIT_MS,
       () => store.damaged.size === 0,
     )
@@ -218,7 +218,7 @@ test('children of a split begin where a log lost something unknown before they h
     })
     assert.equal(store.fence.lossOf(2 ** 40), undefined)
     assert(store.fence.lossOf(3) !== undefined)
-    // Nobody knows of this one whether it has voted here before.
+    // This replica may have voted here before.
     const message = { type: 'Heartbeat', from: 99, to: 3, term: 9, commitIndex: 0, readId: 0 } as const
     store.onItems('s1', 'raft', [encodeRaftMessage(4_000, message)], 'disk-s1')
     assert.equal(store.replicas.has(4_000), false)
@@ -226,7 +226,7 @@ test('children of a split begin where a log lost something unknown before they h
     for (const { id } of children) await cluster.agree(id)
     assert.equal(store.damaged.size, 0)
     for (const { id } of children) assert(cluster.replica(victim, id)?.isInitialised === true, `shard ${id}`)
-    // Ids that are given out before a restart, and begin after it.
+    // These ids are allocated before a restart and used after it.
     const [parent, ...rest] = [shard, ...children.map(({ id }) => id)]
     const ids = new Set(rest)
     await cluster.stop(victim)
@@ -237,7 +237,7 @@ test('children of a split begin where a log lost something unknown before they h
     for (const id of [parent, ...ids]) await cluster.agree(id)
     for (const id of ids) assert(cluster.replica(victim, id)?.isInitialised === true, `shard ${id} after the restart`)
     cluster.store(victim).onItems('s1', 'raft', [encodeRaftMessage(4_000, message)], 'disk-s1')
-    assert.equal(cluster.store(victim).replicas.has(4_000), false, 'what is older is still refused')
+    assert.equal(cluster.store(victim).replicas.has(4_000), false, 'older ids are still rejected')
     await load.succeed(100)
     await load.verify()
   })

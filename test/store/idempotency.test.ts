@@ -1,4 +1,4 @@
-/** Writes with an idempotency key in clusters whose shards are split, merged, moved and led by others between two attempts: each happens once, and is answered like the first time. */
+/** A write with an idempotency key is applied once and returns the same result when retried after cluster changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FORMAT_LIFETIMES, FORMAT_OUTCOMES } from '../../src/base/index.ts'
@@ -19,11 +19,11 @@ async function textOf({ client }: TestCluster, key: string): Promise<string | un
 async function moveLeader(cluster: TestCluster, key: string): Promise<void> {
   const shard = await cluster.router.locate(key)
   const leader = await cluster.leaderStore(shard.id)
-  const other = shard.replicas.find(({ store }) => store !== leader)?.store ?? assert.fail('nobody else')
+  const other = shard.replicas.find(({ store }) => store !== leader)?.store ?? assert.fail('no follower')
   await cluster.router.admin.transferLeader(shard.id, other)
 }
 
-/** Asks for the same thing again after each change of the cluster; the answers are alike. `spoil` writes what a repetition must not undo. */
+/** Retries after each cluster change and expects the same result. `spoil` makes writes that a retry must not undo. */
 async function throughChanges(
   cluster: TestCluster,
   ask: () => Promise<unknown>,
@@ -45,10 +45,10 @@ async function throughChanges(
   await cluster.commitMerge(await cluster.prepareMerge(left.id, right.id))
   await same('a merge')
   for (const id of ['s1', 's2', 's3']) await cluster.restart(id)
-  await same('all stores began anew')
+  await same('a full restart')
 }
 
-test('one key: a repeated put or delete is answered by what the first one did', async () => {
+test('a retried put or delete returns its original result', async () => {
   await TestCluster.with(DRIVER, async (cluster) => {
     const { router } = cluster
     const ask = async (): Promise<unknown> => {
@@ -70,7 +70,7 @@ test('one key: a repeated put or delete is answered by what the first one did', 
   })
 })
 
-test('batches: what was done in one shard is known in two, whether all of it belonged together or not', async () => {
+test('atomic and non-atomic batches are deduplicated after a split', async () => {
   await TestCluster.with(DRIVER, async (cluster) => {
     const { router } = cluster
     const operations: KvOperation[] = [
@@ -95,7 +95,7 @@ test('batches: what was done in one shard is known in two, whether all of it bel
   })
 })
 
-test('a repeated range delete counts what the first one deleted, and spares what has come since', async () => {
+test('a retried range delete returns the original count and spares newer keys', async () => {
   await TestCluster.with(DRIVER, async (cluster) => {
     const { router, client } = cluster
     const keys = Array.from({ length: 1_200 }, (_, i) => `${i < 700 ? 'b' : 'x'}${String(i).padStart(4, '0')}`)
@@ -115,9 +115,9 @@ test('a repeated range delete counts what the first one deleted, and spares what
   })
 })
 
-test('a write that says it began at a time that is not that of the cluster does nothing, and hears the time', async () => {
+test('a write with an implausible start time has no effect and receives the cluster time', async () => {
   await TestCluster.with({}, async (cluster) => {
-    // The first one sees to it that the format is in use.
+    // The first write triggers the format upgrade.
     await cluster.router.put('a', bytes('1'), NONE, { idempotencyKey: 'k' })
     const { id: shard, epoch } = await cluster.router.locate('a')
     const { range: rangeEpoch } = epoch
@@ -132,7 +132,7 @@ test('a write that says it began at a time that is not that of the cluster does 
   })
 })
 
-test('while a store cannot read outcomes nobody gets one, and nothing is written', async () => {
+test('idempotent writes are rejected while a store cannot read deduplication records', async () => {
   const formatRead = (store: string): number => (store === 's3' ? FORMAT_LIFETIMES : FORMAT_OUTCOMES)
   await TestCluster.with({ formatRead }, async ({ router, client }) => {
     const write = router.put('a', bytes('x'), NONE, { idempotencyKey: 'k', timeoutMs: 1_500 })

@@ -1,4 +1,4 @@
-/** What a store does and keeps for shards where nothing happens: nothing, and yet it tells of them what is true. */
+/** Idle shards cost no work or memory, and their reported statistics stay correct. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
@@ -9,7 +9,7 @@ import { TestCluster, WAIT_MS } from './cluster.ts'
 
 const NO_SCHEDULERS = { placement: { schedulers: [] } } as const
 
-test('a new leader is no reason to measure a shard again, a write is, and the placement driver hears of the size', async () => {
+test('a write triggers a new size estimate and report, but a leader change does not', async () => {
   await TestCluster.with(NO_SCHEDULERS, async (cluster) => {
     const { id: shard } = cluster.store('s1').map.map.shards[0] ?? assert.fail('no shard')
     await cluster.agree(shard)
@@ -24,14 +24,14 @@ test('a new leader is no reason to measure a shard again, a write is, and the pl
 
     await cluster.client.put('key', new Uint8Array(50_000))
     await poll('the write is applied', WAIT_MS, () => first.changedIndex > appliedIndex + 1)
-    await poll('every store has told its size', WAIT_MS, async () => {
+    await poll('every store has reported its size', WAIT_MS, async () => {
       const { stores } = await cluster.router.admin.placementStatus()
       return stores.every(({ bytes, replicas }) => bytes >= 50_000 && replicas === 2)
     })
   })
 })
 
-test('a new cluster of many shards begins their elections a part at a time', async () => {
+test('a new cluster with many shards staggers its elections', async () => {
   const shards = 900
   let polling = 0
   let mostInOneTurn = 0
@@ -48,7 +48,7 @@ test('a new cluster of many shards begins their elections a part at a time', asy
   })
 })
 
-test('the queue of a replica lets go of entries once all are applied', () => {
+test('the apply queue releases its entries once all are applied', () => {
   const queue = new ApplyQueue()
   const entry = (index: number) => ({ index, term: 1, type: 'normal', data: new Uint8Array(1) }) as const
   queue.push([entry(1), entry(2)], 0)

@@ -1,4 +1,4 @@
-/** Who is heard: a store that lost its data has forgotten its votes, and nothing that it says may count. */
+/** Messages from a store that lost its data, and thus its votes, must be ignored. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger } from '../../src/base/index.ts'
@@ -10,7 +10,7 @@ import type { Replica } from '../../src/store/replica/replica.ts'
 const GROUP = 5
 const MESSAGE: Message = { type: 'HeartbeatReply', from: 2, to: 1, term: 3, readId: 0 }
 
-/** How many messages are heard of a store with this incarnation, when the map says that. */
+/** Returns the number of messages delivered for a given sender incarnation and map entry. */
 function heard(known: string | undefined, incarnation: string): number {
   let count = 0
   const replica = { id: 1, storeOf: () => 's2', learnStore() {} } as unknown as Replica
@@ -26,12 +26,12 @@ function heard(known: string | undefined, incarnation: string): number {
   return count
 }
 
-test('a store is heard while it has the data that the map knows, or while nobody knows any', () => {
+test('messages are accepted if the incarnation matches or none is registered', () => {
   assert.equal(heard('disk-1', 'disk-1'), 1)
   assert.equal(heard('', 'disk-1'), 1)
   assert.equal(heard(undefined, 'disk-1'), 1)
 })
 
-test('a store that came back with other data is not heard', () => {
+test('messages from a different incarnation are dropped', () => {
   assert.equal(heard('disk-1', 'disk-2'), 0)
 })

@@ -1,4 +1,4 @@
-/** A snapshot takes the place of what a replica had: nobody is told more than can be known then, and nothing older is applied to it. */
+/** Installing a snapshot fails pending writes with the correct outcome and discards older entries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StateMachine } from '../../src/machine/index.ts'
@@ -16,7 +16,7 @@ const META: SnapshotMeta = {
   membership: { voters: [1, 2, 3], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
 }
 
-test('writes that were proposed have an unknown outcome, those that were not did not happen, and old entries are dropped', () => {
+test('proposed writes fail with outcome unknown, queued writes with none, and unapplied entries are dropped', () => {
   const writes = new WaitingWrites()
   const answers: Record<string, Reply> = {}
   const makeCall = (name: string): Call =>
@@ -51,7 +51,7 @@ test('writes that were proposed have an unknown outcome, those that were not did
   assert.equal(writes.size, 0)
 })
 
-test('log, machine and state begin where the snapshot ends', () => {
+test('the log, machine and state are reset to the snapshot', () => {
   const did: unknown[] = []
   const machine = {} as StateMachine
   const record = {} as StateRecord

@@ -1,4 +1,4 @@
-/** What is sampled of a busy shard: bounded, fair, divided with the shard; and the meter that owns the sample. */
+/** Key sampling and load measurement: bounds, accuracy and behaviour at splits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { middleOfLoad, PLAN_SETTINGS_DEFAULT, type Shard } from '../../shard-map/index.ts'
@@ -11,7 +11,7 @@ const SHARD: Shard = { id: 2, start: '', end: undefined, epoch: { membership: 1,
 
 const name = (number: number): string => `key${String(number).padStart(6, '0')}`
 
-/** `seconds` of requests for keys that `draw` chooses. */
+/** Simulates `seconds` of requests for keys chosen by `draw`. */
 function sampled(seed: number, perSecond: number, seconds: number, draw: (random: SeededRandom) => string): KeySampler {
   const random = new SeededRandom(seed)
   const sampler = new KeySampler(random)
@@ -23,7 +23,7 @@ function sampled(seed: number, perSecond: number, seconds: number, draw: (random
   return sampler
 }
 
-test('a few samples a second are taken, however many requests there are, and no more than 256 are kept', () => {
+test('the sampling rate is independent of load, and at most 256 samples are kept', () => {
   for (const perSecond of [20, 64, 1_000, 50_000]) {
     const sampler = sampled(1, perSecond, 10, (random) => name(random.below(1_000_000)))
     assert.ok(sampler.size <= 256, `${sampler.size} samples`)
@@ -31,9 +31,9 @@ test('a few samples a second are taken, however many requests there are, and no 
   }
 })
 
-test('samples are told as parts of about equal load, and their middle halves the load', () => {
+test('samples form buckets of similar load whose median halves the load', () => {
   for (let seed = 1; seed <= 20; seed++) {
-    // Quadratic: the lower half of the keys has a good 70 % of the requests.
+    // A quadratic distribution: the lower half of the keys receives about 70% of the requests.
     const keyNumber = (random: SeededRandom): number => Math.floor((random.below(1000) * random.below(1000)) / 1000)
     const sampler = sampled(seed, 4_000, 12, (random) => name(keyNumber(random)))
     const parts = sampler.parts(64)
@@ -55,7 +55,7 @@ test('samples are told as parts of about equal load, and their middle halves the
   }
 })
 
-test('what was asked for long ago is forgotten', () => {
+test('old samples decay', () => {
   const random = new SeededRandom(3)
   const sampler = new KeySampler(random)
   sampler.expect(1_000)
@@ -65,7 +65,7 @@ test('what was asked for long ago is forgotten', () => {
   assert.ok((first?.hits ?? 0) > 250 && (second?.hits ?? 0) < 6)
 })
 
-test('a hot key is told with its rates, others are not; a key that is only scanned from is none', () => {
+test('hot keys are reported with their rates, and scan start keys are not hot', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new SeededRandom(seed)
     const sampler = new KeySampler(random)
@@ -91,13 +91,13 @@ test('a hot key is told with its rates, others are not; a key that is only scann
   }
 })
 
-test('one key that has everything cannot be cut', () => {
+test('load on a single key yields no split key', () => {
   const sampler = sampled(5, 3_000, 5, (random) => (random.below(10) === 0 ? name(random.below(100)) : 'hot'))
   const middle = middleOfLoad(SHARD, sampler.parts(64), PLAN_SETTINGS_DEFAULT)
   assert.equal(middle.ok ? '' : middle.code, 'single-hot-key')
 })
 
-test('a shard is not cut where transactions would become such over several shards', () => {
+test('split keys avoid creating cross-shard transactions', () => {
   const meter = (written: (random: SeededRandom) => readonly string[]): LoadMeter => {
     const random = new SeededRandom(6)
     const busy = new LoadMeter(random)
@@ -126,7 +126,7 @@ test('a shard is not cut where transactions would become such over several shard
   assert.ok(neighbours.ok && neighbours.leftShare > 0.4 && neighbours.leftShare < 0.6, JSON.stringify(neighbours))
 })
 
-test('fewer samples than asked for are none', () => {
+test('too few samples yield no buckets', () => {
   const sampler = new KeySampler(new SeededRandom(1))
   for (let i = 0; i < 63; i++) sampler.take(name(i), 'read')
   assert.deepEqual(sampler.parts(64), [])
@@ -160,7 +160,7 @@ function busy(meter: LoadMeter, random: SeededRandom, seconds: number, reads: nu
   }
 }
 
-test('a meter samples while its shard is busy, and forgets when it is not', () => {
+test('a meter samples only while its shard is busy', () => {
   const random = new SeededRandom(9)
   const meter = new LoadMeter(random)
   const sampled = (): number => meter.sampler?.size ?? 0
@@ -175,7 +175,7 @@ test('a meter samples while its shard is busy, and forgets when it is not', () =
   assert.deepEqual(meter.rates, { readsPerSecond: 0, writesPerSecond: 0 })
 })
 
-test('only so many shards are sampled, the busiest, however many are a little busy', () => {
+test('only the busiest shards are sampled', () => {
   const random = new SeededRandom(4)
   const threshold = new SamplingThreshold()
   const meters = Array.from({ length: 400 }, () => new LoadMeter(random))
@@ -198,7 +198,7 @@ test('only so many shards are sampled, the busiest, however many are a little bu
   assert.equal(quiet.requestsPerSecond, 10)
 })
 
-test('a scan and a range delete are sampled by where they begin, a batch by any of its keys', () => {
+test('scans and range deletes are sampled by start key, batches by a random key', () => {
   const meter = new LoadMeter(new SeededRandom(2))
   const range = encodeKvCommand({ kind: 'delete-range', rangeEpoch: 1, start: 'm', end: undefined, keysMax: 5 })
   for (let second = 0; second < 10; second++) {
@@ -214,7 +214,7 @@ test('a scan and a range delete are sampled by where they begin, a batch by any 
   assert.deepEqual(keys, ['m', 's', 'x', 'y', 'z'])
 })
 
-test('a cut divides rates and samples as the load was divided', () => {
+test('a split divides rates and samples in proportion to the load', () => {
   const random = new SeededRandom(11)
   const meter = new LoadMeter(random)
   busy(meter, random, 20, 900, 100)
@@ -234,7 +234,7 @@ test('a cut divides rates and samples as the load was divided', () => {
   assert.ok(right.sampler?.parts(1).every(({ key }) => key >= name(75)))
 })
 
-test('a busy shard does not look cold after its store has stalled, and does after a quiet spell as long', () => {
+test('an idle period makes a shard cold, but a process stall of equal length does not', () => {
   const coldMax = PLAN_SETTINGS_DEFAULT.merge.opsPerSecond
   const busy = (): LoadMeter => {
     const meter = new LoadMeter(new SeededRandom(1))
@@ -253,7 +253,7 @@ test('a busy shard does not look cold after its store has stalled, and does afte
   assert.ok(quiet.rates.readsPerSecond < coldMax)
 })
 
-test('a store that is late because it has much to do reports the rate that it serves', () => {
+test('an overloaded store with late timers reports its actual rate', () => {
   const meter = new LoadMeter(new SeededRandom(1))
   for (let roll = 0; roll < 30; roll++) {
     for (let i = 0; i < 1_500; i++) meter.read([name(i)])

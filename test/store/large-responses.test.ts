@@ -1,4 +1,4 @@
-/** A small request can ask for very much: what fits is put together from parts, and what does not is refused at once instead of being waited for. */
+/** Large results are assembled from several responses, and oversized ones are rejected without a timeout. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LIMITS } from '../../src/base/index.ts'
@@ -8,7 +8,7 @@ import { TestCluster } from './cluster.ts'
 const VALUE = new Uint8Array(LIMITS.valueBytesMax).fill(7)
 const PARTS = 20
 
-test('values that are too many for one answer come in several', async () => {
+test('values that exceed one response are fetched in several', async () => {
   await TestCluster.with({ shards: 2 }, async ({ client }) => {
     const keys = Array.from({ length: PARTS }, (_, i) => `${String.fromCharCode(97 + i)}-large`)
     for (const key of keys) await client.put(key, VALUE)
@@ -18,13 +18,13 @@ test('values that are too many for one answer come in several', async () => {
       found.map((value) => value?.length),
       [undefined, ...keys.map(() => VALUE.length), undefined],
     )
-    assert(performance.now() - before < LIMITS.requestTimeoutMsDefault, 'nobody waited for an answer that cannot come')
+    assert(performance.now() - before < LIMITS.requestTimeoutMsDefault, 'the request must not wait for a timeout')
     const gets = await client.batch(keys.map((key) => ({ op: 'get', key })))
     assert(gets.every((result) => result.ok && result.value?.length === VALUE.length))
   })
 })
 
-test('one large value asked for a thousand times is refused, and what was written beside it is said to be', async () => {
+test('reading one large value 1,000 times is rejected, and accompanying writes are reported as applied', async () => {
   await TestCluster.with({}, async ({ client }) => {
     await client.put('large', VALUE)
     const thousand = Array.from({ length: LIMITS.batchOpsMax }, () => 'large')

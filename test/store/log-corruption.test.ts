@@ -1,6 +1,4 @@
-/**
- * A log that cannot be read any more, wherever the core comes upon it: that replica ends, with the reason; its store and the group go on.
- */
+/** Wherever the Raft core encounters a corrupt log, only that replica stops. Its store and group continue. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogStoreError } from '../../src/storage/index.ts'
@@ -8,9 +6,9 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
 
 for (const where of ['tick', 'step', 'ready'] as const) {
-  test(`damage that shows in "${where}" ends one replica and nothing else`, async () => {
+  test(`corruption found in "${where}" stops only the affected replica`, async () => {
     await TestCluster.with({ shards: 2 }, async (cluster) => {
-      // The last shard holds every key that begins with its start.
+      // The last shard contains every key prefixed by its start key.
       const [healthy, hit] = cluster.store('s1').map.map.shards
       assert(hit !== undefined && healthy !== undefined)
       const leader = await cluster.leaderStore(hit.id)
@@ -23,7 +21,7 @@ for (const where of ['tick', 'step', 'ready'] as const) {
         },
       })
       const key = `${hit.start}key`
-      await poll(`${victim} says what happened`, WAIT_MS, async () => {
+      await poll(`${victim} reports the corruption`, WAIT_MS, async () => {
         await cluster.client.put(key, 'value')
         return cluster.store(victim).damaged.get(hit.id)?.includes('fails its checksum')
       })
@@ -33,7 +31,7 @@ for (const where of ['tick', 'step', 'ready'] as const) {
       assert.equal(cluster.store(victim).state, 'running')
       await cluster.client.put(key, 'after')
       assert.equal(Buffer.from((await cluster.client.get(key)) ?? []).toString(), 'after')
-      // Another process finds nothing wrong with the log, and does not trust it either: others may have got keys of this replica since.
+      // After a restart the log is readable, but the replica stays quarantined: its keys may have a new owner.
       await cluster.store(victim).options.data.flush()
       await cluster.restart(victim)
       assert.deepEqual([...cluster.store(victim).damaged], [[hit.id, 'it was found damaged before this start']])

@@ -1,4 +1,4 @@
-/** A log that cannot be written any more: the loop says so once, and does nothing from then on. */
+/** The loop reports a failed log write once and then stops. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '../../src/base/index.ts'
@@ -32,7 +32,7 @@ function loopOn(log: Partial<LogStore>) {
   return { loop, replica, failures, heard, turn }
 }
 
-test('a failed write ends the loop: its owner hears why, nothing is written or heard any more', () => {
+test('a failed log write is reported, and stops all writes and message handling', () => {
   const syncs: ((error: LogStoreError | undefined) => void)[] = []
   const { loop, replica, failures, heard, turn } = loopOn({ dirty: true, sync: (done) => syncs.push(done) })
   loop.writeSoon()
@@ -44,12 +44,12 @@ test('a failed write ends the loop: its owner hears why, nothing is written or h
   loop.receive(replica, { type: 'Heartbeat' } as Message)
   loop.writeSoon()
   turn()
-  assert.equal(syncs.length, 1, 'a log that failed is written again')
+  assert.equal(syncs.length, 1, 'a failed log must not be written again')
   assert.deepEqual(heard, [])
   assert.equal(failures.length, 1)
 })
 
-test('after a good write the loop goes on', () => {
+test('the loop continues after a successful log write', () => {
   const syncs: ((error: LogStoreError | undefined) => void)[] = []
   const { loop, replica, failures, heard, turn } = loopOn({ dirty: true, sync: (done) => syncs.push(done) })
   loop.writeSoon()

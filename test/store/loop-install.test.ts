@@ -1,4 +1,4 @@
-/** While a snapshot takes the place of a replica's data, nobody is answered from what is left of them. */
+/** No read is served from data that a snapshot is replacing. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Ready } from '../../src/raft/index.ts'
@@ -9,7 +9,7 @@ import type { ReceivedSnapshot } from '../../src/store/snapshots/snapshot-receiv
 import { VirtualClock } from '../transport/clocks.ts'
 import { bareLoop } from './bare-loop.ts'
 
-test('a read that may be served in the turn that accepts a snapshot waits until it is in place', () => {
+test('a read that becomes ready in the turn that accepts a snapshot waits for the installation', () => {
   const clock = new VirtualClock()
   const membership = { voters: [1, 2, 3], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
   const ready = {

@@ -1,4 +1,4 @@
-/** A turn that comes late: what was said while the process slept is heard before time passes. */
+/** The order of work in a turn that follows a process stall. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '../../src/base/index.ts'
@@ -6,7 +6,7 @@ import type { Message } from '../../src/raft/index.ts'
 import type { SnapshotSender } from '../../src/store/snapshots/snapshot-sender.ts'
 import { bareLoop, stubReplica } from './bare-loop.ts'
 
-test('messages that waited are met before the tick that has become due', () => {
+test('queued messages are delivered before an overdue tick', () => {
   const timers: (() => void)[] = []
   const soon: (() => void)[] = []
   const clock: Clock = {
@@ -26,7 +26,7 @@ test('messages that waited are met before the tick that has become due', () => {
   const loop = bareLoop({ clock, replicas: new Map([[replica.group, replica]]) })
 
   loop.start(50, {} as SnapshotSender)
-  // The process wakes up: its timer is long due, and behind it stands what the leader said meanwhile.
+  // The process resumes: the overdue timer fires before the leader's messages arrive.
   timers.shift()?.()
   for (const type of ['Heartbeat', 'AppendEntries'] as const) loop.receive(replica, { type } as Message)
   for (let run = soon.shift(); run !== undefined; run = soon.shift()) run()

@@ -1,4 +1,4 @@
-/** A store whose groups rest sleeps until it has to ask others for support, and gets up in time for what begins. */
+/** A quiescent store wakes only for store liveness, and resumes ticking promptly. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '../../src/base/index.ts'
@@ -8,7 +8,7 @@ import { bareLoop, stubReplica } from './bare-loop.ts'
 
 const TICK_MS = 50
 
-test('time passes for a replica within a tick of its beginning, and a store without any is woken a few times a second', () => {
+test('an idle store wakes a few times per second, and ticks a woken replica within one interval', () => {
   const time = new VirtualClock()
   let wakeUps = 0
   const clock: Clock = {
@@ -30,7 +30,7 @@ test('time passes for a replica within a tick of its beginning, and a store with
   time.advance(10_000)
   assert.ok(wakeUps >= 40 && wakeUps <= 60, `${wakeUps} times in ten seconds`)
 
-  // In the middle of its sleep.
+  // Wake a replica while ticks are being skipped.
   time.advance(70)
   const beganMs = time.nowMs()
   loop.wake(replica)

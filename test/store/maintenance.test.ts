@@ -1,4 +1,4 @@
-/** What the upkeep of a store does when the data it looks at cannot be read, or goes away. */
+/** Error handling and shutdown of periodic maintenance. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentEvents, silentLogger } from '../../src/base/index.ts'
@@ -15,7 +15,7 @@ interface Estimate {
   readonly refuse: (error: Error) => void
 }
 
-/** A store with one shard, whose size is asked of `estimates`. */
+/** A store with one shard, whose size requests are collected in `estimates`. */
 function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store: Store; readonly replica: Replica } {
   const data = {
     overlayBytes: 0,
@@ -48,7 +48,7 @@ async function settle(): Promise<void> {
   for (let i = 0; i < 10; i++) await Promise.resolve()
 }
 
-test('sizes that cannot be read are estimated again later', async () => {
+test('a failed size estimate is retried', async () => {
   const clock = new VirtualClock()
   const estimates: Estimate[] = []
   const { store, replica } = storeWith(clock, estimates)
@@ -66,7 +66,7 @@ test('sizes that cannot be read are estimated again later', async () => {
   await maintenance.stop(true)
 })
 
-test('a flush that fails on the disk has ended the store elsewhere; any other failure in it is not hidden', async () => {
+test('disk errors in a flush are left to the data store, and other errors propagate', async () => {
   const clock = new VirtualClock()
   for (const [error, isHidden] of [
     [new DataStoreError('IO_ERROR', 'the data store could not flush'), true],
@@ -86,7 +86,7 @@ test('a flush that fails on the disk has ended the store elsewhere; any other fa
     maintenance.start(() => {})
     clock.advance(6_000)
     const stopping = maintenance.stop(false)
-    // It waits for the flush; where nobody does, the rejection ends the process.
+    // Stopping awaits the flush. Otherwise the unhandled rejection would end the process.
     await settle()
     fail(error)
     if (isHidden) await stopping
@@ -94,7 +94,7 @@ test('a flush that fails on the disk has ended the store elsewhere; any other fa
   }
 })
 
-test('a log that turns out to be damaged when it is shortened ends its replica, and the next one is shortened all the same', async () => {
+test('corruption found during compaction stops that replica, and other logs are still compacted', async () => {
   const clock = new VirtualClock()
   const { store, replica: damaged } = storeWith(clock, [])
   const shortened: number[] = []
@@ -139,7 +139,7 @@ test('a log that turns out to be damaged when it is shortened ends its replica, 
   await maintenance.stop(false)
 })
 
-test('it ends only when nobody reads the data any more', async () => {
+test('stopping waits for a running size estimate', async () => {
   const clock = new VirtualClock()
   const estimates: Estimate[] = []
   const maintenance = new Maintenance(storeWith(clock, estimates).store, {} as SnapshotSender)
@@ -155,7 +155,7 @@ test('it ends only when nobody reads the data any more', async () => {
   await stopping
 })
 
-test('a shard that is measured long after its last write becomes lively, so that a heartbeat tells its size', async () => {
+test('a late size estimate marks its shard as active, so that a heartbeat reports it', async () => {
   const clock = new VirtualClock()
   const estimates: Estimate[] = []
   const { store, replica } = storeWith(clock, estimates)

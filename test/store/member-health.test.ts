@@ -1,10 +1,10 @@
-/** What leaders tell of members that do not answer: only of those that do not, whenever they look. */
+/** Leaders report exactly the unresponsive members, regardless of when they sample. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemberHealth } from '../../src/store/replica/member-health.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 
-/** As a leader on s1 sees two followers right after a check for a quorum, which forgets who has answered since the last one. */
+/** A leader on s1 with two followers, just after CheckQuorum has cleared their activity flags. */
 function justChecked(heard: Readonly<Record<string, boolean>>, heardOrder = 1): Replica {
   const replicas = ['s1', 's2', 's3'].map((store, i) => ({ id: 10 + i, store, role: 'voter' }))
   const progress = new Map(
@@ -22,7 +22,7 @@ function justChecked(heard: Readonly<Record<string, boolean>>, heardOrder = 1): 
   } as unknown as Replica
 }
 
-test('whoever answers is never called silent, although every look comes right after a check for a quorum', () => {
+test('a responsive member is not reported even if every sample follows CheckQuorum', () => {
   const health = new MemberHealth()
   for (let nowMs = 0; nowMs <= 60_000; nowMs += 5_000) health.observe(justChecked({ s2: true }), 's1', nowMs)
   assert.deepEqual(health.silent, [{ store: 's3', silentMs: 60_000 }])
@@ -30,7 +30,7 @@ test('whoever answers is never called silent, although every look comes right af
   assert.deepEqual(health.silent, [])
 })
 
-test('whoever has answered between two looks is not called silent, although it answers at none of them', () => {
+test('a member that responded between two samples is not reported', () => {
   const health = new MemberHealth()
   for (let nowMs = 0; nowMs <= 60_000; nowMs += 5_000)
     health.observe(justChecked({}, Math.floor(nowMs / 5_000)), 's1', nowMs)
@@ -42,7 +42,7 @@ test('whoever has answered between two looks is not called silent, although it a
   )
 })
 
-test('of a group that rests only those count as heard who watch it', () => {
+test('in a quiescent group, only fortifying members count as responsive', () => {
   const health = new MemberHealth()
   const resting = { ...justChecked({ s2: true, s3: true }), isTicking: false, supporters: new Map([[11, {}]]) }
   for (let nowMs = 0; nowMs <= 60_000; nowMs += 5_000) health.observe(resting as unknown as Replica, 's1', nowMs)

@@ -1,4 +1,4 @@
-/** Steps of a membership change that are asked for again, at the epoch that they have led to: they are done, and nothing else is. */
+/** Validation and idempotency of membership change steps. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Shard } from '../../shard-map/index.ts'
@@ -17,7 +17,7 @@ function verdict(
   const shard = { id: 2, start: '', end: undefined, epoch: { membership: 3, range: 1 }, replicas }
   const progress = new Map(
     replicas.map(({ id, store }) => {
-      // A leader counts itself, and has no answers of its own.
+      // The leader receives no responses from itself.
       const heardLately = store !== 's1' && !silent.includes(store)
       const isUnborn = unborn.includes(store)
       return [id, { matchIndex: isUnborn ? 0 : 9, state: isUnborn ? 'probe' : 'replicate', heardLately }] as const
@@ -29,7 +29,7 @@ function verdict(
 const ENTER = { kind: 'enter-joint', promote: ['s4'], demote: ['s3'], lagEntriesMax: 10, votersMin: 3 } as const
 const JOINT = { s1: 'voter', s2: 'voter', s3: 'outgoing', s4: 'incoming' } as const
 
-test('a joint membership that was entered for this very change is done; one for another change is in the way', () => {
+test('enter-joint is done for the same change, and rejected during a different one', () => {
   assert.equal(verdict(ENTER, { s1: 'voter', s2: 'voter', s3: 'voter', s4: 'learner' }), 'propose')
   assert.equal(verdict(ENTER, JOINT), 'done')
   assert.equal(verdict({ ...ENTER, demote: ['s2'] }, JOINT), 'refuse')
@@ -37,12 +37,12 @@ test('a joint membership that was entered for this very change is done; one for 
   assert.equal(verdict(ENTER, { ...JOINT, s3: 'voter' }), 'refuse')
 })
 
-test('a joint membership is not entered while too few of those that would stay answer', () => {
+test('enter-joint is rejected unless a majority of the new voters responds', () => {
   const three = { s1: 'voter', s2: 'voter', s3: 'voter' } as const
   const drop = { ...ENTER, promote: [], votersMin: 2 }
   assert.equal(verdict(drop, three), 'propose')
-  assert.equal(verdict(drop, three, ['s3']), 'propose', 'the one that goes need not answer')
-  assert.equal(verdict(drop, three, ['s2']), 'refuse', 'the two that stay are needed both')
+  assert.equal(verdict(drop, three, ['s3']), 'propose', 'the demoted voter need not respond')
+  assert.equal(verdict(drop, three, ['s2']), 'refuse', 'both remaining voters are needed')
   assert.equal(verdict(ENTER, { ...three, s4: 'learner' }, ['s3']), 'propose')
   assert.equal(verdict(ENTER, { ...three, s4: 'learner' }, ['s2']), 'propose')
   assert.equal(verdict(ENTER, { ...three, s4: 'learner' }, ['s4']), 'refuse')
@@ -51,14 +51,14 @@ test('a joint membership is not entered while too few of those that would stay a
   assert.equal(verdict(ENTER, five, ['s2', 's5', 's6']), 'refuse')
 })
 
-test('a learner that has stored nothing yet is not made a voter, however short the log is', () => {
+test('a learner without stored entries is not promoted, even with a short log', () => {
   const four = { s1: 'voter', s2: 'voter', s3: 'voter', s4: 'learner' } as const
   assert.equal(verdict(ENTER, four), 'propose')
   assert.equal(verdict(ENTER, four, [], ['s4']), 'refuse')
   assert.equal(verdict({ ...ENTER, lagEntriesMax: 10_000 }, four, [], ['s4']), 'refuse')
 })
 
-test('every other step that is asked for again is done', () => {
+test('all other steps are idempotent', () => {
   const after = { s1: 'voter', s2: 'voter', s4: 'voter' } as const
   assert.equal(verdict({ kind: 'leave-joint' }, { ...after, s3: 'learner' }), 'done')
   assert.equal(verdict({ kind: 'leave-joint' }, JOINT), 'propose')

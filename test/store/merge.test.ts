@@ -1,6 +1,6 @@
 /**
- * Neighbours become one shard again: under load, with followers that are behind, leaders that change and stores that crash between any two steps. Each
- * way in which other databases are known to have lost data here has its own test.
+ * Merges under load, with lagging followers, leader changes and crashes between any two steps. Includes the scenarios
+ * in which other databases are known to have lost data.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,7 +18,7 @@ function text(bytes: Uint8Array | undefined): string | undefined {
   return bytes === undefined ? undefined : Buffer.from(bytes).toString()
 }
 
-/** Runs on a cluster with two shards, cut at "k". */
+/** Runs a test on a cluster with two shards, split at "k". */
 async function withTwo(
   options: TestClusterOptions,
   run: (cluster: TestCluster, left: number, right: number) => Promise<void>,
@@ -33,7 +33,7 @@ async function withTwo(
   })
 }
 
-/** What a leader proposes that has judged by what it knew; the index of the entry. */
+/** Proposes a command without validation, like a leader with stale knowledge. Returns its log index. */
 async function propose(cluster: TestCluster, shard: number, command: ShardCommand): Promise<number> {
   const leader = await cluster.leader(shard)
   const proposed = leader.raft.propose([encodeShardCommand(command)], 'shard')
@@ -46,14 +46,14 @@ async function mergeWhole(cluster: TestCluster, left: number, right: number): Pr
   return await cluster.commitMerge(await cluster.prepareMerge(left, right))
 }
 
-/** Every store has let go of the shard. */
+/** Waits until no store has a replica of the shard. */
 async function gone(cluster: TestCluster, shard: number): Promise<void> {
   await poll(`no store has shard ${shard}`, WAIT_MS, () =>
     cluster.runningStores().every((store) => !store.replicas.has(shard)),
   )
 }
 
-test('merged and split again at the same key, three times under load, and nobody is refused', async () => {
+test('three merges and splits at the same key under load reject no requests', async () => {
   await withTwo({}, async (cluster, left, right) => {
     const load = cluster.load('merge', KEYS)
     await load.succeed(100)
@@ -69,13 +69,13 @@ test('merged and split again at the same key, three times under load, and nobody
       await load.succeed(100)
     }
     await load.verify()
-    // Unknown outcomes may come of elections for which a busy machine is enough; they are judged by `verify`.
+    // Elections may cause unknown outcomes, which `verify` checks.
     assert.equal(load.counts.none, 0)
     await cluster.settle(2)
   })
 })
 
-test('a prepared shard serves nobody, and serves again after a rollback; what was for the old epoch is void', async () => {
+test('a prepared source is frozen until rollback, and steps for an old epoch have no effect', async () => {
   await withTwo({}, async (cluster, left, right) => {
     await cluster.client.put('november', '1')
     const before = (await cluster.leader(right)).shard
@@ -96,7 +96,7 @@ test('a prepared shard serves nobody, and serves again after a rollback; what wa
         )
       }
     }
-    // Asking again, and asking for a part of it too early.
+    // A retried step, and premature steps.
     assert.deepEqual((await cluster.prepareMerge(left, right)).source, first.source)
     const early = { kind: 'rollback-merge', shard: right, epoch: first.source.epoch, target: first.target } as const
     const refused = await cluster.ask(leader, early)
@@ -114,7 +114,7 @@ test('a prepared shard serves nobody, and serves again after a rollback; what wa
     assert.deepEqual([back.id, back.start, back.end], [right, 'k', undefined])
     assert.equal(text(await cluster.client.get('november')), '1')
     await cluster.client.put('november', '2')
-    // Late steps of the merge that was given up.
+    // Delayed steps of the aborted merge.
     const commit = { kind: 'commit-merge', shard: left, epoch: first.target.epoch, source: first.source } as const
     const lateCommit = await cluster.ask(await cluster.leaderStore(left), commit)
     assert(lateCommit.kind === 'error' && lateCommit.error.code === 'STALE_EPOCH')
@@ -123,12 +123,12 @@ test('a prepared shard serves nobody, and serves again after a rollback; what wa
     assert(latePrepare.kind === 'error' && latePrepare.error.code === 'STALE_EPOCH')
 
     const second = await cluster.prepareMerge(left, right)
-    // The first merge's rollback comes again: its fence says nothing about the second.
+    // A retry of the first merge's rollback, whose fence does not cover the second merge.
     const again = { kind: 'rollback-merge', shard: right, epoch: second.source.epoch, target: second.target } as const
     const lateRollback = await cluster.ask(await cluster.leaderStore(right), again)
     assert(lateRollback.kind === 'error' && lateRollback.error.code === 'INVALID_ARGUMENT')
     await cluster.commitMerge(second)
-    // Done is done: asked again it says so, and a fence comes too late, also after a split at the same key.
+    // A committed merge is idempotent and cannot be fenced, even after a split at the same key.
     assert.equal((await cluster.commitMerge(second)).end, undefined)
     await cluster.split(left, 'k')
     const fence = { kind: 'fence-merge', shard: left, epoch: second.target.epoch, source: right } as const
@@ -139,7 +139,7 @@ test('a prepared shard serves nobody, and serves again after a rollback; what wa
   })
 })
 
-test('a shard that was stopped for one that is itself stopped serves again without a fence, and that one still goes in', async () => {
+test('a merge into a frozen target is rolled back without a fence, and the merge of the target still commits', async () => {
   await withTwo({}, async (cluster, left, middle) => {
     const [, right] = (await cluster.split(middle, 't')).map(({ id }) => id)
     assert(right !== undefined)
@@ -151,7 +151,7 @@ test('a shard that was stopped for one that is itself stopped serves again witho
     const prepare = { kind: 'prepare-merge', epoch: shard.epoch, target } as const
     const refused = await cluster.ask(await cluster.leaderStore(right), { ...prepare, shard: right })
     assert(refused.kind === 'error' && refused.error.code === 'INVALID_ARGUMENT', JSON.stringify(refused))
-    // A leader on whose store the middle shard's replica is behind does not know that it is stopped.
+    // A leader whose local replica of the middle shard lags does not know that it is frozen.
     await propose(cluster, right, { ...prepare, indexMin: (await cluster.leader(right)).raft.commitIndex })
     const source = await poll('it is stopped too', WAIT_MS, async () => {
       const replica = await cluster.leader(right)
@@ -164,9 +164,9 @@ test('a shard that was stopped for one that is itself stopped serves again witho
     const back = await cluster.rollBackMerge({ target, source })
     assert.deepEqual([back.id, back.epoch.range > source.epoch.range], [right, true])
     assert.notEqual((await cluster.leader(middle)).merging, undefined, 'the middle shard waits as before')
-    assert.deepEqual((await cluster.leader(middle)).shard, target, 'a fence would make it void for the left shard')
+    assert.deepEqual((await cluster.leader(middle)).shard, target, 'a fence would invalidate the merge into the left shard')
     await cluster.client.put('tango', '2')
-    // What may come late: the request, and the entry of a leader that had been asked before.
+    // Both a request and an already validated entry may arrive late.
     const late = await cluster.ask(await cluster.leaderStore(middle), commit)
     assert(late.kind === 'error' && late.error.code === 'INVALID_ARGUMENT', JSON.stringify(late))
     const index = await propose(cluster, middle, {
@@ -189,7 +189,7 @@ test('a shard that was stopped for one that is itself stopped serves again witho
   })
 })
 
-test('the leaders change in the middle, apart from each other', async () => {
+test('a merge completes when its leaders move to different stores', async () => {
   await withTwo({}, async (cluster, left, right) => {
     const load = cluster.load('leaders', KEYS)
     await load.succeed(100)
@@ -207,7 +207,7 @@ test('the leaders change in the middle, apart from each other', async () => {
   })
 })
 
-test('a store that was away for the whole merge catches up, by log and by snapshot, when the source is gone', async () => {
+test('a store that missed a whole merge catches up by log and by snapshot', async () => {
   for (const compactEntries of [10_000, 20]) {
     await withTwo({ raft: { compactEntries } }, async (cluster, left, right) => {
       const load = cluster.load(`away-${compactEntries}`, KEYS)
@@ -220,7 +220,7 @@ test('a store that was away for the whole merge catches up, by log and by snapsh
       await load.succeed(1_000)
       for (const store of others) await cluster.store(store).options.data.flush()
       await load.succeed(500)
-      assert(cluster.replica(away, right) !== undefined, 'the source is still there, as nobody told')
+      assert(cluster.replica(away, right) !== undefined, 'the store has not learned of the merge yet')
       cluster.hub.heal()
       await gone(cluster, right)
       await load.succeed(100)
@@ -230,7 +230,7 @@ test('a store that was away for the whole merge catches up, by log and by snapsh
   }
 })
 
-test('a store that was away while its shards were merged one after the other into the first catches up by one snapshot', async () => {
+test('a store that missed consecutive merges catches up with one snapshot', async () => {
   await withTwo({ placement: { schedulers: [] } }, async (cluster, left, right) => {
     const [, last] = await cluster.split(right, 't')
     assert(last !== undefined)
@@ -240,10 +240,10 @@ test('a store that was away while its shards were merged one after the other int
     const away = STORES.find((store) => !leaders.includes(store)) ?? 's3'
     const others = STORES.filter((store) => store !== away)
     cluster.hub.partition([away], others)
-    // The second merge needs nothing of the shard that the first one took in.
+    // The second merge does not need the source of the first.
     for (const source of [right, last.id]) await mergeWhole(cluster, left, source)
     const known = cluster.replica(away, left)?.raft.lastIndex ?? 0
-    await poll('what it lacks is in no log', WAIT_MS, async () => {
+    await poll('the missing entries are compacted', WAIT_MS, async () => {
       await Promise.all(others.map((store) => cluster.ask(store, { kind: 'upkeep', compact: left })))
       return others.every((store) => (cluster.replica(store, left)?.log.log.firstIndex() ?? 0) > known + 1)
     })
@@ -256,7 +256,7 @@ test('a store that was away while its shards were merged one after the other int
   })
 })
 
-test('a store that was away while a merged shard was split again follows first, and then lets the new shard take the place of the old one', async () => {
+test('a store that missed a merge and a split applies the merge before accepting the new shard', async () => {
   const refusals: string[] = []
   const events: EventSink = {
     wants: () => true,
@@ -277,7 +277,7 @@ test('a store that was away while a merged shard was split again follows first, 
     const [, again] = await cluster.split(left, 'n')
     assert(again !== undefined)
     await load.succeed(200)
-    // It hears of the new shard before it hears of what happened to the old ones.
+    // The store learns of the new shard before it learns of the merge.
     const replica = cluster.replica(away, left)
     assert(replica !== undefined)
     Object.defineProperty(replica.raft, 'step', { configurable: true, value: () => ({ ok: true }) })
@@ -296,7 +296,7 @@ test('a store that was away while a merged shard was split again follows first, 
   })
 })
 
-test('stores crash after each step: one, the leader, all at once', async () => {
+test('a merge survives a crash of a follower, the leader or all stores after each step', async () => {
   for (const victimsOf of [
     (leader: string) => [leader],
     (leader: string) => STORES.filter((store) => store !== leader).slice(0, 1),
@@ -326,14 +326,14 @@ test('stores crash after each step: one, the leader, all at once', async () => {
   }
 })
 
-test('a shard that was merged away does not come back by a split under its id', async () => {
+test('a split cannot reuse the id of a merged shard', async () => {
   await TestCluster.with({ shards: 2, placement: { schedulers: [] } }, async (cluster) => {
     const [left, right] = cluster.store('s1').map.map.shards
     assert(left !== undefined && right !== undefined)
     const load = cluster.load('used-ids', ['alpha', 'delta', 'kilo', 'november', 'tango'])
     await load.succeed(50)
     const { epoch } = await cluster.commitMerge(await cluster.prepareMerge(left.id, right.id))
-    // As somebody asks who heard of neither the split nor the merge.
+    // The request of a driver that knows of neither the split nor the merge.
     const cuts = [{ key: right.start, shard: right.id, replicas: right.replicas.map(({ id }) => id) }]
     const leader = await cluster.leaderStore(left.id)
     const reply = await cluster.ask(leader, { kind: 'split', shard: left.id, epoch, cuts })

@@ -1,4 +1,6 @@
-/** The key that halves a range, on engines with estimates of their own: near the middle by bytes, never the first key, for keys of any shape. */
+/**
+ * On every engine and for any key distribution, the split key is near the middle by size and is never the first key.
+ */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
@@ -10,7 +12,7 @@ const RANGE = { start: 'b', end: 'y' }
 const BIG_VALUES = 300
 const BIG_VALUE_BYTES = 100_000
 
-/** The part of the range's bytes that lies before the key. */
+/** Returns the fraction of the range's bytes that precede the key. */
 async function partBefore(store: DataStore, key: string): Promise<number> {
   const page = await store.scan({ ...RANGE, reverse: false, keysOnly: false, itemsMax: 100_000, bytesMax: 1 << 30 })
   let before = 0
@@ -22,7 +24,7 @@ async function partBefore(store: DataStore, key: string): Promise<number> {
   return before / total
 }
 
-/** Bytes that compression cannot make small. */
+/** Returns incompressible bytes. */
 function noise(length: number, seed: number): Uint8Array {
   const bytes = new Uint8Array(length)
   let state = seed + 1
@@ -34,8 +36,8 @@ function noise(length: number, seed: number): Uint8Array {
 }
 
 for (const engine of engines) {
-  describe(`the middle of a range on ${engine.name}`, { skip: engine.missing ?? false }, () => {
-    test('fewer than two keys have none; of two the second is it', async (t) => {
+  describe(`the split key on ${engine.name}`, { skip: engine.missing ?? false }, () => {
+    test('is undefined for fewer than two keys, and the second of two', async (t) => {
       const store = await openStore(engine.place())
       t.after(() => store.close())
       store.put(7, 'a', noise(9, 1))
@@ -48,11 +50,11 @@ for (const engine of engines) {
       assert.equal(await findMiddleKey(store, { start: 'a', end: undefined }), 'z')
     })
 
-    test('a range larger than what is read is narrowed first', async (t) => {
+    test('a range larger than the scan window is narrowed first', async (t) => {
       const store = await openStore(engine.place())
       t.after(() => store.close())
       for (let i = 0; i < BIG_VALUES; i++) {
-        // Long common beginnings, and three quarters of the bytes in the last tenth of the key space.
+        // Long common prefixes, with three quarters of the bytes in the last tenth of the key space.
         const key = `c${'longlong'.repeat(4)}${i < BIG_VALUES / 4 ? '1' : '9'}${String(i).padStart(4, '0')}`
         store.put(7, key, noise(BIG_VALUE_BYTES, i))
         if (i % 50 === 49) {
@@ -68,7 +70,7 @@ for (const engine of engines) {
   })
 }
 
-test('any small set of keys is halved as well as its largest record allows', async () => {
+test('a small range is halved to within its largest record', async () => {
   const record = fc.record({ key: fc.string({ maxLength: 6, unit: 'binary-ascii' }), bytes: fc.nat(2_000) })
   await fc.assert(
     fc.asyncProperty(

@@ -1,4 +1,4 @@
-/** What a store does with what only a newer release knows: it says so, and neither guesses nor spreads it. */
+/** A store reports commands and states from a newer release, and neither interprets nor replicates them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { mapToPlain } from '../../shard-map/index.ts'
@@ -9,27 +9,27 @@ import { TestCluster, WAIT_MS } from './cluster.ts'
 
 const NEWER = Buffer.from([77, 0, 0, 0, 0, 1, 0, 0, 1, 2, 3])
 
-test('a command of a newer release ends the replicas that do not know it, and no other', async () => {
+test('an unknown command stops only the replicas that cannot apply it', async () => {
   await TestCluster.with({ shards: 2 }, async (cluster) => {
     const [hit, healthy] = cluster.store('s1').map.map.shards
     assert(hit !== undefined && healthy !== undefined)
     const leader = await cluster.leaderStore(hit.id)
     const old = ['s1', 's2', 's3'].find((id) => id !== leader) ?? ''
     await cluster.client.put(`${hit.start}a`, 'before')
-    // A cluster in the middle of an upgrade: all stores but one know commands whose value begins with "new".
+    // Simulate a rolling upgrade: all stores but one understand commands whose value starts with "new".
     const machine = cluster.replica(old, hit.id)?.machine as StateMachine
     const { unknown } = machine
     machine.unknown = (command) =>
       Buffer.from(command).includes('new value') ? 'a command of format 9 is unknown' : unknown?.call(machine, command)
     await cluster.client.put(`${hit.start}a`, 'new value')
-    await poll(`${old} says what happened`, WAIT_MS, async () =>
+    await poll(`${old} reports the unknown command`, WAIT_MS, async () =>
       cluster.store(old).damaged.get(hit.id)?.includes('a command of format 9 is unknown'),
     )
     assert.deepEqual([...cluster.store(old).damaged.keys()], [hit.id])
     assert(cluster.replica(old, healthy.id) !== undefined)
     await cluster.client.put(`${hit.start}a`, 'after')
     assert.equal(Buffer.from((await cluster.client.get(`${hit.start}a`)) ?? []).toString(), 'after')
-    // Upgraded, it goes on where it stopped.
+    // After its upgrade, the replica resumes at that entry.
     await cluster.restart(old)
     await poll(`${old} has caught up`, WAIT_MS, async () => {
       const [one, other] = [cluster.replica(old, hit.id), cluster.replica(leader, hit.id)]
@@ -39,7 +39,7 @@ test('a command of a newer release ends the replicas that do not know it, and no
   })
 })
 
-test('a leader takes no command that it does not know into its log', async () => {
+test('a leader does not propose an unknown command', async () => {
   await TestCluster.with({ shards: 1 }, async (cluster) => {
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)
@@ -58,7 +58,7 @@ test('a leader takes no command that it does not know into its log', async () =>
   })
 })
 
-test('machines tell commands of other releases from garbage', () => {
+test('state machines distinguish newer commands from malformed ones', () => {
   const kv = new KvMachine({ start: '', end: undefined, epoch: { range: 1 } })
   assert.match(kv.unknown(NEWER) ?? '', /format 77/)
   assert.match(kv.unknown(Buffer.from([1, 128, 0, 0, 0, 1, 0, 0])) ?? '', /flags 128/)
@@ -68,7 +68,7 @@ test('machines tell commands of other releases from garbage', () => {
   assert.match(placement.unknown(Buffer.from([2])) ?? '', /format 2 /)
   const command = (plain: unknown): Buffer => Buffer.concat([Buffer.from([1]), pack(plain)])
   assert.match(placement.unknown(command([99, 'x'])) ?? '', /kind 99 /)
-  // What is new may also stand further inside: taken for garbage it would do nothing here, and something elsewhere.
+  // The new element may be nested. Treating it as malformed would make it a no-op here but not on newer stores.
   const step = [0, 7, 's2', null]
   const planned = (kind: number, owner: number, steps: unknown[]): unknown[] => {
     return [kind, 7, 1, 1, null, owner, 'a reason', [], steps, 0, []]
@@ -102,7 +102,7 @@ test('machines tell commands of other releases from garbage', () => {
     assert.equal(placement.unknown(command(plain)), undefined)
 })
 
-test('a snapshot with a state of a newer release is refused by name, and its receiver goes on with what it has', async () => {
+test('a snapshot in a newer format is rejected, and the receiver keeps its state', async () => {
   await TestCluster.with({ shards: 2, raft: { compactEntries: 20 } }, async (cluster) => {
     const [hit, healthy] = cluster.store('s1').map.map.shards
     assert(hit !== undefined && healthy !== undefined)
@@ -118,7 +118,7 @@ test('a snapshot with a state of a newer release is refused by name, and its rec
     }
     try {
       cluster.hub.partition([old], others)
-      // Whoever leads meanwhile saves its state as a newer release might.
+      // Every possible leader saves its state in a newer format.
       for (const id of others) {
         const machine = cluster.replica(id, hit.id)?.machine as StateMachine
         const { saveLater = assert.fail('a machine of a data shard') } = machine
@@ -137,13 +137,13 @@ test('a snapshot with a state of a newer release is refused by name, and its rec
       await poll(`${old} refuses the snapshot`, WAIT_MS, async () =>
         refusals.some((reason) => new RegExp(`^${hit.id} .* format 9 .* upgrade this store`).test(reason)),
       )
-      // Nothing of what only the snapshot could bring.
+      // The snapshot was not installed.
       const applied = cluster.replica(old, hit.id)?.appliedIndex ?? Number.POSITIVE_INFINITY
       assert(applied < 100, `${old} has applied ${applied}`)
       assert.deepEqual([...cluster.store(old).damaged.keys()], [])
       await cluster.client.put(`${healthy.start}a`, 'goes on')
       await cluster.client.put(`${hit.start}a`, 'goes on')
-      // As if it could read that now.
+      // Simulate the upgrade by making the state readable again.
       for (const id of others) {
         const machine: Partial<StateMachine> =
           cluster.replica(id, hit.id)?.machine ?? assert.fail(`no replica on ${id}`)
@@ -160,7 +160,7 @@ test('a snapshot with a state of a newer release is refused by name, and its rec
   })
 })
 
-test('a saved state of a newer release is refused with the cure', () => {
+test('a saved state in a newer format is rejected with an upgrade hint', () => {
   const shard = { id: 7, start: '', end: undefined, epoch: { membership: 1, range: 1 }, replicas: [] }
   const saved = Buffer.from(createMachine(shard, new Uint8Array()).save())
   saved[0] = 9
@@ -170,7 +170,7 @@ test('a saved state of a newer release is refused with the cure', () => {
     () => createMachine(driver, pack([9, null, 1, 1, [], []])),
     /saved state of the placement driver .* format 9; .* upgrade this store/,
   )
-  // An operator of a kind that came later, and one whose way back has a step that did.
+  // An unknown operator kind, and an operator with an unknown rollback step.
   const map = mapToPlain({ version: 0, placement: undefined, shards: [], stores: [] })
   const plan = (kind: number): unknown[] => [kind, 7, 1, 1, null, 0, 'a reason', [], [[0, 7, 's2', null]], 0, []]
   const record = (kind: number, step: number): unknown[] => {

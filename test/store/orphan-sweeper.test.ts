@@ -1,4 +1,4 @@
-/** What a store does about transactions that somebody has left unfinished, and which decisions about them may be forgotten. */
+/** Resolution of orphaned locks and expiry of transaction records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FORMAT_LOCKS, KeyMap } from '../../src/base/index.ts'
@@ -17,7 +17,7 @@ class Scene {
   readonly rows = new Map<string, Uint8Array>()
   readonly settled: Met[] = []
   readonly asked: CommittedPart[] = []
-  /** Of parts that hold nothing any more. */
+  /** Identifies the participants that have been resolved. */
   over: readonly string[] = []
   locks: LockTable | undefined
   isLeader = true
@@ -60,7 +60,7 @@ class Scene {
   }
 }
 
-test('the decision to commit stays for as long as a part of the transaction is held anywhere', async () => {
+test('a committed transaction record is kept while any participant holds locks', async () => {
   const scene = new Scene()
   const [committed, aborted] = [scene.decide('committed       ', true), scene.decide('given up        ', false)]
   const record = { key: 'k', dueMs: 9_000 }
@@ -76,7 +76,7 @@ test('the decision to commit stays for as long as a part of the transaction is h
   assert.deepEqual(await scene.unfinished.deletable(due), due)
 })
 
-test('a key that is held for a second is reported, by the leader alone', () => {
+test('only the leader passes a lock older than one second to the resolver', () => {
   const scene = new Scene()
   const holder = { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 }
   scene.locks = new LockTable([newHold(holder, new KeyMap([['x', 'write']]), [])])

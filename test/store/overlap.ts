@@ -1,9 +1,8 @@
-/** Of the replicas of one store, no two may have the same key. */
+/** Checks that the replicas of one store have disjoint ranges. */
 import assert from 'node:assert/strict'
 import type { Shard } from '../../shard-map/index.ts'
 import type { Store } from '../../src/store/index.ts'
 
-/** Fails when two initialised replicas claim the same key. */
 export function checkNoOverlap(store: Store): void {
   const shards = [...store.replicas.values()]
     .filter((replica) => replica.group !== 1 && replica.isInitialised)

@@ -1,4 +1,4 @@
-/** A range delete goes through its range once: what is written behind it stays. */
+/** A range delete makes a single pass, so keys written behind its cursor survive. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LIMITS } from '../../src/base/index.ts'
@@ -16,7 +16,7 @@ async function fill({ router }: TestCluster, keys: readonly string[]): Promise<v
     await router.batch(puts.slice(i, i + LIMITS.rangeDeleteKeysMax), { atomic: false })
 }
 
-test('a key that is gone and is written again while the range delete goes on is not deleted a second time', async () => {
+test('a key rewritten during a range delete is not deleted again', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const keys = Array.from({ length: SLICES * LIMITS.rangeDeleteKeysMax }, (_, i) => `k${String(i).padStart(5, '0')}`)
     const [first = ''] = keys
@@ -29,7 +29,7 @@ test('a key that is gone and is written again while the range delete goes on is 
   })
 })
 
-test('where it goes on is told to those who ask, and to nobody else: older routers could not read that', async () => {
+test('the resume key is returned only on request, because older routers cannot decode it', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     await fill(cluster, ['a', 'b', 'c', 'd', 'e'])
     const { id: shard, epoch } = await cluster.router.locate('a')

@@ -1,4 +1,4 @@
-/** A read that waited for its round is judged by the shard as it is when it is served: a split may have been applied meanwhile. */
+/** Range epochs, TTLs and locks are evaluated when a read is served, since they may change while it waits. */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,14 +20,14 @@ import { VirtualClock } from '../transport/clocks.ts'
 
 interface World {
   readonly record: Uint8Array
-  /** The cluster's time as the store knows it. */
+  /** The upper bound of cluster time. */
   readonly highMs: number | undefined
   readonly withLifetimes: boolean
   readonly isLeader: boolean
   readonly consistency: 'linearizable' | 'stale'
-  /** How somebody's transaction holds the key that is read. */
+  /** The mode in which a transaction has locked the key. */
   readonly held: LockMode
-  /** The read waits for it. */
+  /** Called if the read waits for the lock. */
   readonly waits: (met: Met) => void
 }
 
@@ -35,7 +35,7 @@ const VALUE = new Uint8Array([1, 2, 3])
 const HOLDER = { id: 'somebody        ', home: 'a', deadlineMs: 60_000, part: 0, number: 6 }
 const SUCCESSOR = { id: 9, start: 'u', end: undefined, epoch: { membership: 1, range: 3 }, replicas: [] }
 
-/** What a replica of range epoch 3 answers to a read that was routed by `rangeEpoch`. */
+/** Returns the response of a replica at range epoch 3 to a read routed with `rangeEpoch`. */
 async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about: Partial<World> = {}): Promise<Reply> {
   const { record = encodeRecord(4, VALUE), highMs, withLifetimes, consistency = 'linearizable', held } = about
   const locks = held && new LockTable([newHold(HOLDER, new KeyMap([['t', held]]), [])])
@@ -54,7 +54,7 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
   const data = {
     peek: () => record,
     scan: async () => {
-      // More is written while the page is on its way.
+      // Simulate writes during the scan.
       Object.assign(replica.machine, { revision: 9 })
       return page
     },
@@ -85,7 +85,7 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
 }
 
 for (const kind of ['get', 'scan'] as const) {
-  test(`a ${kind} that was routed by an older range is refused with the shards that took over`, async () => {
+  test(`a ${kind} with a stale range epoch is rejected with the successor shards`, async () => {
     const old = await answerTo(kind, 2)
     assert(old.kind === 'error' && old.error.code === 'STALE_EPOCH', JSON.stringify(old))
     assert(old.error.shards?.some(({ id }) => id === SUCCESSOR.id))
@@ -93,13 +93,13 @@ for (const kind of ['get', 'scan'] as const) {
   })
 }
 
-test('a list names the revision of the moment at which it was taken', async () => {
+test('a list reports the revision at which its scan started', async () => {
   const reply = await answerTo('list', 3)
   assert(reply.kind === 'list', reply.kind)
   assert.deepEqual([reply.revision, reply.items.map(({ key }) => key)], [7, ['t']])
 })
 
-/** As machines write a record that is to go. */
+/** A stored record with a TTL. */
 function limitedRecord(dueMs: number): Uint8Array {
   const record = Buffer.concat([Buffer.alloc(14), VALUE])
   record[0] = 2
@@ -109,8 +109,8 @@ function limitedRecord(dueMs: number): Uint8Array {
 }
 
 for (const kind of ['get', 'scan'] as const) {
-  test(`a ${kind} says how long a key has left, where that is wanted`, async () => {
-    // Of which a second is for clocks that are not quite right.
+  test(`a ${kind} returns the remaining TTL on request`, async () => {
+    // One second of this is the grace period.
     const record = limitedRecord(61_000)
     const left = async (about: Partial<World>): Promise<number | undefined> => {
       const reply = await answerTo(kind, 3, { record, ...about })
@@ -122,14 +122,14 @@ for (const kind of ['get', 'scan'] as const) {
     assert.equal(await left({ withLifetimes: true, highMs: 30_001 }), 30)
     assert.equal(await left({ withLifetimes: true, highMs: 59_400 }), 1)
     assert.equal(await left({ withLifetimes: true, highMs: 70_000 }), 0)
-    assert.equal(await left({ withLifetimes: true, highMs: undefined }), 5, 'by the log')
+    assert.equal(await left({ withLifetimes: true, highMs: undefined }), 5, 'falls back to the time in the log')
     assert.equal(await left({ withLifetimes: false, highMs: 30_000 }), undefined)
     assert.equal(await left({ withLifetimes: true, highMs: 1, record: encodeRecord(4, VALUE) }), undefined)
   })
 }
 
 for (const kind of ['get', 'scan', 'list'] as const) {
-  test(`a ${kind} of what a transaction is about to write waits at the leader, and followers send it there`, async () => {
+  test(`a ${kind} of a write-locked key waits at the leader, and followers redirect it`, async () => {
     const met: Met[] = []
     const waits = (lock: Met): unknown => met.push(lock)
     assert.equal((await answerTo(kind, 3, { held: 'write', waits })).kind, 'done')
@@ -138,13 +138,13 @@ for (const kind of ['get', 'scan', 'list'] as const) {
     assert(refusal.kind === 'error', `a follower answered with ${refusal.kind}`)
     assert.deepEqual([refusal.error.code, refusal.error.leader], ['NOT_LEADER', 's9'])
     for (const isLeader of [true, false])
-      assert.equal((await answerTo(kind, 3, { held: 'read', isLeader, waits })).kind, kind, 'it will stay as it is')
+      assert.equal((await answerTo(kind, 3, { held: 'read', isLeader, waits })).kind, kind, 'a read lock does not block reads')
     assert.equal(met.length, 1)
   })
 }
 
 for (const kind of ['get', 'scan'] as const) {
-  test(`a stale ${kind} gets what was there before a transaction, of an age that nobody knows`, async () => {
+  test(`a stale ${kind} of a write-locked key returns the old value with unknown staleness`, async () => {
     const reply = await answerTo(kind, 3, { held: 'write', isLeader: false, consistency: 'stale' })
     assert(reply.kind === 'get' || reply.kind === 'scan', reply.kind)
     const [found] = reply.kind === 'get' ? reply.values : reply.items

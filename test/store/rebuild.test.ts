@@ -1,6 +1,6 @@
 /**
- * A damaged replica is made anew by the placement driver, on its own store when there is no other; and what a store meets that comes back after it was given
- * up: its replicas are elsewhere, and what it has is deleted before it may hold anything again.
+ * The placement driver rebuilds corrupt replicas, on the same store if necessary. A store that returns after its
+ * replicas were replaced deletes them before it accepts new ones.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ import { withoutRepair } from './without-repair.ts'
 const LONG_WAIT_MS = 60_000
 const KEYS = ['alpha', 'delta', 'kilo', 'november', 'tango']
 
-/** The replica meets a record that cannot be read. */
+/** Makes the replica encounter a corrupt log record. */
 function damage(cluster: TestCluster, store: string, shard: number): void {
   const replica = cluster.replica(store, shard)
   assert(replica !== undefined)
@@ -27,7 +27,7 @@ function damage(cluster: TestCluster, store: string, shard: number): void {
 }
 
 for (const stores of [3, 4]) {
-  test(`of ${stores} stores one has a damaged replica: it is made anew under load, and the store is ready again`, async () => {
+  test(`a corrupt replica on one of ${stores} stores is rebuilt under load, and the store becomes ready`, async () => {
     await TestCluster.with({ stores, founders: 3, placement: { schedulers: ['repair'] } }, async (cluster) => {
       const load = cluster.load(`rebuild-${stores}`, KEYS)
       await load.succeed(100)
@@ -37,18 +37,18 @@ for (const stores of [3, 4]) {
       const before = cluster.replica(victim, shard)?.id ?? 0
       damage(cluster, victim, shard)
       await poll('the damage is seen', LONG_WAIT_MS, () => cluster.store(victim).damaged.has(shard))
-      await poll('three sound voters, and no damage', LONG_WAIT_MS, async () => {
+      await poll('three healthy voters and no corruption', LONG_WAIT_MS, async () => {
         const { replicas } = (await cluster.leader(shard)).shard
         const sound = replicas.filter(({ id, role }) => role === 'voter' && id !== before)
         return sound.length === 3 && replicas.length === 3 && cluster.store(victim).damaged.size === 0
       })
       const { replicas } = (await cluster.leader(shard)).shard
       const has = replicas.some(({ store }) => store === victim)
-      assert.equal(has, stores === 3, 'on another store where there is one')
+      assert.equal(has, stores === 3, 'a spare store is preferred')
       await load.succeed(100)
       await load.verify()
       await cluster.agree(shard)
-      // Also what the disk says is sound.
+      // The persisted state is healthy too.
       await cluster.stop(victim)
       await cluster.start(victim)
       assert.equal(cluster.store(victim).damaged.size, 0)
@@ -57,7 +57,7 @@ for (const stores of [3, 4]) {
   })
 }
 
-test('bytes that went bad on a disk: the store starts without those replicas, and gets them back', async () => {
+test('a store with a corrupt log starts without the affected replicas, which are then rebuilt', async () => {
   await TestCluster.with({ shards: 2, placement: { schedulers: ['repair'] } }, async (cluster) => {
     const load = cluster.load('flipped', KEYS)
     await load.succeed(200)
@@ -69,7 +69,7 @@ test('bytes that went bad on a disk: the store starts without those replicas, an
     const files = cluster.files.get(victim)
     let flips = 0
     for (const path of files?.paths().filter((name) => name.includes('log')) ?? []) {
-      // Within an entry: what is hit elsewhere, such as a state that a later one has replaced, may be needed by nobody.
+      // Corrupt an entry. Other bytes, such as a superseded hard state, may not be needed.
       for (const key of ['alpha', 'tango']) {
         const offset = Buffer.from(files?.read(path) ?? []).indexOf(key)
         if (offset < 0) continue
@@ -97,7 +97,7 @@ test('bytes that went bad on a disk: the store starts without those replicas, an
   })
 })
 
-test('a store that was given up comes back: its old replicas are deleted and never vote again', async () => {
+test('a store that returns after being replaced deletes its old replicas, which never vote again', async () => {
   const defaults = { ...PLACEMENT_DEFAULTS, downAfterMs: 4_000 }
   await TestCluster.with({ stores: 4, placement: { schedulers: ['repair'], defaults } }, async (cluster) => {
     const load = cluster.load('given-up', KEYS)
@@ -125,7 +125,7 @@ test('a store that was given up comes back: its old replicas are deleted and nev
       const { data } = cluster.store('s3').options
       return [...data.groups()].every((group) => isTombstone(data.durableState(group) ?? new Uint8Array()))
     })
-    // A late message for one of its old replicas calls nobody back.
+    // A delayed message does not recreate an old replica.
     for (const [group, to] of [
       [shard, old],
       [1, driver],
@@ -136,7 +136,7 @@ test('a store that was given up comes back: its old replicas are deleted and nev
     }
     await cluster.restart('s3')
     assert.equal(cluster.store('s3').replicas.size, 0)
-    // It may hold others.
+    // The store can accept new replicas.
     const from = (await cluster.leader(shard)).shard.replicas.find(({ store }) => store !== 's1')?.store ?? ''
     await withoutRepair(cluster, () => cluster.move(shard, from, 's3'))
     assert.ok((cluster.replica('s3', shard)?.id ?? 0) > old)

@@ -1,4 +1,4 @@
-/** Which replicas a store looks after every second: those where something happens, and for some rounds after that. */
+/** The set of replicas that periodic tasks visit every second. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Replica } from '../../src/store/replica/replica.ts'
@@ -36,7 +36,7 @@ function rounds(change: (replica: Fake) => void): number {
   return Number.POSITIVE_INFINITY
 }
 
-test('a replica is looked after while anything can be new in it, and for a while after that', () => {
+test('a replica stays in the set while it is active and for several rounds afterwards', () => {
   const quiet = rounds(() => {})
   assert.ok(quiet >= 5 && quiet <= 20, `${quiet}`)
   const forEver = [
@@ -46,7 +46,7 @@ test('a replica is looked after while anything can be new in it, and for a while
     (replica: Fake) => {
       replica.load.isStill = false
     },
-    // Its leader has to find out for how long a member has been away.
+    // The leader must measure how long a member has been unreachable.
     (replica: Fake) => {
       replica.isLeader = true
       replica.supporters.set(1, {})
@@ -65,12 +65,12 @@ test('a replica is looked after while anything can be new in it, and for a while
   assert.equal(rounds(isGone), 0)
 })
 
-test('now and then a round is for all replicas', () => {
+test('some rounds are full scans', () => {
   const whole = Array.from({ length: 100 }, (_, round) => round).filter((round) => isFullScanRound(round, 8))
   assert.ok(whole.length >= 5 && whole.length <= 20, `${whole}`)
 })
 
-test('whole rounds cost a store with thousands of replicas no more than one with a thousand, but they do come', () => {
+test('full scans become rarer as the replica count grows, up to a maximum interval', () => {
   const rounds = Array.from({ length: 1_000 }, (_, round) => round)
   const wholeOf = (replicas: number): number => rounds.filter((round) => isFullScanRound(round, replicas)).length
   assert.deepEqual([0, 1_000, 5_000, 1_000_000].map(wholeOf), [100, 100, 20, 10])

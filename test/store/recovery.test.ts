@@ -1,4 +1,4 @@
-/** Shards that lost their majority for good begin anew from what is left, on real stores in one process. */
+/** Unsafe recovery of shards that have permanently lost their quorum. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
@@ -35,7 +35,7 @@ async function expectAll(cluster: TestCluster, value = 'value of '): Promise<voi
   for (const key of KEYS) assert.equal(await textOf(cluster, key), `${value}${key}`)
 }
 
-/** A router beside a store, as its gateway has it. */
+/** Creates a router attached to a store, as in a gateway. */
 function routerAt(cluster: TestCluster, id: string): Router {
   const store = cluster.store(id)
   const { transport } = store.options
@@ -49,7 +49,7 @@ function routerAt(cluster: TestCluster, id: string): Router {
   })
 }
 
-test('one of three stores goes on alone, with all that it had', async () => {
+test('the sole survivor of three stores recovers with all its data', async () => {
   await TestCluster.with({ stores: 3, shards: 4 }, async (cluster) => {
     await fill(cluster)
     for (const shard of [2, 3, 4, 5]) await cluster.agree(shard)
@@ -63,18 +63,18 @@ test('one of three stores goes on alone, with all that it had', async () => {
     const view = await recover(cluster, ['s2', 's3'])
     assert.equal(view.shards.length, 5)
     await expectAll(cluster)
-    // Somebody may have seen later revisions of the lost stores: none of them must come again.
+    // Clients may have seen later revisions on the lost stores, and those must not be reused.
     const after = await cluster.client.put('a0', 'new')
     assert(after.revision > revision + 1_000_000, `${after.revision} after ${revision}`)
     assert.equal(await textOf(cluster, 'a0'), 'new')
-    // What began anew is there after a crash, too.
+    // The recovered state survives a crash.
     await cluster.restart('s1')
     assert.equal(await textOf(cluster, 'a0'), 'new')
     assert.equal(await textOf(cluster, 'b1'), 'value of b1')
   })
 })
 
-test('entries at the end of the log of which nobody knows whether they were acknowledged are kept', async () => {
+test('recovery keeps trailing log entries that may have been acknowledged', async () => {
   await TestCluster.with({ stores: 3, shards: 1 }, async (cluster) => {
     await fill(cluster)
     const leader = await cluster.leaderStore(2)
@@ -91,7 +91,7 @@ test('entries at the end of the log of which nobody knows whether they were ackn
   })
 })
 
-test('of two stores out of five that disagree, the one that has more is followed, whoever asks and however often', async () => {
+test('the more up-to-date of two survivors wins, regardless of the coordinator and of retries', async () => {
   await TestCluster.with({ stores: 5, founders: 5, shards: 3 }, async (cluster) => {
     await fill(cluster, 'old ')
     await cluster.stop('s1')
@@ -113,7 +113,7 @@ test('of two stores out of five that disagree, the one that has more is followed
   })
 })
 
-test('a recovery that was interrupted anywhere is finished by the next one', async () => {
+test('a recovery interrupted at any step is completed by the next one', async () => {
   for (const steps of [1, 2, 3]) {
     await TestCluster.with({ stores: 5, founders: 5, shards: 1 }, async (cluster) => {
       await fill(cluster)
@@ -134,11 +134,11 @@ test('a recovery that was interrupted anywhere is finished by the next one', asy
       const { term, lastIndex, lastTerm, replica: to } = renewal
       const vote = { kind: 'yield', shard: 2, replica: other.replica, to, term, lastIndex, lastTerm } as const
       if (steps > 1) assert.equal(await step(other.store, { kind: 'recover', step: vote }), 'done')
-      // Whoever has voted does not begin by itself.
+      // A replica that has voted does not force a configuration by itself.
       const rival = { ...renewal, replica: other.replica }
       if (steps > 1) assert.equal(await step(other.store, { kind: 'recover', step: rival }), 'error')
       if (steps > 2) {
-        // It dies while it begins anew.
+        // Crash while the new configuration is being forced.
         void cluster.ask(best.store, { kind: 'recover', step: renewal }).catch(() => {})
         await new Promise((resolve) => setTimeout(resolve, 1))
       }
@@ -150,7 +150,7 @@ test('a recovery that was interrupted anywhere is finished by the next one', asy
   }
 })
 
-test('shards that had stopped for a merge serve again, and those that were just split are all there', async () => {
+test('recovery resumes frozen merge sources and keeps recent split children', async () => {
   await TestCluster.with({ stores: 3, shards: 2 }, async (cluster) => {
     await fill(cluster)
     await cluster.split(3, 'p', 't')

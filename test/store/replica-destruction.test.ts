@@ -1,4 +1,4 @@
-/** Whose data is deleted has no keys that anybody else may have meanwhile, from the moment on at which it stops. */
+/** A destroyed replica's range is claimed from the moment it stops until its data is deleted. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KeyRange } from '../../src/storage/index.ts'
@@ -21,7 +21,7 @@ function replicaOf(group: number, start: string, end: string): Replica {
 
 interface Scene {
   readonly destruction: ReplicaDestruction
-  /** Deletions take until this is called. */
+  /** Deletions complete only when this is called. */
   readonly finishDeleting: () => void
   /** The log is durable only when this is called. */
   readonly finishWriting: () => void
@@ -58,23 +58,23 @@ function scene(replicas: readonly Replica[], isSlow = false): Scene {
   return { destruction, deleted, table, finishDeleting, finishWriting }
 }
 
-/** Whether keys of the range are being deleted, so that nobody may have them: asked for a group that is not concerned otherwise. */
+/** Whether a deletion blocks the range for an unrelated group. */
 function isBeingDeleted(table: ReplicaTable, start: string, end: string | undefined): boolean {
   return (
     table.findConflict({ group: 99, replica: 1, keys: { start, end } })?.reason.includes('is being deleted') === true
   )
 }
 
-test('keys that a displaced replica had beyond the snapshot are nobody else’s until they are deleted', async () => {
-  // Here shard 5 still has b to z; elsewhere it was split at m, and shard 4 took the left half in.
+test('the keys of a displaced replica beyond the snapshot stay claimed until they are deleted', async () => {
+  // Shard 5 still spans b to z here. Elsewhere it was split at m, and shard 4 absorbed the left half.
   const { destruction, deleted, table } = scene([replicaOf(5, 'b', 'z')])
   const displacing = destruction.displace(4, { start: 'a', end: 'm' })
   assert(isBeingDeleted(table, 'p', 'q'), 'before its writes are durable')
   assert.equal(table.replicas.size, 0)
   const destroy = await displacing
-  assert(isBeingDeleted(table, 'm', 'z'), 'while the snapshot is put in place')
-  assert(!isBeingDeleted(table, 'z', undefined), 'no more than it had')
-  assert(!isBeingDeleted(table, 'a', 'm'), 'what the snapshot covers is the snapshot’s')
+  assert(isBeingDeleted(table, 'm', 'z'), 'during the installation')
+  assert(!isBeingDeleted(table, 'z', undefined), 'the claim ends with the range of the replica')
+  assert(!isBeingDeleted(table, 'a', 'm'), 'the range of the snapshot is not claimed for deletion')
   assert(table.isBeingDeleted(5))
   destroy()
   await destruction.settled()
@@ -82,7 +82,7 @@ test('keys that a displaced replica had beyond the snapshot are nobody else’s 
   assert(!isBeingDeleted(table, 'm', 'z') && !table.isBeingDeleted(5))
 })
 
-test('a replica that goes takes its keys out of use at once, and gives them back when they are deleted', async () => {
+test('destruction claims the range immediately and releases it after the deletion', async () => {
   const replica = replicaOf(6, 'd', 'f')
   const { destruction, deleted, table } = scene([replica])
   destruction.destroy(replica, 4, 'a test')
@@ -92,8 +92,8 @@ test('a replica that goes takes its keys out of use at once, and gives them back
   assert(!isBeingDeleted(table, 'e', 'g'))
 })
 
-test('a snapshot is put in place only when nothing is being deleted under it any more', async () => {
-  // Shard 5 was found not to belong here after the snapshot of shard 4, which took it in, had been accepted.
+test('a snapshot installation waits for overlapping deletions', async () => {
+  // Shard 5 is found obsolete after the snapshot of shard 4, which absorbed it, was accepted.
   const replica = replicaOf(5, 'b', 'm')
   const { destruction, deleted, finishDeleting } = scene([replica], true)
   destruction.destroy(replica, 4, 'a test')
@@ -108,7 +108,7 @@ test('a snapshot is put in place only when nothing is being deleted under it any
   assert.deepEqual(deleted, ['5: b to m'])
 })
 
-test('a replica counts as damaged until its log is durably gone, and a shutdown does not wait for that', async () => {
+test('a replica stays quarantined until its log is durably destroyed, without blocking shutdown', async () => {
   const { destruction, deleted, table, finishWriting } = scene([])
   table.markDamaged(6, 'a torn record')
   const tombstone = { replica: 76, membership: 2, mergedInto: undefined }

@@ -1,4 +1,4 @@
-/** Replicas come by need, move from store to store under load, go when they are removed, and do not come back. */
+/** Replicas are created on demand, moved under load, and permanently destroyed after their removal. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeRaftMessage, type Reply } from '../../src/protocol/index.ts'
@@ -11,7 +11,7 @@ function errorOf(reply: Reply): string {
   return reply.kind === 'error' ? reply.error.code : reply.kind
 }
 
-test('a replica moves to a store that never had one, under load, and the old one is deleted', async () => {
+test('a replica moves to a new store under load, and the old one is deleted', async () => {
   await TestCluster.with({ stores: 4 }, async (cluster) => {
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)
@@ -43,7 +43,7 @@ test('a replica moves to a store that never had one, under load, and the old one
   })
 })
 
-test('it survives a crash of the store that gets it and of the one that loses it, and a destroyed replica stays dead', async () => {
+test('a move survives crashes of both stores, and the destroyed replica is not recreated', async () => {
   await TestCluster.with({ stores: 4 }, async (cluster) => {
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)
@@ -67,7 +67,7 @@ test('it survives a crash of the store that gets it and of the one that loses it
     await cluster.member(shard.id, { kind: 'remove-learner', store: 's1' })
     await poll('the old replica is gone', WAIT_MS, () => cluster.replica('s1', shard.id) === undefined)
     await cluster.restart('s1')
-    // A crash before its tombstone was durable brings it back for as long as it takes to be found superfluous again.
+    // After a crash before the tombstone is durable, the replica exists until it is found obsolete again.
     await poll('the old replica is gone for good', WAIT_MS, () => cluster.replica('s1', shard.id) === undefined)
     // A late message to the old replica.
     await cluster.mapped(shard.id)
@@ -82,7 +82,7 @@ test('it survives a crash of the store that gets it and of the one that loses it
     })
     cluster.store('s1').onItems('s2', 'raft', [late], 'disk-s2')
     assert.equal(cluster.replica('s1', shard.id), undefined, 'a destroyed replica came back')
-    // And back again, under a new number.
+    // Move it back under a new replica id.
     await cluster.move(shard.id, 's2', 's1')
     await load.succeed(100)
     await load.verify()
@@ -91,7 +91,7 @@ test('it survives a crash of the store that gets it and of the one that loses it
   })
 })
 
-test('a member that was removed while its store was away is found and deleted when it returns', async () => {
+test('a member removed while its store was down is garbage-collected after the restart', async () => {
   await TestCluster.with({ stores: 4 }, async (cluster) => {
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)
@@ -100,13 +100,13 @@ test('a member that was removed while its store was away is found and deleted wh
     cluster.crash(away)
     await cluster.move(shard.id, away, 's4')
     await cluster.start(away)
-    await poll('it is found', WAIT_MS, () => cluster.replica(away, shard.id) === undefined)
+    await poll('the replica is collected', WAIT_MS, () => cluster.replica(away, shard.id) === undefined)
     await cluster.agree(shard.id)
     assert.equal(Buffer.from((await cluster.client.get('alpha')) ?? []).toString(), 'one')
   })
 })
 
-test('the placement driver itself moves to another store', async () => {
+test('a replica of the placement group can be moved', async () => {
   await TestCluster.with({ stores: 4 }, async (cluster) => {
     const from = (await cluster.leaderStore(1)) === 's1' ? 's2' : 's1'
     await cluster.move(1, from, 's4')
@@ -117,7 +117,7 @@ test('the placement driver itself moves to another store', async () => {
   })
 })
 
-test('steps that would endanger the shard are refused, and steps asked twice are done once', async () => {
+test('unsafe membership steps are rejected, and retried steps are applied once', async () => {
   await TestCluster.with({ stores: 4 }, async (cluster) => {
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)
@@ -137,7 +137,7 @@ test('steps that would endanger the shard are refused, and steps asked twice are
     assert.equal(errorOf(await ask({ ...add, store: 's9' })), 'STALE_EPOCH')
     const now = once.shards[0]?.epoch ?? epoch
     assert.equal(errorOf(await ask({ kind: 'leave-joint' }, { ...now, membership: now.membership + 1 })), 'NOT_READY')
-    // A learner whose store is away is not promoted.
+    // An unreachable learner is not promoted.
     cluster.crash('s4')
     await cluster.client.put('alpha', 'x')
     await poll('its silence is noticed', WAIT_MS, async () => {

@@ -1,4 +1,4 @@
-/** What a replica offers as its snapshot and what it may forget: both end where the data is durable, however far the log has come. */
+/** Snapshot metadata and log compaction are both bounded by the flushed index. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Entry, MembershipState } from '../../src/raft/index.ts'
@@ -23,7 +23,7 @@ function logOf(entries: number): ReplicaLog {
   return new ReplicaLog(log, { index: 0, term: 0, membership: MEMBERSHIP })
 }
 
-test('the snapshot is the state that is durable, not the end of the log', () => {
+test('snapshot metadata describes the flushed state, not the end of the log', () => {
   const log = logOf(10)
   assert.deepEqual(log.snapshot(), { index: 0, term: 0, membership: MEMBERSHIP })
   const later: MembershipState = { ...MEMBERSHIP, voters: [1, 2] }
@@ -32,7 +32,7 @@ test('the snapshot is the state that is durable, not the end of the log', () => 
   assert.equal(log.lastIndex(), 10)
 })
 
-test('what is not durable in the data store is never forgotten', () => {
+test('unflushed entries cannot be compacted', () => {
   const log = logOf(10)
   log.flushedTo(6, 2, MEMBERSHIP)
   log.compact(6)

@@ -1,5 +1,5 @@
 /**
- * What a start makes of a log and a state that do not go together: a process may die after a snapshot was put in place and before the log was told.
+ * Startup reconciles a log with its state, for example after a crash between a snapshot installation and the log reset.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -23,7 +23,7 @@ interface Stored {
   readonly terms: readonly number[]
 }
 
-/** Starts a store whose data is the snapshot's and whose log holds `stored`. */
+/** Starts a store with the snapshot's data and the log `stored`. */
 async function revive(stored: Stored): Promise<{ readonly replica: Replica | undefined; readonly damage: string[] }> {
   const [shard] = bootstrapped(3, 1).shards
   const own = shard?.replicas[0]
@@ -67,34 +67,34 @@ async function revive(stored: Stored): Promise<{ readonly replica: Replica | und
   return { replica: table.replicas.get(shard.id), damage: [...table.damaged.values()] }
 }
 
-/** Where the log of the revived replica begins and ends, and the term where it begins. */
+/** Returns the bounds of the recovered log and the term at its start. */
 async function logOf(stored: Stored): Promise<unknown> {
   const { replica, damage } = await revive(stored)
   assert.deepEqual(damage, [])
   assert(replica !== undefined)
   const { log } = replica.log
-  assert.deepEqual(log.hardState.term, 3, 'what it promised stays')
+  assert.deepEqual(log.hardState.term, 3, 'the hard state is preserved')
   return { first: log.firstIndex(), last: log.lastIndex(), termBefore: log.term(log.firstIndex() - 1) }
 }
 
 const AT_SNAPSHOT = { first: 13, last: 12, termBefore: 3 }
 
-test('a log that ends before the snapshot begins anew after it', async () => {
+test('a log that ends before the snapshot is reset', async () => {
   assert.deepEqual(await logOf({ start: { index: 5, term: 1 }, terms: [1, 1] }), AT_SNAPSHOT)
 })
 
-test('a log that a deposed leader filled beyond the snapshot begins anew after it', async () => {
-  // Kept, its entries would pass for applied up to the snapshot, and no leader could ever make the rest of it match.
+test('a log with conflicting entries of a deposed leader is reset', async () => {
+  // If kept, these entries would count as applied, and no leader could make the log match its own.
   assert.deepEqual(await logOf({ start: { index: 5, term: 1 }, terms: Array(12).fill(2) }), AT_SNAPSHOT)
 })
 
-test('a log that has what the state holds stays as it is', async () => {
+test('a log that matches the state is kept', async () => {
   const terms = [1, 1, 2, 2, 3, 3, 3, 3, 3]
   assert.deepEqual(await logOf({ start: { index: 5, term: 1 }, terms }), { first: 6, last: 14, termBefore: 1 })
   assert.deepEqual(await logOf({ start: SNAPSHOT, terms: [3] }), { first: 13, last: 13, termBefore: 3 })
 })
 
-test('a log that begins after what the state holds is damage', async () => {
+test('a gap between the state and the log is corruption', async () => {
   const { replica, damage } = await revive({ start: { index: 13, term: 3 }, terms: [3] })
   assert.equal(replica, undefined)
   assert.match(damage[0] ?? '', /\b14\b/)

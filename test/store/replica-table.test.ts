@@ -1,4 +1,4 @@
-/** Whether a group may live on a store now: each thing that can stand in its way, and what it takes for that to go. */
+/** Every conflict that can prevent a replica from existing on a store, and how each is cleared. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KeyRange } from '../../src/storage/index.ts'
@@ -20,22 +20,21 @@ function replicaOf(group: number, start: string, end: string, { id = 10 * group,
 }
 
 const KEYS: KeyRange = { start: 'd', end: 'k' }
-/** Replica 50 of group 5, which is to have d to k. */
 const CANDIDATE: Candidate = { group: 5, replica: 50, keys: KEYS }
 
-/** What stands in the way, as "kind: reason", or nothing. */
+/** Returns the conflict's kind followed by the numbers in its reason, or an empty string. */
 function conflictOf(table: ReplicaTable, candidate: Candidate = CANDIDATE): string {
   const conflict = table.findConflict(candidate)
   return conflict === undefined ? '' : [conflict.kind, ...(conflict.reason.match(/\d+/g) ?? [])].join(' ')
 }
 
-test('a group may live where nothing speaks against it, and go on where it lives', () => {
+test('a replica conflicts neither with its neighbours nor with itself', () => {
   const neighbours = [replicaOf(2, 'a', 'd'), replicaOf(3, 'k', 'z')]
   assert.equal(conflictOf(tableOf(neighbours)), '')
   assert.equal(conflictOf(tableOf([...neighbours, replicaOf(5, 'd', 'm')])), '')
 })
 
-test('a destroyed replica does not come back, a later one of its group may, and none of a group that was merged away', () => {
+test('a tombstone blocks ids up to its own, or all ids of a merged group', () => {
   const table = tableOf()
   table.addTombstone(5, { replica: 50, membership: 3, mergedInto: undefined })
   assert.equal(conflictOf(table), 'tombstone 50')
@@ -44,7 +43,7 @@ test('a destroyed replica does not come back, a later one of its group may, and 
   assert.equal(conflictOf(table, { ...CANDIDATE, replica: 51 }), 'tombstone 51')
 })
 
-test('a claim of the group itself keeps it away until it is released', () => {
+test('a deletion or arrival claim blocks its group until it is released', () => {
   const table = tableOf()
   const deletion = table.claim('deletion', 5, { start: '', end: '' })
   assert.equal(conflictOf(table), 'deletion')
@@ -53,12 +52,12 @@ test('a claim of the group itself keeps it away until it is released', () => {
   assert.equal(conflictOf(table), 'arrival')
   table.release(arrival)
   const snapshot = table.claim('snapshot', 5, KEYS)
-  assert.equal(conflictOf(table), '', 'a later snapshot may take the place of one that is not in place yet')
+  assert.equal(conflictOf(table), '', 'a newer snapshot may replace a pending one')
   table.release(snapshot)
   assert.equal(conflictOf(table), '')
 })
 
-test('a damaged replica keeps its group away until nothing is left of it', () => {
+test('a quarantine blocks its group until it is lifted', () => {
   const table = tableOf()
   table.markDamaged(5, 'a hole at byte 12')
   assert.equal(conflictOf(table), 'damage 12')
@@ -66,7 +65,7 @@ test('a damaged replica keeps its group away until nothing is left of it', () =>
   assert.equal(conflictOf(table), '')
 })
 
-test('a replica that may have voted here without a trace stays away, unless this process saw the end of its predecessor', () => {
+test('a replica below the id fence is blocked unless this process destroyed its predecessor', () => {
   const table = tableOf([], { lossOf: (replica) => (replica > 50 ? undefined : 'lost records at byte 34') })
   const lost = 'damage 34'
   assert.equal(conflictOf(table), lost)
@@ -77,20 +76,20 @@ test('a replica that may have voted here without a trace stays away, unless this
   table.addTombstone(5, tombstone)
   assert.equal(conflictOf(table), '')
   table.distrustTombstones()
-  assert.equal(conflictOf(table), lost, 'the disk was put back')
+  assert.equal(conflictOf(table), lost, 'the directory was rolled back')
 })
 
-test('a state without a log is that of a replica whose votes are lost', () => {
+test('a state record without a log counts as lost votes', () => {
   const table = tableOf([], { data: { state: () => Uint8Array.of(1) } })
   assert.equal(conflictOf(table), 'damage')
 })
 
-test('a group has one replica here at a time', () => {
+test('a store has at most one replica per group', () => {
   const table = tableOf([replicaOf(5, '', '', { id: 51 })])
   assert.equal(conflictOf(table), 'successor 51')
 })
 
-test('keys that others have a claim on are free again when it is released', () => {
+test('a claim blocks overlapping groups until it is released', () => {
   const table = tableOf()
   const reasons = {
     deletion: 'keys',
@@ -101,13 +100,13 @@ test('keys that others have a claim on are free again when it is released', () =
     const claim = table.claim(purpose, 7, { start: 'j', end: undefined })
     assert.equal(conflictOf(table), reasons[purpose])
     assert.equal(conflictOf(table, { group: 5, replica: 50, keys: { start: 'd', end: 'j' } }), '')
-    assert.equal(conflictOf(table, { group: 5, replica: 50 }), '', 'it has yet to hear of its keys')
+    assert.equal(conflictOf(table, { group: 5, replica: 50 }), '', 'an uninitialised replica has no range')
     table.release(claim)
     assert.equal(conflictOf(table), '')
   }
 })
 
-test('the keys of a replica that runs are free when it has ended', () => {
+test('retiring a replica frees its range', () => {
   const owner = replicaOf(7, 'a', 'e')
   const table = tableOf([owner])
   assert.equal(conflictOf(table), 'keys 7')
@@ -115,7 +114,7 @@ test('the keys of a replica that runs are free when it has ended', () => {
   assert.equal(conflictOf(table), '')
 })
 
-test('a replica whose shard was taken in makes room, unless another one here has yet to take it in', () => {
+test('a merge source can be displaced unless a local replica still needs it', () => {
   const absorbed = [{ shard: 7, range: 4 }]
   const candidate = { ...CANDIDATE, absorbed }
   const source = replicaOf(7, 'd', 'k')

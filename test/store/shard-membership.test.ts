@@ -1,4 +1,4 @@
-/** A shard's list of replicas follows the membership of its group, through joint changes too, and keeps who lives where. */
+/** A shard descriptor follows its Raft configuration, including joint ones, and keeps each replica's store. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { keyFromText, type Shard, shardProblems } from '../../shard-map/index.ts'
@@ -40,7 +40,7 @@ const JOIN: MembershipChange = {
 }
 const LEAVE: MembershipChange = { transition: 'auto', operations: [], context: EMPTY_BYTES }
 
-it('a joint change shows who comes and who goes, and raises the epoch', () => {
+it('entering a joint configuration marks incoming and outgoing voters and increments the epoch', () => {
   const joint = membershipOf(changeMembership(VOTERS, JOIN))
   const shard = shardWithMembership(SHARD, joint, JOIN)
   assert.deepEqual(replicasOf(shard), [
@@ -54,7 +54,7 @@ it('a joint change shows who comes and who goes, and raises the epoch', () => {
   assert.deepEqual(shardProblems(shard), [])
 })
 
-it('leaving it needs no context: everybody is known by then', () => {
+it('leaving a joint configuration needs no context, because all stores are known', () => {
   const joint = membershipOf(changeMembership(VOTERS, JOIN))
   const shard = shardWithMembership(shardWithMembership(SHARD, joint, JOIN), membershipOf(leaveJoint(joint)), LEAVE)
   assert.deepEqual(replicasOf(shard), ['12 s2 voter', '13 s3 voter', '14 s4 voter', '15 s5 learner'])

@@ -1,4 +1,4 @@
-/** What a leader tells the placement driver of a shard that it has only begun to lead. */
+/** The statistics that a new leader reports to the placement driver. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom, silentEvents } from '../../src/base/index.ts'
@@ -24,7 +24,7 @@ function elected(isSized: boolean): Replica {
   return replica
 }
 
-test('the load of a new leader is tentative until it shows most of the requests', () => {
+test('the load of a new leader is tentative until its average has warmed up', () => {
   const replica = elected(true)
   let seconds = 0
   for (; statisticsOf(replica).isTentative === true && seconds < 60; seconds++) {
@@ -34,7 +34,7 @@ test('the load of a new leader is tentative until it shows most of the requests'
   assert.deepEqual([seconds, replica.load.rates.readsPerSecond], [5, 336])
 })
 
-test('the placement driver hears when figures hold, also of a shard that is empty and unused', () => {
+test('the end of the tentative period is reported even for an empty, idle shard', () => {
   for (const isSized of [true, false]) {
     const replica = elected(isSized)
     const first = statisticsOf(replica)

@@ -1,4 +1,4 @@
-/** Orderly stops as the other stores see them: leadership goes to those who stay, once, and nowhere when nobody does. */
+/** A graceful shutdown transfers leadership only to stores that keep running. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NO_REPLICA } from '../../src/raft/index.ts'
@@ -20,7 +20,7 @@ async function leaders(cluster: TestCluster): Promise<Map<number, Led>> {
   return led
 }
 
-/** Who tells this store from now on that it is back. */
+/** Records the stores that announce their restart to this one. */
 function returns(store: Store): ReadonlySet<string> {
   const back = new Set<string>()
   const submit = store.submit.bind(store)
@@ -34,7 +34,7 @@ function returns(store: Store): ReadonlySet<string> {
 
 const QUIET = { shards: 6, placement: { schedulers: [] } }
 
-/** Leaders on every store, and nobody who moves them: nothing else would show who gives what away. */
+/** Places leaders on every store. Balancing must be off, so that only shutdowns move them. */
 async function spread(cluster: TestCluster): Promise<Map<number, Led>> {
   for (const group of cluster.store('s1').replicas.keys()) {
     const to = `s${1 + (group % 3)}`
@@ -55,13 +55,13 @@ test('when all stores stop together, none of them takes leadership', async () =>
     await load.succeed(20)
     await Promise.all(cluster.runningStores().map((store) => store.handOver()))
     assert.deepEqual(await leaders(cluster), before)
-    // Requests are answered to the end.
+    // Requests are still served.
     await load.succeed(20)
     await load.verify()
   })
 })
 
-test('a store that stops after another gives its leadership to the third, and no group changes its leader more than twice', async () => {
+test('when two stores stop in turn, the third takes over with at most two leader changes per group', async () => {
   await TestCluster.with(QUIET, async (cluster) => {
     const before = await spread(cluster)
     const [first, second, third] = ['s1', 's2', 's3'].map((id) => cluster.store(id))
@@ -79,14 +79,14 @@ test('a store that stops after another gives its leadership to the third, and no
   })
 })
 
-test('a store that is back is as good as any, at once', async () => {
+test('a restarted store is immediately eligible for leadership', async () => {
   await TestCluster.with(QUIET, async (cluster) => {
     const load = cluster.load('rolling', ['1', 'a', 'p'])
     await load.succeed(20)
     for (const id of ['s1', 's2', 's3']) {
       await cluster.store(id).handOver()
       const others = ['s1', 's2', 's3'].filter((other) => other !== id)
-      // To whoever was the first to stop, too.
+      // This includes the store that stopped first.
       assert.ok([...(await leaders(cluster)).values()].every(({ leader }) => others.includes(leader ?? '')))
       await cluster.stop(id)
       const told = others.map((other) => returns(cluster.store(other)))
@@ -99,7 +99,7 @@ test('a store that is back is as good as any, at once', async () => {
   })
 })
 
-test('no leadership is sent to a store that leaves, whoever asks for that', async () => {
+test('leadership cannot be transferred to a stopping store', async () => {
   await TestCluster.with({ ...QUIET, shards: 1 }, async (cluster) => {
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)
@@ -109,12 +109,12 @@ test('no leadership is sent to a store that leaves, whoever asks for that', asyn
     const reply = await cluster.ask(leader, { kind: 'transfer-leader', shard: shard.id, store: leaving })
     assert.ok(reply.kind === 'error')
     assert.deepEqual([reply.error.code, reply.error.message.includes(leaving)], ['OPERATOR_CONFLICT', true])
-    // What was sent before the leader knew is as good as lost.
+    // A transfer started before the leader knew of the shutdown is ignored by its target.
     const replica = await cluster.leader(shard.id)
     const { term } = replica.raft
     replica.raft.transferLeader(replica.replicaOn(leaving) ?? 0)
     cluster.store(leader).loop.wake(replica)
-    await poll('the transfer to be given up', 30_000, () => replica.raft.status().transferee === NO_REPLICA)
+    await poll('the transfer to be aborted', 30_000, () => replica.raft.status().transferee === NO_REPLICA)
     assert.deepEqual([replica.isLeader, replica.raft.term], [true, term])
   })
 })

@@ -1,9 +1,9 @@
-/** Which shards are measured when more have changed than one round takes. */
+/** Selection of shards for size estimation when more have changed than fit in one round. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dueForSizing } from '../../src/store/upkeep/sizing-order.ts'
 
-test('every shard gets its turn, and those that are new or grow fast never wait', () => {
+test('no shard starves, and new or fast-growing shards never wait', () => {
   const quiet = Array.from({ length: 640 }, () => ({ isSized: true, unsizedBytes: 100, sizedMs: 0 }))
   const unknown = { isSized: false, unsizedBytes: 0, sizedMs: 0 }
   const growing = { isSized: true, unsizedBytes: 1 << 20, sizedMs: 0 }

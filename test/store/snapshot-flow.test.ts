@@ -1,6 +1,6 @@
 /**
- * How snapshots share a store with everything else: bytes per second in each direction, few transfers at a time, and an end to those that nobody wants any
- * more. Sender and receiver are the real ones, on a clock that moves when told; what they send is carried by hand.
+ * Flow control of Raft snapshots: bandwidth and concurrency limits, and cancellation. Uses the real sender and receiver
+ * with a manual clock and manual message delivery.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -22,7 +22,7 @@ import { tableOf } from './table.ts'
 const CHUNK = LIMITS.snapshotChunkBytesMax
 const membership = { voters: [1, 2, 3], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
 
-/** Lets promises run that wait for nothing but each other. */
+/** Runs all pending promise callbacks. */
 async function quiet(clock: VirtualClock): Promise<void> {
   for (let i = 0; i < 50; i++) {
     clock.settle()
@@ -30,7 +30,7 @@ async function quiet(clock: VirtualClock): Promise<void> {
   }
 }
 
-/** Moves time on in small steps, so that what waits for a timer by a promise goes on in between. */
+/** Advances time in small steps, running promise callbacks in between. */
 async function pass(clock: VirtualClock, ms: number, stepMs = 10): Promise<void> {
   for (let passed = 0; passed < ms; passed += stepMs) {
     clock.advance(stepMs)
@@ -53,7 +53,7 @@ function stateOf(shard: Shard): Uint8Array {
   )
 }
 
-/** A replica as far as transfers look at it. */
+/** A replica stub with the fields that transfers use. */
 function replicaOf(group: number): Replica & { members: Map<number, string>; reports: boolean[] } {
   const shard = shardAt(group)
   const members = new Map([1, 2, 3, 4].map((id) => [id, `s${id}`]))
@@ -139,10 +139,10 @@ function senderOn(wire: Wire, data: DataStore, bytesPerSecond: number): Snapshot
   )
 }
 
-test('a budget gives each its turn, and time that nobody used is not saved up', () => {
+test('a budget serves reservations in order and does not accumulate unused time', () => {
   const clock = new VirtualClock()
   const budget = new ByteBudget(clock)
-  assert.deepEqual([budget.reserve(1 << 30), budget.reserve(1 << 30)], [0, 0], 'without a limit nobody waits')
+  assert.deepEqual([budget.reserve(1 << 30), budget.reserve(1 << 30)], [0, 0], 'an unlimited budget causes no delay')
   budget.bytesPerSecond = 1000
   assert.deepEqual([budget.reserve(500), budget.reserve(500), budget.reserve(1)], [0, 500, 1000])
   clock.advance(10_000)
@@ -152,7 +152,7 @@ test('a budget gives each its turn, and time that nobody used is not saved up', 
   assert.deepEqual([budget.reserve(1000), budget.reserve(1)], [0, 1])
 })
 
-test('all transfers of a sender together keep to its bytes per second, and never outrun their credit', async () => {
+test('transfers share the bandwidth limit of the sender and respect their credit', async () => {
   const wire = new Wire()
   const { data } = exporting(20)
   const sender = senderOn(wire, data, 4 * CHUNK)
@@ -171,7 +171,7 @@ test('all transfers of a sender together keep to its bytes per second, and never
   assert.equal(perTransfer.size, 2, 'both make progress')
 })
 
-test('a slow budget is not taken for a lack of progress; a receiver that gives no credit is', async () => {
+test('a transfer times out without credit, but not because of a low bandwidth limit', async () => {
   const wire = new Wire()
   const { data, cancelled } = exporting(6)
   const sender = senderOn(wire, data, 64 * 1024)
@@ -189,7 +189,7 @@ test('a slow budget is not taken for a lack of progress; a receiver that gives n
   assert.deepEqual(replica.reports, [false])
 })
 
-test('a receiver that has left the group is sent nothing more, and hears that it is over', async () => {
+test('a transfer to a removed member is aborted, and the receiver is notified', async () => {
   const wire = new Wire()
   const { data, cancelled } = exporting(1_000)
   const sender = senderOn(wire, data, 8 * CHUNK)
@@ -214,7 +214,7 @@ test('a receiver that has left the group is sent nothing more, and hears that it
   assert.deepEqual(replica.reports, [false])
 })
 
-test('of a transfer that a newer one replaces the core hears nothing, and the log is kept from where the core believes it ends', async () => {
+test('a replaced transfer is not reported to the core, and the log is retained from the requested index', async () => {
   const wire = new Wire()
   const { data, cancelled } = exporting(3)
   const sender = senderOn(wire, data, 64 * CHUNK)
@@ -225,7 +225,7 @@ test('of a transfer that a newer one replaces the core hears nothing, and the lo
   await quiet(wire.clock)
   const begun = (): SnapshotItem[] => wire.sent.flatMap(({ item }) => (item.kind === 'begin' ? [item] : []))
   const [first] = begun()
-  assert.ok(first?.kind === 'begin' && first.index === 50, 'the data reach further than the core knows')
+  assert.ok(first?.kind === 'begin' && first.index === 50, 'the exported state is newer than the requested index')
   assert.equal(sender.holdIndex(replica), 20)
   sender.start(replica, install(4))
   await pass(wire.clock, 1_000)
@@ -239,7 +239,7 @@ test('of a transfer that a newer one replaces the core hears nothing, and the lo
   assert.deepEqual([sender.active, replica.reports], [0, [true]])
 })
 
-test('two transfers at a time; a receiver that refused is left in peace for a while', async () => {
+test('at most two transfers run, and the sender backs off after a rejection', async () => {
   const wire = new Wire()
   const { data } = exporting(1_000)
   const sender = senderOn(wire, data, CHUNK)
@@ -267,7 +267,7 @@ test('two transfers at a time; a receiver that refused is left in peace for a wh
   sender.close()
 })
 
-test('a receiver gives credit no faster than its budget, takes few at a time, and forgets what was given up', async () => {
+test('a receiver limits its bandwidth and concurrency, and drops aborted transfers', async () => {
   const wire = new Wire()
   const cancelled: number[] = []
   const data = {
@@ -328,7 +328,7 @@ test('a receiver gives credit no faster than its budget, takes few at a time, an
   assert.equal(receiver.active, 1)
   const before = wire.sent.length
   await pass(wire.clock, 5_000)
-  // The other transfer gets the rest of its credit; the one that was given up gets none.
+  // Only the remaining transfer receives further credit.
   const late = wire.sent.slice(before)
   assert.ok(late.length > 0 && late.every(({ to, item }) => to === 's3' && item.kind === 'acknowledged'))
   begin(2, 's1', 4)
@@ -336,7 +336,7 @@ test('a receiver gives credit no faster than its budget, takes few at a time, an
   receiver.close()
 })
 
-test('a receiver that refuses is offered all groups in turn, not always the one that asks first', async () => {
+test('a receiver that keeps rejecting is offered all groups in rotation', async () => {
   const wire = new Wire()
   const { data } = exporting(1)
   const sender = senderOn(wire, data, 64 * CHUNK)
@@ -345,10 +345,10 @@ test('a receiver that refuses is offered all groups in turn, not always the one 
   wire.onSend = (to, item) => {
     if (item.kind !== 'begin') return
     offered.push(item.group)
-    // As a receiver does that holds the keys of this group in a shard that is behind.
+    // Simulate a receiver on which a lagging shard overlaps this group.
     wire.clock.after(2, () => sender.aborted(to, item.transfer, 'another shard holds keys of this range here'))
   }
-  // With each heartbeat all of them ask again, and always the same one first.
+  // All groups retry on every heartbeat, always in the same order.
   for (let beat = 0; beat < 60; beat++) {
     for (const replica of replicas) sender.start(replica, install(2))
     await pass(wire.clock, 100)
@@ -356,6 +356,6 @@ test('a receiver that refuses is offered all groups in turn, not always the one 
   const counts = replicas.map(({ group }) => offered.filter((each) => each === group).length)
   assert.ok(Math.min(...counts) >= 4, `offered ${counts.join(', ')} times`)
   assert.ok(Math.max(...counts) - Math.min(...counts) <= 2, `offered ${counts.join(', ')} times`)
-  assert.ok(offered.length <= 2 * 12 + 2, `${offered.length} offers in 6 s: it is not left in peace`)
+  assert.ok(offered.length <= 2 * 12 + 2, `${offered.length} offers in 6 s: the sender does not back off`)
   sender.close()
 })

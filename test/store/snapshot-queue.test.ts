@@ -1,9 +1,9 @@
-/** Whose snapshot a receiver that refused is offered next. */
+/** The order of snapshot attempts after a receiver has rejected one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SnapshotQueue } from '../../src/store/snapshots/snapshot-queue.ts'
 
-test('without a refusal it is everybody’s turn; after one nobody’s for a while, and then in the order of asking', () => {
+test('a rejection starts a backoff, after which waiters are admitted in FIFO order', () => {
   const turns = new SnapshotQueue<string>()
   assert.equal(turns.isTurnOf('s2', 'a', 0), true)
   turns.begins('s2', 'a')
@@ -22,12 +22,12 @@ test('without a refusal it is everybody’s turn; after one nobody’s for a whi
   assert.equal(turns.isTurnOf('s2', 'c', 1_200), true)
 })
 
-test('who asks no more, or says so, holds nobody up', () => {
+test('a waiter that leaves or stops retrying does not block the queue', () => {
   const turns = new SnapshotQueue<string>()
   turns.refused('s2', 0)
   for (const waiter of ['gone', 'silent', 'patient']) assert.equal(turns.isTurnOf('s2', waiter, 1), false)
   turns.leaves('gone')
-  assert.equal(turns.isTurnOf('s2', 'patient', 2_900), false, 'the one before it may still ask')
+  assert.equal(turns.isTurnOf('s2', 'patient', 2_900), false, 'the waiter ahead may still retry')
   assert.equal(turns.isTurnOf('s2', 'patient', 3_100), true)
   assert.equal(turns.isTurnOf('s2', 'silent', 3_100), false, 'it has lost its place')
 })

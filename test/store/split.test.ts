@@ -1,4 +1,4 @@
-/** Shards split under load, again and again, with followers that are behind and stores that crash: nobody who uses them notices more than a retry. */
+/** Repeated splits under load, with lagging followers and crashes, cost clients no more than a retry. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -12,7 +12,7 @@ async function onlyShard(cluster: TestCluster): Promise<number> {
   return shard.id
 }
 
-test('splits in a row under load, at one key and at several, and nobody is refused', async () => {
+test('consecutive single-key and multi-key splits under load reject no requests', async () => {
   await TestCluster.with({}, async (cluster) => {
     const id = await onlyShard(cluster)
     const load = cluster.load('split', KEYS)
@@ -29,13 +29,13 @@ test('splits in a row under load, at one key and at several, and nobody is refus
     await cluster.split(id, 'b')
     await load.succeed(300)
     await load.verify()
-    // Unknown outcomes may come of elections for which a busy machine is enough; they are judged by `verify`.
+    // Elections may cause unknown outcomes, which `verify` checks.
     assert.equal(load.counts.none, 0)
     await cluster.settle(6)
   })
 })
 
-test('asking twice splits once, and a split for an old epoch is answered with the shards', async () => {
+test('a split is idempotent, and a request with a stale epoch receives the current shards', async () => {
   await TestCluster.with({}, async (cluster) => {
     const id = await onlyShard(cluster)
     const { shard } = await cluster.leader(id)
@@ -66,7 +66,7 @@ test('asking twice splits once, and a split for an old epoch is answered with th
   })
 })
 
-test('a store that was cut off before the split catches up, by log and by snapshot', async () => {
+test('a store partitioned before a split catches up by log and by snapshot', async () => {
   for (const compactEntries of [10_000, 20]) {
     await TestCluster.with({ raft: { compactEntries } }, async (cluster) => {
       const id = await onlyShard(cluster)
@@ -90,7 +90,7 @@ test('a store that was cut off before the split catches up, by log and by snapsh
   }
 })
 
-test('stores crash right after a split: one, the leader, all at once', async () => {
+test('a split survives a crash of a follower, the leader or all stores', async () => {
   await TestCluster.with({}, async (cluster) => {
     const load = cluster.load('crash', KEYS)
     await load.succeed(100)
@@ -112,7 +112,7 @@ test('stores crash right after a split: one, the leader, all at once', async () 
   })
 })
 
-test('a split while a new replica is being made, and a child that is moved away before its parent is split there', async () => {
+test('a split works while a replica is being added, and when a child is moved before a store applies it', async () => {
   await TestCluster.with({ stores: 4 }, async (cluster) => {
     const id = await onlyShard(cluster)
     const load = cluster.load('moving', KEYS)
@@ -125,7 +125,7 @@ test('a split while a new replica is being made, and a child that is moved away 
     await poll('both have their state', WAIT_MS, () =>
       [id, right.id].every((shard) => cluster.replica('s4', shard)?.isInitialised === true),
     )
-    // s4 misses the next split, and its part of the child is removed and given back under another number meanwhile.
+    // s4 misses the next split. Meanwhile its replica of the child is removed and added again under a new id.
     cluster.hub.partition(['s4'], ['s1', 's2', 's3'])
     const [, child] = await cluster.split(right.id, 't')
     assert(child !== undefined)
@@ -133,7 +133,7 @@ test('a split while a new replica is being made, and a child that is moved away 
     await cluster.member(child.id, { kind: 'add-learner', store: 's4', replica: await cluster.nextId() })
     await load.succeed(100)
     cluster.hub.heal()
-    await poll('the child came again', WAIT_MS, () => cluster.replica('s4', child.id)?.isInitialised === true)
+    await poll('the child is recreated', WAIT_MS, () => cluster.replica('s4', child.id)?.isInitialised === true)
     await load.verify()
     await cluster.settle(3)
   })

@@ -1,4 +1,4 @@
-/** Stale reads on a replica that does not know how fresh it is: they wait for its leader's word, for a moment, and never beyond their own deadline. */
+/** Without a recent staleness bound, stale reads wait briefly for the leader, but never beyond their deadline. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PassedTime } from '../../src/base/index.ts'
@@ -16,7 +16,7 @@ interface Scene {
   readonly settle: () => void
 }
 
-/** A follower whose leader does not answer, and when each of the calls submitted to it was served. */
+/** A follower with an unresponsive leader. Records when each call is served. */
 function waiting(deadlines: readonly number[]): Scene {
   const clock = new VirtualClock()
   const served = new Map<number, number>()
@@ -46,7 +46,7 @@ function waiting(deadlines: readonly number[]): Scene {
   return { clock, served, refused, replica, settle: () => reads.settled(follower) }
 }
 
-test('without an answer of the leader a read is served from what there is after a quarter of a second', () => {
+test('a read is served locally after 250 ms without a response from the leader', () => {
   const { clock, served } = waiting([10_000])
   const startMs = clock.nowMs()
   clock.advance(249)
@@ -55,7 +55,7 @@ test('without an answer of the leader a read is served from what there is after 
   assert.deepEqual([...served.values()], [startMs + 250])
 })
 
-test('a read whose deadline comes before that is served by then, and those that wait with it', () => {
+test('the earliest deadline releases all waiting reads', () => {
   const { clock, served } = waiting([10_000, 100, 200])
   const startMs = clock.nowMs()
   clock.advance(99)
@@ -66,14 +66,14 @@ test('a read whose deadline comes before that is served by then, and those that 
   assert.equal(served.size, 3)
 })
 
-test('a read whose deadline has passed waits for nobody', () => {
+test('a read whose deadline has passed does not wait', () => {
   const { clock, served } = waiting([-50])
   clock.advance(0)
   clock.settle()
   assert.equal(served.size, 1)
 })
 
-test('a read that waits while a snapshot begins to take the place of the data is not served with what is left of them', () => {
+test('a waiting read is rejected if a snapshot installation starts', () => {
   for (const end of ['its time is up', 'the leader answers'] as const) {
     const { clock, served, refused, replica, settle } = waiting([10_000])
     clock.advance(100)

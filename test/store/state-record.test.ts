@@ -1,4 +1,4 @@
-/** State records travel in snapshots, so whatever a peer sends as one is read or refused with a sentence. */
+/** State records arrive in snapshots from peers, so decoding must reject invalid input without throwing. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { present } from '../../src/base/index.ts'
@@ -20,7 +20,7 @@ function recordOf(descriptor: unknown): Uint8Array {
   return encodeStateRecord(9, 2, Buffer.from(JSON.stringify(descriptor)), machine)
 }
 
-test('what was written is read', () => {
+test('a state record round-trips', () => {
   assert(shard !== undefined)
   const merging = { index: 8, indexMin: 7, target: shard }
   const absorbed = [{ shard: 9, range: 4 }]
@@ -34,7 +34,7 @@ test('what was written is read', () => {
   )
 })
 
-test('the record of a damaged replica is no record of a living one, and its names are still there', () => {
+test('a record marked as corrupt is rejected, but can be decoded once the mark is removed', () => {
   const record = encodeStateRecord(
     9,
     2,
@@ -46,12 +46,12 @@ test('the record of a damaged replica is no record of a living one, and its name
   assert.deepEqual(withDamageMark(marked), marked)
   assert.deepEqual(appliedPosition(marked), { index: 9, term: 2 })
   assert.deepEqual(Buffer.from(withoutDamageMark(marked)), record)
-  // A tombstone stays one.
+  // Marking does not change a tombstone.
   const tombstone = Uint8Array.of(2, 1, 1)
   assert.deepEqual([withDamageMark(tombstone), withoutDamageMark(tombstone)], [tombstone, tombstone])
 })
 
-test('JSON that is no descriptor is refused with a sentence', () => {
+test('an invalid descriptor is rejected with a message', () => {
   assert(shard !== undefined)
   const good = { replica: 1, shard, membership }
   const wrong: unknown[] = [

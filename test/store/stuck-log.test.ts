@@ -1,4 +1,4 @@
-/** A disk that stands still: the leaders on it are silent, however late everybody is, so that others can take over. */
+/** Leaders on a stalled disk stop sending heartbeats, so that other replicas can take over. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Replica } from '../../src/store/replica/replica.ts'
@@ -6,7 +6,7 @@ import type { SnapshotSender } from '../../src/store/snapshots/snapshot-sender.t
 import { VirtualClock } from '../transport/clocks.ts'
 import { bareLoop, stubReplica } from './bare-loop.ts'
 
-test('no time passes for a leader while the log has been writing for a second, and for a follower it does', () => {
+test('after a log write has stalled for a second, followers are ticked and leaders are not', () => {
   const clock = new VirtualClock()
   const ticks = { leader: 0, follower: 0 }
   const replicaThat = (role: 'leader' | 'follower'): Replica =>

@@ -1,4 +1,4 @@
-/** A table of replicas for tests of single parts: on an empty disk that has lost nothing, unless it is said otherwise. */
+/** A `ReplicaTable` for unit tests, by default on an empty, intact disk. */
 import { silentEvents, silentLogger } from '../../src/base/index.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { ReplicaTable, type TableOptions } from '../../src/store/replica/replica-table.ts'

@@ -1,4 +1,4 @@
 import type { ClusterTime } from '../../src/base/index.ts'
 
-/** Of a store that has heard nothing from the placement driver. */
+/** Cluster time as seen by a store that has not reached the placement driver. */
 export const UNKNOWN_TIME: ClusterTime = { low: () => undefined, high: () => undefined }

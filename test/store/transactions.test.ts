@@ -1,4 +1,4 @@
-/** Transactions within a shard, in clusters: what many do at once is as if they had done it one after the other, and a repetition is answered like the first time, whatever became of the shard since. */
+/** Single-shard transactions are serializable, and their retries are idempotent across shard changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FORMAT_OUTCOMES, FORMAT_TRANSACTIONS } from '../../src/base/index.ts'
@@ -17,7 +17,7 @@ async function numberOf(tx: Pick<Tx, 'get'>, key: string): Promise<number> {
   return Number(text(await tx.get(key)) ?? 0)
 }
 
-test('many add to the same numbers, and none of it is lost', async () => {
+test('concurrent increments lose no updates', async () => {
   await TestCluster.with(DRIVER, async ({ client }) => {
     let runs = 0
     const add = async (from: string, to: string): Promise<void> =>
@@ -41,16 +41,16 @@ test('many add to the same numbers, and none of it is lost', async () => {
       values.reduce((sum, value) => sum + Number(text(value)), 0),
       0,
     )
-    assert.ok(runs > 60, `${runs} runs: nobody met anybody`)
+    assert.ok(runs > 60, `${runs} runs: the test caused no conflicts`)
     assert.deepEqual(await client.transact((tx) => numberOf(tx, 'a')), Number(text(values[0])))
   })
 })
 
-test('of those who each rely on what the others leave as it is, one comes through: no write skew, no phantoms', async () => {
+test('write skew and phantoms are prevented', async () => {
   await TestCluster.with(DRIVER, async ({ client }) => {
     for (let round = 0; round < 10; round++) {
       const prefix = `round ${round}/`
-      // There is room for two, and five want to come.
+      // Five transactions compete for two slots.
       const came = await Promise.all(
         [1, 2, 3, 4, 5].map((who) =>
           client.transact(
@@ -73,7 +73,7 @@ test('of those who each rely on what the others leave as it is, one comes throug
   })
 })
 
-/** What a transaction answers, or how it is refused. */
+/** Returns the transaction's result or error. */
 async function settled(answer: Promise<unknown>): Promise<unknown> {
   return answer.catch((error: unknown) => {
     assert(error instanceof FlotillaError, String(error))
@@ -81,7 +81,7 @@ async function settled(answer: Promise<unknown>): Promise<unknown> {
   })
 }
 
-test('a repeated commit is answered like the first time, after a new leader, a split, a merge and a restart', async () => {
+test('a retried commit returns its original result after a leader change, split, merge and restart', async () => {
   await TestCluster.with(DRIVER, async (cluster) => {
     const { router, client } = cluster
     await client.put('x', '1')
@@ -103,7 +103,7 @@ test('a repeated commit is answered like the first time, after a new leader, a s
     const [only] = cluster.store('s1').map.map.shards
     assert(only !== undefined)
     const leader = await cluster.leaderStore(only.id)
-    const other = only.replicas.find(({ store }) => store !== leader)?.store ?? assert.fail('nobody else')
+    const other = only.replicas.find(({ store }) => store !== leader)?.store ?? assert.fail('no follower')
     await router.admin.transferLeader(only.id, other)
     await same('a new leader')
     const [left, right] = await cluster.split(only.id, 'k')
@@ -115,14 +115,14 @@ test('a repeated commit is answered like the first time, after a new leader, a s
     await cluster.commitMerge(await cluster.prepareMerge(left.id, right.id))
     await same('a merge')
     for (const id of ['s1', 's2', 's3']) await cluster.restart(id)
-    await same('all stores began anew')
+    await same('a full restart')
     assert.equal(text(await client.get('x')), '3')
     const reused = router.commit({ ...request, checks: [] }, { idempotencyKey: 'k' })
     await assert.rejects(reused, { code: 'IDEMPOTENCY_KEY_REUSED', outcome: 'none' })
   })
 })
 
-test('one write beside a check in another shard: what was done before the split is known behind it', async () => {
+test('a commit is deduplicated after a split has separated its write from its read set', async () => {
   await TestCluster.with(DRIVER, async (cluster) => {
     const { router } = cluster
     const request: CommitRequest = { checks: [{ key: 'x', revision: 0 }], ranges: [], operations: [put('b', '1')] }
@@ -131,11 +131,11 @@ test('one write beside a check in another shard: what was done before the split 
     await cluster.split(only?.id ?? 0, 'k')
     await cluster.settle(2)
     assert.deepEqual(await router.commit(request, { idempotencyKey: 'k' }), first)
-    assert.notDeepEqual(await router.commit(request, { idempotencyKey: 'l' }), first, 'another one happens')
+    assert.notDeepEqual(await router.commit(request, { idempotencyKey: 'l' }), first, 'a different idempotency key commits again')
   })
 })
 
-test('a command that compares a thousand keys has a few of their values in memory at a time', async () => {
+test('validating 1,000 keys reads their values in bounded batches', async () => {
   await TestCluster.with(DRIVER, async (cluster) => {
     const { router, client } = cluster
     const keys = Array.from({ length: 300 }, (_, i) => `k${String(i).padStart(3, '0')}`)
@@ -156,7 +156,7 @@ test('a command that compares a thousand keys has a few of their values in memor
     const checks = keys.map((key, i) => ({ key, revision: i + 1 }))
     const commit = { checks, ranges: [], operations: [put('done', '1')] }
     assert.deepEqual((await router.commit(commit, {})).results, [{ kind: 'put', revision: 301 }])
-    // Conditions and deletes are no other, and what a batch reads is whole all the same.
+    // The same applies to conditions and deletes, while gets in a batch still return whole values.
     const deleted = await router.batch(
       [...keys.map((key) => ({ kind: 'delete', key, condition: NONE }) as const), { kind: 'get', key: 'done' }],
       { atomic: true },
@@ -166,12 +166,12 @@ test('a command that compares a thousand keys has a few of their values in memor
       result: { kind: 'get', found: true, value: new Uint8Array([49]), revision: 301 },
     })
     assert.deepEqual(await client.getMany(keys.slice(0, 2)), [undefined, undefined])
-    // Small as they are; of the largest it would be a quarter.
+    // This is the bound for small values. For the largest values it is 32.
     assert.ok(most > 0 && most <= 128, `${most} at once`)
   })
 })
 
-test('if, then, else: one moment, whichever way it goes', async () => {
+test('both branches of an if/then/else transaction are atomic', async () => {
   await TestCluster.with(DRIVER, async ({ client }) => {
     const { revision } = await client.put('a', '1')
     const swap = (from: string, to: string) =>
@@ -192,7 +192,7 @@ test('if, then, else: one moment, whichever way it goes', async () => {
     const create = { if: [{ key: 'c', exists: false }], then: [{ op: 'put', key: 'c', value: 'x' }] } as const
     const created = await Promise.all(Array.from({ length: 5 }, () => client.txn(create)))
     assert.equal(created.filter(({ succeeded }) => succeeded).length, 1)
-    // All add to the same number by comparing what they have read, as programs for other stores do.
+    // Increment one counter with compare-and-swap loops.
     const add = async (): Promise<void> => {
       for (;;) {
         const entry = await client.getEntry('n')
@@ -207,7 +207,7 @@ test('if, then, else: one moment, whichever way it goes', async () => {
   })
 })
 
-test('those who watch hear of a transaction what it leaves behind, with what was there before', async () => {
+test('watches receive the final values of a transaction, with previous values', async () => {
   await TestCluster.with(DRIVER, async ({ client }) => {
     await client.put('a', 'old')
     const watch = client.watch({ previous: true })
@@ -229,7 +229,7 @@ test('those who watch hear of a transaction what it leaves behind, with what was
   })
 })
 
-test('while a store cannot read transactions nobody commits one, and nothing is written', async () => {
+test('transactions are rejected while a store cannot read their format', async () => {
   const formatRead = (store: string): number => (store === 's3' ? FORMAT_OUTCOMES : FORMAT_TRANSACTIONS)
   await TestCluster.with({ formatRead }, async ({ router, client }) => {
     for (const idempotencyKey of [undefined, 'k']) {

@@ -1,4 +1,4 @@
-/** Lifetimes in clusters whose time is the real one: they end, on every replica, whoever leads; and no store of an older release gets to see one. */
+/** TTLs expire on every replica across leader changes, and are never sent to a store of an older release. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -7,10 +7,10 @@ import { FlotillaError } from '../../src/protocol/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
 
-/** The second of grace, two looks, a commit, and a busy machine. */
+/** Allows for the grace period, two sweeps and a commit, with a margin. */
 const OVERDUE_MS_MAX = 5_000
 
-/** What all replicas of the key's shard have, as far as they have applied. */
+/** Counts the applied rows for the key on all replicas of its shard. */
 async function rowsOf(cluster: TestCluster, key: string): Promise<number> {
   let rows = 0
   for (const store of cluster.runningStores()) {
@@ -24,7 +24,7 @@ async function rowsOf(cluster: TestCluster, key: string): Promise<number> {
   return rows
 }
 
-test('a key goes after its time and not before, on every replica, and also when its leader has changed', async () => {
+test('a key expires on every replica after its TTL and not before, despite a leader change', async () => {
   await TestCluster.with({ shards: 2, placement: { schedulers: [] } }, async (cluster) => {
     const { client } = cluster
     const sentMs = performance.now()
@@ -36,7 +36,7 @@ test('a key goes after its time and not before, on every replica, and also when 
     const storedMs = performance.now()
     const shard = await cluster.router.locate('brief')
     const leader = await cluster.leaderStore(shard.id)
-    const other = shard.replicas.find(({ store }) => store !== leader)?.store ?? assert.fail('nobody else')
+    const other = shard.replicas.find(({ store }) => store !== leader)?.store ?? assert.fail('no follower')
     await cluster.router.admin.transferLeader(shard.id, other)
     assert.equal(await client.touch('touched', { ttl: 30 }), true)
     let goneMs: number | undefined
@@ -48,7 +48,7 @@ test('a key goes after its time and not before, on every replica, and also when 
     }
     assert(goneMs - sentMs >= 2_000, `it was gone after ${goneMs - sentMs} ms`)
     assert.equal(await client.touch('brief', { ttl: 5 }), false)
-    await poll('no replica to have anything of it', WAIT_MS, async () => (await rowsOf(cluster, 'brief')) === 0)
+    await poll('all rows of the key to be deleted', WAIT_MS, async () => (await rowsOf(cluster, 'brief')) === 0)
     const kept = await client.getEntry('kept')
     assert.deepEqual([kept?.revision, kept?.expiresIn], [revision, undefined])
     assert.notEqual((await client.getEntry('touched'))?.expiresIn, undefined)
@@ -61,7 +61,7 @@ test('a key goes after its time and not before, on every replica, and also when 
   })
 })
 
-test('while a store does not know lifetimes nobody gets one, and nothing is written', async () => {
+test('writes with a TTL are rejected while a store cannot read their format', async () => {
   const formatRead = (store: string): number => (store === 's3' ? 1 : FORMAT_LIFETIMES)
   await TestCluster.with({ formatRead }, async ({ client }) => {
     const refusal = await client.put('a', 'x', { ttl: 30, timeout: 1_500 }).catch((error: unknown) => error)

@@ -1,21 +1,21 @@
-/** Which round of ReadIndex confirms which read: one that began after the read came, and none that began before. */
+/** A read is confirmed only by a ReadIndex round that started after it arrived. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Call } from '../../src/store/replica/call.ts'
 import { WaitingReads } from '../../src/store/replica/waiting-reads.ts'
 
-/** Only who it is matters here. */
+/** Only the identity of a call matters here. */
 function makeCall(): Call {
   return {} as Call
 }
 
-test('a read that comes while a round is under way waits for the next one', () => {
+test('a read that arrives during a round waits for the next one', () => {
   const reads = new WaitingReads()
   const [early, late] = [makeCall(), makeCall()]
   reads.enqueue(early)
   assert(reads.wantsRound)
   reads.roundStarted(1)
-  // The heartbeats of round 1 may have been answered before this read came: they prove nothing about it.
+  // The heartbeats of round 1 may have been acknowledged before this read arrived.
   reads.enqueue(late)
   assert(!reads.wantsRound, 'one round at a time')
   reads.roundConfirmed(1, 7)
@@ -28,7 +28,7 @@ test('a read that comes while a round is under way waits for the next one', () =
   assert.deepEqual(reads.takeServable(9), [late])
 })
 
-test('only the round that is under way confirms anything', () => {
+test('only the current round confirms reads', () => {
   const reads = new WaitingReads()
   const call = makeCall()
   reads.enqueue(call)
@@ -37,10 +37,10 @@ test('only the round that is under way confirms anything', () => {
   assert.equal(reads.takeServable(100), undefined)
   assert.deepEqual(reads.takeUnconfirmed(), [call])
   reads.roundConfirmed(5, 1)
-  assert.equal(reads.takeServable(100), undefined, 'a read that was handed back is served no more')
+  assert.equal(reads.takeServable(100), undefined, 'a removed read is not served')
 })
 
-test('who loses leadership hands back what is queued and what is asked, and serves what is confirmed', () => {
+test('losing leadership returns unconfirmed reads and keeps confirmed ones', () => {
   const reads = new WaitingReads()
   const [confirmed, asked, queued] = [makeCall(), makeCall(), makeCall()]
   reads.enqueue(confirmed)
@@ -55,7 +55,7 @@ test('who loses leadership hands back what is queued and what is asked, and serv
   assert.equal(reads.size, 0)
 })
 
-test('a read that came with the word of a voter waits for no round, only for its index', () => {
+test('a vouched read waits only for its index', () => {
   const reads = new WaitingReads()
   const [asked, vouched, second, later] = [makeCall(), makeCall(), makeCall(), makeCall()]
   reads.enqueue(asked)
@@ -71,7 +71,7 @@ test('a read that came with the word of a voter waits for no round, only for its
   assert.deepEqual(reads.takeUnconfirmed(), [])
 })
 
-test('a round for which nobody waits any more does not keep the next one from beginning', () => {
+test('an empty round does not block the next one', () => {
   const reads = new WaitingReads()
   const [lost, next] = [makeCall(), makeCall()]
   reads.enqueue(lost)
@@ -89,7 +89,7 @@ test('a round for which nobody waits any more does not keep the next one from be
   assert.deepEqual(reads.takeServable(3), [next])
 })
 
-test('where another leads, those who waited for an answer of the last one ask again', () => {
+test('a leader change restarts the round', () => {
   const reads = new WaitingReads()
   const [asked, queued] = [makeCall(), makeCall()]
   reads.enqueue(asked)
@@ -99,7 +99,7 @@ test('where another leads, those who waited for an answer of the last one ask ag
   assert(reads.wantsRound)
   reads.roundStarted(2)
   reads.roundConfirmed(1, 3)
-  assert.equal(reads.takeServable(9), undefined, 'an answer of the last leader')
+  assert.equal(reads.takeServable(9), undefined, 'the response of the previous leader is ignored')
   reads.roundConfirmed(2, 4)
   assert.deepEqual(reads.takeServable(4), [asked, queued])
 })

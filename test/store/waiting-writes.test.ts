@@ -1,4 +1,4 @@
-/** Which entry answers which write: the one of its index and its term, and no other that came to stand in its place. */
+/** A write completes only with the entry that has both its index and its term. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Call } from '../../src/store/replica/call.ts'
@@ -23,14 +23,14 @@ function setUp() {
   }
 }
 
-test('writes are answered by their own entries, in order', () => {
+test('writes complete with their own entries, in order', () => {
   const { writes, calls, lost, apply } = setUp()
   assert.equal(apply(9, 4), undefined)
   assert.deepEqual([apply(10, 4), apply(11, 4), apply(12, 4)], calls)
   assert.deepEqual([lost, writes.size], [[], 0])
 })
 
-test('an entry of another leader in the same place means that the write did not happen, and neither did those after it', () => {
+test('an entry of another term at the same index fails that write and all later ones', () => {
   const { writes, calls, lost, apply } = setUp()
   assert.equal(apply(10, 4), calls[0])
   assert.equal(apply(11, 5), undefined)
@@ -38,18 +38,18 @@ test('an entry of another leader in the same place means that the write did not 
   assert.equal(writes.size, 0)
 })
 
-test('an entry of a newer term below them means that they cannot follow any more', () => {
+test('an entry of a newer term at a lower index fails the pending writes', () => {
   const { calls, lost, apply } = setUp()
   assert.equal(apply(9, 6), undefined)
   assert.deepEqual(lost, calls)
 })
 
-test('entries that go unanswered are a bug, not a reason to answer the next write in their place', () => {
+test('skipping the entry of a pending write fails an assertion', () => {
   const { apply } = setUp()
   assert.throws(() => apply(11, 4), /applied 11 while the write at 10 still waits/)
 })
 
-test('who is taken out is told whether the log may have it', () => {
+test('removal reports whether a write was proposed', () => {
   const { writes, calls } = setUp()
   const queued = makeCall()
   writes.enqueue(queued)

@@ -1,4 +1,4 @@
-/** For changes of membership behind the driver's back: `repair` removes a learner that no operator has added. */
+/** Pauses the `repair` scheduler, which would remove a learner that a test adds without an operator. */
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { ask } from '../placement/people.ts'
 import type { TestCluster } from './cluster.ts'

@@ -1,4 +1,4 @@
-/** What becomes of writes while a shard rests, and which transactions a snapshot waits for. */
+/** How the write barrier treats writes and open transactions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StateMachine, TransactionStep } from '../../src/machine/index.ts'
@@ -8,7 +8,7 @@ import { type BarrierHolder, hasOpenTransactions, WriteBarrier } from '../../src
 import { showsAllWrites } from '../../src/store/views/shared-rest.ts'
 
 const STEPS: readonly (TransactionStep | undefined)[] = [undefined, 'prepare', 'decide', 'finish']
-/** Its commands are one byte: a place in `STEPS`. */
+/** Each command of this machine is one byte, an index into `STEPS`. */
 const MACHINE = { transactionStep: (command: Uint8Array) => STEPS[command[0] ?? 0] } as unknown as StateMachine
 const CALLS = STEPS.map((_, place) => ({
   request: { kind: 'write', shard: 2, rangeEpoch: 1, command: Uint8Array.of(place) },
@@ -30,12 +30,12 @@ function fates(rest: WriteBarrier): Record<string, string[]> {
   return { proposed: named(proposed), waiting: named(waiting), refused: named(refused) }
 }
 
-test('a shard that drains takes everything but new transactions; one that rests only lets them end', () => {
+test('draining blocks only prepares, and a full barrier admits only intent resolution', () => {
   const rest = new WriteBarrier()
   const [draining, resting] = [holder(true), holder(false)]
   rest.hold(draining, 0, true)
   assert.deepEqual(fates(rest), { proposed: ['plain', 'decide', 'finish'], waiting: [], refused: ['prepare'] })
-  assert.equal(rest.beganMs, undefined, 'nobody has to wait yet')
+  assert.equal(rest.beganMs, undefined, 'writes are not blocked yet')
   rest.hold(resting, 10, false)
   assert.deepEqual(fates(rest), { proposed: ['finish'], waiting: ['plain', 'decide'], refused: ['prepare'] })
   assert.equal(rest.beganMs, 10)
@@ -46,7 +46,7 @@ test('a shard that drains takes everything but new transactions; one that rests 
   assert.equal(rest.release(draining), false)
 })
 
-test('what waited when a rest began goes first, so that one snapshot after the other cannot hold it back', () => {
+test('writes queued before a barrier pass first, so consecutive snapshots cannot starve them', () => {
   const rest = new WriteBarrier()
   rest.hold(holder(false), 0, true)
   assert.equal(rest.hasBegun, false)
@@ -55,7 +55,7 @@ test('what waited when a rest began goes first, so that one snapshot after the o
   assert.deepEqual(fates(rest).proposed, ['finish'])
 })
 
-test('a view needs all that is committed: followers may have shown it, while the disk of their leader is slow', () => {
+test('a view must include all committed entries, which followers may already have served', () => {
   const replica = (appliedIndex: number, appliedTerm = 3): Replica => {
     const raft = { isLeader: true, term: 3, commitIndex: 9 }
     return {
@@ -70,10 +70,10 @@ test('a view needs all that is committed: followers may have shown it, while the
   }
   assert.equal(showsAllWrites(replica(8)), false)
   assert.equal(showsAllWrites(replica(9)), true)
-  assert.equal(showsAllWrites(replica(9, 2)), false, 'what an earlier leader has answered may be missing')
+  assert.equal(showsAllWrites(replica(9, 2)), false, 'writes acknowledged by an earlier leader may be missing')
 })
 
-test('only a machine that says so has transactions under way', () => {
+test('a shard has open transactions only if its machine has locks', () => {
   assert.equal(hasOpenTransactions({} as StateMachine), false)
   assert.equal(hasOpenTransactions({ locks: {} } as unknown as StateMachine), true)
 })
