@@ -17,7 +17,7 @@ const KEYS = Array.from({ length: 2_500 }, (_, number) => `k${String(number).pad
 class Guillotine {
   /** How many more writes to the victim's data become durable. */
   writes = Number.POSITIVE_INFINITY
-  /** Describes the deletions since the last check. */
+  /** Progress of the latest deletion. */
   state: 'none' | 'begun' | 'ended' = 'none'
 
   readonly schedule = (commit: () => void): void => {

@@ -14,6 +14,7 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { testClock } from '../storage/data-store/clock.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 import { UNKNOWN_TIME } from './times.ts'
+import { withVirtualTime } from './virtual-time.ts'
 
 type Expire = KvCommand & { readonly kind: 'expire' }
 const DONE: Partial<Reply> = { kind: 'write', result: { kind: 'delete-range', deleted: 0, more: false } }
@@ -91,7 +92,11 @@ class Scene {
   }
 }
 
-async function withScene(run: (scene: Scene) => Promise<void>): Promise<void> {
+function withScene(run: (scene: Scene) => Promise<void>): Promise<void> {
+  return withVirtualTime(1, () => runScene(run))
+}
+
+async function runScene(run: (scene: Scene) => Promise<void>): Promise<void> {
   const engine = { kind: 'memory', disk: new MemoryDisk() } as const
   const onFatal = (error: Error): never => assert.fail(error)
   const data = await openDataStore({ engine, overlayBytes: 1 << 24, clock: testClock, onFatal })

@@ -38,7 +38,7 @@ class Scene {
     this.unfinished = new OrphanSweeper({
       formats: { inUse: FORMAT_LOCKS },
       replicas: new Map([[2, replica]]),
-      loop: { lively: new RecentlyActive() },
+      loop: { recentlyActive: new RecentlyActive() },
       options: {
         clock: { nowMs: () => this.nowMs },
         data: { getMany: async (keys: readonly string[]) => keys.map((key) => this.rows.get(key)) },

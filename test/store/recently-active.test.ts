@@ -8,7 +8,7 @@ interface Fake {
   isRetired: boolean
   isTicking: boolean
   isLeader: boolean
-  readonly load: { isStill: boolean }
+  readonly load: { isIdle: boolean }
   readonly supporters: Map<number, object>
   readonly shard: { readonly replicas: readonly object[] }
 }
@@ -18,20 +18,20 @@ function resting(): Fake {
     isRetired: false,
     isTicking: false,
     isLeader: false,
-    load: { isStill: true },
+    load: { isIdle: true },
     supporters: new Map(),
     shard: { replicas: [{}, {}, {}] },
   }
 }
 
 function rounds(change: (replica: Fake) => void): number {
-  const lively = new RecentlyActive()
+  const recentlyActive = new RecentlyActive()
   const replica = resting()
   change(replica)
-  lively.add(replica as unknown as Replica)
+  recentlyActive.add(replica as unknown as Replica)
   for (let round = 0; round < 100; round++) {
-    if ([...lively.all].length === 0) return round
-    lively.age()
+    if ([...recentlyActive.all].length === 0) return round
+    recentlyActive.age()
   }
   return Number.POSITIVE_INFINITY
 }
@@ -44,7 +44,7 @@ test('a replica stays in the set while it is active and for several rounds after
       replica.isTicking = true
     },
     (replica: Fake) => {
-      replica.load.isStill = false
+      replica.load.isIdle = false
     },
     // The leader must measure how long a member has been unreachable.
     (replica: Fake) => {
