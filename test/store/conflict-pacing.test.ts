@@ -9,12 +9,12 @@ function race() {
   const clock = new VirtualClock()
   let record = new Uint8Array(8)
   const pacing = new ConflictPacing(clock, { peek: () => record })
-  const told: number[] = []
+  const responded: number[] = []
   let losers = 0
   const lose = (count: number, key = 'a', timeoutMs = 10_000): void => {
     for (let i = 0; i < count; i++) {
       const loser = losers++
-      const call = { deadlineMs: clock.nowMs() + timeoutMs, answer: () => told.push(loser) } as unknown as Call
+      const call = { deadlineMs: clock.nowMs() + timeoutMs, answer: () => responded.push(loser) } as unknown as Call
       pacing.reject(key, call, { kind: 'done' })
     }
   }
@@ -22,53 +22,53 @@ function race() {
     record = new Uint8Array(8)
     pacing.releaseWritten()
   }
-  return { clock, pacing, told, lose, write }
+  return { clock, pacing, responded, lose, write }
 }
 
 test('the first conflict is returned immediately, then one per write in FIFO order', () => {
-  const { pacing, told, lose, write } = race()
+  const { pacing, responded, lose, write } = race()
   lose(4)
   pacing.releaseWritten()
-  assert.deepEqual(told, [0])
+  assert.deepEqual(responded, [0])
   write()
   pacing.releaseWritten()
-  assert.deepEqual(told, [0, 1])
+  assert.deepEqual(responded, [0, 1])
   lose(1, 'another key')
   write()
-  assert.deepEqual(told, [0, 1, 4, 2])
+  assert.deepEqual(responded, [0, 1, 4, 2])
   pacing.close()
-  assert.deepEqual(told, [0, 1, 4, 2, 3])
+  assert.deepEqual(responded, [0, 1, 4, 2, 3])
 })
 
 test('without further writes, all responses are released quickly and the key is dropped', () => {
-  const { clock, told, lose } = race()
+  const { clock, responded, lose } = race()
   lose(1_000)
   clock.advance(55)
-  assert.equal(new Set(told).size, 1_000)
+  assert.equal(new Set(responded).size, 1_000)
   lose(1)
-  assert.equal(told.length, 1_001)
+  assert.equal(responded.length, 1_001)
 })
 
 test('no response is held for more than 100 ms', () => {
-  const { clock, told, lose, write } = race()
+  const { clock, responded, lose, write } = race()
   lose(500)
   for (let ms = 0; ms < 100; ms += 2) {
-    assert.ok(told.length <= 50)
+    assert.ok(responded.length <= 50)
     write()
     clock.advance(2)
   }
-  assert.equal(told.length, 500)
+  assert.equal(responded.length, 500)
 })
 
 test('responses near their deadline or beyond the limits are not held', () => {
-  const { told, lose } = race()
+  const { responded, lose } = race()
   lose(2)
   lose(1, 'a', 150)
-  assert.deepEqual(told, [0, 2])
+  assert.deepEqual(responded, [0, 2])
   lose(1_000)
-  assert.deepEqual(told, [0, 2, 1_002])
+  assert.deepEqual(responded, [0, 2, 1_002])
   for (let key = 1; key < 64; key++) lose(1, String(key))
-  const before = told.length
+  const before = responded.length
   lose(3, 'one key too many')
-  assert.equal(told.length - before, 3)
+  assert.equal(responded.length - before, 3)
 })

@@ -16,7 +16,7 @@ function transaction(key: string, revision: number, ...written: readonly string[
 }
 
 /** Evaluates a command against data in which `a` has revision 5 and `gone` is absent. */
-function judge(contention: ConflictFilter, command: KvCommand, appliedIndex = 0): unknown {
+function evaluate(contention: ConflictFilter, command: KvCommand, appliedIndex = 0): unknown {
   return contention.evaluate(MACHINE, encodeKvCommand(command), appliedIndex)
 }
 
@@ -26,16 +26,16 @@ const peek = (key: string): Uint8Array | null | undefined =>
 test('only a read of an overwritten revision is rejected early', () => {
   const contention = new ConflictFilter({ peek })
   const conflict = { index: 0, key: 'a' }
-  assert.deepEqual(judge(contention, transaction('a', 4, 'x')), conflict)
-  assert.equal(judge(contention, transaction('a', 5, 'x')), undefined)
-  assert.equal(judge(contention, transaction('a', 6, 'y')), undefined, 'it may be in the log already')
-  assert.equal(judge(contention, transaction('a', 0, 'z')), undefined, 'it may be deleted in the log already')
-  assert.equal(judge(contention, transaction('gone', 4, 'u')), undefined, 'it may be put in the log already')
-  assert.equal(judge(contention, transaction('unknown', 4, 'v')), undefined)
+  assert.deepEqual(evaluate(contention, transaction('a', 4, 'x')), conflict)
+  assert.equal(evaluate(contention, transaction('a', 5, 'x')), undefined)
+  assert.equal(evaluate(contention, transaction('a', 6, 'y')), undefined, 'it may be in the log already')
+  assert.equal(evaluate(contention, transaction('a', 0, 'z')), undefined, 'it may be deleted in the log already')
+  assert.equal(evaluate(contention, transaction('gone', 4, 'u')), undefined, 'it may be put in the log already')
+  assert.equal(evaluate(contention, transaction('unknown', 4, 'v')), undefined)
   const { checks, ranges, operations } = transaction('a', 4, 'x') as KvCommand & { kind: 'transaction' }
   const part = { checks, ranges, operations }
   assert.deepEqual(
-    judge(contention, { kind: 'prepare', rangeEpoch: 1, attempt, part: 0, proposedMs: 0, transaction: part }),
+    evaluate(contention, { kind: 'prepare', rangeEpoch: 1, attempt, part: 0, proposedMs: 0, transaction: part }),
     conflict,
   )
   const decide = (commit: object): KvCommand => ({
@@ -45,32 +45,36 @@ test('only a read of an overwritten revision is rejected early', () => {
     proposedMs: 0,
     commit: { parts: [], transaction: part, ...commit },
   })
-  assert.deepEqual(judge(contention, decide({})), conflict)
+  assert.deepEqual(evaluate(contention, decide({})), conflict)
   const once = { key: 'k', fingerprint: 1, askedMs: 1, results: [undefined] }
-  assert.equal(judge(contention, decide({ once })), undefined, 'an idempotent retry must receive its original result')
   assert.equal(
-    judge(contention, { kind: 'operations', rangeEpoch: 1, atomic: true, operations: [put('a')] }),
+    evaluate(contention, decide({ once })),
+    undefined,
+    'an idempotent retry must receive its original result',
+  )
+  assert.equal(
+    evaluate(contention, { kind: 'operations', rangeEpoch: 1, atomic: true, operations: [put('a')] }),
     undefined,
   )
 })
 
 test('a transaction waits until a proposed write to its read set is applied', () => {
   const contention = new ConflictFilter({ peek })
-  assert.equal(judge(contention, transaction('a', 5, 'a', 'b')), undefined)
-  assert.equal(judge(contention, transaction('a', 5, 'c')), 'waits', 'they would be proposed together')
+  assert.equal(evaluate(contention, transaction('a', 5, 'a', 'b')), undefined)
+  assert.equal(evaluate(contention, transaction('a', 5, 'c')), 'waits', 'they would be proposed together')
   contention.proposed(7)
-  assert.equal(judge(contention, transaction('b', 5, 'c'), 6), 'waits')
-  assert.equal(judge(contention, transaction('c', 5, 'd'), 6), undefined, 'no proposal writes that key')
-  assert.equal(judge(contention, transaction('b', 5, 'e'), 7), undefined)
+  assert.equal(evaluate(contention, transaction('b', 5, 'c'), 6), 'waits')
+  assert.equal(evaluate(contention, transaction('c', 5, 'd'), 6), undefined, 'no proposal writes that key')
+  assert.equal(evaluate(contention, transaction('b', 5, 'e'), 7), undefined)
 })
 
 test('the filter becomes unnecessary after 1,000 uncontended transactions', () => {
   const contention = new ConflictFilter({ peek })
-  for (let i = 1; i < 1_000; i++) judge(contention, transaction('a', 5, `key ${i}`))
+  for (let i = 1; i < 1_000; i++) evaluate(contention, transaction('a', 5, `key ${i}`))
   assert.equal(contention.isUnneeded, false)
-  judge(contention, transaction('a', 5, 'last'))
+  evaluate(contention, transaction('a', 5, 'last'))
   assert.equal(contention.isUnneeded, true)
-  judge(contention, transaction('a', 4, 'x'))
+  evaluate(contention, transaction('a', 4, 'x'))
   assert.equal(contention.isUnneeded, false)
 })
 

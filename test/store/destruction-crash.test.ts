@@ -14,7 +14,7 @@ const VICTIM = 's1'
 /** Enough keys to require several deletion slices. */
 const KEYS = Array.from({ length: 2_500 }, (_, number) => `k${String(number).padStart(5, '0')}`)
 
-class Guillotine {
+class CrashInjector {
   /** How many more writes to the victim's data become durable. */
   writes = Number.POSITIVE_INFINITY
   /** Progress of the latest deletion. */
@@ -72,8 +72,8 @@ async function remains(cluster: TestCluster, shard: number): Promise<object> {
 const NOTHING = { runs: false, state: false, log: false, damaged: false, keys: 0 }
 
 test('a deletion interrupted at any write is completed, and the replica is not recreated', async () => {
-  const guillotine = new Guillotine()
-  const disk = (store: string) => (store === VICTIM ? { schedule: guillotine.schedule } : {})
+  const injector = new CrashInjector()
+  const disk = (store: string) => (store === VICTIM ? { schedule: injector.schedule } : {})
   await TestCluster.with({ stores: 4, disk, placement: { schedulers: [] } }, async (cluster) => {
     const [{ id: shard } = { id: 0 }] = cluster.store('s2').map.map.shards
     for (let at = 0; at < KEYS.length; at += 500)
@@ -88,12 +88,12 @@ test('a deletion interrupted at any write is completed, and the replica is not r
         const values = await cluster.store(VICTIM).options.data.getMany(KEYS)
         return values.every((value) => value !== undefined)
       })
-      guillotine.prepare(cluster, cuts)
+      injector.prepare(cluster, cuts)
       const after = await cluster.move(shard, VICTIM, 's4')
-      await poll('the cut', WAIT_MS, () => guillotine.writes === 0)
-      ended = guillotine.state === 'ended'
+      await poll('the cut', WAIT_MS, () => injector.writes === 0)
+      ended = injector.state === 'ended'
       cluster.crash(VICTIM)
-      guillotine.writes = Number.POSITIVE_INFINITY
+      injector.writes = Number.POSITIVE_INFINITY
       await cluster.start(VICTIM)
       // After the first write, startup completes the deletion. Before it, the replica must be found obsolete again.
       if (cuts > 0) assert.deepEqual(await remains(cluster, shard), NOTHING, `right after the start, ${cuts} writes`)

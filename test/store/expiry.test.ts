@@ -82,7 +82,7 @@ class Scene {
   }
 
   /** Runs a sweep with the given bounds on cluster time, and returns its proposals. */
-  async lookAt(lowMs: number | undefined, highMs = lowMs): Promise<string[]> {
+  async sweepAt(lowMs: number | undefined, highMs = lowMs): Promise<string[]> {
     Object.assign(this.time, { lowMs, highMs })
     this.proposed.length = 0
     this.#nowMs += 500
@@ -113,12 +113,12 @@ test('only keys that have certainly expired are proposed, each to its own shard'
     scene.put('a', 1_000)
     scene.put('b', 2_000)
     scene.put('z', 1_000)
-    assert.deepEqual(await scene.lookAt(999, 5_000), [], 'it may be early')
-    assert.deepEqual(await scene.lookAt(undefined, 5_000), [], 'cluster time is unknown')
-    assert.deepEqual(await scene.lookAt(1_000, 5_000), ['2: a 1000'])
+    assert.deepEqual(await scene.sweepAt(999, 5_000), [], 'it may be early')
+    assert.deepEqual(await scene.sweepAt(undefined, 5_000), [], 'cluster time is unknown')
+    assert.deepEqual(await scene.sweepAt(1_000, 5_000), ['2: a 1000'])
     assert.deepEqual([scene.proposed[0]?.clockMs, scene.proposed[0]?.rangeEpoch], [1_000, 2])
-    assert.deepEqual(await scene.lookAt(1_999, 5_000), [])
-    assert.deepEqual(await scene.lookAt(2_000, 5_000), ['2: b 2000'])
+    assert.deepEqual(await scene.sweepAt(1_999, 5_000), [])
+    assert.deepEqual(await scene.sweepAt(2_000, 5_000), ['2: b 2000'])
   }))
 
 test('a metadata row expires through the shard that owns its key', () =>
@@ -126,39 +126,39 @@ test('a metadata row expires through the shard that owns its key', () =>
     const beside = (key: string): string => sideRowOf(key, SIDE_ROW_OUTCOME, 'id')
     for (const key of ['b\0', 'z']) scene.put(beside(key), 1_000)
     scene.put('b', 1_000)
-    assert.deepEqual(await scene.lookAt(1_000), [`2: b 1000`, `2: ${beside('b\0')} 1000`])
+    assert.deepEqual(await scene.sweepAt(1_000), [`2: b 1000`, `2: ${beside('b\0')} 1000`])
     assert.equal(scene.proposed.length, 1)
   }))
 
 test('keys are rescanned after gaining leadership and after a failed proposal', () =>
   withScene(async (scene) => {
     scene.put('z', 1_000)
-    assert.deepEqual(await scene.lookAt(5_000), [])
+    assert.deepEqual(await scene.sweepAt(5_000), [])
     scene.replicas.set(3, replicaOf(3, 'm', undefined, true))
     scene.expiry.reconsider()
     scene.answer = () => ({ kind: 'error' })
-    assert.deepEqual(await scene.lookAt(5_000), ['3: z 1000'])
+    assert.deepEqual(await scene.sweepAt(5_000), ['3: z 1000'])
     scene.answer = () => ({ kind: 'write', result: { kind: 'stale-epoch' } })
-    assert.deepEqual(await scene.lookAt(5_000), ['3: z 1000'])
+    assert.deepEqual(await scene.sweepAt(5_000), ['3: z 1000'])
     scene.answer = () => DONE
-    assert.deepEqual(await scene.lookAt(5_000), ['3: z 1000'])
-    assert.deepEqual(await scene.lookAt(5_000), [], 'the deletion was committed')
+    assert.deepEqual(await scene.sweepAt(5_000), ['3: z 1000'])
+    assert.deepEqual(await scene.sweepAt(5_000), [], 'the deletion was committed')
   }))
 
 test('the index is not scanned while no key can have expired', () =>
   withScene(async (scene) => {
     scene.formatInUse = 1
-    await scene.lookAt(1_000)
+    await scene.sweepAt(1_000)
     assert.equal(scene.scans.length, 0, 'the cluster has never used TTLs')
     scene.formatInUse = FORMAT_LIFETIMES
-    await scene.lookAt(1_000)
+    await scene.sweepAt(1_000)
     assert.equal(scene.scans.length, 1, 'one scan is needed after startup')
-    for (let i = 0; i < 5; i++) await scene.lookAt(10_000 + i)
+    for (let i = 0; i < 5; i++) await scene.sweepAt(10_000 + i)
     assert.equal(scene.scans.length, 1)
     scene.put('a', 50_000)
-    await scene.lookAt(49_999)
+    await scene.sweepAt(49_999)
     assert.equal(scene.scans.length, 1)
-    assert.deepEqual(await scene.lookAt(50_000), ['2: a 50000'])
+    assert.deepEqual(await scene.sweepAt(50_000), ['2: a 50000'])
   }))
 
 test('mass expiry proceeds in rounds with a bounded number of keys per entry', () =>

@@ -14,14 +14,14 @@ class World {
   readonly replica = { group: 2, isLeader: true } as unknown as Replica
   readonly refused: string[] = []
   /** The transactions that received a response, in order. */
-  readonly told: string[] = []
-  readonly keeper: HotKeyQueue
+  readonly responded: string[] = []
+  readonly queue: HotKeyQueue
   #revision = 1
   #record: Uint8Array | null = encodeRecord(1, new Uint8Array(0))
   readonly #asked = new Map<LocalCall, { readonly who: string; readonly name: number; readonly revision: number }>()
 
   constructor() {
-    this.keeper = new HotKeyQueue(this.clock, { peek: () => this.#record }, (_, call) => this.#come(call as LocalCall))
+    this.queue = new HotKeyQueue(this.clock, { peek: () => this.#record }, (_, call) => this.#come(call as LocalCall))
   }
 
   /** Requests precedence, by default for the key's current revision. */
@@ -35,44 +35,44 @@ class World {
 
   write(): void {
     this.#record = encodeRecord(++this.#revision, new Uint8Array(0))
-    this.keeper.wakeWaiters(this.replica)
+    this.queue.wakeWaiters(this.replica)
   }
 
   delete(): void {
     this.#record = null
-    this.keeper.wakeWaiters(this.replica)
+    this.queue.wakeWaiters(this.replica)
   }
 
   #come(call: LocalCall): void {
     const asked = this.#asked.get(call)
     assert(asked !== undefined)
     // As `ReadServer` does.
-    if (!this.replica.isLeader || this.keeper.admits(this.replica, call, KEY, asked)) this.told.push(asked.who)
+    if (!this.replica.isLeader || this.queue.admits(this.replica, call, KEY, asked)) this.responded.push(asked.who)
   }
 }
 
 test('each write wakes one waiter, which goes next while the others keep waiting', () => {
   const world = new World()
   for (const who of ['a', 'b', 'c', 'd']) world.ask(who)
-  assert.deepEqual(world.told, ['a'])
+  assert.deepEqual(world.responded, ['a'])
   world.write()
-  assert.deepEqual(world.told, ['a', 'b'])
+  assert.deepEqual(world.responded, ['a', 'b'])
   // The woken transaction retries with the new revision.
   world.ask('b')
-  assert.deepEqual(world.told, ['a', 'b', 'b'])
+  assert.deepEqual(world.responded, ['a', 'b', 'b'])
   world.clock.advance(50)
-  assert.deepEqual(world.told, ['a', 'b', 'b'])
+  assert.deepEqual(world.responded, ['a', 'b', 'b'])
   world.write()
-  assert.deepEqual(world.told, ['a', 'b', 'b', 'c'])
+  assert.deepEqual(world.responded, ['a', 'b', 'b', 'c'])
 })
 
 test('requests do not wait for a deleted key', () => {
   const world = new World()
   for (const who of ['a', 'b']) world.ask(who)
   world.delete()
-  assert.deepEqual(world.told, ['a', 'b'])
+  assert.deepEqual(world.responded, ['a', 'b'])
   for (const who of ['c', 'd']) world.ask(who)
-  assert.deepEqual(world.told, ['a', 'b', 'c', 'd'])
+  assert.deepEqual(world.responded, ['a', 'b', 'c', 'd'])
 })
 
 test('the queue advances if the holder does not retry, crashes or aborts', () => {
@@ -80,15 +80,15 @@ test('the queue advances if the holder does not retry, crashes or aborts', () =>
   for (const who of ['a', 'b', 'c', 'd']) world.ask(who)
   world.write()
   world.clock.advance(15)
-  assert.deepEqual(world.told, ['a', 'b', 'c'], 'b has not come back')
+  assert.deepEqual(world.responded, ['a', 'b', 'c'], 'b has not come back')
   world.ask('e')
   world.ask('f')
-  assert.deepEqual(world.told, ['a', 'b', 'c', 'e'])
+  assert.deepEqual(world.responded, ['a', 'b', 'c', 'e'])
   world.ask('e', 0)
-  assert.deepEqual(world.told, ['a', 'b', 'c', 'e', 'd', 'e'], 'e has given up')
+  assert.deepEqual(world.responded, ['a', 'b', 'c', 'e', 'd', 'e'], 'e has given up')
   world.ask('g')
   world.clock.advance(125)
-  assert.ok(world.told.includes('f'), `g is silent, and f still waits: ${world.told}`)
+  assert.ok(world.responded.includes('f'), `g is silent, and f still waits: ${world.responded}`)
 })
 
 test('requests do not wait beyond 250 ms, for an overwritten revision, or at a follower', () => {
@@ -99,27 +99,27 @@ test('requests do not wait beyond 250 ms, for an overwritten revision, or at a f
     world.ask('a')
     world.clock.advance(10)
   }
-  assert.ok(world.told.includes('b'))
+  assert.ok(world.responded.includes('b'))
   world.write()
   world.ask('c')
   world.ask('d', 1)
-  assert.deepEqual(world.told.slice(-2), ['c', 'd'])
+  assert.deepEqual(world.responded.slice(-2), ['c', 'd'])
   world.ask('e')
-  assert.equal(world.told.at(-1), 'd')
+  assert.equal(world.responded.at(-1), 'd')
   Object.assign(world.replica, { isLeader: false })
   world.clock.advance(10)
-  assert.equal(world.told.at(-1), 'e')
+  assert.equal(world.responded.at(-1), 'e')
 })
 
 test('waiters are rejected when the replica is removed or the store stops', () => {
   const world = new World()
   for (const who of ['a', 'b']) world.ask(who)
-  world.keeper.replicaRemoved(world.replica)
+  world.queue.replicaRemoved(world.replica)
   assert.deepEqual(world.refused, ['b NOT_LEADER'])
   world.ask('c')
-  world.keeper.close()
+  world.queue.close()
   assert.equal(world.refused.length, 2)
-  assert.equal(world.keeper.isEmpty, true)
+  assert.equal(world.queue.isEmpty, true)
   const quiet = new World()
   quiet.ask('a')
   quiet.clock.advance(1_000)

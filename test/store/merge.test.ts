@@ -164,7 +164,11 @@ test('a merge into a frozen target is rolled back without a fence, and the merge
     const back = await cluster.rollBackMerge({ target, source })
     assert.deepEqual([back.id, back.epoch.range > source.epoch.range], [right, true])
     assert.notEqual((await cluster.leader(middle)).merging, undefined, 'the middle shard waits as before')
-    assert.deepEqual((await cluster.leader(middle)).shard, target, 'a fence would invalidate the merge into the left shard')
+    assert.deepEqual(
+      (await cluster.leader(middle)).shard,
+      target,
+      'a fence would invalidate the merge into the left shard',
+    )
     await cluster.client.put('tango', '2')
     // Both a request and an already validated entry may arrive late.
     const late = await cluster.ask(await cluster.leaderStore(middle), commit)

@@ -138,7 +138,11 @@ for (const kind of ['get', 'scan', 'list'] as const) {
     assert(refusal.kind === 'error', `a follower answered with ${refusal.kind}`)
     assert.deepEqual([refusal.error.code, refusal.error.leader], ['NOT_LEADER', 's9'])
     for (const isLeader of [true, false])
-      assert.equal((await answerTo(kind, 3, { held: 'read', isLeader, waits })).kind, kind, 'a read lock does not block reads')
+      assert.equal(
+        (await answerTo(kind, 3, { held: 'read', isLeader, waits })).kind,
+        kind,
+        'a read lock does not block reads',
+      )
     assert.equal(met.length, 1)
   })
 }

@@ -131,7 +131,11 @@ test('a commit is deduplicated after a split has separated its write from its re
     await cluster.split(only?.id ?? 0, 'k')
     await cluster.settle(2)
     assert.deepEqual(await router.commit(request, { idempotencyKey: 'k' }), first)
-    assert.notDeepEqual(await router.commit(request, { idempotencyKey: 'l' }), first, 'a different idempotency key commits again')
+    assert.notDeepEqual(
+      await router.commit(request, { idempotencyKey: 'l' }),
+      first,
+      'a different idempotency key commits again',
+    )
   })
 })
 

@@ -24,35 +24,39 @@ function holder(isDraining: boolean): BarrierHolder & { looks: number } {
   }
 }
 
-function fates(rest: WriteBarrier): Record<string, string[]> {
+function dispositions(barrier: WriteBarrier): Record<string, string[]> {
   const named = (calls: readonly Call[]): string[] => calls.map((call) => STEPS[CALLS.indexOf(call)] ?? 'plain')
-  const { proposed, waiting, refused } = rest.partition(MACHINE, CALLS)
+  const { proposed, waiting, refused } = barrier.partition(MACHINE, CALLS)
   return { proposed: named(proposed), waiting: named(waiting), refused: named(refused) }
 }
 
 test('draining blocks only prepares, and a full barrier admits only intent resolution', () => {
-  const rest = new WriteBarrier()
+  const barrier = new WriteBarrier()
   const [draining, resting] = [holder(true), holder(false)]
-  rest.hold(draining, 0, true)
-  assert.deepEqual(fates(rest), { proposed: ['plain', 'decide', 'finish'], waiting: [], refused: ['prepare'] })
-  assert.equal(rest.beganMs, undefined, 'writes are not blocked yet')
-  rest.hold(resting, 10, false)
-  assert.deepEqual(fates(rest), { proposed: ['finish'], waiting: ['plain', 'decide'], refused: ['prepare'] })
-  assert.equal(rest.beganMs, 10)
-  rest.afterTurn(2)
+  barrier.hold(draining, 0, true)
+  assert.deepEqual(dispositions(barrier), {
+    proposed: ['plain', 'decide', 'finish'],
+    waiting: [],
+    refused: ['prepare'],
+  })
+  assert.equal(barrier.beganMs, undefined, 'writes are not blocked yet')
+  barrier.hold(resting, 10, false)
+  assert.deepEqual(dispositions(barrier), { proposed: ['finish'], waiting: ['plain', 'decide'], refused: ['prepare'] })
+  assert.equal(barrier.beganMs, 10)
+  barrier.afterTurn(2)
   assert.deepEqual([draining.looks, resting.looks], [1, 1])
-  assert.equal(rest.release(resting), true)
-  assert.equal(rest.beganMs, undefined)
-  assert.equal(rest.release(draining), false)
+  assert.equal(barrier.release(resting), true)
+  assert.equal(barrier.beganMs, undefined)
+  assert.equal(barrier.release(draining), false)
 })
 
 test('writes queued before a barrier pass first, so consecutive snapshots cannot starve them', () => {
-  const rest = new WriteBarrier()
-  rest.hold(holder(false), 0, true)
-  assert.equal(rest.hasBegun, false)
-  assert.equal(fates(rest).proposed?.length, CALLS.length)
-  assert.equal(rest.hasBegun, true)
-  assert.deepEqual(fates(rest).proposed, ['finish'])
+  const barrier = new WriteBarrier()
+  barrier.hold(holder(false), 0, true)
+  assert.equal(barrier.hasBegun, false)
+  assert.equal(dispositions(barrier).proposed?.length, CALLS.length)
+  assert.equal(barrier.hasBegun, true)
+  assert.deepEqual(dispositions(barrier).proposed, ['finish'])
 })
 
 test('a view must include all committed entries, which followers may already have served', () => {

@@ -207,11 +207,7 @@ test('split children with ids above the fence start, and older replicas do not',
     await cluster.start(victim)
     const store = cluster.store(victim)
     assert(store.damaged.has(UNKNOWN), 'the test requires corruption of an unknown group')
-    await poll(
-      'the corruption is repaired or fenced',
-      LONG_WAIT_MS,
-      () => store.damaged.size === 0,
-    )
+    await poll('the corruption is repaired or fenced', LONG_WAIT_MS, () => store.damaged.size === 0)
     await poll('three voters', LONG_WAIT_MS, async () => {
       const { replicas } = (await cluster.leader(shard)).shard
       return replicas.filter(({ role }) => role === 'voter').length === 3
