@@ -1,15 +1,15 @@
 /**
- * The end of a group whose quorum is lost for good, as one of its last replicas sees it. Not part of Raft: its host answers for it that no leader that this replica does not know of can
- * ever be heard again, and begins the group anew afterwards.
+ * Force-commit for unsafe recovery after permanent quorum loss. This is not part of Raft. The host must fence the lost
+ * stores first, so that no unknown leader can reach this replica again, and must force a new configuration afterwards.
  */
 import { assert } from '../base/index.ts'
 import type { RaftCore } from './core.ts'
 import { becomeFollower } from './roles.ts'
 import { NO_REPLICA } from './types.ts'
 
-/** Takes the whole log for committed: its last entries may have been acknowledged, and nobody is left who could tell. */
+/** Commits the whole log. Its tail may have been acknowledged to clients, and no quorum remains to rule that out. */
 export function commitAll(core: RaftCore): void {
-  assert(core.log.pendingSnapshot === undefined, 'a replica that waits for a snapshot has nothing to keep')
+  assert(core.log.pendingSnapshot === undefined, 'cannot force-commit while a snapshot is pending')
   if (core.role !== 'follower') becomeFollower(core, core.term, NO_REPLICA)
   core.log.commitTo(core.log.lastIndex)
 }

@@ -1,6 +1,6 @@
 /**
- * How far a log was handed out for applying, and how far it is applied: pages of committed entries, limited by the bytes that
- * are handed out and not finished. Only RaftLog uses it.
+ * Backpressure for the apply path of `RaftLog`. Committed entries are delivered to the host in pages, and the total
+ * size of pages that are delivered but not yet applied is limited.
  */
 import type { EntrySlice } from './entry.ts'
 import type { Entry } from './types.ts'
@@ -12,10 +12,10 @@ interface Page {
 
 export class ApplyingCursor {
   readonly #bytesMax: number
-  /** Everything up to here was handed out. Invariant: appliedIndex <= takenIndex. */
+  /** Last index delivered to the host. Invariant: appliedIndex <= takenIndex. */
   #takenIndex: number
   #appliedIndex: number
-  /** Handed out and not finished, oldest first. */
+  /** Pages delivered but not yet applied, oldest first. */
   readonly #pages: Page[] = []
   #bytes = 0
   #isPaused = false
@@ -42,7 +42,7 @@ export class ApplyingCursor {
     return !this.#isPaused && this.#takenIndex < appliableIndex
   }
 
-  /** A page was handed out; the next one waits while too much is unfinished, or while this one was cut short. */
+  /** Records a delivered page. Pauses delivery if the byte limit is reached or has truncated this page. */
   take(page: EntrySlice, appliableIndex: number): void {
     this.#takenIndex = (page.entries[page.entries.length - 1] as Entry).index
     this.#bytes += page.bytes
@@ -50,7 +50,7 @@ export class ApplyingCursor {
     this.#isPaused = this.#bytes >= this.#bytesMax || this.#takenIndex < appliableIndex
   }
 
-  /** Everything up to `index` is applied, by entries or by a snapshot; pages that end there or before are finished. */
+  /** Records that entries or a snapshot were applied through `index`, and releases the pages that this covers. */
   finish(index: number): void {
     this.#appliedIndex = Math.max(this.#appliedIndex, index)
     this.#takenIndex = Math.max(this.#takenIndex, this.#appliedIndex)

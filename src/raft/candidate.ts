@@ -1,4 +1,4 @@
-/** What a candidate or pre-candidate does with messages of its own term (Raft §5.2). */
+/** Message handling for candidates and pre-candidates, after the term checks in `step.ts` (Raft §5.2). */
 import type { RaftCore } from './core.ts'
 import { handleVoteReply } from './elections.ts'
 import { stepFollower } from './follower.ts'
@@ -13,7 +13,7 @@ export function stepCandidate(core: RaftCore, message: Message): StepResult {
     case 'AppendEntries':
     case 'Heartbeat':
     case 'InstallSnapshot':
-      // The sender won the election of this term.
+      // The sender has won this term's election.
       becomeFollower(core, core.term, message.from)
       return stepFollower(core, message)
     case 'RequestVoteReply':

@@ -1,7 +1,6 @@
 /**
- * The state of one replica: Figure 2 of the paper as fields, plus the outboxes. The rules live in the modules named after
- * them (elections, replication, follower, ...), which are functions over this state; RaftNode is the only owner. Nothing
- * outside this folder sees it.
+ * The state of one replica (Raft, Figure 2) and its outgoing message queues. The protocol rules are functions over this
+ * state in `elections.ts`, `replication.ts` and the other modules. `RaftNode` owns the state and never exposes it.
  */
 import { RaftLog } from './log.ts'
 import { restoreMembership } from './membership.ts'
@@ -34,43 +33,47 @@ export class RaftCore {
   readonly log: RaftLog
   readonly tracker: Tracker
 
-  // Persistent state (Raft, Figure 2); the log has its own file.
+  // Persistent state (Raft, Figure 2). The log is in `log.ts`.
   term: number
   votedFor: ReplicaId
 
   // Volatile state.
   role: Role = 'follower'
   leader: ReplicaId = NO_REPLICA
-  /** First answer of each voter in the running (pre-)election. */
+  /** The first response from each voter in the current election or PreVote round. */
   readonly votes = new Map<ReplicaId, boolean>()
-  /** Follower: ticks since it heard the leader or granted a vote. Leader: since its last quorum check or new transfer. */
+  /**
+   * On a follower, ticks since the last leader message or granted vote. On a leader, ticks since the last quorum check
+   * or the start of a leadership transfer.
+   */
   electionElapsed = 0
   heartbeatElapsed = 0
-  /** Counts the answers to this leader: `Progress.heardOrder` tells by it which replica answered last. */
+  /** Sequence number of the last response received as leader; see `Progress.heardOrder`. */
   heardOrder = 0
   electionTimeoutTicks = 0
   /**
-   * The term of the leader to which this replica has promised its support: until the host releases it, it neither campaigns nor votes, unless that leader transfers its leadership or a
-   * later leader is elected without this replica. 0 for none; infinite where it may have promised something before a restart, which ends by time alone. See `support.ts`.
+   * The term of the leader that this replica fortifies, or 0. A fortifying replica neither campaigns nor votes until
+   * the host releases it, the leader transfers leadership, or a leader of a later term appears. Infinity stands for an
+   * unknown promise from before a restart, which only expires with time. See `fortification.ts`.
    */
   pledgedTerm: number
 
   // Volatile state on leaders.
   transferee: ReplicaId = NO_REPLICA
-  /** This leader sent a TimeoutNow in this term: its receiver may be elected although a quorum supports this leader. */
+  /** Set once TimeoutNow is sent in this term. The recipient can then be elected despite a fortifying quorum. */
   hasHandedOver = false
-  /** No membership change is proposed before this index is applied (Thesis §4.1). */
+  /** Membership changes are rejected until this index is applied (Thesis §4.1). */
   pendingMembershipIndex = 0
-  /** Weight of this leader's own entries not yet handed out for applying. */
+  /** Size of the entries that this leader appended and has not yet delivered for applying. */
   uncommittedBytes = 0
-  /** Some Progress has an append due at the end of the turn. */
+  /** True if any peer has a batched append to send with the next Ready. */
   appendsDue = false
   readonly reads = new PendingReads()
 
-  // Outboxes, emptied by Ready.
-  /** May leave at once. */
+  // Outgoing queues, drained by each Ready.
+  /** Messages that may be sent immediately. */
   messages: Message[] = []
-  /** Promises about durable state: they leave once everything handed out so far is durable (Raft §5: "before responding to RPCs"). */
+  /** Votes and acknowledgements, sent only after all earlier writes are durable (Raft, Figure 2). */
   messagesAfterAppend: Message[] = []
   readStates: ReadState[] = []
 
@@ -85,7 +88,7 @@ export class RaftCore {
     this.term = initial.hardState.term
     this.pledgedTerm = initial.isPledged === true ? Number.POSITIVE_INFINITY : 0
     this.votedFor = initial.hardState.votedFor
-    // What was applied had been committed, even if the hard state that said so was never written.
+    // Applied entries are committed, even if the commit index was not persisted before the restart.
     this.log.commitTo(Math.max(initial.hardState.commitIndex, initial.appliedIndex))
     this.log.appliedTo(initial.appliedIndex)
     this.tracker = new Tracker(
@@ -104,13 +107,13 @@ export class RaftCore {
     return this.pledgedTerm !== 0
   }
 
-  /** Whether this replica may become leader: a voter whose log is not waiting for a snapshot. */
+  /** Whether this replica may become leader: it is a voter and has no pending snapshot. */
   get isPromotable(): boolean {
     const own = this.tracker.get(this.id)
     return own !== undefined && !own.isLearner && this.log.pendingSnapshot === undefined
   }
 
-  /** Everything that waits to leave; the outboxes are empty afterwards. What was taken is never touched again. */
+  /** Drains the outgoing queues. The core never modifies the returned arrays. */
   takeOutboxes(): Outboxes {
     const { messages, messagesAfterAppend, readStates } = this
     if (messages.length > 0) this.messages = []
@@ -128,8 +131,8 @@ export class RaftCore {
   }
 
   /**
-   * Sends once durable. With batching, acknowledgements of one turn to one leader become the furthest one: each says only
-   * that the log matches up to its index.
+   * Queues a message to be sent after the next write is durable. Acknowledgements are cumulative, so with batching,
+   * consecutive ones for the same leader and term are coalesced into the highest.
    */
   sendAfterAppend(message: Message): void {
     const outbox = this.messagesAfterAppend

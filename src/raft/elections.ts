@@ -1,7 +1,4 @@
-/**
- * Leader election (Raft §5.2, §5.4.1), the poll before it (PreVote, Thesis §9.6), and the grant or refusal of votes, which
- * is the same in every role.
- */
+/** Leader election (Raft §5.2, §5.4.1) and PreVote (Thesis §9.6). The voting rules are the same in every role. */
 import { unreachable } from '../base/index.ts'
 import type { RaftCore } from './core.ts'
 import { isVoter } from './membership.ts'
@@ -13,14 +10,14 @@ import { type Message, NO_REPLICA, type ReplicaId } from './types.ts'
 type VoteRequest = Extract<Message, { type: 'RequestVote' | 'PreVote' }>
 type VoteReply = Extract<Message, { type: 'RequestVoteReply' | 'PreVoteReply' }>
 
-/** Campaigns if that is allowed; a leader stays what it is. */
+/** Starts a campaign if this replica is eligible. Has no effect on a leader. */
 export function startCampaign(core: RaftCore, kind: CampaignKind): void {
   if (core.role === 'leader' || (core.isPledged && kind !== 'transfer')) return
   if (!core.isPromotable) {
     core.options.trace?.({ kind: 'campaign-refused', reason: 'unpromotable' })
     return
   }
-  // Thesis §4.1: with a committed change not applied it would count votes by a membership that is no longer in force.
+  // Thesis §4.1: with a committed but unapplied change, votes would be counted against an outdated membership.
   if (core.log.hasUnappliedMembershipChange()) {
     core.options.trace?.({ kind: 'campaign-refused', reason: 'unapplied-membership-change' })
     return
@@ -37,7 +34,7 @@ function campaign(core: RaftCore, kind: CampaignKind): void {
   for (const voter of ids) {
     if (!isVoter(core.membership, voter)) continue
     if (voter === core.id) {
-      // Its own vote, too, counts only once it is durable.
+      // The candidate's own vote also counts only after it is durable.
       const type = isPreVote ? 'PreVoteReply' : 'RequestVoteReply'
       core.sendAfterAppend({ type, from: core.id, to: core.id, term, granted: true, commitIndex: 0, commitTerm: 0 })
       continue
@@ -55,8 +52,8 @@ function campaign(core: RaftCore, kind: CampaignKind): void {
 }
 
 /**
- * Raft §5.2, §5.4.1: one vote per term, and only for a log at least as up-to-date. Learners vote like anybody: a candidate
- * that asks may know of a membership in which they are voters already.
+ * Raft §5.2, §5.4.1: grants at most one vote per term, and only to a log that is at least as up to date. Learners vote
+ * too, because the candidate may know a newer membership in which they are voters.
  */
 export function handleVoteRequest(core: RaftCore, request: VoteRequest): void {
   const isPreVote = request.type === 'PreVote'
@@ -72,16 +69,16 @@ export function handleVoteRequest(core: RaftCore, request: VoteRequest): void {
     isPreVote,
   })
   if (granted && !isPreVote) {
-    // Only the leader that it supported can have wanted this.
+    // A fortifying replica gets here only through a leadership transfer, which ends the fortification.
     if (core.term > core.pledgedTerm) core.pledgedTerm = 0
     core.electionElapsed = 0
     core.votedFor = request.from
   }
-  // A granted PreVote speaks of the term to come, which the voter has not entered.
+  // A granted PreVote carries the proposed term, although the voter has not entered it.
   replyToVote(core, request, granted ? request.term : core.term, granted)
 }
 
-/** A request from an older term: the candidate learns the present one. */
+/** Rejects a request from an older term, so that the candidate learns the current term. */
 export function refuseVote(core: RaftCore, request: VoteRequest): void {
   core.options.trace?.({
     kind: 'vote-refused',
@@ -93,10 +90,14 @@ export function refuseVote(core: RaftCore, request: VoteRequest): void {
 }
 
 /**
- * A refusal by a replica that cannot lead says what is committed. Story, with a joint membership that replaces voters 1 and 2
- * by 3: 1. leader 1 commits the entry that ends the joint phase, sends one more entry to 2 and steps down; 2. replica 3 has the
- * ending entry, but has not heard that it is committed, so it still asks 1 and 2; 3. both refuse, for their logs are longer, and
- * neither may lead, being removed. Told what is committed, 3 applies it and needs nobody else.
+ * A rejection from a replica that cannot become leader includes its commit index. This prevents an election deadlock
+ * when a joint configuration replaces voters 1 and 2 with voter 3:
+ *
+ * 1. Leader 1 commits the entry that leaves the joint configuration, replicates one more entry to 2, and steps down.
+ * 2. Replica 3 has the leave entry but does not know that it is committed, so it still needs votes from 1 and 2.
+ * 3. Both reject it because their logs are longer, and neither can campaign because both were removed.
+ *
+ * With the commit index, replica 3 applies the change and elects itself.
  */
 function replyToVote(core: RaftCore, request: VoteRequest, term: number, granted: boolean): void {
   const tellsCommit = !granted && !core.isPromotable
@@ -111,11 +112,11 @@ function replyToVote(core: RaftCore, request: VoteRequest, term: number, granted
   })
 }
 
-/** Counts an answer to the running (pre-)election, and drops answers to earlier ones. */
+/** Counts a response to the current election or PreVote round. Ignores responses to earlier ones. */
 export function handleVoteReply(core: RaftCore, reply: VoteReply): void {
   const isPreVote = reply.type === 'PreVoteReply'
   if (core.role !== (isPreVote ? 'pre-candidate' : 'candidate')) return
-  // A grant of an earlier poll, for a term that has come meanwhile, says nothing about the next one.
+  // A delayed grant from an earlier PreVote round does not count for the term proposed now.
   if (isPreVote && reply.granted && reply.term !== core.term + 1) return
   if (reply.commitIndex > core.log.commitIndex && learnCommit(core, reply)) return
   core.options.trace?.({ kind: 'vote-received', from: reply.from, granted: reply.granted, isPreVote })
@@ -140,8 +141,8 @@ export function handleVoteReply(core: RaftCore, reply: VoteReply): void {
 }
 
 /**
- * An entry with this index and term is committed, and this log has it, so by log matching everything up to it is. True when
- * that includes a membership change: this election counts by a membership that is no longer in force, so it ends.
+ * Adopts the commit index of a vote rejection if this log has the same entry there (Log Matching). Returns true if that
+ * commits a membership change, which aborts the election because its membership is outdated.
  */
 function learnCommit(core: RaftCore, reply: VoteReply): boolean {
   if (core.log.term(reply.commitIndex) !== reply.commitTerm) return false
@@ -152,20 +153,24 @@ function learnCommit(core: RaftCore, reply: VoteReply): boolean {
 }
 
 /**
- * Others alone may form a majority while the candidate's own term and vote are still being written. Story: 1. it leads on
- * their votes and sends entry 5 of term 2; 2. it crashes before its write; 3. it returns in term 1, campaigns for term 2
- * again and gets the same votes; 4. its new entry 5 of term 2 differs from the first one, and nobody can tell them apart.
+ * Other voters can form a majority while the candidate's own term and vote are still being written. Becoming leader at
+ * that point would violate Log Matching:
+ *
+ * 1. The candidate becomes leader of term 2 and replicates entry 5.
+ * 2. It crashes before its write completes.
+ * 3. It restarts in term 1, campaigns for term 2 again, and receives the same votes.
+ * 4. It appends a different entry with the same index and term.
  */
 function isOwnVoteDurable(core: RaftCore): boolean {
   return core.votes.has(core.id) || !isVoter(core.membership, core.id)
 }
 
-/** The kind of campaign that follows an election timeout. */
+/** The kind of campaign that an election timeout starts. */
 export function ordinaryCampaign(core: RaftCore): CampaignKind {
   return core.options.preVote ? 'pre-election' : 'election'
 }
 
-/** Raft §5.2: followers and candidates that hear nothing for a randomized time campaign. */
+/** Raft §5.2: followers and candidates campaign when their randomized election timeout expires. */
 export function tickElection(core: RaftCore): void {
   if (core.isPledged) return
   core.electionElapsed += 1
@@ -174,7 +179,7 @@ export function tickElection(core: RaftCore): void {
   startCampaign(core, ordinaryCampaign(core))
 }
 
-/** Whether the next tick ends with a campaign. */
+/** Whether the next tick will start a campaign. */
 export function isAboutToCampaign(core: RaftCore): boolean {
   return (
     core.role !== 'leader' &&
@@ -184,7 +189,10 @@ export function isAboutToCampaign(core: RaftCore): boolean {
   )
 }
 
-/** Whether a vote request is ignored: this replica supports a leader, or heard one within an election timeout (Thesis §4.2.3). */
+/**
+ * Leader stickiness (Thesis §4.2.3). Returns true if the vote request must be ignored, because this replica fortifies a
+ * leader or received a leader message within the last election timeout.
+ */
 export function isInLease(core: RaftCore, request: VoteRequest): boolean {
   if (request.leadershipTransfer) return false
   if (core.isPledged) {
@@ -202,7 +210,7 @@ export function isInLease(core: RaftCore, request: VoteRequest): boolean {
   return true
 }
 
-/** The replica a message makes us follow when its term is newer; 0 for messages that do not come from a leader. */
+/** Returns the sender if only a leader sends this type of message, otherwise `NO_REPLICA`. */
 export function leaderOf(message: Message): ReplicaId {
   const isFromLeader =
     message.type === 'AppendEntries' || message.type === 'Heartbeat' || message.type === 'InstallSnapshot'

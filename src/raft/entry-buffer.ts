@@ -1,7 +1,6 @@
 /**
- * The newest entries of a log, held in memory: a window of consecutive entries that grows at the end, is cut at the end by
- * a conflict and is dropped at the front when RaftLog says so. It knows nothing of durability or commitment; only
- * RaftLog uses it.
+ * The in-memory tail of `RaftLog`: a sliding window of consecutive entries. It supports appending, truncating a
+ * conflicting suffix, and dropping a prefix. `RaftLog` tracks which entries are durable and committed.
  */
 import { assert } from '../base/index.ts'
 import { entryBytes } from './entry.ts'
@@ -9,7 +8,7 @@ import type { Entry } from './types.ts'
 
 export class EntryBuffer {
   #entries: Entry[] = []
-  /** Slots at the front of `#entries` that were dropped already. Invariant: fewer than the live ones, or zero. */
+  /** Dropped slots at the front of `#entries`. Invariant: zero, or fewer than the live slots. */
   #dropped = 0
   #start: number
   #bytes = 0
@@ -18,7 +17,7 @@ export class EntryBuffer {
     this.#start = start
   }
 
-  /** Index of the first buffered entry; where the next one would go when there is none. */
+  /** Index of the first buffered entry, or of the next entry if the buffer is empty. */
   get start(): number {
     return this.#start
   }
@@ -34,19 +33,19 @@ export class EntryBuffer {
 
   at(index: number): Entry {
     const entry = this.#entries[this.#dropped + index - this.#start]
-    if (entry === undefined) assert(false, `entry ${index} is outside of [${this.#start}, ${this.end})`)
+    if (entry === undefined) assert(false, `entry ${index} is outside [${this.#start}, ${this.end})`)
     return entry
   }
 
-  /** Entries [low, high). */
+  /** Returns the entries in [low, high). */
   slice(low: number, high: number): readonly Entry[] {
     if (low < this.#start || high > this.end)
-      assert(false, `[${low}, ${high}) is outside of [${this.#start}, ${this.end})`)
+      assert(false, `[${low}, ${high}) is outside [${this.#start}, ${this.end})`)
     const shift = this.#dropped - this.#start
     return this.#entries.slice(low + shift, high + shift)
   }
 
-  /** Adds `entries` from position `from` on. */
+  /** Appends `entries`, starting at array position `from`. */
   push(entries: readonly Entry[], from: number): void {
     for (let i = from; i < entries.length; i++) {
       const entry = entries[i] as Entry
@@ -55,7 +54,7 @@ export class EntryBuffer {
     }
   }
 
-  /** Removes everything from `index` on; an index before the start also moves the start back to it. */
+  /** Removes the entries at and after `index`. An index before the start becomes the new start. */
   truncate(index: number): void {
     if (index <= this.#start) {
       this.reset(index)
@@ -65,7 +64,7 @@ export class EntryBuffer {
     this.#entries.length = index - this.#start + this.#dropped
   }
 
-  /** Forgets everything before `index`. The array is copied only once half of it was dropped, so O(1) amortised. */
+  /** Drops the entries before `index`. Amortised O(1): the array is copied only when half of it is unused. */
   dropBefore(index: number): void {
     const start = Math.min(index, this.end)
     if (start <= this.#start) return

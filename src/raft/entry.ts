@@ -1,22 +1,21 @@
 /**
- * What an entry weighs, and runs of entries with their weight. Every limit in bytes of the core (messages, in-flight
- * window, uncommitted entries, pages of committed entries) uses this one measure. Not an encoding: the wire is elsewhere.
+ * Size accounting for log entries. All byte limits of the core (message size, in-flight window, uncommitted entries,
+ * apply pages) use this estimate, which is independent of the wire encoding.
  */
 import type { Entry, EntryType } from './types.ts'
 
-/** Whether applying an entry of this type changes who belongs to the group. */
 export function changesMembership(type: EntryType): boolean {
   return type === 'membership' || type === 'membership-v1'
 }
 
-/** Index, term, type and framing beside the data; positive, so that empty entries cannot slip through a limit unnoticed. */
+/** Estimate for index, term, type and framing. Must be positive so that empty entries count towards limits. */
 const ENTRY_OVERHEAD_BYTES = 16
 
 export function entryBytes(entry: Pick<Entry, 'data'>): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES
 }
 
-/** Consecutive entries and their weight. Immutable, so that one slice serves the disk and every peer. */
+/** Consecutive entries and their total size. Immutable, so the log write and all peers can share one slice. */
 export interface EntrySlice {
   readonly entries: readonly Entry[]
   readonly bytes: number
@@ -24,7 +23,7 @@ export interface EntrySlice {
 
 export const EMPTY_SLICE: EntrySlice = { entries: [], bytes: 0 }
 
-/** The longest prefix of `entries` within `bytesMax`, but at least one entry when there is one. */
+/** Returns the longest prefix that fits in `bytesMax`. The first entry is included even if it exceeds the limit. */
 export function limitBytes(entries: readonly Entry[], bytesMax: number): EntrySlice {
   let bytes = 0
   let count = 0

@@ -1,6 +1,6 @@
 /**
- * What a follower does with messages of its leader (Raft §5.3, §7) and with requests it can only pass on. Candidates come
- * here, too, after a message of a leader of their term made them followers (Raft §5.2).
+ * Message handling for followers: log replication (Raft §5.3), snapshots (Raft §7), and forwarding requests to the
+ * leader. A candidate that discovers the leader of its term steps down and continues here (Raft §5.2).
  */
 import type { RaftCore } from './core.ts'
 import { startCampaign } from './elections.ts'
@@ -27,7 +27,7 @@ export function stepFollower(core: RaftCore, message: Message): StepResult {
       handleInstallSnapshot(core, message)
       return STEPPED
     case 'TimeoutNow':
-      // Thesis §3.10: the leader wants this; asking around first (PreVote) would only meet voters that still have a leader.
+      // Thesis §3.10: a transfer skips PreVote, which would fail because the voters still have a leader.
       startCampaign(core, 'transfer')
       return STEPPED
     case 'Propose':
@@ -49,7 +49,7 @@ export function stepFollower(core: RaftCore, message: Message): StepResult {
     case 'PreVoteReply':
     case 'AppendEntriesReply':
     case 'HeartbeatReply':
-      // Answers to a role it no longer has; vote requests were answered before.
+      // These responses belong to a previous role. Vote requests are handled in `step.ts`.
       return STEPPED
   }
 }
@@ -61,7 +61,7 @@ function hearLeader(core: RaftCore, leader: ReplicaId): void {
 
 function handleAppendEntries(core: RaftCore, message: Extract<Message, { type: 'AppendEntries' }>): void {
   const { log } = core
-  // Everything committed is the same on both sides, so this is where they agree at least.
+  // Committed entries are identical on both sides, so the logs match at least through the commit index.
   if (message.prevLogIndex < log.commitIndex) {
     acknowledge(core, message.from, log.commitIndex)
     return
@@ -71,7 +71,7 @@ function handleAppendEntries(core: RaftCore, message: Extract<Message, { type: '
     refuse(core, message)
     return
   }
-  // Raft, Figure 2, AppendEntries step 5: only what this message verified may be called committed.
+  // Raft, Figure 2, AppendEntries step 5: commit only entries that this message has shown to match.
   log.commitTo(Math.min(message.leaderCommit, lastNew))
   acknowledge(core, message.from, lastNew)
 }
@@ -105,7 +105,7 @@ function refuse(core: RaftCore, message: Extract<Message, { type: 'AppendEntries
 }
 
 function handleHeartbeat(core: RaftCore, message: Extract<Message, { type: 'Heartbeat' }>): void {
-  // Leaders name here only what this replica has acknowledged to them.
+  // The leader caps this commit index at the index that this replica has acknowledged.
   if (message.commitIndex > core.log.lastIndex) throw new ForgottenEntriesError(message.commitIndex, core.log.lastIndex)
   core.log.commitTo(message.commitIndex)
   core.send({ type: 'HeartbeatReply', from: core.id, to: message.from, term: core.term, readId: message.readId })
@@ -116,14 +116,14 @@ function handleInstallSnapshot(core: RaftCore, message: Extract<Message, { type:
   acknowledge(core, message.from, restored ? core.log.lastIndex : core.log.commitIndex)
 }
 
-/** Raft §7, InstallSnapshot: true when the log was replaced by the snapshot. */
+/** Raft §7, InstallSnapshot. Returns true if the snapshot replaced the log. */
 function restore(core: RaftCore, snapshot: SnapshotMeta): boolean {
   const { log } = core
   const { membership } = snapshot
   const isMember = isVoter(membership, core.id) || membership.learners.includes(core.id)
   const isKnown = snapshot.index > log.commitIndex && log.term(snapshot.index) === snapshot.term
   if (snapshot.index <= log.commitIndex || !isMember || isKnown) {
-    // Step 6: with an entry like the snapshot's last one the log is right up to there; only the commit index is news.
+    // Step 6: if the log contains the snapshot's last entry, keep the log and only advance the commit index.
     if (isKnown && isMember) log.commitTo(snapshot.index)
     core.options.trace?.({ kind: 'snapshot-ignored', index: snapshot.index, term: snapshot.term })
     return false

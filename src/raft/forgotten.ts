@@ -1,11 +1,12 @@
 /**
- * This replica has acknowledged entries to its leader that are not in its log: the log was put back to an earlier state since. (A leader remembers acknowledgements only
- * until its term ends.) The replica may have forgotten votes as well, so it must stop; its host decides which others must stop too.
+ * Thrown when the log lacks entries that this replica has acknowledged, which means that its storage was rolled back.
+ * Detection is limited to the current term, because a new leader has no record of earlier acknowledgements. The replica
+ * may also have lost votes and must stop. The host decides which other replicas are affected.
  */
 export class ForgottenEntriesError extends Error {
   override readonly name = 'ForgottenEntriesError'
 
   constructor(acknowledged: number, last: number) {
-    super(`the log lost entries: it ends at ${last}, and had been acknowledged up to ${acknowledged}`)
+    super(`the log lost entries: its last index is ${last}, but index ${acknowledged} was acknowledged`)
   }
 }

@@ -1,4 +1,4 @@
-/** The Raft core: a pure state machine per replica. Hosts call RaftNode; the rest is what it takes and returns. */
+/** The Raft core, a pure state machine per replica. `RaftNode` is the entry point. See docs/internals/raft.md. */
 export { ForgottenEntriesError } from './forgotten.ts'
 export {
   EMPTY_MEMBERSHIP,

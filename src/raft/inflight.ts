@@ -1,6 +1,6 @@
 /**
- * The AppendEntries messages on their way to one peer: a ring of (last index, bytes), limited by count and by bytes.
- * Only `progress.ts` uses it.
+ * The flow-control window of a `Progress`: a ring buffer with the last index and size of each unacknowledged
+ * AppendEntries message, limited by count and by bytes.
  */
 export class InflightWindow {
   readonly #countMax: number
@@ -29,7 +29,7 @@ export class InflightWindow {
     return this.#count >= this.#countMax || this.#bytes >= this.#bytesMax
   }
 
-  /** A message whose last entry is `index` left. Indexes never decrease. */
+  /** Records a sent message whose last entry is `index`. Indexes must not decrease. */
   add(index: number, bytes: number): void {
     if (this.#count === this.#indexes.length) this.#grow()
     const slot = (this.#head + this.#count) % this.#indexes.length
@@ -39,7 +39,7 @@ export class InflightWindow {
     this.#bytes += bytes
   }
 
-  /** Everything up to and including `index` arrived. */
+  /** Releases the messages acknowledged through `index`. */
   freeTo(index: number): void {
     while (this.#count > 0 && (this.#indexes[this.#head] as number) <= index) {
       this.#bytes -= this.#sizes[this.#head] as number
@@ -54,7 +54,7 @@ export class InflightWindow {
     this.#bytes = 0
   }
 
-  /** Doubles the ring: the limit may be in the thousands while most groups never have more than a few in flight. */
+  /** Doubles the ring on demand. The limit can be thousands of messages, but most groups need only a few slots. */
   #grow(): void {
     const length = this.#indexes.length
     const indexes: number[] = new Array<number>(Math.max(4, length * 2)).fill(0)

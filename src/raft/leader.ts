@@ -1,4 +1,4 @@
-/** What a leader does with messages of its own term, and on its ticks. The work is in the modules it hands them to. */
+/** Message dispatch and tick handling for the leader role. */
 import { assert } from '../base/index.ts'
 import type { RaftCore } from './core.ts'
 import type { Progress } from './progress.ts'
@@ -37,7 +37,7 @@ export function stepLeader(core: RaftCore, message: Message): StepResult {
     case 'AppendEntries':
     case 'Heartbeat':
     case 'InstallSnapshot':
-      assert(false, `replicas ${core.id} and ${message.from} both lead term ${core.term}`)
+      assert(false, `replicas ${core.id} and ${message.from} are both leaders of term ${core.term}`)
       return STEPPED
     case 'RequestVote':
     case 'PreVote':
@@ -56,10 +56,10 @@ export function tickLeader(core: RaftCore): void {
   if (core.electionElapsed >= core.options.electionTicks) {
     core.electionElapsed = 0
     if (core.options.checkQuorum) checkQuorum(core)
-    // Thesis §3.10: a transfer that takes longer than an election timeout failed; clients are waiting.
+    // Thesis §3.10: abort a transfer after one election timeout, because it blocks proposals.
     const { transferee } = core
     abortTransfer(core)
-    // The joint membership could not be left meanwhile, and in a group where nothing happens nothing else would remind of it.
+    // The transfer may have blocked leaving a joint configuration. In an idle group no other event would retry it.
     if (transferee !== NO_REPLICA) leaveJointIfDue(core)
   }
   if (core.role !== 'leader' || core.heartbeatElapsed < core.options.heartbeatTicks) return
@@ -67,7 +67,7 @@ export function tickLeader(core: RaftCore): void {
   broadcastHeartbeat(core)
 }
 
-/** Thesis §6.2: a leader that has heard from no quorum for an election timeout steps down, so that its clients go elsewhere. */
+/** CheckQuorum (Thesis §6.2): a leader without an active quorum steps down, so that clients retry elsewhere. */
 function checkQuorum(core: RaftCore): void {
   if (!core.tracker.isQuorumActive()) {
     core.options.trace?.({ kind: 'quorum-inactive', term: core.term })

@@ -1,10 +1,10 @@
 /**
- * A replica's log as the algorithm sees it: what is durable (the host's StableLog) continued by what is not yet (entries
- * being written, or a snapshot being installed), and how far it is committed, handed out for applying, and applied. It
- * performs no I/O: the host learns from `Ready` what to write and reports back. It decides nothing about terms or roles.
- * Where every entry passes, the message of an assertion is built only when the assertion fails.
+ * The Raft log: the host's durable `StableLog`, followed by an unstable tail of entries or a snapshot that is still
+ * being written. It also tracks the commit and apply positions. It performs no I/O: writes are requested through
+ * `Ready` and acknowledged by the host. Hot paths use `if (...) assert(false, ...)` to avoid formatting unused
+ * messages.
  *
- *   firstIndex        applied   applying        offset      handedOut      lastIndex
+ *   firstIndex        applied   applying        offset     nextToWrite     lastIndex
  *       |................|.........|..............|.............|..............|
  *       |<------------- durable ----------------->|<- writing ->|<- to write ->|
  */
@@ -14,21 +14,21 @@ import { changesMembership, EMPTY_SLICE, type EntrySlice, entryBytes, limitBytes
 import { EntryBuffer } from './entry-buffer.ts'
 import type { Entry, SnapshotMeta, StableLog } from './types.ts'
 
-/** The term of an index that was compacted away or does not exist yet. */
+/** Returned as the term of an index that is compacted or beyond the end of the log. */
 export const UNKNOWN_TERM = -1
 
-/** Where two logs may still agree, and the term there; (0, 0) when nothing can be said. */
+/** The highest index at which two logs can still match, and its term. (0, 0) if there is none. */
 export interface ConflictHint {
   readonly index: number
   readonly term: number
 }
 
 export interface RaftLogOptions {
-  /** Asynchronous storage: entries may be applied only once they are durable here. Otherwise a Ready writes before it applies. */
+  /** Apply only locally durable entries. Needed with asynchronous storage; a synchronous host writes first anyway. */
   readonly applyOnlyDurable: boolean
-  /** Handed out for applying and not yet reported as applied. */
+  /** Size limit for entries that are delivered to the host but not yet applied. */
   readonly applyingBytesMax: number
-  /** Durable entries are kept in memory until handed out for applying, as long as all that is buffered stays below this. */
+  /** Durable entries stay in memory until they are delivered for applying, unless the buffer exceeds this size. */
   readonly bufferedBytesMax: number
 }
 
@@ -38,17 +38,17 @@ export class RaftLog {
   readonly #buffer: EntryBuffer
   /** First index that is not known to be durable. */
   #offset: number
-  /** First index not yet handed out for writing. Invariant: offset <= handedOut <= lastIndex + 1. */
+  /** First index not yet delivered to the host for writing. Invariant: offset <= nextToWrite <= lastIndex + 1. */
   #handedOut: number
   #snapshot: SnapshotMeta | undefined
   #snapshotHandedOut = false
   #lastIndex: number
   #lastTerm: number
-  /** Invariant: all of [lastRunStart, lastIndex] has term lastTerm. Answers nearly every question for a term without storage. */
+  /** Invariant: every entry in [lastRunStart, lastIndex] has term lastTerm, so most term lookups avoid storage. */
   #lastRunStart: number
   #commitIndex: number
   readonly #applying: ApplyingCursor
-  /** The slice that was cut last, and its bounds: peers with the same nextIndex, and the write to disk, share it. */
+  /** The most recent slice and its bounds, shared by the log write and by peers with the same nextIndex. */
   #cached: EntrySlice = EMPTY_SLICE
   #cachedLow = 0
   #cachedHigh = 0
@@ -91,7 +91,7 @@ export class RaftLog {
     return this.#applying.appliedIndex
   }
 
-  /** First index not known to be durable here. */
+  /** First index that is not known to be durable locally. */
   get offset(): number {
     return this.#offset
   }
@@ -101,7 +101,7 @@ export class RaftLog {
     return this.#snapshot
   }
 
-  /** The snapshot a peer could be given now. */
+  /** The snapshot that can currently be sent to a peer. */
   get snapshot(): SnapshotMeta | undefined {
     return this.#snapshot ?? this.#stable.snapshot()
   }
@@ -121,8 +121,8 @@ export class RaftLog {
   }
 
   /**
-   * The last index <= `index` whose term is <= `term`: the furthest place where a log that has `term` at `index` can agree
-   * with this one. Skips a whole conflicting term per round trip (Raft §5.3, last paragraphs).
+   * Returns the last index <= `index` whose term is <= `term`. A log that has `term` at `index` cannot match this log
+   * beyond that point, so probing can skip a whole conflicting term per round trip (end of Raft §5.3).
    */
   conflictHint(index: number, term: number): ConflictHint {
     for (let i = index; i > 0; i--) {
@@ -133,15 +133,15 @@ export class RaftLog {
     return { index: 0, term: 0 }
   }
 
-  /** Adds a leader's own new entries. */
+  /** Appends entries that this replica proposed as leader. */
   append(entries: readonly Entry[]): void {
     this.#replaceFrom(entries, 0)
   }
 
   /**
-   * AppendEntries of a follower (Raft, Figure 2, receiver steps 2 to 5 without the commit index): undefined when the logs
-   * do not match at prevLogIndex, else the index of the last entry that is now known to equal the leader's. Entries
-   * already present stay untouched, so a delayed or repeated message removes nothing.
+   * The follower side of AppendEntries (Raft, Figure 2, receiver steps 2 to 4). Returns the last index now known to
+   * match the leader, or undefined if the logs differ at `prevIndex`. Matching entries are kept, so a delayed or
+   * duplicate message never truncates the log.
    */
   tryAppend(prevIndex: number, prevTerm: number, entries: readonly Entry[]): number | undefined {
     if (this.term(prevIndex) !== prevTerm) return undefined
@@ -166,8 +166,8 @@ export class RaftLog {
     const first = entries[from]
     if (first === undefined) return
     const start = first.index
-    if (start <= this.#commitIndex) assert(false, `append at ${start} is not behind commit index ${this.#commitIndex}`)
-    if (start > this.#lastIndex + 1) assert(false, `append at ${start} leaves a gap behind ${this.#lastIndex}`)
+    if (start <= this.#commitIndex) assert(false, `append at ${start} must be above commit index ${this.#commitIndex}`)
+    if (start > this.#lastIndex + 1) assert(false, `append at ${start} leaves a gap after ${this.#lastIndex}`)
     if (start <= this.#lastIndex) this.#truncate(start)
     this.#buffer.push(entries, from)
     const last = entries[entries.length - 1] as Entry
@@ -180,12 +180,12 @@ export class RaftLog {
     this.#lastIndex = last.index
   }
 
-  /** Forgets [start, lastIndex]. What was being written there will be written again, hence the cursors move back. */
+  /** Discards [start, lastIndex] and rewinds the write positions, so that the replacement entries are written. */
   #truncate(start: number): void {
     const last = start - 1
     if (last < this.#lastRunStart) {
       const term = this.term(last)
-      assert(term !== UNKNOWN_TERM, `term of ${last} is unknown while cutting the log there`)
+      assert(term !== UNKNOWN_TERM, `cannot truncate after index ${last}: its term is unknown`)
       this.#lastTerm = term
       this.#lastRunStart = last
     }
@@ -202,7 +202,7 @@ export class RaftLog {
     this.#cachedHigh = 0
   }
 
-  /** Raises the commit index; never lowers it. */
+  /** Advances the commit index. A lower index is ignored. */
   commitTo(index: number): void {
     if (index <= this.#commitIndex) return
     if (index > this.#lastIndex)
@@ -210,12 +210,12 @@ export class RaftLog {
     this.#commitIndex = index
   }
 
-  /** Entries from `low` to the end within `bytesMax`, at least one; 'compacted' when the log no longer reaches back there. */
+  /** Like `slice`, from `low` to the end of the log. */
   entriesFrom(low: number, bytesMax: number): EntrySlice | 'compacted' {
     return this.slice(low, this.#lastIndex + 1, bytesMax)
   }
 
-  /** Entries [low, high) within `bytesMax`, at least one. */
+  /** Returns entries in [low, high) up to `bytesMax` (at least one entry), or 'compacted' if `low` was compacted. */
   slice(low: number, high: number, bytesMax: number): EntrySlice | 'compacted' {
     if (low >= high) return EMPTY_SLICE
     if (low < this.firstIndex) return 'compacted'
@@ -246,7 +246,7 @@ export class RaftLog {
     return { entries: older.entries.concat(newer.entries), bytes: older.bytes + newer.bytes }
   }
 
-  /** Whether a committed entry that is not applied yet changes the membership (Thesis §4.1: such a replica must not campaign). */
+  /** Whether a membership change is committed but not applied. If so, the replica must not campaign (Thesis §4.1). */
   hasUnappliedMembershipChange(): boolean {
     let low = this.#applying.appliedIndex + 1
     if (this.#snapshot !== undefined) low = Math.max(low, this.#snapshot.index + 1)
@@ -259,7 +259,7 @@ export class RaftLog {
     return false
   }
 
-  // ---- what is to be written -------------------------------------------------------------------------------------
+  // ---- Writing ----
 
   get hasEntriesToWrite(): boolean {
     return this.#handedOut <= this.#lastIndex
@@ -269,12 +269,12 @@ export class RaftLog {
     return this.#snapshot !== undefined && !this.#snapshotHandedOut
   }
 
-  /** Whether anything is not known to be durable, handed out or not. */
+  /** Whether any entry is not yet known to be durable, including entries whose write has not started. */
   get hasUnstableEntries(): boolean {
     return this.#offset <= this.#lastIndex
   }
 
-  /** Entries to be written now. Does not move the cursor. */
+  /** Returns the entries to write next. `acceptWrites` advances the position. */
   entriesToWrite(): readonly Entry[] {
     if (!this.hasEntriesToWrite) return EMPTY_SLICE.entries
     const slice = this.slice(this.#handedOut, this.#lastIndex + 1, Number.POSITIVE_INFINITY)
@@ -286,16 +286,16 @@ export class RaftLog {
     return this.#snapshotHandedOut ? undefined : this.#snapshot
   }
 
-  /** The host took everything that is to be written. */
+  /** Records that all pending writes were delivered to the host. */
   acceptWrites(): void {
     this.#handedOut = this.#lastIndex + 1
     this.#snapshotHandedOut = this.#snapshot !== undefined
   }
 
   /**
-   * The host stored everything up to the entry (index, term). False when that entry is not what this log holds there any
-   * more. Story: 1. entry 5 of term 1 is being written; 2. a leader of term 2 replaces it; 3. a leader of term 3 replaces
-   * it again; 4. the write of step 1 reports index 5. Only the term tells that this was not the current entry 5.
+   * Marks the log as durable through the entry (index, term). Returns false if the acknowledgement is stale. The index
+   * alone is not enough: while entry 5 of term 1 is being written, later leaders can overwrite it, and completion of
+   * the first write then proves nothing about the current entry 5.
    */
   stableTo(index: number, term: number): boolean {
     if (index < this.#offset || index > this.#lastIndex || this.term(index) !== term) return false
@@ -305,7 +305,7 @@ export class RaftLog {
     return true
   }
 
-  /** Whether the entry (index, term) is known to be stored, by itself or as a part of what was compacted. */
+  /** Whether the entry (index, term) is durable, either in the log or in its compacted prefix. */
   isStable(index: number, term: number): boolean {
     return index < this.#offset && (index < this.firstIndex || this.term(index) === term)
   }
@@ -316,7 +316,7 @@ export class RaftLog {
     this.#snapshotHandedOut = false
   }
 
-  /** The log becomes exactly this snapshot (Raft §7, InstallSnapshot steps 6 and 7). */
+  /** Replaces the whole log with the snapshot (Raft §7, InstallSnapshot steps 6 and 7). */
   restore(snapshot: SnapshotMeta): void {
     assert(snapshot.index > this.#commitIndex, `snapshot ${snapshot.index} is not ahead of ${this.#commitIndex}`)
     this.#commitIndex = snapshot.index
@@ -331,7 +331,7 @@ export class RaftLog {
     this.#forgetCached()
   }
 
-  // ---- what is to be applied -------------------------------------------------------------------------------------
+  // ---- Applying ----
 
   #appliableIndex(): number {
     return this.#options.applyOnlyDurable ? Math.min(this.#commitIndex, this.#offset - 1) : this.#commitIndex
@@ -341,7 +341,7 @@ export class RaftLog {
     return this.#snapshot === undefined && this.#applying.mayTake(this.#appliableIndex())
   }
 
-  /** The next page of committed entries. Does not move the cursor. */
+  /** Returns the next page of committed entries. `acceptApplying` advances the position. */
   entriesToApply(): EntrySlice {
     if (!this.hasEntriesToApply) return EMPTY_SLICE
     const low = this.#applying.takenIndex + 1
@@ -350,27 +350,27 @@ export class RaftLog {
     return slice
   }
 
-  /** The host took a page. */
+  /** Records that the page was delivered to the host. */
   acceptApplying(page: EntrySlice): void {
     if (page.entries.length === 0) return
     this.#applying.take(page, this.#appliableIndex())
     this.#release()
   }
 
-  /** The state machine holds everything up to `index`. */
+  /** Records that the state machine has applied the log through `index`. */
   appliedTo(index: number): void {
     if (index > this.#commitIndex) assert(false, `applied index ${index} is beyond commit index ${this.#commitIndex}`)
     this.#applying.finish(index)
     this.#release()
   }
 
-  /** Drops durable entries from memory once they were handed out for applying, or earlier when memory is short. */
+  /** Evicts durable entries from memory once they are delivered for applying, or earlier if the buffer is full. */
   #release(): void {
     this.#buffer.dropBefore(Math.min(this.#offset, this.#applying.takenIndex + 1))
     while (this.#buffer.bytes > this.#options.bufferedBytesMax && this.#buffer.start < this.#offset) {
       this.#buffer.dropBefore(this.#buffer.start + 1)
     }
-    // What left the buffer must not stay in memory because it happened to be cut last.
+    // The cached slice must not keep evicted entries alive.
     if (this.#cachedHigh <= this.#buffer.start) this.#forgetCached()
   }
 }

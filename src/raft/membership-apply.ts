@@ -1,4 +1,4 @@
-/** Puts a committed membership change into effect on this replica (Raft §6, Thesis §4), when its host applies the entry. */
+/** Switches a replica to a new membership when the host applies a committed change (Raft §6, Thesis §4). */
 import { assert } from '../base/index.ts'
 import type { RaftCore } from './core.ts'
 import { changeMembership, isVoter } from './membership.ts'
@@ -9,11 +9,11 @@ import { abortTransfer } from './transfer.ts'
 import { type MembershipChange, type MembershipState, NO_REPLICA } from './types.ts'
 
 export function applyMembership(core: RaftCore, change: MembershipChange): MembershipState {
-  // A snapshot that came meanwhile replaced the membership by one that has this change, and later ones, in it already.
+  // A pending snapshot has already installed a membership that includes this change and possibly later ones.
   if (core.log.pendingSnapshot !== undefined) return core.membership
   const result = changeMembership(core.membership, change)
-  // Every replica applies the same changes to the same membership, so an impossible one means that a leader did not check.
-  assert(result.ok, result.ok ? '' : `committed membership change is impossible: ${result.error}`)
+  // All replicas apply the same sequence of changes, so a failure here means that a leader skipped validation.
+  assert(result.ok, result.ok ? '' : `committed membership change is invalid: ${result.error}`)
   core.tracker.replaceMembers(result.membership, result.fresh, core.log.lastIndex)
   core.options.trace?.({ kind: 'membership-switched', membership: core.membership })
   if (core.role === 'leader') adjustLeader(core)
@@ -23,15 +23,15 @@ export function applyMembership(core: RaftCore, change: MembershipChange): Membe
 function adjustLeader(core: RaftCore): void {
   const own = core.tracker.get(core.id)
   if (own === undefined || own.isLearner) {
-    // Raft §6: a leader outside of the new membership manages it until the change is committed, which it is now.
+    // Raft §6: a removed or demoted leader keeps leading only until the change is committed.
     if (core.options.stepDownOnRemoval) becomeFollower(core, core.term, NO_REPLICA)
     return
   }
   if (core.membership.voters.length === 0) return
-  // A smaller quorum may be satisfied already, for entries as well as for reads.
+  // A smaller quorum may already have acknowledged pending entries and reads.
   const before = core.log.commitIndex
   if (advanceCommit(core)) announceCommit(core, before)
-  // New members are probed at once.
+  // Probe new members immediately.
   else broadcastEntries(core)
   confirmReads(core)
   if (core.transferee !== NO_REPLICA && !isVoter(core.membership, core.transferee)) abortTransfer(core)

@@ -1,21 +1,21 @@
 /**
- * The bytes of a membership change inside a log entry. Written when a change is proposed, read by the leader that
- * checks it and by every replica that applies it.
+ * Binary encoding of a membership change in a log entry.
  *
  *   offset      size      meaning
  *   0           1         transition: 0 auto, 1 joint-implicit, 2 joint-explicit
  *   1           varint    number of operations
  *   ...         1         kind: 0 add-voter, 1 add-learner, 2 remove, 3 update   (once per operation)
- *   ...         varint    replica id                                            (once per operation)
+ *   ...         varint    replica id                                             (once per operation)
  *   ...         the rest  context, opaque
  *
- * A varint holds seven bits per byte, lowest first, the high bit set on all but the last; values stay below 2^53.
+ * Varints are unsigned LEB128: seven bits per byte, least significant first, with the high bit set on all but the last
+ * byte. Values are below 2^53.
  */
 import type { MembershipChange, MembershipOperation } from './types.ts'
 
 const TRANSITIONS = ['auto', 'joint-implicit', 'joint-explicit'] as const
 const KINDS = ['add-voter', 'add-learner', 'remove', 'update'] as const
-/** More replicas than any group has; bounds what malformed bytes can make us build. */
+/** Bounds allocation when decoding malformed input. No real group has this many replicas. */
 const OPERATIONS_MAX = 1024
 
 export type MembershipChangeMalformed =

@@ -1,7 +1,6 @@
 /**
- * Who belongs to a group, and how one membership becomes the next (Raft §6, Thesis §4). Values in, values out: every exit
- * of a change passes one check of the invariants. It neither knows logs nor leaders; `membership-apply.ts` puts a result
- * into effect, `membership-codec.ts` gives changes their bytes.
+ * Membership changes, simple and by joint consensus (Raft §6, Thesis §4), as pure functions from one configuration to
+ * the next. Every result is checked against the invariants. `membership-apply.ts` installs a result on a replica.
  */
 import { assert, unreachable } from '../base/index.ts'
 import type { MembershipChange, MembershipOperation, MembershipState, ReplicaId } from './types.ts'
@@ -23,7 +22,7 @@ export type MembershipError =
   | "can't make a zero-voter config joint"
   | "can't leave a non-joint config"
 
-/** `fresh`: members that are new, or that the change removes and adds again; the leader starts their Progress anew. */
+/** `fresh` lists members that are new, or were removed and added again. The leader resets their Progress. */
 export type MembershipResult =
   | { readonly ok: true; readonly membership: MembershipState; readonly fresh: ReadonlySet<ReplicaId> }
   | { readonly ok: false; readonly error: MembershipError }
@@ -36,13 +35,13 @@ export function isVoter(membership: MembershipState, replica: ReplicaId): boolea
   return membership.voters.includes(replica) || membership.votersOutgoing.includes(replica)
 }
 
-/** Every replica that gets entries, ascending. */
+/** Returns all voters and learners in ascending order. */
 export function membersOf(membership: MembershipState): readonly ReplicaId[] {
   const all = new Set([...membership.voters, ...membership.votersOutgoing, ...membership.learners])
   return ascending(all)
 }
 
-/** The membership after a change: it leaves a joint one, enters a joint one, or changes one voter without that. */
+/** Computes the next membership: leaves a joint configuration, enters one, or makes a simple change. */
 export function changeMembership(membership: MembershipState, change: MembershipChange): MembershipResult {
   if (isLeaving(change)) return leaveJoint(membership)
   if (change.transition !== 'auto' || change.operations.length > 1) {
@@ -51,12 +50,12 @@ export function changeMembership(membership: MembershipState, change: Membership
   return simpleChange(membership, change.operations)
 }
 
-/** Whether the change is the one that leaves a joint membership. */
+/** Whether the change requests leaving a joint configuration. */
 export function isLeaving(change: MembershipChange): boolean {
   return change.transition === 'auto' && change.operations.length === 0
 }
 
-/** Thesis §4.1: at most one voter differs, so old and new majorities overlap without a joint phase. */
+/** Thesis §4.1: at most one voter changes, so the old and new majorities overlap without joint consensus. */
 export function simpleChange(
   membership: MembershipState,
   operations: readonly MembershipOperation[],
@@ -71,7 +70,7 @@ export function simpleChange(
   return draft.finish()
 }
 
-/** Raft §6: from now on decisions need a majority of the old voters and one of the new voters. */
+/** Raft §6: in a joint configuration, a quorum needs a majority of both the old and the new voters. */
 export function enterJoint(
   membership: MembershipState,
   operations: readonly MembershipOperation[],
@@ -87,7 +86,7 @@ export function enterJoint(
   return draft.finish()
 }
 
-/** Raft §6: the old voters no longer count; those demoted become learners, those removed are gone. */
+/** Raft §6: drops the outgoing voter set. Demoted voters become learners. */
 export function leaveJoint(membership: MembershipState): MembershipResult {
   if (!isJoint(membership)) return { ok: false, error: "can't leave a non-joint config" }
   const draft = new Draft(membership)
@@ -98,7 +97,7 @@ export function leaveJoint(membership: MembershipState): MembershipResult {
   return draft.finish()
 }
 
-/** The membership as stored in a snapshot or on disk, in canonical order. Crashes on one that cannot exist. */
+/** Sorts a membership read from disk or from a snapshot, and asserts that it is valid. */
 export function restoreMembership(stored: MembershipState): MembershipState {
   const membership: MembershipState = {
     voters: ascending(stored.voters),
@@ -111,7 +110,7 @@ export function restoreMembership(stored: MembershipState): MembershipState {
   return membership
 }
 
-/** A membership under construction. */
+/** A mutable copy of a membership, to which operations are applied. */
 class Draft {
   readonly voters: Set<ReplicaId>
   readonly outgoing: Set<ReplicaId>
@@ -163,7 +162,7 @@ class Draft {
   #addLearner(replica: ReplicaId): void {
     if (!this.#isMember(replica)) this.fresh.add(replica)
     this.voters.delete(replica)
-    // A voter of the outgoing half stays a full voter there until the joint phase ends; only then it becomes a learner.
+    // An outgoing voter keeps its vote until the joint configuration ends, and becomes a learner only then.
     if (this.outgoing.has(replica)) this.learnersNext.add(replica)
     else this.learners.add(replica)
   }
@@ -190,14 +189,14 @@ class Draft {
 function checkInvariants(membership: MembershipState): void {
   const { voters, votersOutgoing, learners, learnersNext } = membership
   for (const replica of learnersNext) {
-    assert(votersOutgoing.includes(replica), `learner to be ${replica} is no outgoing voter`)
-    assert(!voters.includes(replica), `learner to be ${replica} is an incoming voter`)
+    assert(votersOutgoing.includes(replica), `future learner ${replica} must be an outgoing voter`)
+    assert(!voters.includes(replica), `future learner ${replica} must not be an incoming voter`)
   }
   for (const replica of learners) {
     assert(!voters.includes(replica), `learner ${replica} is a voter`)
     assert(!votersOutgoing.includes(replica), `learner ${replica} is an outgoing voter`)
   }
-  assert(votersOutgoing.length > 0 || !membership.autoLeave, 'only a joint membership can leave by itself')
+  assert(votersOutgoing.length > 0 || !membership.autoLeave, 'autoLeave requires a joint configuration')
 }
 
 function ascending(replicas: Iterable<ReplicaId>): readonly ReplicaId[] {

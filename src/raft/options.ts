@@ -1,49 +1,53 @@
-/** How one replica is configured. Checked once, when the replica is made; constant afterwards. */
+/** The options of a replica. They are validated on construction and never change. */
 import { assert, type Random } from '../base/index.ts'
 import type { TraceEvent } from './trace.ts'
 import { NO_REPLICA, type ReplicaId } from './types.ts'
 
 export interface RaftOptions {
   readonly id: ReplicaId
-  /** Ticks without a leader after which a replica campaigns: drawn anew from [electionTicks, 2 * electionTicks). */
+  /** Minimum election timeout. The actual timeout is randomized within [electionTicks, 2 * electionTicks). */
   readonly electionTicks: number
   readonly heartbeatTicks: number
-  /** A replica asks the others whether it could win before it raises its term and disturbs the leader (Thesis §9.6). */
+  /** Run PreVote before incrementing the term, so that a hopeless candidate cannot disrupt a leader (Thesis §9.6). */
   readonly preVote: boolean
-  /** A leader that hears from no quorum steps down; voters ignore candidates while their leader is alive (Thesis §6.2, §4.2.3). */
+  /**
+   * Enables CheckQuorum and leader stickiness: a leader without an active quorum steps down (Thesis §6.2), and voters
+   * ignore candidates while they have a live leader (Thesis §4.2.3).
+   */
   readonly checkQuorum: boolean
   /**
-   * `safe`: a round of heartbeats confirms leadership before each batch of reads (Thesis §6.4). `lease`: a recent round is
-   * enough, as long as clocks advance at the same rate and a restarted replica grants no vote for one election timeout; needs
-   * checkQuorum.
+   * - `safe`: confirm leadership with a heartbeat round for each batch of reads (Thesis §6.4).
+   * - `lease`: rely on a recent round. Requires `checkQuorum`, and assumes that clocks advance at the same rate and
+   *   that a restarted replica does not vote for one election timeout.
    */
   readonly readMode: 'safe' | 'lease'
-  /** `true`: writes and applying are reported by `appended` and `applied`. `false`: `advance` says that all of a Ready is done. */
+  /** If true, the host reports progress with `appended` and `applied`. Otherwise it calls `advance` per Ready. */
   readonly asyncStorage: boolean
-  /** Weight of the entries in one AppendEntries; a single larger entry still travels alone. */
+  /** Size limit for the entries in one AppendEntries message. An oversized entry is sent alone. */
   readonly maxMessageBytes: number
-  /** AppendEntries on their way to one peer. */
+  /** Limit on unacknowledged AppendEntries messages per peer. */
   readonly maxInflightMessages: number
   readonly maxInflightBytes: number
-  /** Proposed and not yet handed out for applying; beyond it proposals are refused as `overloaded`. */
+  /** Size limit for entries proposed but not yet delivered for applying. Further proposals fail as `overloaded`. */
   readonly maxUncommittedBytes: number
-  /** Handed out for applying and not yet applied. */
+  /** Size limit for entries that are delivered to the host but not yet applied. */
   readonly maxCommittedBytesPerReady: number
-  /** A follower sends proposals on to its leader instead of refusing them. */
+  /** Followers forward proposals to the leader instead of rejecting them. */
   readonly forwardProposals: boolean
-  /** A follower asks its leader for a ReadIndex instead of refusing it. */
+  /** Followers forward ReadIndex requests to the leader instead of rejecting them. */
   readonly forwardReads: boolean
-  /** Refuses membership changes that cannot be applied now. Only tests turn this off. */
+  /** Reject membership changes that are invalid in the current state. Only tests disable this. */
   readonly validateMembership: boolean
-  /** A leader that removed or demoted itself becomes a follower once it applies that. */
+  /** A leader steps down when it applies its own removal or demotion. */
   readonly stepDownOnRemoval: boolean
-  /** Peers get what is new once per Ready instead of once per call; acknowledgements are merged likewise. */
+  /** Coalesce appends and acknowledgements per Ready, instead of sending one message per call. */
   readonly batchAppends: boolean
-  /** The next append or heartbeat carries a new commit index; only membership and shard changes are sent at once. */
+  /** Piggyback the commit index on the next append or heartbeat, except for membership and shard changes. */
   readonly quietCommits: boolean
   /**
-   * A follower that asks for a ReadIndex sends its term along, which may save the leader a heartbeat round, and takes the commit index from the answer.
-   * Without that, quiet commits would keep such reads waiting for the next heartbeat.
+   * A follower includes its term (a voucher) in ReadIndex requests, which can save the leader a heartbeat round. It
+   * also advances its commit index from the response; otherwise `quietCommits` would delay the read until the next
+   * heartbeat.
    */
   readonly vouchedReads: boolean
   readonly random: Random
@@ -53,14 +57,14 @@ export interface RaftOptions {
 export function checkOptions(options: RaftOptions): void {
   assert(
     Number.isSafeInteger(options.id) && options.id > NO_REPLICA,
-    `replica id ${options.id} is not a positive integer`,
+    `replica id must be a positive integer, but is ${options.id}`,
   )
-  assert(options.heartbeatTicks >= 1, `heartbeatTicks ${options.heartbeatTicks} is below 1`)
+  assert(options.heartbeatTicks >= 1, `heartbeatTicks must be at least 1, but is ${options.heartbeatTicks}`)
   assert(
     options.electionTicks > options.heartbeatTicks,
-    `electionTicks ${options.electionTicks} is not above heartbeatTicks ${options.heartbeatTicks}`,
+    `electionTicks (${options.electionTicks}) must be greater than heartbeatTicks (${options.heartbeatTicks})`,
   )
-  assert(options.readMode === 'safe' || options.checkQuorum, 'reads by lease need checkQuorum')
+  assert(options.readMode === 'safe' || options.checkQuorum, 'lease reads require checkQuorum')
   for (const [name, limit] of [
     ['maxMessageBytes', options.maxMessageBytes],
     ['maxInflightMessages', options.maxInflightMessages],
@@ -68,6 +72,6 @@ export function checkOptions(options: RaftOptions): void {
     ['maxUncommittedBytes', options.maxUncommittedBytes],
     ['maxCommittedBytesPerReady', options.maxCommittedBytesPerReady],
   ] as const) {
-    assert(limit > 0, `${name} ${limit} is not positive`)
+    assert(limit > 0, `${name} must be positive, but is ${limit}`)
   }
 }

@@ -1,35 +1,35 @@
 /**
- * ReadIndex attempts that wait for a quorum to confirm that their leader still is one (Thesis §6.4). Each attempt gets a
- * new id, and ids only grow, so one confirmed id settles all attempts before it. `read-index.ts` holds the rules.
+ * The queue of ReadIndex requests that wait for a quorum to confirm leadership (Thesis §6.4). Ids increase
+ * monotonically, so confirming one id also confirms all earlier requests. The protocol is in `read-index.ts`.
  */
 import { NO_REPLICA, type ReplicaId } from './types.ts'
 
 export interface PendingRead {
   readonly readId: number
-  /** The commit index when the read was asked for. */
+  /** The commit index at the time of the request. */
   readonly index: number
-  /** The follower that asked, and its own id of the attempt; 0 when the read was asked for here. */
+  /** The requesting follower, whose own id for the request is `remoteReadId`. Both are 0 for a local read. */
   readonly from: ReplicaId
   readonly remoteReadId: number
 }
 
 export class PendingReads {
   #pending: PendingRead[] = []
-  /** The newest id given out. Never reset, so a confirmation of an earlier leadership cannot meet its id again. */
+  /** The last id issued. It is never reset, so a confirmation from an earlier term cannot match a new request. */
   newestId = 0
-  /** An attempt came that no heartbeat has carried yet. */
+  /** True if a request has not yet been included in a heartbeat round. */
   isRoundDue = false
-  /** Ticks of this leadership; only differences mean something. */
+  /** Ticks since this replica became leader; the clock for the lease. */
   ticks = 0
-  /** The round whose confirmation renews the lease, and when it was sent; 0 when none is under way. */
+  /** The id of the outstanding lease renewal round, or 0. */
   leaseRoundId = 0
   leaseRoundSentTicks = 0
-  /** Nobody else can be elected before this tick; -1 for no lease. */
+  /** No other leader can be elected before this tick. -1 if there is no lease. */
   leaseUntilTicks = -1
-  /** A TimeoutNow left in this term: its receiver may be elected in spite of leases (Thesis §6.4.1). */
+  /** Set once TimeoutNow is sent in this term. The recipient can be elected despite the lease (Thesis §6.4.1). */
   isLeaseBroken = false
 
-  /** The id a heartbeat has to carry for all that wait; 0 for none. */
+  /** The id that a heartbeat must carry to confirm all pending requests, or 0 if there are none. */
   get newestPendingId(): number {
     return this.#pending.at(-1)?.readId ?? 0
   }
@@ -47,7 +47,7 @@ export class PendingReads {
     this.#pending.push(read)
   }
 
-  /** Removes and returns all attempts up to `confirmedId`, oldest first. */
+  /** Removes and returns the requests through `confirmedId`, oldest first. */
   take(confirmedId: number): readonly PendingRead[] {
     let count = 0
     while (count < this.#pending.length && (this.#pending[count] as PendingRead).readId <= confirmedId) count += 1
@@ -55,7 +55,7 @@ export class PendingReads {
     return this.#pending.splice(0, count)
   }
 
-  /** Leadership begins or ends: the reads that waited are dropped, and their callers ask again. */
+  /** Drops the lease and all pending requests on a role change. The host must retry the requests. */
   reset(): void {
     this.#pending = []
     this.isRoundDue = false
@@ -67,5 +67,5 @@ export class PendingReads {
   }
 }
 
-/** Marks a read that was asked for by this replica itself. */
+/** The origin fields of a read requested by the local host. */
 export const ASKED_HERE: Pick<PendingRead, 'from' | 'remoteReadId'> = { from: NO_REPLICA, remoteReadId: 0 }

@@ -1,46 +1,47 @@
 /**
- * What a leader knows of one replica, and the only place where that changes. It sends nothing; `replication.ts`
- * asks it what may be sent and tells it what was.
+ * The leader's replication state for one member. `replication.ts` consults it before sending, and reports sent messages
+ * and responses to it.
  *
- * probe:     the replica's log is not known yet; at most one message with entries at a time.
- * replicate: the logs match up to matchIndex; entries are sent ahead of their acknowledgements, up to the window.
- * snapshot:  the entries it needs are gone; it was sent a snapshot, and only heartbeats until that arrived or failed.
+ * - `probe`: the match point is unknown. At most one message with entries is outstanding.
+ * - `replicate`: the logs match through matchIndex. Entries are pipelined up to the in-flight window.
+ * - `snapshot`: the required entries are compacted. The peer receives only heartbeats until the snapshot transfer
+ *   succeeds or fails.
  */
 import { InflightWindow } from './inflight.ts'
 
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
-/** What is to be sent to a replica at the end of the turn: nothing, new entries if there are any, or at least the commit index. */
+/** The append to send with the next Ready: 0 none, 1 only if there are new entries, 2 even if it is empty. */
 export type AppendDue = 0 | 1 | 2
 
 export class Progress {
-  /** Highest index known to be durable there. Invariant: matchIndex < nextIndex. */
+  /** Highest index known to be durable on the peer. Invariant: matchIndex < nextIndex. */
   matchIndex = 0
   nextIndex: number
   state: ProgressState = 'probe'
   isLearner = false
-  /** The number of its last answer, counted over all replicas: the one with the highest answered last. */
+  /** Group-wide sequence number of the peer's last response. The highest number marks the most recent responder. */
   heardOrder = 0
-  /** Heard from since the last check for an active quorum. */
+  /** Whether the peer has responded since the last quorum check. */
   recentlyActive = true
-  /** Heard from between the last such check and the one before it. */
+  /** The value of `recentlyActive` at the last quorum check. */
   #activeBefore = false
-  /** The leader's last index at that check: it has had a whole election timeout to acknowledge so much by the next one. */
+  /** The leader's last index at the last quorum check. The peer has until the next check to acknowledge it. */
   #dueIndex = 0
-  /** Index of the snapshot it was sent; 0 outside of state `snapshot`. */
+  /** Index of the snapshot in transit, or 0 outside the `snapshot` state. */
   pendingSnapshotIndex = 0
-  /** Commit index that it was sent last; lowered when that message may be lost. */
+  /** The last commit index sent to the peer. Lowered when that message may have been lost. */
   sentCommitIndex = 0
-  /** Newest ReadIndex attempt it confirmed in this term. */
+  /** The highest ReadIndex id that the peer has confirmed in this term. */
   confirmedReadId = 0
   appendDue: AppendDue = 0
-  /** A periodic heartbeat is unanswered: its answer may make the leader send entries that were lost. */
+  /** True while a periodic heartbeat is outstanding. Its response may trigger retransmission of lost entries. */
   repairDue = false
   readonly inflight: InflightWindow
   #flowPaused = false
-  /** It supports this leader as long as its store supports the leader's: see `support.ts`. */
+  /** The peer fortifies this leader for as long as its store supports the leader's; see `fortification.ts`. */
   isWatching = false
-  /** The host wants it to be sent neither entries nor snapshots. */
+  /** The host has suspended entries and snapshots for this peer. */
   isWithheld = false
 
   constructor(nextIndex: number, inflightCountMax: number, inflightBytesMax: number) {
@@ -48,7 +49,7 @@ export class Progress {
     this.inflight = new InflightWindow(inflightCountMax, inflightBytesMax)
   }
 
-  /** A new term begins: nothing is known any more. */
+  /** Discards all replication state on a change of term or role. */
   reset(lastIndex: number, matchIndex: number): void {
     this.#enter('probe')
     this.matchIndex = matchIndex
@@ -65,19 +66,19 @@ export class Progress {
     this.isWatching = false
   }
 
-  /** A check for an active quorum begins to count anew. */
+  /** Starts a new quorum-check interval. */
   checked(lastIndex: number): void {
     this.#dueIndex = lastIndex
     this.#activeBefore = this.recentlyActive
     this.recentlyActive = false
   }
 
-  /** Whether it counts in a check for an active quorum. One that watches has nothing to say unless it owes an acknowledgement. */
+  /** Whether the peer counts in CheckQuorum. A fortifying peer may be silent unless an acknowledgement is overdue. */
   get isActive(): boolean {
     return this.recentlyActive || (this.isWatching && this.matchIndex >= this.#dueIndex)
   }
 
-  /** Heard from within the last one or two election timeouts, or watching, which needs no heartbeats. */
+  /** Whether the peer fortifies this leader or responded in the current or previous quorum-check interval. */
   get heardLately(): boolean {
     return this.recentlyActive || this.#activeBefore || this.isWatching
   }
@@ -86,7 +87,7 @@ export class Progress {
     return this.state === 'snapshot' || this.#flowPaused || this.isWithheld
   }
 
-  /** Lets one more message out, although earlier ones are unanswered. */
+  /** Allows one more message although earlier ones are unacknowledged. */
   resume(): void {
     this.#flowPaused = false
   }
@@ -114,7 +115,7 @@ export class Progress {
     this.sentCommitIndex = index
   }
 
-  /** The snapshot was not delivered: probing starts again where the replica is known to be. */
+  /** Resumes probing from matchIndex after a failed snapshot transfer. */
   snapshotFailed(): void {
     this.pendingSnapshotIndex = 0
     this.becomeProbe()
@@ -127,7 +128,7 @@ export class Progress {
     this.inflight.reset()
   }
 
-  /** An AppendEntries with these entries left. */
+  /** Records an AppendEntries message with `count` entries. */
   sent(count: number, bytes: number, commitIndex: number): void {
     if (this.state === 'replicate') {
       if (count > 0) {
@@ -141,7 +142,7 @@ export class Progress {
     this.sentCommitIndex = commitIndex
   }
 
-  /** It acknowledged everything up to `index`. False when that is not news. */
+  /** Records an acknowledgement through `index`. Returns false if matchIndex did not advance. */
   acknowledge(index: number): boolean {
     if (index <= this.matchIndex) return false
     this.matchIndex = index
@@ -151,8 +152,8 @@ export class Progress {
   }
 
   /**
-   * It refused entries after `rejectedIndex` and may agree at `probeIndex`. False when the refusal answers a message that
-   * was overtaken: acting on it would send again what is already known to match.
+   * Lowers nextIndex after the peer rejected an append at `rejectedIndex`; the logs may match at `probeIndex`. Returns
+   * false for a stale rejection, which would cause entries that already match to be sent again.
    */
   backOff(rejectedIndex: number, probeIndex: number): boolean {
     if (this.state === 'replicate') {

@@ -1,6 +1,6 @@
 /**
- * How entries enter the log of a leader (Raft §5.3): checks, membership changes one at a time (Thesis §4.1), append.
- * Followers forward proposals in `raft-node.ts` and `follower.ts`.
+ * Validates proposals and appends them to the leader's log (Raft §5.3). At most one membership change is pending at a
+ * time (Thesis §4.1). Proposal forwarding is in `raft-node.ts` and `follower.ts`.
  */
 import { EMPTY_BYTES } from '../base/index.ts'
 import type { RaftCore } from './core.ts'
@@ -24,7 +24,7 @@ const LEAVE_JOINT: Payload = {
   data: encodeMembershipChange({ transition: 'auto', operations: [], context: EMPTY_BYTES }),
 }
 
-/** Appends to the leader's log; the leader's own acknowledgement counts once that is durable. */
+/** Appends the payloads to the leader's log and returns the index of the first. */
 export function appendOwnEntries(core: RaftCore, payloads: readonly Payload[]): number {
   const firstIndex = core.log.lastIndex + 1
   const entries: Entry[] = []
@@ -33,7 +33,7 @@ export function appendOwnEntries(core: RaftCore, payloads: readonly Payload[]): 
     core.uncommittedBytes += entryBytes(payload)
   }
   core.log.append(entries)
-  // The leader counts itself only once its own disk does, like any other replica (Thesis §10.2.1).
+  // Like any replica, the leader counts towards the quorum only after its write is durable (Thesis §10.2.1).
   core.sendAfterAppend({
     type: 'AppendEntriesReply',
     from: core.id,
@@ -47,7 +47,7 @@ export function appendOwnEntries(core: RaftCore, payloads: readonly Payload[]): 
   return firstIndex
 }
 
-/** Takes proposals as leader: all of them or none. */
+/** Accepts either all of the payloads or none. */
 export function proposeAsLeader(core: RaftCore, payloads: readonly Payload[]): LeaderProposal {
   const refusal = refuseProposal(core)
   if (refusal !== undefined) return { ok: false, reason: refusal }
@@ -55,11 +55,11 @@ export function proposeAsLeader(core: RaftCore, payloads: readonly Payload[]): L
   return admit(core, payloads)
 }
 
-/** Leaves a joint membership by itself once entering it was applied (Raft §6, Thesis §4.3). */
+/** Proposes leaving an auto-leave joint configuration once the entry that entered it is applied (Thesis §4.3). */
 export function leaveJointIfDue(core: RaftCore): void {
   if (core.role !== 'leader' || !core.membership.autoLeave) return
   if (core.log.appliedIndex < core.pendingMembershipIndex) return
-  // No limit on uncommitted bytes applies: an overloaded group must still be able to get out of its joint membership.
+  // Bypass the uncommitted-bytes limit: an overloaded group must still be able to leave a joint configuration.
   if (refuseProposal(core) !== undefined) return
   const admitted = admit(core, [LEAVE_JOINT])
   if (admitted.ok) core.options.trace?.({ kind: 'leaving-joint-membership', index: admitted.firstIndex })
@@ -71,7 +71,7 @@ function refuseProposal(core: RaftCore): ProposalRefusal | undefined {
   return undefined
 }
 
-/** A single proposal above the limit passes when nothing else is pending: otherwise it could never be made. */
+/** An oversized proposal is accepted when nothing else is pending, because it could otherwise never succeed. */
 function isOverloadedBy(core: RaftCore, payloads: readonly Payload[]): boolean {
   if (core.uncommittedBytes === 0) return false
   let bytes = core.uncommittedBytes
@@ -85,7 +85,7 @@ function admit(core: RaftCore, payloads: readonly Payload[]): LeaderProposal {
   for (let i = 0; i < payloads.length; i++) {
     const payload = payloads[i] as Payload
     if (payload.type === 'shard') {
-      // No membership change may come between a shard change and its application, and its commit is announced to all members at once.
+      // Block membership changes until the split or merge is applied, and broadcast its commit immediately.
       core.pendingMembershipIndex = core.log.lastIndex + 1 + i
       continue
     }
@@ -97,7 +97,7 @@ function admit(core: RaftCore, payloads: readonly Payload[]): LeaderProposal {
     }
     membershipRefusal = reason
     core.options.trace?.({ kind: 'membership-refused', reason })
-    // The place of the refused change is kept, so that the indexes of the other proposals do not depend on it.
+    // Replace the rejected change with an empty entry, so that the other proposals keep their indexes.
     admitted = admitted.map((other, position) => (position === i ? EMPTY_PAYLOAD : other))
   }
   const firstIndex = appendOwnEntries(core, admitted)
@@ -113,6 +113,6 @@ function refuseMembershipChange(core: RaftCore, payload: Payload): MembershipRef
   const leaves = decoded.value.operations.length === 0
   if (isJoint(core.membership) && !leaves) return 'joint'
   if (!isJoint(core.membership) && leaves) return 'not-joint'
-  // Nothing can change the membership before this entry is applied, so what is impossible now would crash every replica then.
+  // The membership cannot change before this entry is applied. A change that is invalid now would crash every replica.
   return changeMembership(core.membership, decoded.value).ok ? undefined : 'illegal'
 }

@@ -1,7 +1,4 @@
-/**
- * The arithmetic of majorities and of joint majorities (Raft §6), and nothing else: numbers in, numbers out. The tracker
- * calls it with what it knows of each voter.
- */
+/** Quorum arithmetic for simple and joint majorities (Raft §6). */
 
 export type VoteOutcome = 'won' | 'lost' | 'pending'
 
@@ -11,13 +8,13 @@ export function quorumSize(count: number): number {
 }
 
 /**
- * The largest index that a majority has reached; voters of whom nothing is known count as 0. Infinity for no voters, so
- * that an empty half of a joint configuration never holds the other one back. Sorts `indexes` in place.
+ * Returns the highest index that a majority has reached; pass 0 for a voter whose index is unknown. An empty voter set
+ * returns Infinity, so that it never constrains the other half of a joint configuration. Sorts `indexes` in place.
  */
 export function majorityIndex(indexes: number[]): number {
   const count = indexes.length
   if (count === 0) return Number.POSITIVE_INFINITY
-  // Insertion sort: groups have three to seven voters, and no comparison function is called.
+  // Insertion sort suits three to seven voters and avoids comparator calls.
   for (let i = 1; i < count; i++) {
     const value = indexes[i] as number
     let j = i - 1
@@ -30,19 +27,19 @@ export function majorityIndex(indexes: number[]): number {
   return indexes[count - quorumSize(count)] as number
 }
 
-/** In a joint configuration both majorities must have reached it (Raft §6). */
+/** In a joint configuration, an index must be reached by both majorities (Raft §6). */
 export function jointIndex(incoming: number, outgoing: number): number {
   return Math.min(incoming, outgoing)
 }
 
-/** Whether the voters for whom `counts` is true are a majority; true where there are no voters. */
+/** Whether a majority of the voters satisfies `counts`. True for an empty voter set. */
 export function isQuorumOf<T>(voters: readonly T[], counts: (voter: T) => boolean): boolean {
   let count = 0
   for (const voter of voters) if (counts(voter)) count += 1
   return voters.length === 0 || count >= quorumSize(voters.length)
 }
 
-/** No voters: won, for the same reason as above. */
+/** An empty voter set counts as won, so that the other half of a joint configuration decides. */
 export function majorityVote(granted: number, refused: number, count: number): VoteOutcome {
   if (count === 0) return 'won'
   const quorum = quorumSize(count)

@@ -1,23 +1,23 @@
 /**
- * One replica of one group: the whole surface of the core. Pure and synchronous: the host calls in with what happened and takes out, as a
- * `Ready`, what has to be done. The core stores, sends, applies and waits for nothing itself.
+ * The interface of the Raft core for one replica, comparable to `RawNode` in etcd. It is pure and synchronous: the host
+ * feeds it messages, ticks and proposals, and receives the resulting work as a `Ready`.
  *
- * What a host must do in each turn, in this order (`src/store/turn/loop.ts` does it for all groups of a store), and what breaks otherwise:
+ * With asynchronous storage, the host (`src/store/turn/loop.ts`) must do the following in each turn of its loop:
  *
- * 1. `step` every message that has arrived, then `tick`. The other way round, a process that was paused campaigns against a leader whose
- *    heartbeat lies in its own queue.
- * 2. Take `ready()` and send `messages` at once, in their order. They promise nothing that is not durable yet.
- * 3. Store `append`: the entries, the hard state and the snapshot of one Ready together or not at all, and Readys in their order. Only then
- *    send `append.responses`, and report `append.ack` to `appended`. Sent earlier, a vote or an acknowledgement may be forgotten in a crash:
- *    two leaders in one term, or a committed entry that a quorum does not have (Raft Figure 2).
- * 4. Apply `apply.entries` in their order, each exactly once, and report how far with `applied`. While applying a membership entry call
- *    `applyMembership`, or quorums are counted over the wrong replicas.
- * 5. A read may run when its `ReadState` has come and the index in it is applied. When `softState` or the term changes, ask again: a deposed
- *    leader never answers (Thesis §6.4).
- * 6. Tell the core what became of each `InstallSnapshot` (`reportSnapshot`): until then the peer gets heartbeats only.
+ * 1. Call `step` for all received messages before `tick`. Otherwise a process that was paused campaigns while the
+ *    leader's heartbeat is waiting in its queue.
+ * 2. Call `ready()` and send `messages` immediately, in order. They do not depend on pending writes.
+ * 3. Persist the entries, hard state and snapshot of each `append` atomically, in Ready order. Only then send
+ *    `append.responses` and pass `append.ack` to `appended`. A vote or acknowledgement sent earlier can be lost in a
+ *    crash, which allows two leaders in one term or the loss of a committed entry (Raft, Figure 2).
+ * 4. Apply `apply.entries` in order, exactly once, and report progress with `applied`. Call `applyMembership` for each
+ *    membership entry, or quorums will be computed over the wrong replicas.
+ * 5. Serve a read once its `ReadState` has arrived and that index is applied. Retry pending reads when `softState` or
+ *    the term changes, because a deposed leader drops them (Thesis §6.4).
+ * 6. Call `reportSnapshot` with the result of each `InstallSnapshot`. Until then the peer receives only heartbeats.
  *
- * That is asynchronous storage. In synchronous mode the host finishes everything in a `Ready` and then calls `advance`.
- * The host must not call the core from within its trace function.
+ * With synchronous storage, the host completes the whole `Ready` and then calls `advance`. The trace callback must not
+ * call back into the core.
  */
 import { assert } from '../base/index.ts'
 import { commitAll } from './abandon.ts'
@@ -54,10 +54,7 @@ export class RaftNode {
   readonly #core: RaftCore
   readonly #ready: ReadyMaker
 
-  /**
-   * Starts as follower from what is stored. `initial.appliedIndex` must lie within the log: at least the index before its
-   * first entry, at most its last one.
-   */
+  /** Starts as a follower from persisted state. `initial.appliedIndex` must be within [firstIndex - 1, lastIndex]. */
   constructor(options: RaftOptions, log: StableLog, initial: InitialState) {
     checkOptions(options)
     const { appliedIndex } = initial
@@ -71,7 +68,7 @@ export class RaftNode {
     this.#ready = new ReadyMaker(this.#core)
   }
 
-  // ---- what a host reads in every turn -------------------------------------------------------------------------------
+  // ---- State ----
 
   get id(): ReplicaId {
     return this.#core.id
@@ -89,7 +86,7 @@ export class RaftNode {
     return this.#core.term
   }
 
-  /** The leader as far as this replica knows; 0 for none. */
+  /** The known leader, or 0. */
   get leader(): ReplicaId {
     return this.#core.leader
   }
@@ -106,7 +103,7 @@ export class RaftNode {
     return this.#core.log.lastIndex
   }
 
-  /** Entries that this replica is still writing: until they are durable here it applies none of them. */
+  /** Whether some entries are not yet durable locally. They cannot be applied until they are. */
   get isWriting(): boolean {
     return this.#core.log.hasUnstableEntries
   }
@@ -115,42 +112,42 @@ export class RaftNode {
     return this.#core.membership
   }
 
-  /** A copy of everything a person may want to see. Not for the hot path. */
+  /** Returns a copy of the state for diagnostics. Allocates, so avoid it on the hot path. */
   status(): RaftStatus {
     return statusOf(this.#core)
   }
 
-  /** The term of an entry of the log, also of those not durable yet; undefined when it was compacted or does not exist. */
+  /** Returns the term of an entry, durable or not, or undefined if the entry is compacted or does not exist. */
   termOf(index: number): number | undefined {
     const term = this.#core.log.term(index)
     return term < 0 ? undefined : term
   }
 
-  // ---- what happens to it --------------------------------------------------------------------------------------------
+  // ---- Inputs ----
 
-  /** Time passes. */
+  /** Advances the logical clock by one tick. */
   tick(): void {
     if (this.#core.role === 'leader') tickLeader(this.#core)
     else tickElection(this.#core)
   }
 
-  /** Whether the next tick ends with a campaign; a host with many replicas may put that off by not ticking this one. */
+  /** Whether the next tick will start a campaign. The host can rate-limit elections by withholding that tick. */
   get isAboutToCampaign(): boolean {
     return isAboutToCampaign(this.#core)
   }
 
-  /** Campaigns at once, as after an election timeout; not if it leads, may not lead, or supports a leader. */
+  /** Campaigns immediately, unless this replica is the leader, is ineligible, or fortifies a leader. */
   campaign(): void {
     startCampaign(this.#core, ordinaryCampaign(this.#core))
   }
 
-  /** A message arrived, from another replica or, in asynchronous mode, from this one itself. */
+  /** Processes a message from a peer or, with asynchronous storage, a self-addressed response. */
   step(message: Message): StepResult {
     const address = checkAddress(this.#core, message)
     return address.ok ? step(this.#core, message) : address
   }
 
-  /** Proposes commands, all or none. Each becomes one entry; `firstIndex` is where the first will be, if it commits in `term`. */
+  /** Proposes one entry per command, all or none. They start at `firstIndex` unless a later term overwrites them. */
   propose(data: readonly Uint8Array[], type: 'normal' | 'shard' = 'normal'): ProposeResult {
     const payloads = data.map((bytes): Payload => ({ type, data: bytes }))
     const proposed = this.#propose(payloads)
@@ -160,14 +157,14 @@ export class RaftNode {
   }
 
   /**
-   * Proposes a membership change (Raft §6, Thesis §4). It takes effect when the host applies its entry and calls
-   * `applyMembership`. One change at a time; `type` 'membership-v1' carries a single operation and exists for old peers.
+   * Proposes a membership change (Raft §6, Thesis §4), which takes effect when the host calls `applyMembership`. Only
+   * one change can be pending. The type 'membership-v1' is the legacy form with a single operation.
    */
   proposeMembership(
     change: MembershipChange,
     type: 'membership' | 'membership-v1' = 'membership',
   ): ProposeMembershipResult {
-    assert(type === 'membership' || change.operations.length === 1, 'membership-v1 carries exactly one operation')
+    assert(type === 'membership' || change.operations.length === 1, 'membership-v1 must have exactly one operation')
     assert(type === 'membership' || change.transition === 'auto', 'membership-v1 cannot enter a joint membership')
     const proposed = this.#propose([{ type, data: encodeMembershipChange(change) }])
     if (proposed === 'forwarded') return { ok: true, forwarded: true, leader: this.#core.leader }
@@ -192,29 +189,28 @@ export class RaftNode {
   }
 
   /**
-   * Asks for a linearizable read (Thesis §6.4): when the ReadState with this id comes and its index is applied, the read may
-   * run. It comes in a Ready, or never: when `softState` or the term of `hardState` change, leadership was lost at some time
-   * since, and every read that still waits has to ask again. Each call makes a new attempt with a new id; all attempts of a
-   * turn share one round of heartbeats.
+   * Starts a linearizable read (Thesis §6.4). The read may be served once a Ready contains a ReadState with the
+   * returned id and its index is applied. If `softState` or the term changes first, the request is dropped and must be
+   * retried. Each call returns a new id, and all requests before the next Ready share one heartbeat round.
    */
   readIndex(): ReadIndexResult {
     return requestRead(this.#core)
   }
 
   /**
-   * The same without a round of heartbeats, for a read that came with a voucher: after the read was asked for, `voter` was in `term`. Returns the
-   * index that must be applied before the read may run; undefined when the voucher proves nothing and `readIndex` is needed.
+   * ReadIndex without a heartbeat round, using a voucher: evidence that `voter` was in `term` after the read started.
+   * Returns the index to wait for, or undefined if the voucher is insufficient and `readIndex` is required.
    */
   vouchedReadIndex(voter: ReplicaId, term: number): number | undefined {
     return vouchedReadIndex(this.#core, voter, term)
   }
 
-  /** The `term` for `vouchedReadIndex` that this replica sends with a read that it forwards to the leader; to be read anew for each. */
+  /** The voucher term to send with a forwarded read. It must be read again for every request. */
   get vouchingTerm(): number {
     return vouchingTerm(this.#core)
   }
 
-  /** Hands leadership to a voter (Thesis §3.10); a follower forwards the request. It may fail; the status shows it. */
+  /** Transfers leadership to a voter (Thesis §3.10), best effort; `status` shows the result. Followers forward it. */
   transferLeader(to: ReplicaId): void {
     const core = this.#core
     if (core.role === 'leader') startTransfer(core, to)
@@ -224,8 +220,9 @@ export class RaftNode {
   }
 
   /**
-   * The host knows that the leader is gone, before a timeout tells: vote requests are no longer ignored. The
-   * election timer runs on. Does nothing with reads by lease, which rely on ignored vote requests.
+   * Clears the known leader so that vote requests are no longer ignored, for a host that detects a leader failure
+   * before the election timeout. Does not reset the election timer. Has no effect in `lease` mode, whose safety depends
+   * on ignoring those requests.
    */
   forgetLeader(): void {
     const core = this.#core
@@ -238,121 +235,120 @@ export class RaftNode {
     core.leader = NO_REPLICA
   }
 
-  // ---- support between stores: see support.ts ------------------------------------------------------------------------
+  // ---- Leader fortification (see fortification.ts) ----
 
-  /** Whether this replica has promised a leader to neither campaign nor vote. */
+  /** Whether this replica has promised a leader not to campaign or vote. */
   get isPledged(): boolean {
     return this.#core.isPledged
   }
 
-  /** Whether this leader has told a member to lead instead. That one may do so at any moment of the term, so nothing that rests on support is certain any more. */
+  /** Whether TimeoutNow was sent in this term. The recipient may be elected at any time, so the lease is void. */
   get hasHandedOver(): boolean {
     return this.#core.hasHandedOver
   }
 
-  /** Whether this leader needs no ticks: it has nothing to send, to await or to decide. `away`: members that cannot be reached. */
+  /** Whether this leader has no pending work and needs no ticks. The unreachable members in `away` may lag. */
   isSettled(away: readonly ReplicaId[] = []): boolean {
     return isSettled(this.#core, away)
   }
 
-  /** What is committed and stored at `member`, as far as this leader knows. */
+  /** The highest committed index that this leader knows to be durable on `member`. */
   committedAt(member: ReplicaId): number {
     return Math.min(this.#core.tracker.get(member)?.matchIndex ?? 0, this.#core.log.commitIndex)
   }
 
-  /** Promises support to the leader of `term`, which knows `commitIndex` to be committed and stored here. False when this replica does not follow it. */
+  /** Fortifies the leader of `term` and advances to `commitIndex`. Returns false unless this replica follows it. */
   pledge(leader: ReplicaId, term: number, commitIndex: number): boolean {
     return pledge(this.#core, leader, term, commitIndex)
   }
 
-  /** Of all that this replica may have promised before it was restarted, only its support of the leader of `term` is left. */
+  /** Narrows the fortification to the leader of `term`, once any unknown promise from before a restart has expired. */
   settlePledge(term: number): void {
     if (this.#core.isPledged) this.#core.pledgedTerm = term
   }
 
-  /** The promise is over. Unless a leader is heard, this replica campaigns after `delayTicks`. */
+  /** Ends the fortification. The replica campaigns after `delayTicks` unless a leader contacts it. */
   releasePledge(delayTicks: number): void {
     releasePledge(this.#core, delayTicks)
   }
 
-  /** Whether `member` has promised its support in this term, so that it needs no heartbeats. */
+  /** Records whether `member` fortifies this leader in the current term, in which case it needs no heartbeats. */
   setWatching(member: ReplicaId, isWatching: boolean): void {
     setWatching(this.#core, member, isWatching)
   }
 
-  /** The index that must be applied before a read may run, if the members that `supports` names are a quorum with this leader; else undefined. */
+  /** Lease read. Returns the index to wait for, or undefined unless the leader and its supporters form a quorum. */
   supportedReadIndex(supports: (member: ReplicaId) => boolean): number | undefined {
     return supportedReadIndex(this.#core, supports)
   }
 
   /**
-   * Sends heartbeats only to a member whose disk has no room for more, until this is taken back or the term ends. It still votes, but stores nothing new, so the host
-   * withholds entries from a minority only.
+   * Suspends or resumes entries and snapshots for a member whose disk is full. The suspension ends with the term. The
+   * member still receives heartbeats and votes, but cannot acknowledge entries, so the host must suspend only a
+   * minority.
    */
   withhold(replica: ReplicaId, isWithheld: boolean): void {
     withhold(this.#core, replica, isWithheld)
   }
 
-  /** The transport could not deliver the last message to a replica. */
+  /** Reports that the transport failed to deliver a message to the replica. */
   reportUnreachable(replica: ReplicaId): void {
     reportUnreachable(this.#core, replica)
   }
 
-  /** The contents of the snapshot sent to a replica reached it, or finally did not. Must be called for each InstallSnapshot. */
+  /** Reports the final result of a snapshot transfer. Must be called for each InstallSnapshot. */
   reportSnapshot(replica: ReplicaId, ok: boolean): void {
     reportSnapshot(this.#core, replica, ok)
   }
 
-  /** Must be called for each committed membership entry, with its decoded data, while it is being applied. */
+  /** Must be called with the decoded change when a committed membership entry is applied. */
   applyMembership(change: MembershipChange): MembershipState {
     return applyMembership(this.#core, change)
   }
 
-  /**
-   * Appends committed entries that follow (prevIndex, prevTerm) and did not come from the leader. False when they cannot be appended.
-   */
+  /** Appends committed entries carried by a merge command; see `adopt.ts`. Returns false if they cannot be appended. */
   adoptCommitted(prevIndex: number, prevTerm: number, entries: readonly Entry[]): boolean {
     return adoptCommitted(this.#core, prevIndex, prevTerm, entries)
   }
 
-  /** The quorum is lost for good, and with it all replicas that could say what is committed: everything counts. See `abandon.ts`. */
+  /** Commits the whole log for unsafe recovery after permanent quorum loss; see `force-commit.ts`. */
   commitAll(): void {
     commitAll(this.#core)
   }
 
-  // ---- what it wants done --------------------------------------------------------------------------------------------
+  // ---- Outputs ----
 
   hasReady(): boolean {
     return this.#ready.hasReady()
   }
 
-  /** Takes everything that is to be done. It may be empty when `hasReady` was true. */
+  /** Drains all pending work. The result can be empty even if `hasReady` returned true. */
   ready(): Ready {
     return this.#ready.make()
   }
 
-  /** Synchronous mode: everything of the last Ready is stored, sent and applied. */
+  /** Synchronous storage: reports that the last Ready is fully persisted, sent and applied. */
   advance(): void {
-    assert(!this.#core.options.asyncStorage, 'advance belongs to synchronous storage')
+    assert(!this.#core.options.asyncStorage, 'advance requires synchronous storage')
     this.#ready.advance()
   }
 
-  /** Asynchronous mode: the write with this acknowledgement is durable, and so are all before it. */
+  /** Asynchronous storage: reports that this write and all earlier ones are durable. */
   appended(ack: AppendAck): void {
-    assert(this.#core.options.asyncStorage, 'appended belongs to asynchronous storage')
+    assert(this.#core.options.asyncStorage, 'appended requires asynchronous storage')
     acknowledgeAppend(this.#core, ack)
   }
 
   /**
-   * Asynchronous mode: entries up to `index` are applied. May be said piece by piece; the next page of committed entries comes
-   * once enough of those handed out are finished.
+   * Asynchronous storage: reports that entries through `index` are applied. Partial progress is allowed. More committed
+   * entries are delivered once the outstanding pages are below the size limit.
    */
   applied(index: number): void {
-    assert(this.#core.options.asyncStorage, 'applied belongs to asynchronous storage')
+    assert(this.#core.options.asyncStorage, 'applied requires asynchronous storage')
     acknowledgeApply(this.#core, index)
   }
 
-  /** Fixes the current randomized election timeout until the next is drawn: for tests that play an exact history. */
+  /** For scripted tests: overrides the election timeout until it is next randomized. */
   overrideElectionTimeout(ticks: number): void {
     this.#core.electionTimeoutTicks = ticks
   }

@@ -1,14 +1,14 @@
 /**
- * Linearizable reads without log entries (Thesis §6.4): remember the commit index, confirm that no newer leader exists, let
- * the read run once that index is applied. One confirmed round serves all attempts before it. A lease (Thesis §6.4.1) is a
- * recent round that still excludes other leaders.
+ * ReadIndex: linearizable reads that bypass the log (Thesis §6.4). The leader records its commit index and confirms its
+ * leadership with a heartbeat round; the read is served once that index is applied. One round confirms all earlier
+ * requests. In `lease` mode (Thesis §6.4.1), a recent round is sufficient.
  */
 import type { RaftCore } from './core.ts'
 import { ASKED_HERE, type PendingRead } from './pending-reads.ts'
 import type { ReadIndexResult } from './results.ts'
 import { type Message, NO_REPLICA, type ReplicaId } from './types.ts'
 
-/** Begins a ReadIndex attempt here or, from a follower, at its leader. The answer is a ReadState with the same id, or none. */
+/** Starts a ReadIndex request, forwarding it if this is a follower. On success a ReadState has the same id. */
 export function requestRead(core: RaftCore): ReadIndexResult {
   if (core.role !== 'leader') {
     if (!core.options.forwardReads || core.leader === NO_REPLICA || core.role !== 'follower') {
@@ -26,25 +26,27 @@ export function requestRead(core: RaftCore): ReadIndexResult {
 }
 
 /**
- * The term that this replica sends with a read that it forwards: its current one. It entered each term before it voted in it, so every leader
- * that it has voted for leads in this term or an earlier one. Votes survive restarts, so restarts do not change that.
+ * The voucher for a forwarded read: this replica's current term. A replica enters a term before voting in it, so it has
+ * not voted for any leader of a later term. Term and vote are durable, so this also holds across restarts.
  */
 export function vouchingTerm(core: RaftCore): number {
   return core.term
 }
 
 /**
- * The commit index for a read that `voter` vouches for: after the read was asked for, it was in `term`. If that is our term and the two
- * are a quorum, no later leader existed at that moment: it needs a vote of one of them, and a voter enters the later term first. So
- * the voucher proves what an answer to a heartbeat proves, and came with the question. It may be old; all that counts is that it is younger
- * than the read. Undefined when it proves nothing; then a round of heartbeats is needed.
+ * Returns the read index if a voucher confirms leadership, or undefined if a heartbeat round is required.
+ *
+ * The voucher states that `voter` was in `term` at some time after the read started. If that is the leader's term and
+ * the two replicas form a quorum, no later leader existed at that time: it would have needed a vote from one of them,
+ * and voting advances the term. The voucher is therefore equivalent to a heartbeat response. Its age does not matter,
+ * provided that it was taken after the read started.
  */
 export function vouchedReadIndex(core: RaftCore, voter: ReplicaId, term: number): number | undefined {
   if (core.role !== 'leader' || term !== core.term || !hasCommittedInTerm(core)) return undefined
   return core.tracker.isQuorumOf(core.id, voter) ? core.log.commitIndex : undefined
 }
 
-/** Answers a follower's ReadIndex. A leader that cannot yet stays silent; the follower's host asks again. */
+/** Handles a follower's ReadIndex. Before the term's first commit it is dropped, and the follower's host retries. */
 export function answerRemoteRead(core: RaftCore, message: Extract<Message, { type: 'ReadIndex' }>): void {
   if (!hasCommittedInTerm(core)) return
   const read = {
@@ -57,15 +59,15 @@ export function answerRemoteRead(core: RaftCore, message: Extract<Message, { typ
   else settle(core, read)
 }
 
-/** The leader's answer to a follower that asked. */
+/** Handles the leader's response to a forwarded ReadIndex request. */
 export function handleReadIndexReply(core: RaftCore, message: Extract<Message, { type: 'ReadIndexReply' }>): void {
   core.readStates.push({ readId: message.readId, index: message.index })
   const { log } = core
-  // An entry of this term at the end of the log came from the leader who answers, and so did all before it (Raft §5.3, Log Matching).
+  // If the last entry is from the current term, the whole log matches the leader's (Raft §5.3, Log Matching).
   if (core.options.vouchedReads && log.lastTerm === core.term) log.commitTo(Math.min(message.index, log.lastIndex))
 }
 
-/** Raft §8: until it committed an entry of its own term a leader may not know of everything its predecessors committed. */
+/** Raft §8: a leader's commit index may be stale until it has committed an entry in its own term. */
 export function hasCommittedInTerm(core: RaftCore): boolean {
   return core.log.term(core.log.commitIndex) === core.term
 }
@@ -77,11 +79,11 @@ function begin(core: RaftCore, read: PendingRead): void {
   }
   core.reads.add(read)
   confirmReads(core)
-  // A leader that is the only voter has confirmed itself by now.
+  // A sole voter has already confirmed the read and needs no round.
   if (!core.reads.isEmpty) core.reads.isRoundDue = true
 }
 
-/** Answers the reads that a quorum has confirmed by now. The leader itself confirms all of them, if it is a voter. */
+/** Completes the reads that a quorum has confirmed. A leader that is a voter counts towards that quorum. */
 export function confirmReads(core: RaftCore): void {
   const own = core.tracker.get(core.id)
   if (own !== undefined) own.confirmedReadId = core.reads.newestId
@@ -106,13 +108,13 @@ function settle(core: RaftCore, read: PendingRead): void {
   })
 }
 
-// ---- lease ---------------------------------------------------------------------------------------------------------
+// ---- Heartbeat-based lease ----
 
 function holdsLease(core: RaftCore): boolean {
   return core.options.readMode === 'lease' && !core.reads.isLeaseBroken && core.reads.ticks < core.reads.leaseUntilTicks
 }
 
-/** Makes the next heartbeats a round whose confirmation renews the lease. A round that was lost is replaced by the next. */
+/** Uses the next heartbeats to renew the lease. An unconfirmed round is replaced after one election timeout. */
 export function startLeaseRound(core: RaftCore): void {
   if (core.options.readMode !== 'lease') return
   const { reads } = core
@@ -122,8 +124,8 @@ export function startLeaseRound(core: RaftCore): void {
 }
 
 /**
- * Replicas that answered ignore other candidates for electionTicks after the heartbeat came, hence at least that many
- * ticks after it was sent. Two ticks less, because on either side a tick may be nearly over when counting begins.
+ * Each responder ignores candidates for `electionTicks` after receiving the heartbeat, and thus for at least that long
+ * after it was sent. The last valid tick is two ticks earlier, because each side may start counting just before a tick.
  */
 function renewLease(core: RaftCore, confirmed: number): void {
   const { reads } = core
@@ -133,8 +135,8 @@ function renewLease(core: RaftCore, confirmed: number): void {
 }
 
 /**
- * Not consecutive like a leader's ids: a restarted follower must not take a late answer to an attempt of its former life for
- * one of its own, so the id is drawn from 2^48.
+ * Returns a random 48-bit id. With sequential ids, a restarted follower could mistake a delayed response to its
+ * previous process for the response to a new request.
  */
 function freshRemoteId(core: RaftCore): number {
   const half = 2 ** 24

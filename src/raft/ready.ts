@@ -1,7 +1,7 @@
 /**
- * Turns the state of a replica into what its host has to do, as data. Two shapes, by the storage mode: in the synchronous one
- * the host finishes all of a Ready before it says `advance`; in the asynchronous one writing and applying run on and are
- * reported piece by piece.
+ * Builds `Ready`, which describes the work that the host must perform. With synchronous storage, the host completes
+ * each Ready and calls `advance`. With asynchronous storage, writing and applying overlap with later Readys and are
+ * acknowledged separately.
  */
 import { assert } from '../base/index.ts'
 import type { RaftCore } from './core.ts'
@@ -11,53 +11,53 @@ import { flushAppends, flushReadRound } from './replication.ts'
 import { step } from './step.ts'
 import type { Entry, HardState, Message, ReadState, SnapshotMeta, SoftState } from './types.ts'
 
-/** Identifies a write to the core: everything up to this entry, or this snapshot, is durable once the write is. */
+/** Identifies the log prefix and snapshot that become durable when a write completes. */
 export interface AppendAck {
-  /** The replica's term when the write was handed out. A write of an older term may have been overwritten since. */
+  /** The replica's term when the write was issued. Entries written in an older term may have been overwritten. */
   readonly term: number
-  /** Last entry of the log and its term; 0 and 0 when no entry is awaited. */
+  /** The last log index. This field and `lastTerm` are 0 if there are no unstable entries. */
   readonly lastIndex: number
   readonly lastTerm: number
-  /** 0 when no snapshot is part of the write. */
+  /** 0 if the write contains no snapshot. */
   readonly snapshotIndex: number
 }
 
-/** To be stored, in the order of the Readys, all of one together or nothing of it. */
+/** A log write. The host must persist each one atomically and in Ready order. */
 export interface AppendWork {
   readonly entries: readonly Entry[]
   readonly hardState: HardState | undefined
-  /** Replaces the whole log: nothing before it is kept. Its contents must be durable before anything that follows. */
+  /** Replaces the whole log. The snapshot's data must be durable before any later write. */
   readonly snapshot: SnapshotMeta | undefined
   /**
-   * False: losing this write in a crash does no harm by itself (the commit index is learnt again), so it may wait for the next
-   * fsync; `responses` may go once all earlier writes are durable.
+   * If false, the write changes at most the commit index, which can be relearned after a crash. It may wait for the
+   * next fsync, and `responses` may be sent as soon as all earlier writes are durable.
    */
   readonly mustSync: boolean
-  /** Leave once the write is durable. Those addressed to this replica are stepped by the host. */
+  /** Sent after the write is durable. The host passes self-addressed responses to `step`. */
   readonly responses: readonly Message[]
-  /** Reported to `appended` once the write is durable, after the responses. */
+  /** Passed to `appended` once the write is durable, after the responses. */
   readonly ack: AppendAck | undefined
 }
 
-/** Committed entries for the state machine, and their weight; the host reports to `applied` how far it has come. */
+/** Committed entries and their total size. The host applies them and reports progress with `applied`. */
 export interface ApplyWork {
   readonly entries: readonly Entry[]
   readonly bytes: number
 }
 
 interface ReadyCommon {
-  /** Present when leader or role changed. Together with a new term it means: reads that wait for a ReadState will get none. */
+  /** Set if the leader or role changed. Such a change, or a new term, drops all pending ReadIndex requests. */
   readonly softState: SoftState | undefined
   readonly readStates: readonly ReadState[]
-  /** May leave at once, in this order. */
+  /** May be sent immediately, in this order. */
   readonly messages: readonly Message[]
 }
 
 export interface SyncReady extends ReadyCommon {
   readonly mode: 'sync'
   /**
-   * Stored with `entries` or `snapshot` before any message leaves, except that a leader may send its AppendEntries at the
-   * same time (Thesis §10.2.1).
+   * Must be persisted together with `entries` and `snapshot` before messages are sent. As an exception, a leader may
+   * send AppendEntries in parallel with its write (Thesis §10.2.1).
    */
   readonly hardState: HardState | undefined
   readonly entries: readonly Entry[]
@@ -74,7 +74,7 @@ export interface AsyncReady extends ReadyCommon {
 
 export type Ready = SyncReady | AsyncReady
 
-/** What `advance` reports in synchronous mode. */
+/** The work of the last synchronous Ready, which `advance` acknowledges. */
 interface Unfinished {
   readonly toSelf: readonly Message[]
   readonly ack: AppendAck | undefined
@@ -121,7 +121,7 @@ export class ReadyMaker {
 
   make(): Ready {
     const core = this.#core
-    assert(this.#unfinished === undefined, 'the last Ready was not advanced')
+    assert(this.#unfinished === undefined, 'advance must be called before the next Ready')
     flushReadRound(core)
     flushAppends(core)
     const entries = core.log.entriesToWrite()
@@ -163,10 +163,10 @@ export class ReadyMaker {
     }
   }
 
-  /** Synchronous mode: all of the last Ready is stored, sent and applied. */
+  /** Synchronous storage: acknowledges that the last Ready is fully persisted, sent and applied. */
   advance(): void {
     const unfinished = this.#unfinished
-    assert(unfinished !== undefined, 'advance without a Ready')
+    assert(unfinished !== undefined, 'advance was called without an outstanding Ready')
     this.#unfinished = undefined
     for (const message of unfinished.toSelf) step(this.#core, message)
     if (unfinished.ack !== undefined) acknowledgeAppend(this.#core, unfinished.ack)
@@ -180,7 +180,7 @@ export class ReadyMaker {
     const before = this.#hardState
     const state = { term: core.term, votedFor: core.votedFor, commitIndex: core.log.commitIndex }
     this.#hardState = state
-    // Raft, Figure 2: term, vote and entries are persistent state. The commit index is not; it is stored to restart faster.
+    // Raft, Figure 2: term, vote and entries must be durable. The commit index is stored only to speed up restarts.
     return { state, mustSync: hasEntries || state.term !== before.term || state.votedFor !== before.votedFor }
   }
 
@@ -191,8 +191,8 @@ export class ReadyMaker {
   }
 
   /**
-   * Asked for as long as anything is not known to be durable, also when nothing new is written: an earlier answer may be
-   * void because the term changed, and then this one releases what it would have.
+   * Requests an acknowledgement whenever unstable entries exist, even if this write adds none. A term change
+   * invalidates earlier acknowledgements, and this one must then mark their entries as durable.
    */
   #acknowledgement(snapshot: SnapshotMeta | undefined): AppendAck | undefined {
     const { log, term } = this.#core
@@ -210,7 +210,7 @@ export class ReadyMaker {
     const core = this.#core
     core.log.acceptApplying(applying)
     if (core.role !== 'leader' || core.uncommittedBytes === 0) return
-    // Entries of its term are exactly those it appended as leader, each counted when it was.
+    // `uncommittedBytes` includes only entries that this leader appended, which are those of its term.
     let bytes = 0
     for (const entry of applying.entries) if (entry.term === core.term) bytes += entryBytes(entry)
     core.uncommittedBytes -= bytes
@@ -218,12 +218,12 @@ export class ReadyMaker {
   }
 }
 
-/** A write is durable. A later leader may have overwritten its entries since: see RaftLog.stableTo. */
+/** Handles a completed write, whose entries may have been overwritten since; see `RaftLog.stableTo`. */
 export function acknowledgeAppend(core: RaftCore, ack: AppendAck): void {
   if (ack.lastIndex !== 0) {
-    // A write of an older term may have been overwritten by a leader since; the write that followed it asks again.
+    // Ignore writes from an older term. The write that persists the new term carries its own acknowledgement.
     const isCurrent = ack.term === core.term && core.log.stableTo(ack.lastIndex, ack.lastTerm)
-    // One that is known to be durable is reported again when what followed it had no entries of its own.
+    // A later write without entries repeats the acknowledgement. That does not mean that the entry was overwritten.
     const isLost = !isCurrent && !core.log.isStable(ack.lastIndex, ack.lastTerm)
     if (isLost) core.options.trace?.({ kind: 'write-superseded', index: ack.lastIndex, term: ack.lastTerm })
   }

@@ -1,6 +1,6 @@
 /**
- * What a leader sends to keep the other logs like its own, and what it learns from their answers: AppendEntries, snapshots,
- * heartbeats, the commit index (Raft §5.3, §5.4.2, §7). What it knows of each peer changes in `progress.ts`.
+ * The leader side of log replication: AppendEntries, snapshots, heartbeats and advancing the commit index (Raft §5.3,
+ * §5.4.2, §7). The per-peer state is in `progress.ts`.
  */
 import { assert } from '../base/index.ts'
 import type { RaftCore } from './core.ts'
@@ -13,12 +13,12 @@ import type { Message, ReplicaId } from './types.ts'
 const ONLY_ENTRIES = 1
 const EVEN_EMPTY = 2
 
-/** Every peer gets what is new, or at least the commit index. */
+/** Sends an append to every peer, even if it carries only the commit index. */
 export function broadcastAppend(core: RaftCore): void {
   requestAppends(core, EVEN_EMPTY)
 }
 
-/** Peers for whom there are entries get them; the others get nothing. */
+/** Sends an append only to peers that have unsent entries. */
 export function broadcastEntries(core: RaftCore): void {
   requestAppends(core, ONLY_ENTRIES)
 }
@@ -31,19 +31,19 @@ function requestAppends(core: RaftCore, due: AppendDue): void {
   }
 }
 
-/** Sends at once, or notes it for the end of the turn when appends are batched. */
+/** Sends an append immediately or, with batching, schedules it for the next Ready. */
 export function requestAppend(core: RaftCore, peer: ReplicaId, progress: Progress, due: AppendDue): void {
   if (!core.options.batchAppends) {
     sendAppend(core, peer, progress, due === EVEN_EMPTY)
     return
   }
-  // A paused peer is asked again by whatever resumes it.
+  // The event that resumes a paused peer requests a new append.
   if (progress.isPaused) return
   if (due > progress.appendDue) progress.appendDue = due
   core.appendsDue = true
 }
 
-/** The end of a turn: each peer gets what is new, in one message as large as allowed. */
+/** Sends the batched appends: at most one message per peer, up to `maxMessageBytes`. */
 export function flushAppends(core: RaftCore): void {
   if (!core.appendsDue) return
   core.appendsDue = false
@@ -55,18 +55,18 @@ export function flushAppends(core: RaftCore): void {
     progress.appendDue = 0
     const peer = ids[i] as ReplicaId
     const isSent = sendAppend(core, peer, progress, due === EVEN_EMPTY)
-    // One that is far behind gets the rest in the turns that follow, so that reading it from storage holds nobody up.
+    // A lagging peer catches up over several turns, so that reading its entries from storage does not stall the loop.
     if (isSent && progress.nextIndex <= core.log.lastIndex) requestAppend(core, peer, progress, ONLY_ENTRIES)
   }
 }
 
 function sendAllEntries(core: RaftCore, peer: ReplicaId, progress: Progress): void {
   while (progress.nextIndex <= core.log.lastIndex && sendAppend(core, peer, progress, false)) {
-    // Until the peer is paused or has everything.
+    // Continue until the peer is paused or all entries are sent.
   }
 }
 
-/** Sends one AppendEntries, or a snapshot when the entries are gone. True when a message left. */
+/** Sends one AppendEntries, or a snapshot if the entries are compacted. Returns whether a message was sent. */
 function sendAppend(core: RaftCore, peer: ReplicaId, progress: Progress, evenEmpty: boolean): boolean {
   if (progress.isPaused) return false
   const { log } = core
@@ -91,19 +91,19 @@ function sendAppend(core: RaftCore, peer: ReplicaId, progress: Progress, evenEmp
   return true
 }
 
-/** Raft §7. A peer that does not answer gets none: the contents are expensive, and it could not use them. */
+/** Raft §7. Snapshots are expensive, so they are sent only to peers that have responded recently. */
 function sendSnapshot(core: RaftCore, peer: ReplicaId, progress: Progress): boolean {
   if (!progress.recentlyActive) return false
   const snapshot = core.log.snapshot
   if (snapshot === undefined) return false
-  assert(snapshot.index > 0, 'an empty snapshot cannot help a peer')
+  assert(snapshot.index > 0, 'cannot send an empty snapshot')
   progress.becomeSnapshot(snapshot.index)
   core.options.trace?.({ kind: 'snapshot-sent', peer, index: snapshot.index })
   core.send({ type: 'InstallSnapshot', from: core.id, to: peer, term: core.term, snapshot })
   return true
 }
 
-/** Raft §5.2: heartbeats keep the authority; they also carry the commit index, the waiting reads and the lease. */
+/** Raft §5.2: heartbeats maintain leadership. They also carry the commit index and confirm reads and the lease. */
 export function broadcastHeartbeat(core: RaftCore): void {
   startLeaseRound(core)
   core.reads.isRoundDue = false
@@ -113,7 +113,7 @@ export function broadcastHeartbeat(core: RaftCore): void {
     const peer = ids[i] as ReplicaId
     if (peer === core.id) continue
     const progress = all[i] as Progress
-    // It knows that the leader lives, and has everything.
+    // A fortifying peer that is caught up needs heartbeats only to confirm reads.
     if (progress.isWatching && readId === 0 && progress.matchIndex === core.log.lastIndex) continue
     progress.repairDue = true
     sendHeartbeat(core, peer, progress, readId)
@@ -121,8 +121,8 @@ export function broadcastHeartbeat(core: RaftCore): void {
 }
 
 /**
- * One round for all reads that came since the last one. Only voters confirm leadership, and no more of them are asked than are
- * needed: the next heartbeat of the timer carries the same id to everybody, should one of those asked not answer.
+ * Sends one heartbeat round for all new reads. With batching, it goes only to as many voters as a quorum requires. If
+ * one does not respond, the next periodic heartbeat carries the same id to all peers.
  */
 export function flushReadRound(core: RaftCore): void {
   if (!core.reads.isRoundDue) return
@@ -138,15 +138,15 @@ export function flushReadRound(core: RaftCore): void {
 }
 
 function sendHeartbeat(core: RaftCore, peer: ReplicaId, progress: Progress, readId: number): void {
-  // What is beyond matchIndex may differ from this log there, so it must not be called committed.
+  // The peer's log may diverge beyond matchIndex, so it must not commit past that index.
   const commitIndex = Math.min(progress.matchIndex, core.log.commitIndex)
   progress.sentCommitIndex = commitIndex
   core.send({ type: 'Heartbeat', from: core.id, to: peer, term: core.term, commitIndex, readId })
 }
 
 /**
- * Raft §5.3, §5.4.2: commits the highest index that a quorum has stored, only if its entry is of the current term;
- * everything before it is then committed by log matching. Entries of older terms are never counted (Figure 8).
+ * Raft §5.3, §5.4.2: commits the highest index stored by a quorum, provided that its entry is from the current term.
+ * Entries from older terms are committed only indirectly, never by counting replicas (Figure 8).
  */
 export function advanceCommit(core: RaftCore): boolean {
   const index = core.tracker.committedIndex()
@@ -155,15 +155,15 @@ export function advanceCommit(core: RaftCore): boolean {
   return true
 }
 
-/** Tells the peers of an advance of the commit index, unless that can wait for the next append or heartbeat. */
+/** Broadcasts a new commit index, unless it can be piggybacked on the next append or heartbeat. */
 export function announceCommit(core: RaftCore, before: number): void {
   const { pendingMembershipIndex } = core
-  // Membership and shard changes are never quiet: a removed member hears of it only now, since it gets nothing later.
+  // Always broadcast membership and shard changes: a removed member receives no later message to piggyback on.
   const changesMembership = before < pendingMembershipIndex && pendingMembershipIndex <= core.log.commitIndex
   if (!core.options.quietCommits || changesMembership) broadcastAppend(core)
 }
 
-/** True when the peer has stored more than was known, or confirmed what a probe asked it for. */
+/** Returns true if the response advanced matchIndex or confirmed a probe. */
 export function handleAppendReply(
   core: RaftCore,
   message: Extract<Message, { type: 'AppendEntriesReply' }>,
@@ -183,7 +183,7 @@ export function handleAppendReply(
       progress.becomeReplicate()
       break
     case 'snapshot':
-      // The log reaches back to what it has now, whether or not that is the very snapshot it was sent.
+      // Resume replication if the log covers the peer's next index, regardless of which snapshot the peer installed.
       if (progress.matchIndex + 1 >= core.log.firstIndex) {
         progress.becomeProbe()
         progress.becomeReplicate()
@@ -205,7 +205,7 @@ export function handleAppendReply(
   return true
 }
 
-/** It has entries that it was not told are committed. */
+/** Whether the peer was sent entries that are now committed, but not the corresponding commit index. */
 function isCommitUnknownTo(core: RaftCore, progress: Progress): boolean {
   return core.log.commitIndex > progress.sentCommitIndex && progress.sentCommitIndex < progress.nextIndex - 1
 }
@@ -215,8 +215,8 @@ function handleRefusedAppend(
   message: Extract<Message, { type: 'AppendEntriesReply' }>,
   progress: Progress,
 ): void {
-  // Both sides skip what cannot match: the follower offered its last index with a term not above ours, and here the
-  // search goes on down to a term not above its (Raft §5.3).
+  // Both sides skip terms that cannot match (Raft §5.3). The follower's hint is its last entry with a term <= the
+  // leader's; continue down to the leader's last entry with a term <= the follower's.
   const probeIndex =
     message.hintTerm > 0 ? core.log.conflictHint(message.hintIndex, message.hintTerm).index : message.hintIndex
   if (!progress.backOff(message.index, probeIndex)) return
@@ -233,7 +233,7 @@ export function handleHeartbeatReply(
   progress.recentlyActive = true
   progress.heardOrder = ++core.heardOrder
   progress.resume()
-  // With reads in every turn, answers come far more often than the timer; one of them per heartbeat suffices to find a gap.
+  // Read rounds can produce a response every turn. Checking for lost entries once per periodic heartbeat is enough.
   const mayRepair = progress.repairDue || !core.options.batchAppends
   progress.repairDue = false
   if (mayRepair && (progress.matchIndex < core.log.lastIndex || progress.state === 'probe')) {
@@ -245,7 +245,7 @@ export function handleHeartbeatReply(
   }
 }
 
-/** From now on `peer` is sent heartbeats only, or everything again. */
+/** Suspends or resumes entries and snapshots for `peer`. Heartbeats are unaffected. */
 export function withhold(core: RaftCore, peer: ReplicaId, isWithheld: boolean): void {
   const progress = core.tracker.get(peer)
   if (core.role !== 'leader' || progress === undefined || progress.isWithheld === isWithheld) return
@@ -253,7 +253,7 @@ export function withhold(core: RaftCore, peer: ReplicaId, isWithheld: boolean): 
   if (!isWithheld) requestAppend(core, peer, progress, EVEN_EMPTY)
 }
 
-/** The transport could not deliver to `peer`: what was sent ahead may be lost, so its log is probed again. */
+/** Returns `peer` to probing after a delivery failure, because pipelined entries may have been lost. */
 export function reportUnreachable(core: RaftCore, peer: ReplicaId): void {
   const progress = core.tracker.get(peer)
   if (core.role !== 'leader' || progress === undefined) return
@@ -261,7 +261,7 @@ export function reportUnreachable(core: RaftCore, peer: ReplicaId): void {
   core.options.trace?.({ kind: 'peer-unreachable', peer })
 }
 
-/** The contents of a snapshot reached `peer`, or did not. Either way it is probed only after its next answer. */
+/** Records the result of a snapshot transfer. In both cases probing resumes after the peer's next response. */
 export function reportSnapshot(core: RaftCore, peer: ReplicaId, ok: boolean): void {
   const progress = core.tracker.get(peer)
   if (core.role !== 'leader' || progress?.state !== 'snapshot') return

@@ -1,29 +1,26 @@
-/**
- * The answers of the core to its host: closed unions, each refusal with what cures it. Refusals are ordinary; nothing was
- * changed when one is returned, except where it says so.
- */
+/** Result types of the core. A rejection is a normal result and leaves the state unchanged, unless noted otherwise. */
 import type { ReplicaId } from './types.ts'
 
 /**
- * not-leader:   ask `leader` (0: nobody is known; wait for an election).
- * transferring: the leader is handing over; ask again after a moment, probably elsewhere.
- * overloaded:   too many bytes are proposed and not yet committed; ask again once some are.
- * removed:      this leader is no member any more; ask another replica.
+ * - `not-leader`: retry at `leader`. If that is 0, wait for an election.
+ * - `transferring`: a leadership transfer is in progress. Retry shortly, probably at the new leader.
+ * - `overloaded`: the uncommitted-bytes limit is reached. Retry after entries commit.
+ * - `removed`: this leader is no longer a member. Retry at another replica.
  */
 export type ProposalRefusal = 'not-leader' | 'transferring' | 'overloaded' | 'removed'
 
 export type ProposeResult =
   | { readonly ok: true; readonly forwarded: false; readonly firstIndex: number; readonly term: number }
-  /** Sent to the leader that this replica knows; whether it arrives stays unknown. */
+  /** Forwarded to the known leader. Delivery is not confirmed. */
   | { readonly ok: true; readonly forwarded: true; readonly leader: ReplicaId }
   | { readonly ok: false; readonly reason: ProposalRefusal; readonly leader: ReplicaId }
 
 /**
- * change-pending: another change is not applied yet, or this leader has not applied all of its predecessors'; retry later.
- * joint:          leave the joint membership first (propose an empty `auto` change).
- * not-joint:      there is no joint membership to leave.
- * illegal:        it would remove all voters or take an impossible step; never valid on the present membership.
- * malformed:      the bytes of a forwarded change do not decode.
+ * - `change-pending`: an earlier change, or the log of previous terms, is not yet applied. Retry later.
+ * - `joint`: leave the joint configuration first, by proposing an empty `auto` change.
+ * - `not-joint`: there is no joint configuration to leave.
+ * - `illegal`: the change is invalid for the current membership, for example because it removes all voters.
+ * - `malformed`: a forwarded change could not be decoded.
  */
 export type MembershipRefusal = 'change-pending' | 'joint' | 'not-joint' | 'illegal' | 'malformed'
 
@@ -31,22 +28,22 @@ export type ProposeMembershipResult =
   | { readonly ok: true; readonly forwarded: false; readonly index: number; readonly term: number }
   | { readonly ok: true; readonly forwarded: true; readonly leader: ReplicaId }
   | { readonly ok: false; readonly reason: ProposalRefusal; readonly leader: ReplicaId }
-  /** An empty entry took the place of the change at `index`, as it does for a forwarded one. */
+  /** The change was replaced by an empty entry at `index`, as happens to a rejected forwarded change. */
   | { readonly ok: false; readonly reason: MembershipRefusal; readonly index: number; readonly term: number }
 
 /**
- * not-leader:        ask `leader` (0: nobody is known).
- * no-commit-in-term: this leader does not know yet how far its predecessors committed; retry once it committed in its term.
+ * - `not-leader`: retry at `leader`, which is 0 if unknown.
+ * - `no-commit-in-term`: the leader's commit index may be stale. Retry after it commits an entry in its term.
  */
 export type ReadIndexResult =
   | { readonly ok: true; readonly readId: number }
   | { readonly ok: false; readonly reason: 'not-leader' | 'no-commit-in-term'; readonly leader: ReplicaId }
 
 /**
- * unknown-sender:   an answer from a replica that is no member here.
- * local-message:    claims to come from this replica, but is none of the acknowledgements it addresses to itself.
- * misaddressed:     meant for another replica.
- * proposal-dropped: a forwarded proposal found no leader here, or was refused by it.
+ * - `unknown-sender`: a response from a replica that is not a member.
+ * - `local-message`: the sender is this replica, but the message is not a self-addressed vote or acknowledgement.
+ * - `misaddressed`: the recipient is another replica.
+ * - `proposal-dropped`: a forwarded proposal did not reach a leader, or the leader rejected it.
  */
 export type StepError = 'unknown-sender' | 'local-message' | 'misaddressed' | 'proposal-dropped'
 

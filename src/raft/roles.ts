@@ -1,11 +1,11 @@
-/** The four roles and what each transition resets (Raft §5.1, §5.2; Figure 4). Called by elections, step and the leader. */
+/** Transitions between follower, pre-candidate, candidate and leader (Raft §5.1, §5.2, Figure 4). */
 import { assert, EMPTY_BYTES } from '../base/index.ts'
 import type { RaftCore } from './core.ts'
 import { appendOwnEntries } from './proposals.ts'
 import { NO_REPLICA, type ReplicaId } from './types.ts'
 
 export function becomeFollower(core: RaftCore, term: number, leader: ReplicaId): void {
-  // A later leader was elected, so the one that was promised support leads no more. A later term without a leader does not prove that.
+  // A leader of a later term proves that the fortified leader is deposed. A later term alone does not.
   if (leader !== NO_REPLICA && term > core.pledgedTerm) core.pledgedTerm = 0
   reset(core, term)
   core.role = 'follower'
@@ -13,9 +13,9 @@ export function becomeFollower(core: RaftCore, term: number, leader: ReplicaId):
   core.options.trace?.({ kind: 'became-follower', term, leader })
 }
 
-/** Thesis §9.6: a pre-candidate promises nothing, so neither term nor vote change. */
+/** Thesis §9.6: PreVote changes neither the term nor the vote. */
 export function becomePreCandidate(core: RaftCore): void {
-  assert(core.role !== 'leader', 'a leader does not campaign')
+  assert(core.role !== 'leader', 'a leader must not campaign')
   core.votes.clear()
   core.role = 'pre-candidate'
   core.leader = NO_REPLICA
@@ -23,7 +23,7 @@ export function becomePreCandidate(core: RaftCore): void {
 }
 
 export function becomeCandidate(core: RaftCore): void {
-  assert(core.role !== 'leader', 'a leader does not campaign')
+  assert(core.role !== 'leader', 'a leader must not campaign')
   reset(core, core.term + 1)
   if (core.term > core.pledgedTerm) core.pledgedTerm = 0
   core.votedFor = core.id
@@ -32,7 +32,7 @@ export function becomeCandidate(core: RaftCore): void {
 }
 
 export function becomeLeader(core: RaftCore): void {
-  assert(core.role === 'candidate', `only a candidate becomes leader, not a ${core.role}`)
+  assert(core.role === 'candidate', `invalid transition from ${core.role} to leader`)
   reset(core, core.term)
   core.role = 'leader'
   core.leader = core.id
@@ -41,16 +41,16 @@ export function becomeLeader(core: RaftCore): void {
     own.becomeReplicate()
     own.recentlyActive = true
   }
-  // Whether the last entries hold a membership change is not known without reading them; assuming one costs only a wait.
+  // Assume that the log tail contains a membership change. This avoids a scan and only delays the next change.
   core.pendingMembershipIndex = core.log.lastIndex
   core.options.trace?.({ kind: 'became-leader', term: core.term })
-  // Raft §8: an entry of its own term is what commits everything before it.
+  // Raft §8: a no-op entry in the new term commits all entries of earlier terms.
   appendOwnEntries(core, [{ type: 'normal', data: EMPTY_BYTES }])
 }
 
 function reset(core: RaftCore, term: number): void {
   if (core.term !== term) {
-    assert(term > core.term, `term would fall from ${core.term} to ${term}`)
+    assert(term > core.term, `term must not decrease from ${core.term} to ${term}`)
     core.term = term
     core.votedFor = NO_REPLICA
   }

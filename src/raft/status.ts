@@ -1,4 +1,4 @@
-/** A snapshot of a replica for people and tools: copies, no references to live state. */
+/** A point-in-time copy of a replica's state for diagnostics. It holds no references to mutable state. */
 import type { RaftCore } from './core.ts'
 import type { Progress, ProgressState } from './progress.ts'
 import type { MembershipState, ReplicaId, Role } from './types.ts'
@@ -9,11 +9,11 @@ export interface ProgressStatus {
   readonly nextIndex: number
   readonly isLearner: boolean
   readonly isPaused: boolean
-  /** Heard from since the last check for an active quorum: false for a moment after each check. */
+  /** Whether the peer has responded since the last quorum check. Briefly false after each check. */
   readonly recentlyActive: boolean
-  /** Heard from within the last one or two election timeouts, or supporting this leader without heartbeats. */
+  /** Whether the peer fortifies this leader or responded in the current or previous quorum-check interval. */
   readonly heardLately: boolean
-  /** Another number after every answer: equal ones mean that it has not been heard in between. */
+  /** Increases with each response. Two equal samples mean that the peer did not respond in between. */
   readonly heardOrder: number
   readonly pendingSnapshotIndex: number
   readonly inflightMessages: number
@@ -35,7 +35,7 @@ export interface RaftStatus {
   readonly membership: MembershipState
   readonly transferee: ReplicaId
   readonly uncommittedBytes: number
-  /** By replica, in ascending order; empty unless this replica leads. */
+  /** In ascending order of replica id. Empty unless this replica is the leader. */
   readonly progress: ReadonlyMap<ReplicaId, ProgressStatus>
 }
 

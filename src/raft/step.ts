@@ -1,6 +1,6 @@
 /**
- * The rules for terms that come before all others (Raft §5.1; Figure 2, "Rules for Servers"), then the dispatch by role.
- * Called for every message that arrives and for those a replica addresses to itself.
+ * The entry point for all messages, including self-addressed ones. Applies the term rules (Raft §5.1; Figure 2, "Rules
+ * for Servers"), then dispatches by role.
  */
 import { unreachable } from '../base/index.ts'
 import { stepCandidate } from './candidate.ts'
@@ -16,14 +16,14 @@ const UNKNOWN_SENDER: StepResult = { ok: false, error: 'unknown-sender' }
 const LOCAL_MESSAGE: StepResult = { ok: false, error: 'local-message' }
 const MISADDRESSED: StepResult = { ok: false, error: 'misaddressed' }
 
-/** What may be wrong with a message before its content matters. */
+/** Validates the sender and recipient of a message. */
 export function checkAddress(core: RaftCore, message: Message): StepResult {
   if (message.to !== core.id) return MISADDRESSED
   switch (message.type) {
     case 'AppendEntriesReply':
     case 'RequestVoteReply':
     case 'PreVoteReply':
-      // With asynchronous storage these come from the replica itself, too.
+      // With asynchronous storage, a replica also sends these to itself.
       return core.tracker.has(message.from) ? STEPPED : UNKNOWN_SENDER
     case 'HeartbeatReply':
     case 'ReadIndexReply':
@@ -32,7 +32,7 @@ export function checkAddress(core: RaftCore, message: Message): StepResult {
     case 'Propose':
     case 'TransferLeader':
     case 'ReadIndex':
-      // Forwarded ones keep their first sender, which two replicas that disagree about the leader may send back to it.
+      // Forwarded requests keep their original sender, and can return to it if replicas disagree about the leader.
       return STEPPED
     default:
       return message.from === core.id ? LOCAL_MESSAGE : STEPPED
@@ -40,7 +40,7 @@ export function checkAddress(core: RaftCore, message: Message): StepResult {
 }
 
 export function step(core: RaftCore, message: Message): StepResult {
-  // Term 0: the message carries none.
+  // Forwarded requests have term 0 and are exempt from the term rules.
   if (message.term > core.term) {
     if (stepNewerTerm(core, message) === 'ignore') return STEPPED
   } else if (message.term < core.term && message.term !== 0) {
@@ -48,7 +48,7 @@ export function step(core: RaftCore, message: Message): StepResult {
     return STEPPED
   }
   if (message.type === 'RequestVote' || message.type === 'PreVote') {
-    // In the term of the request, too: this replica may have come into it without any leader.
+    // Fortification also blocks votes in the current term, which this replica may have entered without a leader.
     if (!core.isPledged || !isInLease(core, message)) handleVoteRequest(core, message)
     return STEPPED
   }
@@ -68,10 +68,10 @@ export function step(core: RaftCore, message: Message): StepResult {
 function stepNewerTerm(core: RaftCore, message: Message): 'go-on' | 'ignore' {
   if (message.type === 'RequestVote' || message.type === 'PreVote') {
     if (isInLease(core, message)) return 'ignore'
-    // A poll changes no term; the election it leads to does.
+    // PreVote never changes the recipient's term.
     if (message.type === 'PreVote') return 'go-on'
   }
-  // A granted poll speaks of a term that nobody has entered yet.
+  // A granted PreVote carries a proposed term, which has not started yet.
   if (message.type === 'PreVoteReply' && message.granted) return 'go-on'
   becomeFollower(core, message.term, leaderOf(message))
   return 'go-on'
@@ -81,12 +81,12 @@ function stepOlderTerm(core: RaftCore, message: Message): void {
   switch (message.type) {
     case 'AppendEntries':
     case 'Heartbeat':
-      // Silence would leave both stuck: this replica cannot win votes inside the leases that the old leader keeps up, and with
-      // PreVote it does not disturb anybody with its term. The answer carries the term, which deposes the old leader.
+      // Respond with the current term to depose the stale leader. Otherwise this replica could never rejoin: leader
+      // stickiness makes the voters ignore its campaigns, and PreVote does not propagate its term.
       if (core.options.checkQuorum || core.options.preVote) tellTerm(core, message)
       return
     case 'PreVote':
-      // A replica whose term ran ahead while votes are polled would otherwise never tell anybody.
+      // Without this rejection, the sender would never learn the higher term and could repeat PreVote forever.
       refuseVote(core, message)
       return
     default:

@@ -1,12 +1,13 @@
 /**
- * Support for a leader whose store is watched as a whole, instead of by the heartbeats of each group. The host knows how long stores support one another and on whose
- * clock; here stands what that means for one group:
+ * Leader fortification, which replaces per-group heartbeats with store-level liveness. The host tracks support between
+ * stores and its expiry (`src/store/liveness`). This module holds the rules for one group:
  *
- * - A follower that is **pledged** keeps still until its host releases it. It leaves its promise only for a leader that hands over, or for a later leader: who was elected
- *   without it has a majority that had promised nothing any more.
- * - A member that is **watching** needs no heartbeats, and counts as heard by a leader that checks whether a quorum hears it.
+ * - A follower *fortifies* its leader by promising not to campaign or vote until the host releases it. The promise also
+ *   ends on a leadership transfer, or when a leader of a later term appears, since that leader's election proves that a
+ *   majority was no longer bound.
+ * - The leader sends no heartbeats to a fortifying member that is caught up, and counts it as active in CheckQuorum.
  *
- * A leader whose supporters are a quorum is therefore the only one, for as long as their promises last (`supportedReadIndex`).
+ * While a quorum fortifies a leader, no other leader can be elected. It then holds a read lease (`supportedReadIndex`).
  */
 import type { RaftCore } from './core.ts'
 import { ForgottenEntriesError } from './forgotten.ts'
@@ -14,7 +15,10 @@ import { isQuorumOf } from './quorum.ts'
 import { hasCommittedInTerm } from './read-index.ts'
 import type { ReplicaId } from './types.ts'
 
-/** Promises support to the leader of `term`, which names what it knows to be committed and acknowledged by this replica. False when it is not the leader followed here. */
+/**
+ * Fortifies the leader of `term`. `commitIndex` is the highest committed index that this replica has acknowledged to
+ * it. Returns false unless this replica currently follows that leader.
+ */
 export function pledge(core: RaftCore, leader: ReplicaId, term: number, commitIndex: number): boolean {
   if (core.role !== 'follower' || core.term !== term || core.leader !== leader) return false
   if (commitIndex > core.log.lastIndex) throw new ForgottenEntriesError(commitIndex, core.log.lastIndex)
@@ -24,30 +28,30 @@ export function pledge(core: RaftCore, leader: ReplicaId, term: number, commitIn
   return true
 }
 
-/** The promise has run out, or its leader has given up. Unless a leader is heard, this replica campaigns after `delayTicks`. */
+/** Ends fortification after support expired or the leader stepped down. The election timer fires in `delayTicks`. */
 export function releasePledge(core: RaftCore, delayTicks: number): void {
   if (!core.isPledged) return
   core.pledgedTerm = 0
   if (core.role !== 'follower') return
-  // Nobody has counted time meanwhile. Votes are free at once.
+  // The election timer was stopped. Advance it past leader stickiness, so that the replica can vote immediately.
   core.electionElapsed = core.options.electionTicks
   core.electionTimeoutTicks = core.options.electionTicks + delayTicks
 }
 
-/** A member promised its support in this term, or what it promised counts no more. */
+/** Records on the leader that a member started or stopped fortifying it in this term. */
 export function setWatching(core: RaftCore, member: ReplicaId, isWatching: boolean): void {
   const progress = core.tracker.get(member)
   if (core.role !== 'leader' || progress === undefined || progress.isWatching === isWatching) return
   progress.isWatching = isWatching
   if (isWatching) return
-  // It gets a whole election timeout to be heard in.
+  // Resume heartbeats on the next tick, and give the member an election timeout to respond.
   progress.recentlyActive = true
   core.heartbeatElapsed = core.options.heartbeatTicks
 }
 
 /**
- * Whether this leader has nothing to send, to wait for or to decide: every member has all entries, but for those that are `away`, which nobody can reach. A quorum has to watch;
- * otherwise it must find out that it is heard no more.
+ * Whether the leader can stop ticking: it has no pending work, and all members except the unreachable ones in `away`
+ * are caught up. A quorum must fortify it; otherwise it needs ticks for CheckQuorum to detect a lost quorum.
  */
 export function isSettled(core: RaftCore, away: readonly ReplicaId[]): boolean {
   const { log, tracker } = core
@@ -68,7 +72,8 @@ function isWatchedByQuorum(core: RaftCore): boolean {
 }
 
 /**
- * What a read has to wait for at a leader that a quorum supports now, as `supports` tells of each other member. Undefined when they are too few, or when that says nothing.
+ * Lease read. Returns the index to wait for if the leader and the members for which `supports` is true form a quorum.
+ * Returns undefined otherwise, and also before the first commit of the term or after TimeoutNow was sent.
  */
 export function supportedReadIndex(core: RaftCore, supports: (member: ReplicaId) => boolean): number | undefined {
   if (core.role !== 'leader' || core.hasHandedOver || !hasCommittedInTerm(core)) return undefined

@@ -1,7 +1,4 @@
-/**
- * What the core tells an observer: typed events at the moments a person would want to read about. Never needed for
- * correctness; without an observer no event is built.
- */
+/** Trace events for logging and tests. They never affect behaviour and are built only if a trace callback is set. */
 import type { MembershipRefusal } from './results.ts'
 import type { MembershipState, ReplicaId } from './types.ts'
 

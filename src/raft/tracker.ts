@@ -1,6 +1,6 @@
 /**
- * The leader's view of all members: one Progress each, in ascending order of id, and the questions that need a quorum of
- * them (what is committed, which reads are confirmed, who won). It changes no Progress except by replacing the members.
+ * The progress tracker: holds one `Progress` per member and evaluates quorums over them for commits, reads and
+ * elections. It modifies progress only when the membership changes.
  */
 
 import { shorten } from '../base/index.ts'
@@ -37,7 +37,7 @@ export class Tracker {
     return this.#membership
   }
 
-  /** Ids of all members, ascending; parallel to `all`. */
+  /** Member ids in ascending order, parallel to `all`. */
   get ids(): readonly ReplicaId[] {
     return this.#ids
   }
@@ -55,8 +55,8 @@ export class Tracker {
   }
 
   /**
-   * Adopts a membership. Members keep their Progress unless they are `fresh`; undefined means that all are. A new member
-   * starts at the last index: it is probed there and says what it has.
+   * Switches to a new membership. Members in `fresh`, or all members if it is undefined, get a new Progress that starts
+   * probing at the last index. The others keep theirs.
    */
   replaceMembers(membership: MembershipState, fresh: ReadonlySet<ReplicaId> | undefined, lastIndex: number): void {
     const byId = new Map<ReplicaId, Progress>()
@@ -76,7 +76,7 @@ export class Tracker {
     for (const progress of pick(membership.learners)) progress.isLearner = true
   }
 
-  /** The highest index that a quorum has stored durably (Raft §5.3), whatever its term. */
+  /** The highest index that is durable on a quorum (Raft §5.3). The caller must check its term. */
   committedIndex(): number {
     return jointIndex(this.#majorityMatch(this.#voters), this.#majorityMatch(this.#outgoing))
   }
@@ -88,7 +88,7 @@ export class Tracker {
     return majorityIndex(scratch)
   }
 
-  /** The newest ReadIndex attempt that a quorum has confirmed. */
+  /** The highest ReadIndex id that a quorum has confirmed. */
   confirmedReadId(): number {
     return jointIndex(this.#majorityRead(this.#voters), this.#majorityRead(this.#outgoing))
   }
@@ -101,8 +101,8 @@ export class Tracker {
   }
 
   /**
-   * The fewest other voters whose confirmation makes a quorum together with `self`: those that answered last, so that a dead one is
-   * soon asked no more. Undefined in a joint membership, which needs two quorums, and when `self` is no voter.
+   * Returns the smallest set of voters that forms a quorum with `self`. Prefers the most recent responders, so that a
+   * failed voter soon drops out. Returns undefined in a joint configuration or if `self` is not a voter.
    */
   fewestForQuorum(self: ReplicaId): readonly ReplicaId[] | undefined {
     const { voters, votersOutgoing } = this.#membership
@@ -114,14 +114,14 @@ export class Tracker {
     return others
   }
 
-  /** Whether these two alone are a quorum, in both halves of a joint membership. */
+  /** Whether the two replicas form a quorum; in a joint configuration, of both voter sets. */
   isQuorumOf(left: ReplicaId, right: ReplicaId): boolean {
     const { voters, votersOutgoing } = this.#membership
     if (!isPairQuorum(voters, left, right)) return false
     return votersOutgoing.length === 0 || isPairQuorum(votersOutgoing, left, right)
   }
 
-  /** Whether a quorum supports this leader, or was heard from since the last check (`Progress.checked`). */
+  /** Whether a quorum is active in the current quorum-check interval; see `Progress.isActive`. */
   isQuorumActive(): boolean {
     return this.#outcome((id) => this.#byId.get(id)?.isActive === true) === 'won'
   }

@@ -1,6 +1,6 @@
 /**
- * Leadership transfer (Thesis §3.10): bring the target up to date, tell it to campaign at once, refuse proposals meanwhile,
- * give up after an election timeout.
+ * Leadership transfer (Thesis §3.10). The leader stops accepting proposals, lets the target catch up, and sends it
+ * TimeoutNow. The transfer is aborted after one election timeout.
  */
 import type { RaftCore } from './core.ts'
 import type { Progress } from './progress.ts'
@@ -13,7 +13,7 @@ export function startTransfer(core: RaftCore, to: ReplicaId): void {
   if (core.transferee !== NO_REPLICA) abortTransfer(core)
   if (to === core.id) return
   core.transferee = to
-  // The transfer has one election timeout to succeed, counted from now.
+  // Give the transfer a full election timeout.
   core.electionElapsed = 0
   core.options.trace?.({ kind: 'transfer-started', to })
   if (progress.matchIndex === core.log.lastIndex) sendTimeoutNow(core, to)
@@ -26,14 +26,13 @@ export function abortTransfer(core: RaftCore): void {
   core.transferee = NO_REPLICA
 }
 
-/** The leader calls it for each answer that brings news of a peer's log. */
+/** Called after each successful append response, to complete a pending transfer. */
 export function handOverIfCaughtUp(core: RaftCore, peer: ReplicaId, progress: Progress): void {
   if (peer === core.transferee && progress.matchIndex === core.log.lastIndex) sendTimeoutNow(core, peer)
 }
 
 function sendTimeoutNow(core: RaftCore, to: ReplicaId): void {
-  // From here on `to` may be elected before any lease runs out, even if the message arrives long after the transfer was
-  // given up.
+  // The target can now be elected despite a lease, even if the message arrives long after the transfer is aborted.
   core.reads.isLeaseBroken = true
   core.hasHandedOver = true
   core.options.trace?.({ kind: 'election-handed-over', to })

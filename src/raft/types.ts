@@ -1,20 +1,19 @@
-/**
- * The data of the Raft core: entries, hard state, membership, messages, and the effects a turn hands out. Plain values,
- * which are shared and never changed.
- */
+/** Data types of the Raft core. All values are immutable and may be shared. */
 
-/** Identifies one replica of one group for ever; 0 means "none". A store that leaves and returns gets a new one. */
+/** Identifies a replica; 0 means none. Ids are never reused: a store that rejoins a group gets a new one. */
 export type ReplicaId = number
 
 export const NO_REPLICA: ReplicaId = 0
 
 /**
- * `membership-v1` carries exactly one change and never enters a joint configuration; `membership` is the general form. `shard` is a change of what
- * the group keeps (a split, a merge): the core refuses membership changes until it is applied, and tells the commit at once.
+ * - `membership`: a general membership change.
+ * - `membership-v1`: a single operation that never enters a joint configuration.
+ * - `shard`: a split or merge. The core rejects membership changes until it is applied, and broadcasts its commit
+ *   immediately.
  */
 export type EntryType = 'normal' | 'membership' | 'membership-v1' | 'shard'
 
-/** Invariant: indexes are consecutive within a log; `data` is opaque here and encoded once, before it is proposed. */
+/** A log entry. Indexes are consecutive. `data` is opaque to the core and is encoded once, before the proposal. */
 export interface Entry {
   readonly index: number
   readonly term: number
@@ -22,14 +21,14 @@ export interface Entry {
   readonly data: Uint8Array
 }
 
-/** What a replica must never forget (Raft, Figure 2: "Persistent state"; the commit index is kept to restart faster). */
+/** Persistent state (Raft, Figure 2). The commit index is included only to speed up restarts. */
 export interface HardState {
   readonly term: number
   readonly votedFor: ReplicaId
   readonly commitIndex: number
 }
 
-/** The members of a group as stored in snapshots. Invariant: lists are ascending; outgoing is non-empty exactly in a joint configuration. */
+/** A group's configuration. Lists are ascending. `votersOutgoing` is non-empty exactly in a joint configuration. */
 export interface MembershipState {
   readonly voters: readonly ReplicaId[]
   readonly votersOutgoing: readonly ReplicaId[]
@@ -43,15 +42,15 @@ export interface MembershipOperation {
   readonly replica: ReplicaId
 }
 
-/** `auto` uses a joint configuration only for more than one operation; without any it leaves the joint configuration. */
+/** `auto` enters a joint configuration if there are several operations, and leaves one if there are none. */
 export interface MembershipChange {
   readonly transition: 'auto' | 'joint-implicit' | 'joint-explicit'
   readonly operations: readonly MembershipOperation[]
-  /** Opaque to the core; the host finds it again when the change is applied. */
+  /** Opaque to the core; available to the host when it applies the change. */
   readonly context: Uint8Array
 }
 
-/** Describes a snapshot; its contents travel outside the core. */
+/** Metadata of a Raft snapshot. The host transfers the data. */
 export interface SnapshotMeta {
   readonly index: number
   readonly term: number
@@ -61,23 +60,23 @@ export interface SnapshotMeta {
 interface Addressed {
   readonly from: ReplicaId
   readonly to: ReplicaId
-  /** 0 only on messages that carry no term: Propose, ReadIndex, TransferLeader. */
+  /** 0 for forwarded requests (Propose, ReadIndex, TransferLeader), otherwise positive. */
   readonly term: number
 }
 
-/** The messages between replicas, named as in the paper. */
+/** Messages between replicas, named as in the Raft paper. */
 export type Message =
   | (Addressed & {
       readonly type: 'RequestVote' | 'PreVote'
       readonly lastLogIndex: number
       readonly lastLogTerm: number
-      /** The leader asked for this election (Thesis §3.10), so leases do not refuse it. */
+      /** Set if the leader requested this election (Thesis §3.10), which overrides leader stickiness. */
       readonly leadershipTransfer: boolean
     })
   | (Addressed & {
       readonly type: 'RequestVoteReply' | 'PreVoteReply'
       readonly granted: boolean
-      /** Refused by a replica that cannot lead itself: its last committed entry and the term of it; else 0 and 0. */
+      /** The sender's commit index if it rejects the vote and cannot become leader itself, otherwise 0. */
       readonly commitIndex: number
       readonly commitTerm: number
     })
@@ -93,14 +92,14 @@ export type Message =
       /** Accepted: last index known to match. Rejected: the prevLogIndex that did not match. */
       readonly index: number
       readonly rejected: boolean
-      /** Rejected: where the logs may still agree, and the follower's term there (0 when unknown). */
+      /** On rejection, the highest index that may match. `hintTerm` is the follower's term there, or 0 if unknown. */
       readonly hintIndex: number
       readonly hintTerm: number
     })
   | (Addressed & {
       readonly type: 'Heartbeat'
       readonly commitIndex: number
-      /** The newest ReadIndex attempt that an answer to this heartbeat confirms, 0 for none. */
+      /** The highest ReadIndex id that a response to this heartbeat confirms, or 0. */
       readonly readId: number
     })
   | (Addressed & { readonly type: 'HeartbeatReply'; readonly readId: number })
@@ -108,7 +107,7 @@ export type Message =
   | (Addressed & { readonly type: 'TimeoutNow' })
   | (Addressed & { readonly type: 'TransferLeader'; readonly transferee: ReplicaId })
   | (Addressed & { readonly type: 'Propose'; readonly entries: readonly Pick<Entry, 'type' | 'data'>[] })
-  /** `senderTerm`: the term that `from` was in when it asked; 0 where it does not say. */
+  /** `senderTerm` is the voucher: the term of `from` when it sent the request, or 0 if omitted. */
   | (Addressed & { readonly type: 'ReadIndex'; readonly readId: number; readonly senderTerm: number })
   | (Addressed & { readonly type: 'ReadIndexReply'; readonly readId: number; readonly index: number })
 
@@ -121,32 +120,32 @@ export interface SoftState {
   readonly role: Role
 }
 
-/** A linearizable read of attempt `readId` may be served once `index` is applied. */
+/** The linearizable read `readId` may be served once `index` is applied. */
 export interface ReadState {
   readonly readId: number
   readonly index: number
 }
 
-/** The core's view of what its host has stored durably; what is still being written is not part of it. */
+/** Read access to the durable part of the log. It excludes writes in progress. */
 export interface StableLog {
-  /** Index of the first entry still present; entries before it were compacted into a snapshot. */
+  /** Index of the first entry that has not been compacted. */
   firstIndex(): number
-  /** Index of the last stored entry, `firstIndex() - 1` when there is none. */
+  /** Index of the last stored entry, or `firstIndex() - 1` if the log is empty. */
   lastIndex(): number
-  /** The term of an entry, also of the one just before firstIndex. */
+  /** Returns the term of an entry. Must also work for `firstIndex() - 1`. */
   term(index: number): number | 'compacted' | 'unavailable'
-  /** Entries [low, high), cut to `bytesMax` of data but at least one. */
+  /** Returns the entries in [low, high), limited to `bytesMax` of data but at least one entry. */
   entries(low: number, high: number, bytesMax: number): readonly Entry[] | 'compacted' | 'unavailable'
-  /** The snapshot a follower could be given now; undefined when none can be described yet (the core tries again later). */
+  /** The snapshot that can be sent to a follower, or undefined if none is available yet. The core retries later. */
   snapshot(): SnapshotMeta | undefined
 }
 
-/** What a replica starts from. */
+/** The persisted state from which a replica starts. */
 export interface InitialState {
   readonly hardState: HardState
   readonly membership: MembershipState
-  /** The state machine holds everything up to here. */
+  /** The last index reflected in the state machine. */
   readonly appliedIndex: number
-  /** It may have promised a leader its support before this start: until released it neither campaigns nor votes. */
+  /** Set if the replica may have fortified a leader before a restart. It cannot campaign or vote until released. */
   readonly isPledged?: boolean
 }

@@ -1,4 +1,4 @@
-/** Asynchronous storage and what must be durable when (Raft §5, Figure 2 "Persistent state"; Thesis §10.2). */
+/** Asynchronous storage and durability ordering (Raft, Figure 2, "Persistent state"; Thesis §10.2). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_MEMBERSHIP, type Message } from '../../src/raft/index.ts'
@@ -16,7 +16,7 @@ test('nothing is acknowledged before it is durable (Raft §5)', () => {
   assert.deepEqual([reply.to, reply.index], [2, 2])
 })
 
-test('refusals, too, wait for what was stored before them', () => {
+test('rejections also wait for earlier writes', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 1, [7, 1], [1]))
   const ready = node.takeReady()
@@ -24,13 +24,13 @@ test('refusals, too, wait for what was stored before them', () => {
   assert.equal(only(ready.append?.responses ?? [], 'AppendEntriesReply').rejected, true)
 })
 
-test('answers to heartbeats promise nothing and leave at once', () => {
+test('heartbeat responses are sent without waiting for a write', () => {
   const node = new TestNode(ASYNC)
   node.step(heartbeat(2, 1, 1))
   assert.equal(only([...node.takeReady().messages], 'HeartbeatReply').to, 2)
 })
 
-test('a write that carries only answers asks for no acknowledgement when all else is durable', () => {
+test('a write with only responses requests no acknowledgement if the log is durable', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 1, [0, 0], [1]))
   node.drain()
@@ -44,7 +44,7 @@ test('a write that carries only answers asks for no acknowledgement when all els
   assert.equal(only(work.responses, 'AppendEntriesReply').index, 1)
 })
 
-test('entries are handed out once, while their write is on the way', () => {
+test('entries are not delivered again while their write is in progress', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 1, [0, 0], [1]))
   const first = node.takeReady().append
@@ -57,7 +57,7 @@ test('entries are handed out once, while their write is on the way', () => {
   assert.equal(node.raft.hasReady(), false)
 })
 
-test('entries that replace some on their way to the disk are written again from there', () => {
+test('overwriting entries that are being written restarts the write at the conflict', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 1, [0, 0], [1, 1, 1]))
   const first = node.takeReady().append
@@ -76,7 +76,7 @@ test('entries that replace some on their way to the disk are written again from 
   assert.equal(node.raft.hasReady(), false)
 })
 
-test('entries that replace durable ones are not durable themselves', () => {
+test('entries that overwrite durable entries start out unstable', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 1, [0, 0], [1, 1, 1]))
   const first = node.takeReady().append
@@ -85,7 +85,7 @@ test('entries that replace durable ones are not durable themselves', () => {
   node.step(append(3, 1, 2, [1, 1], [2], 2))
   const second = node.takeReady()
   assert.ok(second.append)
-  // Entry 1 is committed and durable; entry 2 is committed, too, but only its predecessor was ever stored here.
+  // Entries 1 and 2 are committed, but the new entry 2 is not yet durable locally.
   assert.deepEqual(
     second.apply?.entries.map((entry) => entry.index),
     [1],
@@ -98,7 +98,7 @@ test('entries that replace durable ones are not durable themselves', () => {
   )
 })
 
-test('a late acknowledgement of an entry that was replaced twice releases nothing (the ABA race)', () => {
+test('a late acknowledgement of a twice-overwritten entry is ignored (ABA race)', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 1, [0, 0], [1]))
   const ofTerm1 = node.takeReady().append
@@ -107,7 +107,7 @@ test('a late acknowledgement of an entry that was replaced twice releases nothin
   node.step(append(2, 1, 3, [0, 0], [3]))
   const ofTerm3 = node.takeReady().append
   assert.ok(ofTerm1?.ack && ofTerm2?.ack && ofTerm3?.ack)
-  // Committed by now, but not durable here: it must not be applied.
+  // The entry is committed but not durable locally, so it must not be applied.
   node.step(append(2, 1, 3, [1, 3], [], 1))
   node.finishWrite(ofTerm1)
   assert.equal(node.takeReady().apply, undefined)
@@ -117,7 +117,7 @@ test('a late acknowledgement of an entry that was replaced twice releases nothin
   assert.equal(node.takeReady().apply?.entries[0]?.term, 3)
 })
 
-test('an acknowledgement of the right term for another entry is ignored, too', () => {
+test('an acknowledgement in the current term for a different entry is ignored', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 2, [0, 0], [1]))
   node.takeReady()
@@ -129,7 +129,7 @@ test('an acknowledgement of the right term for another entry is ignored, too', (
   assert.equal(node.takeReady().apply?.entries.length, 1)
 })
 
-test('a write that an election overtook is acknowledged by the next one', () => {
+test('a write issued before a term change is acknowledged by the next write', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 1, [0, 0], [1], 1))
   const first = node.takeReady().append
@@ -138,13 +138,13 @@ test('a write that an election overtook is acknowledged by the next one', () => 
   assert.ok(first && second)
   node.finishWrite(first)
   assert.equal(node.raft.hasReady(), false)
-  // Nothing new to write but the term, and yet it asks for the entry before it.
+  // This write contains only the term, but its acknowledgement covers the earlier entry.
   assert.deepEqual(second.ack, { term: 2, lastIndex: 1, lastTerm: 1, snapshotIndex: 0 })
   node.finishWrite(second)
   assert.equal(node.takeReady().apply?.entries.length, 1)
 })
 
-test('committed entries are not handed out before they are durable here', () => {
+test('committed entries are not delivered until they are durable locally', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 1, [0, 0], [1, 1, 1], 3))
   const ready = node.takeReady()
@@ -154,8 +154,8 @@ test('committed entries are not handed out before they are durable here', () => 
   assert.equal(node.takeReady().apply?.entries.length, 3)
 })
 
-test('committed entries come in pages: the next one when the last is applied', () => {
-  // Each entry weighs 16 bytes and its data.
+test('the next page of committed entries is delivered after the previous one is applied', () => {
+  // The size of an entry is 16 bytes plus its data.
   const node = new TestNode({ options: { asyncStorage: true, maxCommittedBytesPerReady: 40 } })
   node.step(append(2, 1, 1, [0, 0], [1, 1, 1, 1, 1], 5))
   const { append: work } = node.takeReady()
@@ -182,7 +182,7 @@ test('committed entries come in pages: the next one when the last is applied', (
   assert.equal(node.raft.appliedIndex, 5)
 })
 
-test('one entry above the limit of a page is handed out alone', () => {
+test('an entry larger than the page limit is delivered alone', () => {
   const node = new TestNode({ options: { asyncStorage: true, maxCommittedBytesPerReady: 1 } })
   node.step(append(2, 1, 1, [0, 0], [1, 1], 2))
   const { append: work } = node.takeReady()
@@ -200,7 +200,7 @@ test('one entry above the limit of a page is handed out alone', () => {
   )
 })
 
-test('pages are limited in synchronous mode, too', () => {
+test('the page limit also applies in synchronous mode', () => {
   const node = new TestNode({ options: { maxCommittedBytesPerReady: 1 } })
   node.step(append(2, 1, 1, [0, 0], [1, 1, 1], 3))
   node.drain()
@@ -211,7 +211,7 @@ test('pages are limited in synchronous mode, too', () => {
   )
 })
 
-test('a received snapshot is written, acknowledged after that, and counts as applied then (Raft §7)', () => {
+test('a received snapshot is acknowledged and counts as applied once it is durable (Raft §7)', () => {
   const node = new TestNode(ASYNC)
   const membership = { ...EMPTY_MEMBERSHIP, voters: [1, 2, 3] }
   const snapshot = { index: 7, term: 1, membership }
@@ -234,7 +234,7 @@ test('a received snapshot is written, acknowledged after that, and counts as app
   )
 })
 
-test('a snapshot that is being written is not handed out twice, and counts as applied even if the term changed', () => {
+test('a snapshot is delivered once and counts as applied even if the term changes during the write', () => {
   const node = new TestNode(ASYNC)
   const membership = { ...EMPTY_MEMBERSHIP, voters: [1, 2, 3] }
   node.step({ type: 'InstallSnapshot', from: 2, to: 1, term: 1, snapshot: { index: 7, term: 1, membership } })
@@ -247,7 +247,7 @@ test('a snapshot that is being written is not handed out twice, and counts as ap
   assert.equal(node.raft.appliedIndex, 7)
 })
 
-// ---- what must be synced ---------------------------------------------------------------------------------------------
+// ---- fsync requirements ----
 
 test('a vote must be durable even if the term is not new (Raft, Figure 2)', () => {
   const node = new TestNode({ ...ASYNC, hardState: { term: 5 } })
@@ -269,7 +269,7 @@ test('entries must be durable (Raft, Figure 2)', () => {
   assert.deepEqual([work?.hardState, work?.mustSync], [undefined, true])
 })
 
-test('entries must be durable also next to a commit index, which alone need not be', () => {
+test('a write with both entries and a commit index must be synced', () => {
   const node = new TestNode({ ...ASYNC, hardState: { term: 1 } })
   node.step(append(2, 1, 1, [0, 0], [1], 1))
   const { append: work } = node.takeReady()
@@ -283,7 +283,7 @@ test('a commit index alone need not be synced (Raft, Figure 2: volatile state)',
   assert.deepEqual([work?.hardState?.commitIndex, work?.mustSync], [1, false])
 })
 
-test('the same rules hold in synchronous mode', () => {
+test('synchronous mode has the same fsync requirements', () => {
   const node = new TestNode({ hardState: { term: 5 }, terms: [1] })
   node.step(voteRequest(2, 1, 5, [1, 1]))
   node.drain()
@@ -297,7 +297,7 @@ test('the same rules hold in synchronous mode', () => {
   )
 })
 
-test('acknowledgements to itself never leave a synchronous replica, and are part of an asynchronous write', () => {
+test('self-addressed acknowledgements are internal in synchronous mode and part of the write in asynchronous mode', () => {
   const sync = new TestNode()
   assert.ok(sync.elect(2).every((message) => message.to !== 1))
   const node = new TestNode(ASYNC)
@@ -311,9 +311,9 @@ test('acknowledgements to itself never leave a synchronous replica, and are part
   assert.equal(only(first?.responses ?? [], 'AppendEntriesReply').to, 1)
 })
 
-// ---- restart ---------------------------------------------------------------------------------------------------------
+// ---- Restart ----
 
-test('a restarted replica keeps term, vote and log, and starts as follower of nobody (Raft, Figure 2)', () => {
+test('a restarted replica keeps its term, vote and log, and starts as a follower without a leader (Raft, Figure 2)', () => {
   const node = new TestNode()
   node.step(append(2, 1, 4, [0, 0], [3, 4], 1))
   node.drain()
@@ -327,7 +327,7 @@ test('a restarted replica keeps term, vote and log, and starts as follower of no
   assert.equal(only(again.drain(), 'RequestVoteReply').granted, false)
 })
 
-test('a restarted replica hands out again what its state machine does not have', () => {
+test('a restarted replica redelivers unapplied entries', () => {
   const node = new TestNode({ terms: [1, 1, 1, 1], hardState: { term: 1, commitIndex: 3 }, appliedIndex: 1 })
   node.drain()
   assert.deepEqual(
@@ -336,7 +336,7 @@ test('a restarted replica hands out again what its state machine does not have',
   )
 })
 
-test('what was applied had been committed, even if the hard state does not say so', () => {
+test('the commit index starts at the applied index if the hard state is behind', () => {
   const node = new TestNode({ terms: [1, 1, 1], hardState: { term: 1, commitIndex: 1 }, appliedIndex: 2 })
   assert.deepEqual([node.raft.commitIndex, node.raft.appliedIndex], [2, 2])
   node.drain()
@@ -355,7 +355,7 @@ test('a replica restarts from a compacted log', () => {
   assert.equal(again.raft.appliedIndex, 4)
 })
 
-test('a replica whose applied index lies outside of its log does not start', () => {
+test('a replica does not start if its applied index is outside its log', () => {
   assert.throws(() => new TestNode({ terms: [1], appliedIndex: 2 }), /outside of the log/)
   const node = new TestNode({ terms: [1, 1], hardState: { term: 1, commitIndex: 2 } })
   node.drain()
@@ -363,12 +363,12 @@ test('a replica whose applied index lies outside of its log does not start', () 
   assert.throws(() => new TestNode({ appliedIndex: 1 }, node.storage), /outside of the log/)
 })
 
-test('a hard state that equals the stored one is not written again', () => {
+test('an unchanged hard state is not written again', () => {
   const node = new TestNode({ terms: [1], hardState: { term: 3, votedFor: 2, commitIndex: 1 }, appliedIndex: 1 })
   assert.equal(node.raft.hasReady(), false)
 })
 
-test('what a Ready handed out is not changed by what comes later', () => {
+test('later calls do not modify a returned Ready', () => {
   const node = new TestNode(ASYNC)
   node.step(append(2, 1, 1, [0, 0], [1, 1]))
   const work = node.takeReady().append

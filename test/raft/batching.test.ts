@@ -1,4 +1,4 @@
-/** The two modes for speed: one append per peer and turn, and commits that wait for the next message. */
+/** The `batchAppends` and `quietCommits` options: one append per peer and turn, and piggybacked commit indexes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { append, appendReply, change, heartbeatReply, ofType, only, rejection, TestNode } from './harness/test-node.ts'
@@ -6,7 +6,7 @@ import { append, appendReply, change, heartbeatReply, ofType, only, rejection, T
 const BATCHED = { options: { batchAppends: true } }
 const QUIET = { options: { quietCommits: true } }
 
-test('batched: each peer gets one message with everything new at the end of the turn', () => {
+test('batched: each peer receives all new entries in one message per turn', () => {
   const node = new TestNode(BATCHED).lead(2, 3)
   node.propose('a')
   node.propose('b', 'c')
@@ -19,11 +19,11 @@ test('batched: each peer gets one message with everything new at the end of the 
       [3, 1, [2, 3, 4, 5]],
     ],
   )
-  // Both peers and the disk get the very same entries, not copies of them.
+  // Both peers and the log write share the entries without copying.
   assert.equal(sent[0]?.entries, sent[1]?.entries)
 })
 
-test('batched: more than fits in a message leaves in several, as far as the window allows', () => {
+test('batched: a large batch is split into messages, up to the in-flight window', () => {
   const options = { batchAppends: true, maxMessageBytes: 100, maxInflightMessages: 2 }
   const node = new TestNode({ voters: [1, 2], options }).lead(2)
   for (let i = 0; i < 8; i++) node.propose('x'.repeat(34))
@@ -43,7 +43,7 @@ test('batched: more than fits in a message leaves in several, as far as the wind
   )
 })
 
-test('batched: a peer that is far behind gets one message a turn, and the rest in those that follow', () => {
+test('batched: a lagging peer receives one message per turn until it catches up', () => {
   const options = { batchAppends: true, maxMessageBytes: 100 }
   const node = new TestNode({ voters: [1, 2], options }).lead(2)
   node.propose(...Array.from({ length: 6 }, () => 'x'.repeat(34)))
@@ -59,7 +59,7 @@ test('batched: a peer that is far behind gets one message a turn, and the rest i
   ])
 })
 
-test('batched: the entries of a turn and the commit index they come with are one message', () => {
+test('batched: new entries and a new commit index share one message', () => {
   const node = new TestNode({ voters: [1, 2], options: { batchAppends: true } }).lead(2)
   node.propose('a')
   node.drain()
@@ -79,7 +79,7 @@ test('batched: a peer that is being probed still gets one message at a time', ()
   assert.deepEqual([probe.to, probe.prevLogIndex, probe.entries.length], [3, 0, 4])
 })
 
-test('batched: a follower acknowledges the appends of a turn once, with the furthest index', () => {
+test('batched: a follower sends one acknowledgement per turn, with the highest index', () => {
   const node = new TestNode(BATCHED)
   node.step(append(2, 1, 1, [0, 0], [1]), append(2, 1, 1, [1, 1], [1]), append(2, 1, 1, [0, 0], [1]))
   const replies = ofType(node.drain(), 'AppendEntriesReply')
@@ -91,7 +91,7 @@ test('batched: a follower acknowledges the appends of a turn once, with the furt
   )
 })
 
-test('batched: acknowledgements are not merged across a refusal, a term or a leader', () => {
+test('batched: acknowledgements are not coalesced across a rejection, term or leader', () => {
   const node = new TestNode(BATCHED)
   node.step(append(2, 1, 1, [0, 0], [1]), append(2, 1, 1, [9, 1], [1]), append(2, 1, 1, [1, 1], [1]))
   node.step(append(3, 1, 2, [2, 1], [2]))
@@ -107,7 +107,7 @@ test('batched: acknowledgements are not merged across a refusal, a term or a lea
   )
 })
 
-test('batched: every stale leader is told the term', () => {
+test('batched: every stale leader receives the current term', () => {
   const node = new TestNode({ hardState: { term: 5 }, options: { batchAppends: true, checkQuorum: true } })
   node.step(append(2, 1, 3, [0, 0]), append(3, 1, 4, [0, 0]))
   assert.deepEqual(
@@ -119,7 +119,7 @@ test('batched: every stale leader is told the term', () => {
   )
 })
 
-test('batched: acknowledgements to one leader in two terms are two', () => {
+test('batched: acknowledgements to the same leader in different terms stay separate', () => {
   const node = new TestNode(BATCHED)
   node.step(append(2, 1, 1, [0, 0], [1]), append(2, 1, 2, [1, 1], [2]))
   assert.deepEqual(
@@ -139,7 +139,7 @@ test('batched: a leader acknowledges to itself once per turn', () => {
   assert.equal(only(work?.responses ?? [], 'AppendEntriesReply').index, 3)
 })
 
-test('batched: heartbeat answers repair a gap once per heartbeat, not once per read', () => {
+test('batched: lost entries are resent once per heartbeat interval, not once per read', () => {
   const node = new TestNode({ voters: [1, 2], options: { batchAppends: true } }).lead(2)
   node.propose('a')
   node.drain()
@@ -155,14 +155,14 @@ test('batched: heartbeat answers repair a gap once per heartbeat, not once per r
   assert.equal(ofType(node.drain(), 'AppendEntries').length, 1)
 })
 
-test('batched: what was noted for peers is forgotten with the leadership', () => {
+test('batched: scheduled appends are dropped when the leader steps down', () => {
   const node = new TestNode(BATCHED).lead(2, 3)
   node.propose('a')
   node.step({ type: 'Heartbeat', from: 2, to: 1, term: 2, commitIndex: 0, readId: 0 })
   assert.deepEqual(ofType(node.drain(), 'AppendEntries'), [])
 })
 
-test('not batched, not quiet: an advance of the commit index is sent at once', () => {
+test('without batching or quiet commits, a new commit index is sent immediately', () => {
   const node = new TestNode().lead(2, 3)
   node.propose('a')
   node.drain()
@@ -177,7 +177,7 @@ test('not batched, not quiet: an advance of the commit index is sent at once', (
   )
 })
 
-test('quiet: an advance of the commit index sends nothing; the next append carries it', () => {
+test('quiet: a new commit index is piggybacked on the next append', () => {
   const node = new TestNode(QUIET).lead(2, 3)
   node.propose('a')
   node.drain()
@@ -188,7 +188,7 @@ test('quiet: an advance of the commit index sends nothing; the next append carri
   assert.ok(ofType(node.drain(), 'AppendEntries').every((message) => message.leaderCommit === 2))
 })
 
-test('quiet: without a next append the heartbeat carries the commit index', () => {
+test('quiet: the heartbeat carries the commit index if no append follows', () => {
   const node = new TestNode(QUIET).lead(2, 3)
   node.propose('a')
   node.drain()
@@ -201,7 +201,7 @@ test('quiet: without a next append the heartbeat carries the commit index', () =
   )
 })
 
-test('quiet: an acknowledgement that comes late causes no message by itself', () => {
+test('quiet: a late acknowledgement triggers no message', () => {
   const node = new TestNode(QUIET).lead(2, 3)
   node.propose('a')
   node.drain()
@@ -210,7 +210,7 @@ test('quiet: an acknowledgement that comes late causes no message by itself', ()
   assert.deepEqual(node.drain(), [])
 })
 
-test('quiet: a membership change is announced at once, also to those it removes', () => {
+test('quiet: a committed membership change is broadcast immediately, including to removed members', () => {
   const node = new TestNode({ options: { quietCommits: true, batchAppends: true, stepDownOnRemoval: true } }).lead(2, 3)
   node.raft.proposeMembership(change([{ kind: 'remove', replica: 3 }]))
   node.drain()
@@ -225,7 +225,7 @@ test('quiet: a membership change is announced at once, also to those it removes'
   )
 })
 
-test('quiet: a leader tells the others of its own removal before it steps down', () => {
+test('quiet: a leader broadcasts its own removal before stepping down', () => {
   const node = new TestNode({ options: { quietCommits: true, batchAppends: true, stepDownOnRemoval: true } }).lead(2, 3)
   node.raft.proposeMembership(change([{ kind: 'remove', replica: 1 }]))
   node.drain()

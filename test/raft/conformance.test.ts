@@ -1,6 +1,6 @@
 /**
- * Holds the core to recorded data: quorum arithmetic and membership changes byte for byte, message traces by protocol. The
- * data stays outside of the project; FLOTILLA_CONFORMANCE_DIR names its folder.
+ * Data-driven conformance tests. Quorum and membership output must match the recordings exactly; message traces are
+ * compared without log lines. The data is not in this repository: set FLOTILLA_CONFORMANCE_DIR to its directory.
  */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -19,7 +19,7 @@ const DEFAULT_FOLDER = resolve(ROOT, '../shared/conformance')
 const NAMED_FOLDER = process.env.FLOTILLA_CONFORMANCE_DIR
 const PARENT_FOLDER = NAMED_FOLDER ?? DEFAULT_FOLDER
 const HOW = 'set FLOTILLA_CONFORMANCE_DIR to the folder that holds quorum/, confchange/ and interaction/'
-/** The data, or a folder with them in `data`. */
+/** Accepts the data directory itself or a parent with a `data` subdirectory. */
 const folder = [PARENT_FOLDER, join(PARENT_FOLDER, 'data')].find((path) => existsSync(join(path, 'quorum')))
 
 type Runner = (directive: Directive) => string
@@ -74,7 +74,7 @@ if (folder === undefined) {
     })
   }
 
-  test('every message of the traces is printed as it is written there', () => {
+  test('every recorded message round-trips through the parser and formatter', () => {
     let count = 0
     for (const name of filesOf(join(folder, 'interaction'))) {
       for (const directive of parseDataFile(readFileSync(join(folder, 'interaction', name), 'utf8'))) {

@@ -26,7 +26,7 @@ test('a replica grants one vote per term (Raft §5.2)', () => {
   assert.equal(node.raft.status().votedFor, 2)
 })
 
-test('a replica repeats the vote it gave when it is asked again (Raft §5.2)', () => {
+test('a replica grants a repeated request from the candidate it voted for (Raft §5.2)', () => {
   const node = new TestNode()
   node.step(voteRequest(2, 1, 5, [0, 0]), voteRequest(2, 1, 5, [0, 0]))
   assert.deepEqual(
@@ -35,7 +35,7 @@ test('a replica repeats the vote it gave when it is asked again (Raft §5.2)', (
   )
 })
 
-test('a replica that knows a leader of this term grants no vote in it, although it has not voted (Raft §5.2)', () => {
+test('a replica that knows the leader of a term grants no vote in that term (Raft §5.2)', () => {
   const node = new TestNode()
   node.step(heartbeat(2, 1, 5))
   node.drain()
@@ -44,7 +44,7 @@ test('a replica that knows a leader of this term grants no vote in it, although 
   assert.equal(only(node.drain(), 'RequestVoteReply').granted, false)
 })
 
-test('a vote goes only to a log at least as up-to-date: the later last term wins, then the longer log (Raft §5.4.1)', () => {
+test('a vote requires an up-to-date log, compared by last term and then by length (Raft §5.4.1)', () => {
   const cases: readonly [readonly [number, number], boolean][] = [
     [[3, 2], true],
     [[4, 2], true],
@@ -59,7 +59,7 @@ test('a vote goes only to a log at least as up-to-date: the later last term wins
   }
 })
 
-test('votes leave only with the Ready that makes them durable (Raft §5: before responding to RPCs)', () => {
+test('a vote is sent only with the Ready that persists it (Raft, Figure 2)', () => {
   const node = new TestNode({ options: { asyncStorage: true } })
   node.step(voteRequest(2, 1, 5, [0, 0]))
   const ready = node.takeReady()
@@ -68,7 +68,7 @@ test('votes leave only with the Ready that makes them durable (Raft §5: before 
   assert.equal(only(ready.append?.responses ?? [], 'RequestVoteReply').granted, true)
 })
 
-test('a candidate that lost becomes a follower of nobody in the same term (Raft §5.2)', () => {
+test('a losing candidate becomes a follower without a leader in the same term (Raft §5.2)', () => {
   const node = new TestNode()
   node.raft.campaign()
   node.drain()
@@ -79,7 +79,7 @@ test('a candidate that lost becomes a follower of nobody in the same term (Raft 
   assert.equal(node.term, term)
 })
 
-test('a candidate counts only the first answer of each voter (Raft §5.2)', () => {
+test('a candidate counts only the first response from each voter (Raft §5.2)', () => {
   const node = new TestNode({ voters: [1, 2, 3, 4, 5] })
   node.raft.campaign()
   node.drain()
@@ -101,7 +101,7 @@ test('a candidate follows a leader of its own term (Raft §5.2)', () => {
   }
 })
 
-test('answers of an election that is over change nothing', () => {
+test('responses to a finished election are ignored', () => {
   const node = new TestNode({ voters: [1, 2, 3, 4, 5] })
   node.elect(2, 3)
   node.step(voteReply(4, 1, node.term, false), voteReply(5, 1, node.term, false))
@@ -116,7 +116,7 @@ test('a learner never campaigns (Thesis §4.2.1)', () => {
   assert.equal(node.term, 0)
 })
 
-test('a learner is not asked for its vote, and what it says does not count (Thesis §4.2.1)', () => {
+test('a candidate neither requests nor counts the vote of a learner (Thesis §4.2.1)', () => {
   const node = new TestNode({ voters: [1, 2, 3], membership: { learners: [4, 5] } })
   node.raft.campaign()
   const asked = ofType(node.drain(), 'RequestVote').map((message) => message.to)
@@ -125,13 +125,13 @@ test('a learner is not asked for its vote, and what it says does not count (Thes
   assert.equal(node.raft.role, 'candidate')
 })
 
-test('a learner votes when it is asked: the candidate may know a newer membership (Thesis §4.2.1)', () => {
+test('a learner votes on request, because the candidate may know a newer membership (Thesis §4.2.1)', () => {
   const node = new TestNode({ voters: [2, 3], membership: { learners: [1] } })
   node.step(voteRequest(2, 1, 5, [0, 0]))
   assert.equal(only(node.drain(), 'RequestVoteReply').granted, true)
 })
 
-test('a replica outside of the membership never campaigns', () => {
+test('a non-member never campaigns', () => {
   const node = new TestNode({ voters: [2, 3] })
   node.tick(5 * ELECTION_TICKS)
   node.raft.campaign()
@@ -166,7 +166,7 @@ test('a replica does not campaign before it applied a committed membership chang
   assert.equal(node.raft.role, 'candidate')
 })
 
-test('an unapplied change that is not committed does not hinder a campaign', () => {
+test('an uncommitted membership change does not block a campaign', () => {
   const storage = new MemoryLog()
   const data = encodeMembershipChange(change([{ kind: 'add-voter', replica: 4 }]))
   storage.append([entry(1, 1), { index: 2, term: 1, type: 'membership', data }])
@@ -188,7 +188,7 @@ test('in a joint membership an election needs both majorities (Raft §6)', () =>
   assert.equal(node.raft.role, 'leader')
 })
 
-test('in a joint membership one lost half loses the election (Raft §6)', () => {
+test('losing either majority of a joint configuration loses the election (Raft §6)', () => {
   const node = new TestNode({ voters: [1, 4, 5], membership: { votersOutgoing: [1, 2, 3] } })
   node.raft.campaign()
   node.drain()
@@ -196,7 +196,7 @@ test('in a joint membership one lost half loses the election (Raft §6)', () => 
   assert.equal(node.raft.role, 'follower')
 })
 
-test('a candidate leads only once its own vote is durable, even with a majority of others', () => {
+test('a candidate becomes leader only after its own vote is durable, even with a majority of other votes', () => {
   const node = new TestNode({ options: { asyncStorage: true } })
   node.raft.campaign()
   const { append: work } = node.takeReady()
@@ -207,7 +207,7 @@ test('a candidate leads only once its own vote is durable, even with a majority 
   assert.equal(node.raft.role, 'leader')
 })
 
-test('a poll changes neither term nor vote of anybody (Thesis §9.6)', () => {
+test('PreVote changes no term or vote (Thesis §9.6)', () => {
   const node = new TestNode({ options: { preVote: true }, hardState: { term: 3 } })
   node.raft.campaign()
   const asked = only(
@@ -223,7 +223,7 @@ test('a poll changes neither term nor vote of anybody (Thesis §9.6)', () => {
   assert.deepEqual([voter.term, voter.raft.status().votedFor], [3, 0])
 })
 
-test('a granted poll is followed by the election, in the term it was about (Thesis §9.6)', () => {
+test('a successful PreVote starts an election in the proposed term (Thesis §9.6)', () => {
   const node = new TestNode({ options: { preVote: true }, hardState: { term: 3 } })
   node.raft.campaign()
   node.drain()
@@ -238,31 +238,31 @@ test('a granted poll is followed by the election, in the term it was about (Thes
   )
 })
 
-test('a grant of an earlier poll does not count in the next one (Thesis §9.6)', () => {
+test('a grant from an earlier PreVote round does not count in the next (Thesis §9.6)', () => {
   const node = new TestNode({ options: { preVote: true }, hardState: { term: 3 } })
   node.raft.campaign()
   node.drain()
-  // The poll for term 3 was this replica's, too; its answer comes late.
+  // A delayed response to this replica's PreVote for term 3.
   node.step(voteReply(2, 1, 3, true, 'PreVoteReply'))
   assert.equal(node.raft.role, 'pre-candidate')
 })
 
-test('a poll is refused to a log that is behind, with the term of the one who refuses (Thesis §9.6)', () => {
+test('a PreVote with an outdated log is rejected with the term of the voter (Thesis §9.6)', () => {
   const node = new TestNode({ terms: [1, 2], hardState: { term: 2 } })
   node.step(voteRequest(2, 1, 3, [1, 1], { type: 'PreVote' }))
   const reply = only(node.drain(), 'PreVoteReply')
   assert.deepEqual([reply.granted, reply.term], [false, 2])
 })
 
-test('a poll of an older term is answered with the present one, so that its sender catches up', () => {
+test('a PreVote from an older term is rejected with the current term', () => {
   const node = new TestNode({ hardState: { term: 7 } })
   node.step(voteRequest(2, 1, 5, [0, 0], { type: 'PreVote' }))
   const reply = only(node.drain(), 'PreVoteReply')
   assert.deepEqual([reply.granted, reply.term], [false, 7])
 })
 
-test('a candidate learns from a replica that cannot lead what is committed, and campaigns by that membership', () => {
-  // Joint: 1 alone replaces 1, 2, 3. Entry 2 ends the joint phase; 1 has it and does not know that it is committed.
+test('a candidate learns the commit index from an ineligible replica and campaigns with the new membership', () => {
+  // Joint change from {1, 2, 3} to {1}. Replica 1 has the leave entry (index 2) but does not know it is committed.
   const storage = new MemoryLog()
   storage.append([entry(1, 1), { index: 2, term: 1, type: 'membership', data: encodeMembershipChange(change([])) }])
   const membership = { votersOutgoing: [1, 2, 3], autoLeave: true }
@@ -283,7 +283,7 @@ test('a candidate learns from a replica that cannot lead what is committed, and 
   assert.equal(node.raft.role, 'leader')
 })
 
-test('what a refusal calls committed is believed only with the same term in the own log', () => {
+test('the commit index in a vote rejection is adopted only if the local entry has the same term', () => {
   const node = new TestNode({ terms: [1, 1], hardState: { term: 1 } })
   node.raft.campaign()
   node.drain()
@@ -299,14 +299,14 @@ test('what a refusal calls committed is believed only with the same term in the 
   assert.equal(node.raft.commitIndex, 0)
 })
 
-test('a message of an older term changes nothing, and with neither PreVote nor CheckQuorum is not answered (Raft §5.1)', () => {
+test('without PreVote or CheckQuorum, a message from an older term is ignored (Raft §5.1)', () => {
   const node = new TestNode({ hardState: { term: 7 }, terms: [1] })
   node.step(append(2, 1, 5, [1, 1], [5], 2), heartbeat(2, 1, 5, 1))
   assert.deepEqual(node.drain(), [])
   assert.deepEqual([node.log, node.raft.leader, node.raft.commitIndex], ['1/1', 0, 0])
 })
 
-test('with PreVote or CheckQuorum a stale leader is told the term, which deposes it', () => {
+test('with PreVote or CheckQuorum, a stale leader receives the current term and steps down', () => {
   for (const options of [{ preVote: true }, { checkQuorum: true }]) {
     const node = new TestNode({ hardState: { term: 7 }, options })
     node.step(heartbeat(2, 1, 5))
@@ -319,9 +319,9 @@ test('with PreVote or CheckQuorum a stale leader is told the term, which deposes
   }
 })
 
-test('a leader that hears from no quorum for an election timeout steps down (Thesis §6.2)', () => {
+test('a leader steps down after an election timeout without an active quorum (Thesis §6.2)', () => {
   const node = new TestNode({ options: { checkQuorum: true } }).lead(2)
-  // The first check finds the votes and acknowledgements, the second nothing.
+  // The first check still counts the initial responses. The second finds no activity.
   node.tick(ELECTION_TICKS)
   assert.equal(node.raft.role, 'leader')
   node.tick(ELECTION_TICKS)
@@ -329,7 +329,7 @@ test('a leader that hears from no quorum for an election timeout steps down (The
   assert.equal(node.raft.leader, 0)
 })
 
-test('answers of a quorum keep a leader in office; those of learners do not (Thesis §6.2)', () => {
+test('CheckQuorum counts responses from voters but not from learners (Thesis §6.2)', () => {
   const options = { checkQuorum: true }
   const node = new TestNode({ voters: [1, 2, 3], membership: { learners: [4] }, options }).lead(2)
   for (let i = 0; i < 5; i++) {

@@ -1,4 +1,4 @@
-/** What a leader may have on its way to a peer: probe, replicate, snapshot, and the limits in messages and bytes. */
+/** Flow control: the probe, replicate and snapshot states, and the message and byte limits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_MEMBERSHIP, type ProgressStatus } from '../../src/raft/index.ts'
@@ -10,7 +10,7 @@ function progressOf(node: TestNode, id: number): ProgressStatus {
   return progress
 }
 
-test('a peer whose log is unknown gets one message with entries at a time', () => {
+test('a probed peer receives one message with entries at a time', () => {
   const node = new TestNode()
   node.elect(2)
   assert.deepEqual([progressOf(node, 3).state, progressOf(node, 3).isPaused], ['probe', true])
@@ -18,7 +18,7 @@ test('a peer whose log is unknown gets one message with entries at a time', () =
   assert.deepEqual(node.drain(), [])
 })
 
-test('a peer whose log is known gets entries ahead of its acknowledgements', () => {
+test('entries are pipelined to a peer in the replicate state', () => {
   const node = new TestNode().lead(2, 3)
   node.propose('a')
   node.propose('b')
@@ -27,7 +27,7 @@ test('a peer whose log is known gets entries ahead of its acknowledgements', () 
   assert.deepEqual([state, matchIndex, nextIndex, inflightMessages], ['replicate', 1, 4, 2])
 })
 
-test('a full window of messages stops sending until something is acknowledged', () => {
+test('a full in-flight window pauses sending until an acknowledgement arrives', () => {
   const node = new TestNode({ voters: [1, 2], options: { maxInflightMessages: 2 } }).lead(2)
   for (const text of ['a', 'b', 'c']) node.propose(text)
   assert.equal(ofType(node.drain(), 'AppendEntries').length, 2)
@@ -40,14 +40,14 @@ test('a full window of messages stops sending until something is acknowledged', 
   )
 })
 
-test('an acknowledgement frees the part of the window that it covers, no more', () => {
+test('an acknowledgement frees only the messages that it covers', () => {
   const node = new TestNode({ voters: [1, 2] }).lead(2)
   for (const text of ['a', 'b', 'c', 'd']) node.propose(text)
   node.drain()
   assert.equal(progressOf(node, 2).inflightMessages, 4)
   node.acknowledge(3, 2)
   assert.equal(progressOf(node, 2).inflightMessages, 2)
-  // Out of order and repeated: nothing to free.
+  // Reordered and duplicate acknowledgements free nothing.
   node.acknowledge(2, 2)
   node.acknowledge(3, 2)
   assert.equal(progressOf(node, 2).inflightMessages, 2)
@@ -55,10 +55,10 @@ test('an acknowledgement frees the part of the window that it covers, no more', 
   assert.equal(progressOf(node, 2).inflightMessages, 0)
 })
 
-test('the window is limited in bytes, too', () => {
+test('the in-flight window has a byte limit', () => {
   const node = new TestNode({ voters: [1, 2], options: { maxInflightBytes: 100 } }).lead(2)
   for (let i = 0; i < 5; i++) node.propose('x'.repeat(50))
-  // The message that crosses the limit still leaves; the next one waits.
+  // The message that crosses the limit is sent, and the next one waits.
   assert.equal(ofType(node.drain(), 'AppendEntries').length, 2)
   assert.equal(progressOf(node, 2).isWindowFull, true)
   assert.ok(progressOf(node, 2).inflightBytes >= 100)
@@ -66,7 +66,7 @@ test('the window is limited in bytes, too', () => {
   assert.equal(ofType(node.drain(), 'AppendEntries').filter((message) => message.entries.length > 0).length, 1)
 })
 
-test('a heartbeat answer lets a stopped peer be asked again, with an empty message when the window is full', () => {
+test('a heartbeat response resumes a paused peer, with an empty append if the window is full', () => {
   const node = new TestNode({ voters: [1, 2], options: { maxInflightMessages: 1 } }).lead(2)
   node.propose('a')
   node.propose('b')
@@ -76,7 +76,7 @@ test('a heartbeat answer lets a stopped peer be asked again, with an empty messa
   assert.deepEqual([probe.prevLogIndex, probe.entries.length], [2, 0])
 })
 
-test('a message holds at most the bytes allowed, but at least one entry', () => {
+test('a message respects the size limit but contains at least one entry', () => {
   const node = new TestNode({ voters: [1, 2], options: { maxMessageBytes: 100 } })
   node.elect(2)
   node.propose('a'.repeat(30), 'b'.repeat(30), 'c'.repeat(500), 'd')
@@ -88,7 +88,7 @@ test('a message holds at most the bytes allowed, but at least one entry', () => 
   assert.deepEqual(sizes, [[30, 30], [500], [1]])
 })
 
-test('a refusal that was overtaken is ignored while replicating', () => {
+test('a stale rejection is ignored in the replicate state', () => {
   const node = new TestNode({ voters: [1, 2] }).lead(2)
   node.propose('a')
   node.drain()
@@ -97,7 +97,7 @@ test('a refusal that was overtaken is ignored while replicating', () => {
   assert.equal(progressOf(node, 2).state, 'replicate')
 })
 
-test('a refusal beyond what is known to match starts probing right behind that', () => {
+test('a rejection above matchIndex starts probing at matchIndex + 1', () => {
   const node = new TestNode({ voters: [1, 2] }).lead(2)
   node.propose('a')
   node.propose('b')
@@ -108,7 +108,7 @@ test('a refusal beyond what is known to match starts probing right behind that',
   assert.equal(progressOf(node, 2).state, 'probe')
 })
 
-test('a refusal of another message than the one being probed with is ignored', () => {
+test('a rejection that does not match the current probe is ignored', () => {
   const node = new TestNode({ terms: [1, 1, 1], hardState: { term: 1 } })
   node.elect(2)
   assert.equal(progressOf(node, 3).nextIndex, 4)
@@ -119,7 +119,7 @@ test('a refusal of another message than the one being probed with is ignored', (
   assert.equal(only(node.drain(), 'AppendEntries').prevLogIndex, 1)
 })
 
-test('an acknowledgement never lowers what is known to match', () => {
+test('an acknowledgement never lowers matchIndex', () => {
   const node = new TestNode({ voters: [1, 2] }).lead(2)
   node.propose('a', 'b')
   node.drain()
@@ -128,7 +128,7 @@ test('an acknowledgement never lowers what is known to match', () => {
   assert.equal(progressOf(node, 2).matchIndex, 3)
 })
 
-test('an unreachable peer is probed again from where it is known to be', () => {
+test('an unreachable peer is probed again from matchIndex', () => {
   const node = new TestNode({ voters: [1, 2] }).lead(2)
   node.propose('a')
   node.drain()
@@ -137,7 +137,7 @@ test('an unreachable peer is probed again from where it is known to be', () => {
   assert.deepEqual([state, nextIndex, inflightMessages], ['probe', 2, 0])
 })
 
-test('a withheld peer gets heartbeats and neither entries nor snapshots, until that is taken back or the term ends', () => {
+test('a withheld peer receives only heartbeats until it is resumed or the term ends', () => {
   const node = new TestNode().lead(2, 3)
   node.propose('a')
   node.drain()
@@ -158,7 +158,7 @@ test('a withheld peer gets heartbeats and neither entries nor snapshots, until t
   assert.equal(only(sent, 'AppendEntries').entries.length, 1)
 })
 
-// ---- snapshots -------------------------------------------------------------------------------------------------------
+// ---- Snapshots ----
 
 /** A leader whose log begins at 6, so that an empty peer 3 needs a snapshot. */
 function leaderWithCompactedLog(): TestNode {
@@ -169,12 +169,12 @@ function leaderWithCompactedLog(): TestNode {
   return node
 }
 
-/** Peer 3 says that it has nothing. */
+/** Makes peer 3 report an empty log. */
 function askForSnapshot(node: TestNode): void {
   node.step(rejection(3, 1, node.term, 5, [0, 0]))
 }
 
-test('a peer that needs compacted entries gets a snapshot, and nothing more until that is settled (Raft §7)', () => {
+test('a peer that needs compacted entries receives a snapshot and no entries while it is pending (Raft §7)', () => {
   const node = leaderWithCompactedLog()
   askForSnapshot(node)
   assert.equal(only(node.drain(), 'InstallSnapshot').snapshot.index, 6)
@@ -185,7 +185,7 @@ test('a peer that needs compacted entries gets a snapshot, and nothing more unti
   assert.ok(node.drain().every((message) => message.to !== 3))
 })
 
-test('no snapshot is sent to a peer that was not heard from', () => {
+test('no snapshot is sent to an inactive peer', () => {
   const node = new TestNode({ options: { checkQuorum: true } }).lead(2, 3)
   node.propose('a', 'b', 'c')
   node.drain()
@@ -199,12 +199,12 @@ test('no snapshot is sent to a peer that was not heard from', () => {
   node.propose('d')
   assert.deepEqual(ofType(node.drain(), 'InstallSnapshot'), [])
   assert.deepEqual([progressOf(node, 3).state, progressOf(node, 3).nextIndex], ['probe', 2])
-  // As soon as it speaks, it gets one.
+  // The peer's first response triggers the snapshot.
   node.step(heartbeatReply(3, 1, 1))
   assert.equal(ofType(node.drain(), 'InstallSnapshot').length, 1)
 })
 
-test('a peer that answers counts as heard right after each check for a quorum too, and one that does not only until the next', () => {
+test('a peer counts as responsive for one full quorum-check interval after its last response', () => {
   const node = new TestNode({ options: { checkQuorum: true } }).lead(2, 3)
   for (const id of [2, 3]) node.step(heartbeatReply(id, 1, node.term))
   node.tick(ELECTION_TICKS)
@@ -216,7 +216,7 @@ test('a peer that answers counts as heard right after each check for a quorum to
   assert.deepEqual(heard(), [true, false])
 })
 
-test('no snapshot is sent while none can be described; it is tried again later', () => {
+test('an unavailable snapshot is retried later', () => {
   const node = leaderWithCompactedLog()
   const offer = node.storage.offer
   node.storage.offer = () => ({ index: 0, term: 0, membership: EMPTY_MEMBERSHIP })
@@ -227,7 +227,7 @@ test('no snapshot is sent while none can be described; it is tried again later',
   assert.equal(ofType(node.drain(), 'InstallSnapshot').length, 1)
 })
 
-test('a peer that acknowledges what the log continues replicates again', () => {
+test('replication resumes when a peer acknowledges an index that the log covers', () => {
   const node = leaderWithCompactedLog()
   askForSnapshot(node)
   node.propose('a')
@@ -240,7 +240,7 @@ test('a peer that acknowledges what the log continues replicates again', () => {
   )
 })
 
-test('an acknowledgement before what the log continues leaves the snapshot pending', () => {
+test('acknowledging a compacted index leaves the snapshot pending', () => {
   const node = leaderWithCompactedLog()
   askForSnapshot(node)
   node.drain()
@@ -249,7 +249,7 @@ test('an acknowledgement before what the log continues leaves the snapshot pendi
   assert.deepEqual([progressOf(node, 3).state, progressOf(node, 3).pendingSnapshotIndex], ['snapshot', 6])
 })
 
-test('a delivered snapshot makes the peer probed behind it, once it speaks', () => {
+test('after a successful snapshot, the next response starts probing after the snapshot index', () => {
   const node = leaderWithCompactedLog()
   askForSnapshot(node)
   node.drain()
@@ -260,7 +260,7 @@ test('a delivered snapshot makes the peer probed behind it, once it speaks', () 
   assert.equal(only(node.drain(), 'AppendEntries').prevLogIndex, 6)
 })
 
-test('a failed snapshot is sent again, once the peer speaks', () => {
+test('a failed snapshot is resent after the next response', () => {
   const node = leaderWithCompactedLog()
   askForSnapshot(node)
   node.drain()
@@ -271,7 +271,7 @@ test('a failed snapshot is sent again, once the peer speaks', () => {
   assert.equal(ofType(node.drain(), 'InstallSnapshot').length, 1)
 })
 
-test('a report about a peer that has no snapshot pending changes nothing', () => {
+test('reportSnapshot is ignored if no snapshot is pending', () => {
   const node = leaderWithCompactedLog()
   const before = progressOf(node, 2)
   node.raft.reportSnapshot(2, false)
@@ -279,9 +279,9 @@ test('a report about a peer that has no snapshot pending changes nothing', () =>
   assert.deepEqual(progressOf(node, 2), before)
 })
 
-// ---- uncommitted bytes -----------------------------------------------------------------------------------------------
+// ---- Uncommitted bytes ----
 
-test('proposals beyond the uncommitted bytes are refused as overloaded, until some are committed', () => {
+test('proposals above the uncommitted-bytes limit are rejected as overloaded until entries commit', () => {
   const node = new TestNode({ voters: [1, 2], options: { maxUncommittedBytes: 200 } }).lead(2)
   assert.equal(node.propose('x'.repeat(80)).ok, true)
   assert.equal(node.propose('x'.repeat(80)).ok, true)
@@ -294,14 +294,14 @@ test('proposals beyond the uncommitted bytes are refused as overloaded, until so
   assert.equal(node.propose('x'.repeat(80)).ok, true)
 })
 
-test('a proposal that is larger than the limit by itself passes when nothing else is uncommitted', () => {
+test('an oversized proposal is accepted if nothing else is uncommitted', () => {
   const node = new TestNode({ voters: [1, 2], options: { maxUncommittedBytes: 50 } }).lead(2)
   assert.equal(node.raft.status().uncommittedBytes, 0)
   assert.equal(node.propose('x'.repeat(1000)).ok, true)
   assert.equal(node.propose('').ok, false)
 })
 
-test('a new leader does not answer for the uncommitted bytes of its former time', () => {
+test('the uncommitted-bytes count is reset on re-election', () => {
   const node = new TestNode({ voters: [1, 2], options: { maxUncommittedBytes: 100 } }).lead(2)
   node.propose('x'.repeat(90))
   node.drain()
@@ -313,7 +313,7 @@ test('a new leader does not answer for the uncommitted bytes of its former time'
   assert.equal(node.raft.status().uncommittedBytes, 0)
 })
 
-test('proposals of one call are taken together or not at all', () => {
+test('the proposals of one call are accepted or rejected together', () => {
   const node = new TestNode({ voters: [1, 2], options: { maxUncommittedBytes: 100 } }).lead(2)
   node.propose('a')
   const { lastIndex } = node.raft

@@ -1,11 +1,11 @@
-/** Reads by lease, one test per rule (Thesis §6.4.1): as fast as a lookup, as long as clocks run alike. */
+/** Heartbeat-based lease reads, one test per rule (Thesis §6.4.1). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { askedId, ELECTION_TICKS, heartbeatReply, ofType, TestNode, voteRequest } from './harness/test-node.ts'
 
 const LEASE = { options: { checkQuorum: true, readMode: 'lease' as const } }
 
-/** A leader whose heartbeats were answered just now. */
+/** A leader whose heartbeat round was just confirmed. */
 function leaderWithLease(): TestNode {
   const node = new TestNode(LEASE).lead(2, 3)
   node.tick(1)
@@ -19,14 +19,14 @@ function answerHeartbeats(node: TestNode, ...from: number[]): void {
   node.drain()
 }
 
-test('with a lease a read is answered at once (Thesis §6.4.1)', () => {
+test('a leader with a lease confirms a read immediately (Thesis §6.4.1)', () => {
   const node = leaderWithLease()
   const readId = askedId(node)
   assert.deepEqual(ofType(node.drain(), 'Heartbeat'), [])
   assert.deepEqual(node.reads, [{ readId, index: 1 }])
 })
 
-test('without a confirmed round there is no lease, and a read takes one', () => {
+test('before the first confirmed round, a read falls back to ReadIndex', () => {
   const node = new TestNode(LEASE).lead(2, 3)
   const readId = askedId(node)
   assert.equal(ofType(node.drain(), 'Heartbeat').length, 2)
@@ -36,9 +36,9 @@ test('without a confirmed round there is no lease, and a read takes one', () => 
   assert.equal(node.reads.length, 1)
 })
 
-test('a lease ends before its voters would elect somebody else (Thesis §6.4.1)', () => {
+test('a lease expires before the voters can elect another leader (Thesis §6.4.1)', () => {
   const node = leaderWithLease()
-  // Another replica that heard the same heartbeat votes from tick E on; one tick is lost on either side.
+  // A replica that received the same heartbeat can vote from tick E. The margin is one tick on each side.
   node.tick(ELECTION_TICKS - 2)
   askedId(node)
   node.drain()
@@ -51,7 +51,7 @@ test('a lease ends before its voters would elect somebody else (Thesis §6.4.1)'
   assert.equal(node.raft.role, 'leader')
 })
 
-test('answers of less than a quorum renew no lease', () => {
+test('a minority cannot renew the lease', () => {
   const node = new TestNode({ voters: [1, 2, 3, 4, 5], ...LEASE }).lead(2, 3)
   node.tick(1)
   answerHeartbeats(node, 2)
@@ -60,14 +60,14 @@ test('answers of less than a quorum renew no lease', () => {
   assert.deepEqual(node.reads, [])
 })
 
-test('a leader that told somebody to campaign trusts no lease any more in its term (Thesis §6.4.1)', () => {
+test('sending TimeoutNow disables the lease for the rest of the term (Thesis §6.4.1)', () => {
   const node = leaderWithLease()
   node.raft.transferLeader(2)
   node.drain()
   askedId(node)
   node.drain()
   assert.deepEqual(node.reads, [])
-  // Also long after the transfer was given up: the message may still be on its way.
+  // The message may still be in transit long after the transfer is aborted.
   for (let i = 0; i < 3 * ELECTION_TICKS; i++) {
     node.tick(1)
     answerHeartbeats(node, 2, 3)
@@ -79,7 +79,7 @@ test('a leader that told somebody to campaign trusts no lease any more in its te
   assert.equal(node.reads.length, before)
 })
 
-test('a lease does not outlive the office', () => {
+test('a lease ends when the leader steps down', () => {
   const node = leaderWithLease()
   node.step(voteRequest(2, 1, 5, [9, 1], { leadershipTransfer: true }))
   node.drain()
@@ -90,6 +90,6 @@ test('a lease does not outlive the office', () => {
   assert.deepEqual(node.reads, [])
 })
 
-test('reads by lease need CheckQuorum', () => {
+test('lease reads require CheckQuorum', () => {
   assert.throws(() => new TestNode({ options: { readMode: 'lease' } }), /need checkQuorum/)
 })

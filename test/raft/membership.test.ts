@@ -1,4 +1,4 @@
-/** Membership changes of a running group, one test per rule (Raft §6; Thesis §4). The algebra itself has property tests. */
+/** Membership changes in a running group (Raft §6; Thesis §4). `properties.test.ts` covers the pure transitions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { utf8Encode } from '../../src/base/index.ts'
@@ -30,7 +30,7 @@ test('a change takes effect when its entry is applied', () => {
   assert.ok(messages.some((message) => message.to === 4))
 })
 
-test('a second change waits until the first is applied; an empty entry takes its place (Thesis §4.1)', () => {
+test('a change proposed while another is pending is replaced by an empty entry (Thesis §4.1)', () => {
   const node = new TestNode().lead(2, 3)
   assert.equal(node.raft.proposeMembership(ADD_4).ok, true)
   assert.deepEqual(node.raft.proposeMembership(ADD_5), { ok: false, reason: 'change-pending', index: 3, term: 1 })
@@ -53,33 +53,33 @@ test('committed is not enough: the first change must be applied before the secon
   assert.equal(refused.ok === false && refused.reason, 'change-pending')
 })
 
-test('of two changes in one forwarded message only the first is taken', () => {
+test('only the first of two changes in a forwarded message is accepted', () => {
   const node = new TestNode().lead(2, 3)
   const entries = [ADD_4, ADD_5].map((one) => ({ type: 'membership' as const, data: encodeMembershipChange(one) }))
   const propose: Message = { type: 'Propose', from: 2, to: 1, term: 0, entries }
   node.step(propose)
   node.drain()
   assert.deepEqual(typesOf(node), ['normal', 'membership', 'normal'])
-  // What others may still hold is not changed.
+  // The original message may be shared and must not be modified.
   assert.deepEqual(
     entries.map((one) => one.type),
     ['membership', 'membership'],
   )
 })
 
-test('a new leader assumes that its predecessors left a change behind (Thesis §4.1)', () => {
+test('a new leader assumes that its log contains a pending change (Thesis §4.1)', () => {
   const node = new TestNode({ terms: [1, 1], hardState: { term: 1 } })
   node.elect(2)
   const refused = node.raft.proposeMembership(ADD_4)
   assert.equal(refused.ok === false && refused.reason, 'change-pending')
-  // The empty entry of its term is 3, the refused change 4; once its predecessors' entries are applied, it may.
+  // Entry 3 is the no-op and 4 the rejected change. Changes are accepted once the older entries are applied.
   node.drain()
   node.acknowledge(4, 2)
   node.drain()
   assert.equal(node.raft.proposeMembership(ADD_4).ok, true)
 })
 
-test('in a joint membership only leaving it is accepted, and outside of one leaving is not (Raft §6)', () => {
+test('a joint configuration accepts only a leave change, and a simple configuration rejects one (Raft §6)', () => {
   const joint = new TestNode({ membership: { votersOutgoing: [1, 2, 3] } }).lead(2, 3)
   const refused = joint.raft.proposeMembership(ADD_4)
   assert.equal(refused.ok === false && refused.reason, 'joint')
@@ -89,7 +89,7 @@ test('in a joint membership only leaving it is accepted, and outside of one leav
   assert.equal(leaving.ok === false && leaving.reason, 'not-joint')
 })
 
-test('a change that could never be applied is refused: it would stop every replica', () => {
+test('an invalid change is rejected when it is proposed', () => {
   const node = new TestNode({ voters: [1] })
   node.elect()
   const refused = node.raft.proposeMembership(change([{ kind: 'remove', replica: 1 }]))
@@ -101,7 +101,7 @@ test('a change that could never be applied is refused: it would stop every repli
   assert.deepEqual(node.raft.membership.voters, [1])
 })
 
-test('a joint membership that leaves by itself does so only after entering it was applied, and once (Thesis §4.3)', () => {
+test('auto-leave is proposed once, after the joint configuration is applied (Thesis §4.3)', () => {
   const node = new TestNode({ options: { asyncStorage: true } }).lead(2, 3)
   const joint = change([{ kind: 'add-voter', replica: 4 }], 'joint-implicit')
   assert.equal(node.raft.proposeMembership(joint).ok, true)
@@ -127,7 +127,7 @@ test('a joint membership that leaves by itself does so only after entering it wa
   )
 })
 
-test('a new leader does not end a joint membership before it applied all of its predecessors’ entries (Thesis §4.3)', () => {
+test('a new leader delays auto-leave until all entries of earlier terms are applied (Thesis §4.3)', () => {
   const node = new TestNode({
     terms: [1, 1, 1],
     hardState: { term: 1, commitIndex: 3 },
@@ -157,7 +157,7 @@ test('a new leader finishes the joint phase of its predecessor (Thesis §4.3)', 
   assert.deepEqual(node.raft.membership.votersOutgoing, [])
 })
 
-test('an explicit joint membership stays until it is left (Thesis §4.3)', () => {
+test('an explicit joint configuration is not left automatically (Thesis §4.3)', () => {
   const node = new TestNode().lead(2, 3)
   node.raft.proposeMembership(change([{ kind: 'add-voter', replica: 4 }], 'joint-explicit'))
   node.drain()
@@ -167,18 +167,18 @@ test('an explicit joint membership stays until it is left (Thesis §4.3)', () =>
   assert.equal(node.raft.lastIndex, 2)
 })
 
-test('a smaller quorum commits at once what it has stored already (Thesis §4.2.2)', () => {
+test('shrinking the quorum immediately commits entries that the new quorum has stored (Thesis §4.2.2)', () => {
   const node = new TestNode({ voters: [1, 2] }).lead(2)
   node.raft.proposeMembership(change([{ kind: 'remove', replica: 2 }]))
   node.propose('a')
   node.drain()
   node.acknowledge(2, 2)
   node.drain()
-  // Alone now, the leader has all of entry 3's quorum.
+  // The leader is now the only voter, so it forms the quorum for entry 3.
   assert.equal(node.raft.commitIndex, 3)
 })
 
-test('a leader that removed itself takes no proposals and does not count itself (Raft §6)', () => {
+test('a removed leader rejects proposals and does not count towards the quorum (Raft §6)', () => {
   const node = new TestNode().lead(2, 3)
   node.raft.proposeMembership(change([{ kind: 'remove', replica: 1 }]))
   node.propose('a')
@@ -192,7 +192,7 @@ test('a leader that removed itself takes no proposals and does not count itself 
   assert.equal(node.raft.commitIndex, 3)
 })
 
-test('a leader that removed itself steps down where that is switched on (Raft §6)', () => {
+test('a removed leader steps down with stepDownOnRemoval (Raft §6)', () => {
   const node = new TestNode({ options: { stepDownOnRemoval: true } }).lead(2, 3)
   node.raft.proposeMembership(change([{ kind: 'remove', replica: 1 }]))
   node.drain()
@@ -201,7 +201,7 @@ test('a leader that removed itself steps down where that is switched on (Raft §
   assert.equal(node.raft.role, 'follower')
 })
 
-test('a demoted leader steps down where that is switched on', () => {
+test('a demoted leader steps down with stepDownOnRemoval', () => {
   const node = new TestNode({ options: { stepDownOnRemoval: true } }).lead(2, 3)
   node.raft.proposeMembership(change([{ kind: 'add-learner', replica: 1 }]))
   node.drain()
@@ -222,7 +222,7 @@ test('a snapshot of a membership without this replica is ignored', () => {
   assert.deepEqual(node.raft.membership.voters, [1, 2, 3])
 })
 
-test('a snapshot is accepted by a learner and by a voter that is on its way out', () => {
+test('learners and outgoing voters accept snapshots', () => {
   for (const membership of [
     { ...EMPTY_MEMBERSHIP, voters: [2, 3], learners: [1] },
     { ...EMPTY_MEMBERSHIP, voters: [2, 3], votersOutgoing: [1, 2] },
@@ -247,7 +247,7 @@ test('a snapshot replaces a log that does not contain it (Raft §7)', () => {
   assert.equal(only(node.drain(), 'AppendEntriesReply').index, 4)
 })
 
-test('a snapshot that the log contains only moves the commit index; what follows it stays (Raft §7, step 6)', () => {
+test('a snapshot that matches the log advances the commit index and keeps later entries (Raft §7, step 6)', () => {
   const node = new TestNode({ terms: [1, 1, 1], hardState: { term: 1 } })
   const membership = { ...EMPTY_MEMBERSHIP, voters: [1, 2, 9] }
   node.step({ type: 'InstallSnapshot', from: 2, to: 1, term: 1, snapshot: { index: 2, term: 1, membership } })
@@ -265,7 +265,7 @@ test('a snapshot older than the commit index changes nothing (Raft §7)', () => 
   assert.deepEqual([node.log, node.raft.commitIndex], ['1/1 1/2 1/3', 3])
 })
 
-test('a change applied while a snapshot is being installed is part of the snapshot already', () => {
+test('a change applied while a snapshot is pending does not override the membership of the snapshot', () => {
   const node = new TestNode({ options: { asyncStorage: true } })
   const data = encodeMembershipChange(ADD_4)
   node.step({
@@ -277,14 +277,14 @@ test('a change applied while a snapshot is being installed is part of the snapsh
   node.finishWrite(first.append)
   const { apply } = node.takeReady()
   assert.ok(apply)
-  // Later changes removed 4 again and brought 5.
+  // Later changes removed replica 4 and added replica 5.
   const membership = { ...EMPTY_MEMBERSHIP, voters: [1, 2, 3, 5] }
   node.step({ type: 'InstallSnapshot', from: 2, to: 1, term: 1, snapshot: { index: 9, term: 1, membership } })
   node.finishApplying(apply.entries)
   assert.deepEqual(node.raft.membership, membership)
 })
 
-test('ids of two digits and more are ordered as numbers', () => {
+test('replica ids are sorted numerically', () => {
   const node = new TestNode({ voters: [10, 9, 2, 1] }).lead(2, 9, 10)
   node.raft.proposeMembership(change([{ kind: 'add-voter', replica: 100 }]))
   node.drain()
@@ -294,9 +294,9 @@ test('ids of two digits and more are ordered as numbers', () => {
   assert.deepEqual([...node.raft.status().progress.keys()], [1, 2, 9, 10, 100])
 })
 
-// ---- bytes -----------------------------------------------------------------------------------------------------------
+// ---- Encoding ----
 
-test('a change survives its bytes', () => {
+test('a change round-trips through its encoding', () => {
   const changes: MembershipChange[] = [
     change([]),
     change([{ kind: 'add-learner', replica: 300 }], 'joint-explicit'),
@@ -315,7 +315,7 @@ test('a change survives its bytes', () => {
   }
 })
 
-test('malformed bytes of a change are refused, each with its reason', () => {
+test('decoding a malformed change returns a specific error', () => {
   const cases: readonly [readonly number[], string][] = [
     [[], 'truncated'],
     [[0], 'truncated'],
@@ -333,7 +333,7 @@ test('malformed bytes of a change are refused, each with its reason', () => {
   }
 })
 
-test('what is sent to a removed peer ends with the change', () => {
+test('a removed peer receives no messages after the change', () => {
   const node = new TestNode().lead(2, 3)
   node.raft.proposeMembership(change([{ kind: 'remove', replica: 3 }]))
   node.drain()

@@ -1,4 +1,4 @@
-/** Properties of the arithmetic, the membership algebra and the log's memory, on random inputs. */
+/** Property tests for quorum arithmetic, membership transitions and the in-memory log structures. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -29,7 +29,7 @@ function known(values: Record<string, number>): Map<number, number> {
   return new Map(Object.entries(values).map(([key, value]) => [Number(key), value]))
 }
 
-test('the commit index of a majority, and of a joint majority, is what the definition says', () => {
+test('simple and joint commit indexes match a reference implementation', () => {
   fc.assert(
     fc.property(half, half, indexes, (incoming, outgoing, values) => {
       const map = known(values)
@@ -41,7 +41,7 @@ test('the commit index of a majority, and of a joint majority, is what the defin
   )
 })
 
-test('a tracker commits by the same arithmetic, with the members in any order', () => {
+test('the commit index of a tracker matches the reference for any member order', () => {
   fc.assert(
     fc.property(half, half, indexes, (voters, votersOutgoing, values) => {
       const map = known(values)
@@ -53,7 +53,7 @@ test('a tracker commits by the same arithmetic, with the members in any order', 
   )
 })
 
-test('a vote is won exactly when a majority grants it, and lost exactly when none can any more', () => {
+test('an election is won exactly when a majority grants it, and lost exactly when a majority is impossible', () => {
   fc.assert(
     fc.property(fc.nat(9), fc.nat(9), fc.nat(9), (granted, refused, silent) => {
       const count = granted + refused + silent
@@ -94,7 +94,7 @@ const someMembership = fc
   .array(operation, { maxLength: 12 })
   .map((operations) => stepByStep({ ...EMPTY_MEMBERSHIP, voters: [1] }, operations))
 
-test('changes step by step and through one joint membership lead to the same place', () => {
+test('a sequence of simple changes and one joint change produce the same membership', () => {
   fc.assert(
     fc.property(
       someMembership,
@@ -125,7 +125,7 @@ test('without a joint membership at most one voter changes (Thesis §4.1)', () =
   )
 })
 
-test('the members keep their progress through both ways alike', () => {
+test('simple and joint changes preserve the same progress state', () => {
   fc.assert(
     fc.property(someMembership, fc.array(operation, { maxLength: 10 }), (start, operations) => {
       const stepwise = new Tracker(start, 1, 4, 1000)
@@ -148,7 +148,7 @@ test('the members keep their progress through both ways alike', () => {
   )
 })
 
-test('every membership has its members ascending, each with a progress, and learners that do not vote', () => {
+test('members are sorted, each has a Progress, and no learner is a voter', () => {
   fc.assert(
     fc.property(someMembership, fc.array(operation, { maxLength: 10 }), (start, operations) => {
       const entered = enterJoint(start, operations, false)
@@ -167,7 +167,7 @@ test('every membership has its members ascending, each with a progress, and lear
   )
 })
 
-test('a membership restored from what was stored is the same', () => {
+test('restoring a stored membership returns an equal membership', () => {
   fc.assert(
     fc.property(
       someMembership,
@@ -194,7 +194,7 @@ test('a membership restored from what was stored is the same', () => {
   )
 })
 
-test('a stored membership that cannot exist is not accepted', () => {
+test('an invalid stored membership is rejected', () => {
   const impossible: Partial<MembershipState>[] = [
     { voters: [1], learners: [1] },
     { voters: [1], votersOutgoing: [2], learners: [2] },
@@ -207,7 +207,7 @@ test('a stored membership that cannot exist is not accepted', () => {
   }
 })
 
-test('a membership change survives its bytes, and no bytes crash the decoder', () => {
+test('membership changes round-trip, and the decoder never throws', () => {
   const plain = { noNullPrototype: true } as const
   const kind = fc.constantFrom('add-voter', 'add-learner', 'remove', 'update')
   const transition = fc.constantFrom('auto', 'joint-implicit', 'joint-explicit')
@@ -257,7 +257,7 @@ test('the in-flight window behaves like a list of messages', () => {
   )
 })
 
-test('the buffer of entries behaves like a window over a list, and keeps less than twice what is live', () => {
+test('the entry buffer matches a list model and retains less than twice its live entries', () => {
   const action = fc.oneof(
     fc.record({ push: fc.integer({ min: 1, max: 5 }) }),
     fc.record({ truncate: fc.nat(12) }),
@@ -297,7 +297,7 @@ test('the buffer of entries behaves like a window over a list, and keeps less th
   )
 })
 
-test('a replica starts from any log that its storage may hold', () => {
+test('a replica starts from any valid stored log', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(2), { maxLength: 12 }), fc.nat(12), fc.nat(12), (steps, compacted, applied) => {
       const storage = new MemoryLog()

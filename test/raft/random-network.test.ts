@@ -1,4 +1,4 @@
-/** Random histories of small groups. A failing seed prints itself; RAFT_SEED=n plays that one again, RAFT_SEEDS=n plays more. */
+/** Randomized histories of small groups. RAFT_SEED=n replays one seed, and RAFT_SEEDS=n sets the number of seeds. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RandomGroup, type RandomModes } from './harness/random-group.ts'
@@ -15,7 +15,7 @@ const ALL_ON: RandomModes = {
   vouchedReads: true,
 }
 
-/** Most seeds run as the product does; the others switch each mode off in turn. */
+/** Most seeds use the production options. The others disable each option in turn. */
 function modesOf(seed: number): RandomModes {
   switch (seed % 8) {
     case 3:
@@ -45,17 +45,17 @@ function play(seed: number): RandomGroup {
     const modes = modesOf(seed)
     const group = new RandomGroup(seed, modes)
     group.run(STEPS)
-    // With neither PreVote nor CheckQuorum, a replica that was removed raises terms for ever, and one that may not campaign
-    // (a learner) keeps a term that its leader never hears of: such groups are safe, but not sure to get on.
+    // Without both PreVote and CheckQuorum, safety holds but liveness does not: a removed replica keeps incrementing
+    // the term, and a learner can stay in a higher term that its leader never learns.
     if (modes.preVote || modes.checkQuorum) group.settle()
     return group
   } catch (error) {
-    // Whatever went wrong, the seed is what finds it again.
+    // Include the seed in every failure so that it can be replayed.
     throw new Error(`RAFT_SEED=${seed}: ${error instanceof Error ? error.message : String(error)}`, { cause: error })
   }
 }
 
-test(`the five properties of Raft (Figure 3) hold in ${SEEDS} random histories, and every group gets on afterwards`, (context) => {
+test(`the five Raft properties (Figure 3) hold in ${SEEDS} random histories, and every group recovers`, (context) => {
   const only = process.env.RAFT_SEED
   if (only !== undefined) {
     play(Number(only))
@@ -70,7 +70,7 @@ test(`the five properties of Raft (Figure 3) hold in ${SEEDS} random histories, 
     total.vouched += vouched
   }
   context.diagnostic(JSON.stringify(total))
-  // A history in which nothing happens proves nothing.
+  // Guard against runs that pass because nothing happened.
   assert.ok(total.committed > 30 * SEEDS, `only ${total.committed} entries were committed`)
   assert.ok(total.leaders > 5 * SEEDS, `only ${total.leaders} leaders were elected`)
   assert.ok(total.reads > SEEDS, `only ${total.reads} reads were answered`)

@@ -1,11 +1,11 @@
-/** Linearizable reads, one test per rule (Thesis §6.4). Reads by lease have a file of their own. */
+/** ReadIndex and vouchers, one test per rule (Thesis §6.4). See also `lease-reads.test.ts`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_BYTES } from '../../src/base/index.ts'
 import type { Entry, Message } from '../../src/raft/index.ts'
 import { askedId, change, heartbeat, heartbeatReply, ofType, only, TestNode } from './harness/test-node.ts'
 
-test('a read may run at the commit index of its request, once a quorum confirmed the leader (Thesis §6.4)', () => {
+test('a confirmed read uses the commit index at the time of its request (Thesis §6.4)', () => {
   const node = new TestNode().lead(2, 3)
   const readId = askedId(node)
   const round = ofType(node.drain(), 'Heartbeat')
@@ -17,7 +17,7 @@ test('a read may run at the commit index of its request, once a quorum confirmed
     ],
   )
   assert.deepEqual(node.reads, [])
-  // More is committed meanwhile; the read does not need it.
+  // The read does not wait for entries that commit later.
   node.propose('a')
   node.drain()
   node.acknowledge(2, 2)
@@ -26,7 +26,7 @@ test('a read may run at the commit index of its request, once a quorum confirmed
   assert.deepEqual(node.reads, [{ readId, index: 1 }])
 })
 
-test('each attempt has a fresh id, and a confirmation of an older one does not serve it', () => {
+test('each request has a new id, which a response to an older id does not confirm', () => {
   const node = new TestNode().lead(2, 3)
   const first = askedId(node)
   node.drain()
@@ -41,7 +41,7 @@ test('each attempt has a fresh id, and a confirmation of an older one does not s
   )
 })
 
-test('all attempts of a turn share one round, and a round confirms all attempts before it', () => {
+test('requests in one turn share a round, and a round confirms all earlier requests', () => {
   const node = new TestNode().lead(2, 3)
   const ids = [askedId(node), askedId(node), askedId(node)]
   const round = ofType(node.drain(), 'Heartbeat')
@@ -55,7 +55,7 @@ test('all attempts of a turn share one round, and a round confirms all attempts 
   )
 })
 
-test('the answer of one replica is no quorum of five', () => {
+test('one response does not confirm a read in a group of five', () => {
   const node = new TestNode({ voters: [1, 2, 3, 4, 5] }).lead(2, 3)
   const readId = askedId(node)
   node.drain()
@@ -67,7 +67,7 @@ test('the answer of one replica is no quorum of five', () => {
   assert.equal(node.reads.length, 1)
 })
 
-test('learners are not asked and do not confirm (Thesis §4.2.1)', () => {
+test('learners take no part in confirming reads (Thesis §4.2.1)', () => {
   const node = new TestNode({ membership: { learners: [4, 5] } }).lead(2, 3)
   const readId = askedId(node)
   assert.deepEqual(
@@ -91,7 +91,7 @@ test('in a joint membership both majorities confirm (Raft §6)', () => {
   assert.equal(node.reads.length, 1)
 })
 
-test('answers to ordinary heartbeats confirm no read', () => {
+test('responses to heartbeats without a read id confirm no read', () => {
   const node = new TestNode().lead(2, 3)
   askedId(node)
   node.drain()
@@ -114,7 +114,7 @@ test('a lost round is repeated by the next heartbeats', () => {
   assert.ok(ofType(node.drain(), 'Heartbeat').every((message) => message.readId === 0))
 })
 
-test('with batching a round asks only as many as a quorum needs, those that spoke last; the timer asks all again', () => {
+test('a batched round goes to a minimal quorum of recent responders, and the periodic heartbeat goes to all', () => {
   const node = new TestNode({ options: { batchAppends: true } }).lead(2, 3)
   node.step(heartbeatReply(3, 1, 1, 0))
   const readId = askedId(node)
@@ -123,7 +123,7 @@ test('with batching a round asks only as many as a quorum needs, those that spok
     asked.map((message) => [message.to, message.readId]),
     [[3, readId]],
   )
-  // The one that was asked is silent: the next heartbeat carries the attempt to everybody.
+  // The chosen voter does not respond, so the next heartbeat carries the read id to all peers.
   node.tick(1)
   const again = ofType(node.drain(), 'Heartbeat')
   assert.deepEqual(
@@ -146,7 +146,7 @@ test('with batching a round asks only as many as a quorum needs, those that spok
   )
 })
 
-test('a group in a joint membership asks all voters for a read', () => {
+test('in a joint configuration a read round goes to all voters', () => {
   const node = new TestNode({ options: { batchAppends: true } }).lead(2, 3)
   const operations = [
     { kind: 'add-voter', replica: 4 },
@@ -161,7 +161,7 @@ test('a group in a joint membership asks all voters for a read', () => {
   )
 })
 
-test('no read before the first commit of the term: earlier commits may be unknown (Raft §8)', () => {
+test('reads are rejected before the first commit of the term (Raft §8)', () => {
   const node = new TestNode({ terms: [1], hardState: { term: 1, commitIndex: 1 }, appliedIndex: 1 })
   node.elect(2)
   assert.deepEqual(node.raft.readIndex(), { ok: false, reason: 'no-commit-in-term', leader: 1 })
@@ -169,7 +169,7 @@ test('no read before the first commit of the term: earlier commits may be unknow
   assert.equal(node.raft.readIndex().ok, true)
 })
 
-test('whoever does not lead refuses and names the leader', () => {
+test('a non-leader rejects a read and returns the leader', () => {
   const node = new TestNode()
   assert.deepEqual(node.raft.readIndex(), { ok: false, reason: 'not-leader', leader: 0 })
   node.step(heartbeat(2, 1, 1))
@@ -178,7 +178,7 @@ test('whoever does not lead refuses and names the leader', () => {
   assert.deepEqual(node.raft.readIndex(), { ok: false, reason: 'not-leader', leader: 0 })
 })
 
-test('a leader that is the only voter answers at once', () => {
+test('a sole voter confirms a read immediately', () => {
   const node = new TestNode({ voters: [1], membership: { learners: [2] } })
   node.elect()
   const readId = askedId(node)
@@ -195,7 +195,7 @@ test('a single voter has to commit in its term first, like any leader', () => {
   assert.deepEqual(node.raft.readIndex(), { ok: false, reason: 'no-commit-in-term', leader: 1 })
 })
 
-test('reads of a leader that lost its office get no answer; the change of role says so', () => {
+test('a deposed leader drops pending reads and reports the role change', () => {
   const node = new TestNode().lead(2, 3)
   const readId = askedId(node)
   node.drain()
@@ -208,7 +208,7 @@ test('reads of a leader that lost its office get no answer; the change of role s
   assert.deepEqual(node.reads, [])
 })
 
-test('ids go on growing in the next time of office, and old confirmations do not reach it', () => {
+test('read ids keep increasing across terms, so old confirmations do not match', () => {
   const node = new TestNode().lead(2, 3)
   const first = askedId(node)
   node.drain()
@@ -223,13 +223,13 @@ test('ids go on growing in the next time of office, and old confirmations do not
   assert.deepEqual(node.reads, [])
 })
 
-test('a follower sends back the id it was given, at once', () => {
+test('a follower echoes the read id immediately', () => {
   const node = new TestNode({ options: { asyncStorage: true } })
   node.step(heartbeat(2, 1, 1, 0, 42))
   assert.equal(only([...node.takeReady().messages], 'HeartbeatReply').readId, 42)
 })
 
-test('a smaller quorum settles the reads that wait', () => {
+test('shrinking the quorum confirms pending reads', () => {
   const node = new TestNode({ voters: [1, 2], options: { asyncStorage: true } }).lead(2)
   node.raft.proposeMembership(change([{ kind: 'remove', replica: 2 }]))
   node.drain()
@@ -245,11 +245,11 @@ test('a smaller quorum settles the reads that wait', () => {
   assert.deepEqual(node.reads, [{ readId, index: 2 }])
 })
 
-// ---- forwarding ------------------------------------------------------------------------------------------------------
+// ---- Forwarding ----
 
 const FORWARDING = { options: { forwardReads: true } }
 
-test('a follower asks its leader where that is switched on', () => {
+test('a follower forwards ReadIndex with forwardReads', () => {
   const node = new TestNode({ id: 2, ...FORWARDING })
   node.step(heartbeat(1, 2, 1))
   node.drain()
@@ -272,7 +272,7 @@ test('a follower asks its leader where that is switched on', () => {
 
 const VOUCHING = { options: { forwardReads: true, vouchedReads: true } }
 
-test('a follower that asks says in which term it is: with the leader it is a quorum of three, so no round is needed', () => {
+test('a forwarded ReadIndex with a voucher needs no round in a group of three', () => {
   const node = new TestNode({ id: 2, ...VOUCHING })
   node.step(heartbeat(1, 2, 1))
   node.drain()
@@ -285,7 +285,7 @@ test('a follower that asks says in which term it is: with the leader it is a quo
   const answer = only(leader.drain(), 'ReadIndexReply')
   assert.deepEqual([answer.to, answer.readId, answer.index], [2, readId, 1])
 
-  // In another term it has perhaps helped to elect somebody else; a voter of five is no quorum with the leader; a learner is none at all.
+  // A voucher is insufficient if it has another term, comes from one of five voters, or comes from a learner.
   const [five, learned] = [new TestNode({ voters: [1, 2, 3, 4, 5] }), new TestNode({ membership: { learners: [4] } })]
   for (const [asked, message] of [
     [leader, { ...request, senderTerm: leader.term + 1 }],
@@ -300,7 +300,7 @@ test('a follower that asks says in which term it is: with the leader it is a quo
   }
 })
 
-test('the answer also says what is committed, as far as the log is known to be that of the leader who answers', () => {
+test('a ReadIndex response advances the commit index only where the log is known to match the leader', () => {
   const entry = (index: number, term: number): Entry => ({ index, term, type: 'normal', data: EMPTY_BYTES })
   const asked = (terms: readonly number[], options = VOUCHING.options): TestNode => {
     const node = new TestNode({ id: 2, options })
@@ -321,14 +321,14 @@ test('the answer also says what is committed, as far as the log is known to be t
   assert.equal(commitOf(asked([2, 3], { forwardReads: true, vouchedReads: false }), 2), 0)
 })
 
-test('a leader without a commit in its term does not answer followers', () => {
+test('a leader drops forwarded reads before the first commit of its term', () => {
   const node = new TestNode()
   node.elect(2)
   node.step({ type: 'ReadIndex', from: 2, to: 1, term: 0, readId: 5, senderTerm: 0 })
   assert.deepEqual(node.drain(), [])
 })
 
-test('ids of forwarded reads differ from life to life', () => {
+test('ids of forwarded reads differ across restarts', () => {
   let next = 0
   const random = { below: (bound: number) => (next = (next + 7919) % bound) }
   const lives = [1, 2].map(() => {
@@ -339,16 +339,16 @@ test('ids of forwarded reads differ from life to life', () => {
   assert.notEqual(lives[0], lives[1])
 })
 
-test('an answer from a leader of an older term is not taken', () => {
+test('a response from the leader of an older term is ignored', () => {
   const node = new TestNode({ id: 2, ...FORWARDING, hardState: { term: 3 } })
   node.step({ type: 'ReadIndexReply', from: 1, to: 2, term: 2, readId: 5, index: 9 })
   node.drain()
   assert.deepEqual(node.reads, [])
 })
 
-// ---- lease -----------------------------------------------------------------------------------------------------------
+// ---- Vouchers ----
 
-test('a voter of our term that vouches for a read stands for its round: with us it is a quorum of three', () => {
+test('a voucher for the current term replaces the heartbeat round in a group of three', () => {
   const node = new TestNode().lead(2, 3)
   assert.equal(node.raft.vouchedReadIndex(2, node.term), 1)
   node.propose('a')
@@ -360,7 +360,7 @@ test('a voter of our term that vouches for a read stands for its round: with us 
   assert.deepEqual(ofType(node.drain(), 'Heartbeat'), [], 'and nobody is asked')
 })
 
-test('the word of a voter proves nothing when its term is another, or when the two are no quorum', () => {
+test('a voucher is rejected if its term differs or the two replicas are not a quorum', () => {
   const node = new TestNode().lead(2, 3)
   for (const term of [node.term - 1, node.term + 1]) assert.equal(node.raft.vouchedReadIndex(2, term), undefined)
   assert.equal(node.raft.vouchedReadIndex(1, node.term), undefined, 'our own word is that of one')
@@ -375,7 +375,7 @@ test('the word of a voter proves nothing when its term is another, or when the t
   assert.equal(joint.raft.vouchedReadIndex(2, joint.term), 1)
 })
 
-test('who does not lead, or has not committed in its term, takes nobody’s word (Raft §8)', () => {
+test('vouchers are rejected by non-leaders and before the first commit of the term (Raft §8)', () => {
   const follower = new TestNode()
   follower.step(heartbeat(2, 1, 1))
   assert.equal(follower.raft.vouchedReadIndex(2, follower.term), undefined)

@@ -16,19 +16,19 @@ import {
   voteReply,
 } from './harness/test-node.ts'
 
-// ---- commitment ------------------------------------------------------------------------------------------------------
+// ---- Commitment ----
 
 test('a leader never commits an entry of an older term by counting replicas (Raft §5.4.2, Figure 8)', () => {
   const node = new TestNode({ terms: [1, 2], hardState: { term: 3 } })
   node.elect(2)
-  // Entry 2, of term 2, is on a majority now; only the entry of its own term, 3, may commit it.
+  // Entry 2 (term 2) is now on a majority, but commits only with entry 3 of the current term.
   node.acknowledge(2, 2, 3)
   assert.equal(node.raft.commitIndex, 0)
   node.acknowledge(3, 3)
   assert.equal(node.raft.commitIndex, 3)
 })
 
-test('an entry is committed once a majority stored it, and everything before it with it (Raft §5.3)', () => {
+test('an entry stored by a majority commits, together with all earlier entries (Raft §5.3)', () => {
   const node = new TestNode({ voters: [1, 2, 3, 4, 5], terms: [1, 1], hardState: { term: 1 } })
   node.elect(2, 3)
   node.acknowledge(3, 2)
@@ -76,7 +76,7 @@ test('a leader counts itself only once its own entry is durable (Thesis §10.2.1
   node.step(voteReply(2, 1, 1, true))
   const { append: first, messages } = node.takeReady()
   assert.ok(first)
-  // It sends while its own write is on the way.
+  // The leader replicates in parallel with its own write.
   assert.equal(ofType(messages, 'AppendEntries').length, 2)
   node.acknowledge(1, 2)
   assert.equal(node.raft.commitIndex, 0)
@@ -84,7 +84,7 @@ test('a leader counts itself only once its own entry is durable (Thesis §10.2.1
   assert.equal(node.raft.commitIndex, 1)
 })
 
-test('a leader may commit by the others alone, but applies nothing that its own disk does not have', () => {
+test('a leader can commit on follower acknowledgements alone, but applies only locally durable entries', () => {
   const node = new TestNode({ options: { asyncStorage: true } })
   node.raft.campaign()
   const { append: vote } = node.takeReady()
@@ -100,9 +100,9 @@ test('a leader may commit by the others alone, but applies nothing that its own 
   assert.equal(node.takeReady().apply?.entries.length, 1)
 })
 
-test('a follower commits no further than what the message verified (Raft, Figure 2, AppendEntries step 5)', () => {
+test('a follower commits only entries that the message verified (Raft, Figure 2, AppendEntries step 5)', () => {
   const node = new TestNode({ terms: [1, 1, 1], hardState: { term: 1 } })
-  // The leader committed 3 entries of its own; of this log it knows only the first.
+  // The leader has committed three entries, but only the first is known to match this log.
   node.step(append(2, 1, 2, [1, 1], [], 3))
   assert.equal(node.raft.commitIndex, 1)
 })
@@ -113,7 +113,7 @@ test('a follower commits no further than the leader did', () => {
   assert.equal(node.raft.commitIndex, 2)
 })
 
-test('a follower acknowledges what the message verified, not all that it has (Raft §5.3)', () => {
+test('a follower acknowledges the verified prefix, not its whole log (Raft §5.3)', () => {
   const node = new TestNode({ terms: [1, 1, 1], hardState: { term: 1 } })
   node.step(append(2, 1, 2, [1, 1], []))
   assert.equal(only(node.drain(), 'AppendEntriesReply').index, 1)
@@ -132,7 +132,7 @@ test('a follower takes the commit index of a heartbeat (Raft §5.3)', () => {
   )
 })
 
-test('a heartbeat calls nothing committed that its receiver may not have (Raft §5.3)', () => {
+test('the commit index in a heartbeat is capped at matchIndex (Raft §5.3)', () => {
   const node = new TestNode()
   node.elect(2)
   node.acknowledge(1, 2)
@@ -145,14 +145,14 @@ test('a heartbeat calls nothing committed that its receiver may not have (Raft �
   ])
 })
 
-test('what a replica acknowledged and no longer has means that its log was put back, which ends it', () => {
+test('a replica that has lost acknowledged entries detects the rollback and throws', () => {
   const node = new TestNode({ terms: [1], hardState: { term: 1 } })
   assert.throws(() => node.step(heartbeat(2, 1, 1, 2)), ForgottenEntriesError)
 })
 
-// ---- log matching ----------------------------------------------------------------------------------------------------
+// ---- Log matching ----
 
-test('entries are refused where the previous one does not match (Raft §5.3)', () => {
+test('an append is rejected if the preceding entry does not match (Raft §5.3)', () => {
   const cases: readonly [readonly [number, number], boolean][] = [
     [[2, 1], true],
     [[2, 2], false],
@@ -183,7 +183,7 @@ test('a delayed or repeated message that does not conflict removes nothing (Raft
   assert.equal(node.log, '1/1 1/2 1/3')
 })
 
-test('a repeated message keeps also what is not durable yet', () => {
+test('a duplicate append preserves unstable entries', () => {
   const node = new TestNode({ options: { asyncStorage: true } })
   node.step(append(2, 1, 1, [0, 0], [1, 1, 1]))
   const { append: work } = node.takeReady()
@@ -193,25 +193,25 @@ test('a repeated message keeps also what is not durable yet', () => {
   assert.equal(work?.entries.length, 3)
 })
 
-test('entries below the commit index are answered with the commit index (Raft §5.3)', () => {
+test('an append below the commit index is acknowledged with the commit index (Raft §5.3)', () => {
   const node = new TestNode({ terms: [1, 1, 1], hardState: { term: 1, commitIndex: 3 } })
   node.step(append(2, 1, 2, [1, 1], [1]))
   const reply = only(node.drain(), 'AppendEntriesReply')
   assert.deepEqual([reply.rejected, reply.index], [false, 3])
 })
 
-test('no message touches committed entries, whatever it says (Raft §5.4.3, state machine safety)', () => {
+test('no message can overwrite committed entries (Raft §5.4.3, State Machine Safety)', () => {
   const node = new TestNode({ terms: [1, 1, 1], hardState: { term: 1, commitIndex: 2 } })
   node.step(append(2, 1, 2, [0, 0], [9, 9, 9]))
   node.drain()
   assert.equal(node.log, '1/1 1/2 1/3')
-  // The log itself refuses, should the rule above ever be lost.
+  // The log asserts this too, as a second line of defence.
   const log = new RaftLog(node.storage, { applyOnlyDurable: false, applyingBytesMax: 1, bufferedBytesMax: 1 })
   log.commitTo(2)
   assert.throws(() => log.tryAppend(1, 1, [entry(2, 9)]), /conflicts below commit index 2/)
 })
 
-test('a follower offers the last place where its term does not exceed the leader’s, skipping whole terms (Raft §5.3)', () => {
+test('the rejection hint skips all entries with a higher term than the probe (Raft §5.3)', () => {
   const node = new TestNode({ terms: [1, 1, 4, 4, 5, 5], hardState: { term: 5 } })
   node.step(append(2, 1, 6, [9, 3]))
   const beyond = only(node.drain(), 'AppendEntriesReply')
@@ -230,7 +230,7 @@ test('a leader continues the search below the hint, skipping whole terms of its 
   assert.deepEqual([probe.to, probe.prevLogIndex, probe.prevLogTerm], [2, 1, 1])
 })
 
-test('every kind of divergent log is brought in line in few rounds (Raft §5.3, Figure 7)', () => {
+test('each kind of divergent log converges in a few round trips (Raft §5.3, Figure 7)', () => {
   const leaderTerms = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6]
   const followers: Readonly<Record<string, number[]>> = {
     a: [1, 1, 1, 4, 4, 5, 5, 6, 6],
@@ -255,7 +255,7 @@ test('every kind of divergent log is brought in line in few rounds (Raft §5.3, 
   }
 })
 
-test('equal indexes with different ids are answered in ascending order of ids, also with two digits', () => {
+test('messages are sent in numeric order of peer id', () => {
   const node = new TestNode({ voters: [1, 12, 3, 100, 20] })
   const sent = ofType(node.elect(3, 12), 'AppendEntries')
   assert.deepEqual(
@@ -264,9 +264,9 @@ test('equal indexes with different ids are answered in ascending order of ids, a
   )
 })
 
-// ---- proposals -------------------------------------------------------------------------------------------------------
+// ---- Proposals ----
 
-test('proposals of one call travel together, get consecutive indexes and say where they are', () => {
+test('proposals of one call share a message, get consecutive indexes and return the first index', () => {
   const node = new TestNode().lead(2, 3)
   const proposed = node.propose('a', 'b', 'c')
   assert.deepEqual(proposed, { ok: true, forwarded: false, firstIndex: 2, term: 1 })
@@ -295,7 +295,7 @@ test('each call is sent at once when appends are not batched', () => {
   )
 })
 
-test('a follower refuses proposals and names its leader, 0 when it knows none', () => {
+test('a follower rejects proposals and returns its leader, or 0 if unknown', () => {
   const node = new TestNode()
   assert.deepEqual(node.propose('a'), { ok: false, reason: 'not-leader', leader: 0 })
   node.step(heartbeat(2, 1, 1))
@@ -303,7 +303,7 @@ test('a follower refuses proposals and names its leader, 0 when it knows none', 
   node.drain()
 })
 
-test('a follower sends proposals on where that is switched on', () => {
+test('a follower forwards proposals with forwardProposals', () => {
   const node = new TestNode({ options: { forwardProposals: true } })
   assert.deepEqual(node.propose('a'), { ok: false, reason: 'not-leader', leader: 0 })
   node.step(heartbeat(2, 1, 1))
@@ -326,29 +326,29 @@ test('a forwarded proposal that finds no leader is reported as dropped', () => {
   assert.deepEqual(candidate.raft.step(propose), { ok: false, error: 'proposal-dropped' })
 })
 
-// ---- who may speak ---------------------------------------------------------------------------------------------------
+// ---- Sender validation ----
 
-test('answers of replicas that are no members are refused', () => {
+test('responses from non-members are rejected', () => {
   const node = new TestNode().lead(2)
   for (const message of [appendReply(9, 1, 1, 1), heartbeatReply(9, 1, 1), voteReply(9, 1, 1, true)]) {
     assert.deepEqual(node.raft.step(message), { ok: false, error: 'unknown-sender' }, message.type)
   }
 })
 
-test('requests of replicas that are no members are heard: they may belong to a newer membership (Raft §6)', () => {
+test('requests from non-members are processed, because they may be in a newer membership (Raft §6)', () => {
   const node = new TestNode()
   assert.deepEqual(node.raft.step(append(9, 1, 1, [0, 0], [1])), { ok: true })
   assert.equal(node.raft.leader, 9)
 })
 
-test('messages in this replica’s own name, or for another one, are refused', () => {
+test('messages from the local id or for another replica are rejected', () => {
   const node = new TestNode()
   assert.deepEqual(node.raft.step(heartbeat(1, 1, 1)), { ok: false, error: 'local-message' })
   assert.deepEqual(node.raft.step(heartbeat(2, 3, 1)), { ok: false, error: 'misaddressed' })
   assert.equal(node.raft.leader, 0)
 })
 
-test('two leaders of one term cannot be: a replica that meets the other one stops', () => {
+test('a second leader in the same term fails an assertion', () => {
   const node = new TestNode().lead(2)
   assert.throws(() => node.step(append(2, 1, 1, [0, 0])), /both lead term 1/)
 })

@@ -1,4 +1,4 @@
-/** Support for a leader whose store is watched as a whole, one test per rule of `support.ts`. */
+/** Leader fortification, one test per rule. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ForgottenEntriesError } from '../../src/raft/index.ts'
@@ -17,7 +17,7 @@ import {
 
 const OPTIONS = { options: { checkQuorum: true, preVote: true } }
 
-/** A follower of replica 2 in term 1 that has promised it support. */
+/** A follower that fortifies replica 2 in term 1. */
 function pledged(): TestNode {
   const node = new TestNode({ ...OPTIONS, terms: [1] })
   node.step(heartbeat(2, 1, 1))
@@ -27,7 +27,7 @@ function pledged(): TestNode {
   return node
 }
 
-/** What it answers to one who wants to lead the next term, and a much later one. */
+/** The node's responses to vote requests for the next term and for a much later term. */
 function votes(node: Node, ...terms: number[]): boolean[] {
   return terms.flatMap((term) => {
     node.step(voteRequest(3, 1, term, [5, 1]))
@@ -35,7 +35,7 @@ function votes(node: Node, ...terms: number[]): boolean[] {
   })
 }
 
-test('a pledged follower neither campaigns nor votes, however long it hears nothing', () => {
+test('a fortifying follower never campaigns or votes, even without leader messages', () => {
   const node = pledged()
   node.tick(20 * ELECTION_TICKS)
   node.raft.campaign()
@@ -46,7 +46,7 @@ test('a pledged follower neither campaigns nor votes, however long it hears noth
   assert.equal(node.term, 1)
 })
 
-test('it supports only the leader that it follows, and learns from it what is committed', () => {
+test('a follower fortifies only its current leader and adopts the commit index', () => {
   const node = new TestNode({ ...OPTIONS, terms: [1, 1] })
   assert.equal(node.raft.pledge(2, 1, 1), false, 'nobody is known to lead')
   node.step(heartbeat(2, 1, 1))
@@ -60,16 +60,16 @@ test('it supports only the leader that it follows, and learns from it what is co
   assert.throws(() => node.raft.pledge(2, 1, 3), ForgottenEntriesError, 'the leader knows of more than is stored here')
 })
 
-test('that another replica has come into a later term frees nobody', () => {
+test('a later term without a leader does not end fortification', () => {
   const node = pledged()
-  // An answer to something that this replica asked long ago.
+  // A delayed response to an old request.
   node.step(voteReply(3, 1, 7, false))
   node.drain()
   assert.equal(node.term, 7)
   assert.deepEqual(votes(node, 7, 8), [], 'neither in that term nor in the next one')
 })
 
-test('a later leader does: it was elected without this replica', () => {
+test('a leader of a later term ends fortification', () => {
   const node = pledged()
   node.step(heartbeat(3, 1, 4))
   node.drain()
@@ -78,7 +78,7 @@ test('a later leader does: it was elected without this replica', () => {
   assert.deepEqual(votes(node, 5), [true])
 })
 
-test('a leader that hands over gets what it wants', () => {
+test('a leadership transfer overrides fortification', () => {
   const voter = pledged()
   voter.step(voteRequest(3, 1, 2, [5, 1], { leadershipTransfer: true }))
   assert.equal(only(voter.drain(), 'RequestVoteReply').granted, true)
@@ -88,7 +88,7 @@ test('a leader that hands over gets what it wants', () => {
   assert.equal(ofType(heir.drain(), 'RequestVote').length, 2)
 })
 
-test('released, it votes at once and campaigns after the delay that it was given', () => {
+test('after de-fortification a follower votes immediately and campaigns after the given delay', () => {
   const node = pledged()
   node.raft.releasePledge(3)
   assert.deepEqual(votes(node, 2), [true])
@@ -100,7 +100,7 @@ test('released, it votes at once and campaigns after the delay that it was given
   assert.equal(ofType(other.drain(), 'PreVote').length, 2)
 })
 
-test('released, it still follows a leader that it hears', () => {
+test('after de-fortification a follower still follows a live leader', () => {
   const node = pledged()
   node.raft.releasePledge(3)
   node.step(heartbeat(2, 1, 1))
@@ -108,17 +108,17 @@ test('released, it still follows a leader that it hears', () => {
   assert.deepEqual(ofType(node.drain(), 'PreVote'), [])
 })
 
-test('one that may have promised something before its start keeps still until it is released', () => {
+test('a restarted replica that may have fortified a leader neither campaigns nor votes until released', () => {
   const { storage } = pledged()
   const node = new TestNode({ ...OPTIONS, isPledged: true }, storage)
   node.tick(3 * ELECTION_TICKS)
   assert.deepEqual(node.drain(), [])
   assert.deepEqual(votes(node, 5), [])
-  // It follows whom it hears meanwhile.
+  // It still accepts messages from a leader.
   node.step(append(2, 1, 1, [1, 1], [1]))
   assert.equal(only(node.drain(), 'AppendEntriesReply').index, 2)
   assert.equal(node.raft.isPledged, true)
-  // That may be the very leader it had promised support, in a term that it had no time to write down.
+  // This may be the leader that it fortified, in a term that it had not yet persisted.
   node.step(heartbeat(3, 1, 2))
   node.drain()
   assert.equal(node.raft.isPledged, true)
@@ -126,7 +126,7 @@ test('one that may have promised something before its start keeps still until it
   assert.equal(node.raft.isPledged, false)
 })
 
-test('members that watch get no heartbeats, and count as heard', () => {
+test('fortifying members receive no heartbeats and count as active', () => {
   const node = new TestNode(OPTIONS).lead(2, 3)
   node.raft.setWatching(2, true)
   node.tick(1)
@@ -148,7 +148,7 @@ test('members that watch get no heartbeats, and count as heard', () => {
   assert.equal(node.raft.isLeader, false, 'no quorum is heard')
 })
 
-test('one that watches and lacks entries is sent heartbeats, which find that out', () => {
+test('a fortifying member that lags receives heartbeats, which trigger retransmission', () => {
   const node = new TestNode(OPTIONS).lead(2, 3)
   node.raft.setWatching(2, true)
   node.raft.setWatching(3, true)
@@ -163,7 +163,7 @@ test('one that watches and lacks entries is sent heartbeats, which find that out
   )
 })
 
-test('a leader is settled when every member has everything, a quorum watches and nothing is under way', () => {
+test('a leader can quiesce when all members are caught up, a quorum fortifies it and no work is pending', () => {
   const node = new TestNode(OPTIONS).lead(2)
   node.raft.setWatching(2, true)
   assert.equal(node.raft.isSettled(), false, 'replica 3 has said nothing')
@@ -186,7 +186,7 @@ test('a leader is settled when every member has everything, a quorum watches and
   assert.equal(node.raft.isSettled(), false)
 })
 
-test('a leader that a quorum supports may answer reads, in both halves of a joint membership', () => {
+test('a lease read requires support from a quorum, in both halves of a joint configuration', () => {
   const node = new TestNode(OPTIONS).lead(2, 3)
   assert.equal(
     node.raft.supportedReadIndex(() => false),
@@ -207,7 +207,7 @@ test('a leader that a quorum supports may answer reads, in both halves of a join
   )
 })
 
-test('support says nothing before an entry of the term is committed, nor once an election was handed over', () => {
+test('there is no lease before the first commit of the term or after TimeoutNow', () => {
   const node = new TestNode(OPTIONS)
   node.elect(2, 3)
   const all = (): boolean => true
@@ -224,7 +224,7 @@ test('support says nothing before an entry of the term is committed, nor once an
   assert.equal(node.raft.supportedReadIndex(all), undefined, 'the message may still be on its way')
 })
 
-test('a leader whose members watch steps down when none of them acknowledges what it has written', () => {
+test('a fortified leader steps down if no member acknowledges its entries', () => {
   const node = new TestNode(OPTIONS).lead(2, 3)
   for (const member of [2, 3]) node.raft.setWatching(member, true)
   node.propose('one')
@@ -233,7 +233,7 @@ test('a leader whose members watch steps down when none of them acknowledges wha
   assert.equal(node.raft.isLeader, false)
 })
 
-/** A leader that has served only reads for a while, so that its members had nothing to answer; `ticks` into an election timeout. */
+/** A leader that has received no responses because it served only reads, `ticks` into an election timeout. */
 function quietLeader(ticks: number): TestNode {
   const node = new TestNode(OPTIONS).lead(2, 3)
   node.raft.setWatching(2, true)
@@ -243,7 +243,7 @@ function quietLeader(ticks: number): TestNode {
   return node
 }
 
-test('a write that is on its way when the quorum is checked does not depose a quiet leader', () => {
+test('a write in flight during CheckQuorum does not depose a previously idle leader', () => {
   for (let ticks = 0; ticks < ELECTION_TICKS; ticks++) {
     const node = quietLeader(ticks)
     node.propose('one')

@@ -1,4 +1,4 @@
-/** What winds the election timer and what does not (Raft §5.2, Thesis §4.2.3); the random source fixes the timeout at its least. */
+/** Election and heartbeat timers (Raft §5.2, Thesis §4.2.3). The random source always picks the minimum timeout. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -12,7 +12,7 @@ import {
   voteRequest,
 } from './harness/test-node.ts'
 
-/** Ticks one short of the timeout, lets something happen, ticks one short again: silence means that it wound the timer. */
+/** Runs an action one tick before the timeout, then ticks as long again. No campaign means that the timer was reset. */
 function windsTimer(node: TestNode, happen: () => void): boolean {
   node.tick(ELECTION_TICKS - 1)
   assert.equal(node.raft.role, 'follower')
@@ -22,7 +22,7 @@ function windsTimer(node: TestNode, happen: () => void): boolean {
   return node.raft.role === 'follower'
 }
 
-test('a follower that hears nothing campaigns after its timeout, not a tick earlier (Raft §5.2)', () => {
+test('a follower without leader messages campaigns exactly at its timeout (Raft §5.2)', () => {
   const node = new TestNode()
   node.tick(ELECTION_TICKS - 2)
   assert.equal(node.raft.isAboutToCampaign, false)
@@ -32,7 +32,7 @@ test('a follower that hears nothing campaigns after its timeout, not a tick earl
   assert.deepEqual([node.raft.role, node.raft.isAboutToCampaign], ['candidate', false])
 })
 
-test('timeouts are drawn anew for each election from one to two election times (Raft §5.2)', () => {
+test('the timeout is randomized for each election, between one and two times electionTicks (Raft §5.2)', () => {
   const draws: number[] = []
   const random = {
     below: (bound: number) => {
@@ -50,14 +50,14 @@ test('timeouts are drawn anew for each election from one to two election times (
   assert.ok(draws.every((bound) => bound === ELECTION_TICKS))
 })
 
-test('a candidate whose election gets nowhere starts the next one (Raft §5.2)', () => {
+test('a candidate starts a new election after a timeout (Raft §5.2)', () => {
   const node = new TestNode()
   node.tick(ELECTION_TICKS)
   node.tick(ELECTION_TICKS)
   assert.deepEqual([node.raft.role, node.term], ['candidate', 2])
 })
 
-test('a heartbeat of the leader winds the election timer (Raft §5.2)', () => {
+test('a heartbeat resets the election timer (Raft §5.2)', () => {
   const node = new TestNode()
   node.step(heartbeat(2, 1, 1))
   assert.equal(
@@ -66,7 +66,7 @@ test('a heartbeat of the leader winds the election timer (Raft §5.2)', () => {
   )
 })
 
-test('AppendEntries of the leader winds the election timer, also a refused one (Raft §5.2)', () => {
+test('AppendEntries resets the election timer even if it is rejected (Raft §5.2)', () => {
   const node = new TestNode()
   node.step(heartbeat(2, 1, 1))
   assert.equal(
@@ -81,7 +81,7 @@ test('AppendEntries of the leader winds the election timer, also a refused one (
   )
 })
 
-test('a message of a leader that is over does not wind the election timer (Raft §5.2)', () => {
+test('a message from a stale leader does not reset the election timer (Raft §5.2)', () => {
   const node = new TestNode({ hardState: { term: 5 } })
   assert.equal(
     windsTimer(node, () => node.step(heartbeat(2, 1, 4))),
@@ -89,16 +89,16 @@ test('a message of a leader that is over does not wind the election timer (Raft 
   )
 })
 
-test('granting a vote winds the election timer (Raft §5.2)', () => {
+test('granting a vote resets the election timer (Raft §5.2)', () => {
   const node = new TestNode({ hardState: { term: 5 } })
-  // Of the same term, so that nothing but the grant can have wound it.
+  // Use the current term, so that only the grant can reset the timer.
   assert.equal(
     windsTimer(node, () => node.step(voteRequest(2, 1, 5, [0, 0]))),
     true,
   )
 })
 
-test('refusing a vote does not wind the election timer (Raft §5.2)', () => {
+test('rejecting a vote does not reset the election timer (Raft §5.2)', () => {
   const node = new TestNode({ hardState: { term: 5 }, terms: [1] })
   assert.equal(
     windsTimer(node, () => node.step(voteRequest(2, 1, 5, [0, 0]))),
@@ -106,7 +106,7 @@ test('refusing a vote does not wind the election timer (Raft §5.2)', () => {
   )
 })
 
-test('granting a poll does not wind the election timer (Thesis §9.6)', () => {
+test('granting a PreVote does not reset the election timer (Thesis §9.6)', () => {
   const node = new TestNode({ hardState: { term: 5 } })
   assert.equal(
     windsTimer(node, () => node.step(voteRequest(2, 1, 6, [0, 0], { type: 'PreVote' }))),
@@ -114,7 +114,7 @@ test('granting a poll does not wind the election timer (Thesis §9.6)', () => {
   )
 })
 
-test('forgetting the leader does not wind the election timer', () => {
+test('forgetLeader does not reset the election timer', () => {
   const node = new TestNode()
   node.step(heartbeat(2, 1, 1))
   assert.equal(
@@ -123,7 +123,7 @@ test('forgetting the leader does not wind the election timer', () => {
   )
 })
 
-test('votes are refused while a leader was heard of less than an election time ago, and not a tick longer (Thesis §4.2.3)', () => {
+test('vote requests are ignored for exactly electionTicks after a leader message (Thesis §4.2.3)', () => {
   const node = new TestNode({ options: { checkQuorum: true, random: { below: (bound) => bound - 1 } } })
   node.step(heartbeat(2, 1, 1))
   node.drain()
@@ -136,14 +136,14 @@ test('votes are refused while a leader was heard of less than an election time a
   assert.equal(only(node.drain(), 'RequestVoteReply').granted, true)
 })
 
-test('a leader refuses votes while it has a quorum (Thesis §4.2.3)', () => {
+test('a leader with an active quorum ignores vote requests (Thesis §4.2.3)', () => {
   const node = new TestNode({ options: { checkQuorum: true } }).lead(2)
   node.step(voteRequest(3, 1, 9, [9, 1]))
   assert.deepEqual(node.drain(), [])
   assert.equal(node.raft.role, 'leader')
 })
 
-test('a follower that forgot its leader votes at once (CheckQuorum)', () => {
+test('a follower can vote immediately after forgetLeader', () => {
   const node = new TestNode({ options: { checkQuorum: true } })
   node.step(heartbeat(2, 1, 1))
   node.drain()
@@ -152,14 +152,14 @@ test('a follower that forgot its leader votes at once (CheckQuorum)', () => {
   assert.equal(only(node.drain(), 'RequestVoteReply').granted, true)
 })
 
-test('the leader is not forgotten where reads rely on leases', () => {
+test('forgetLeader has no effect in lease mode', () => {
   const node = new TestNode({ options: { checkQuorum: true, readMode: 'lease' } })
   node.step(heartbeat(2, 1, 1))
   node.raft.forgetLeader()
   assert.equal(node.raft.leader, 2)
 })
 
-test('a leader sends a heartbeat to every member each heartbeat time, learners too, in ascending order of ids (Raft §5.2)', () => {
+test('a leader sends heartbeats to all voters and learners every interval, in id order (Raft §5.2)', () => {
   const node = new TestNode({ voters: [1, 2, 10], membership: { learners: [9, 33] }, options: { heartbeatTicks: 3 } })
   node.elect(10)
   node.tick(2)
@@ -171,7 +171,7 @@ test('a leader sends a heartbeat to every member each heartbeat time, learners t
   )
 })
 
-test('a leader does not campaign however long it leads', () => {
+test('a leader never campaigns', () => {
   const node = new TestNode().lead(2)
   node.tick(10 * ELECTION_TICKS)
   node.raft.campaign()

@@ -1,9 +1,9 @@
-/** What the core tells about itself: a trace must not say what did not happen. */
+/** Accuracy of the core's trace events. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { append, TestNode } from './harness/test-node.ts'
 
-test('only a write that was overwritten is called superseded, not one that is reported twice', () => {
+test('write-superseded is traced for an overwritten entry but not for a duplicate acknowledgement', () => {
   const superseded: string[] = []
   const node = new TestNode({
     options: {
@@ -15,7 +15,7 @@ test('only a write that was overwritten is called superseded, not one that is re
   })
   node.step(append(2, 1, 1, [0, 0], [1]))
   const first = node.takeReady().append
-  // The same entries again, while they are being written: the answer asks for the same acknowledgement.
+  // A duplicate append during the write produces a second, identical acknowledgement.
   node.step(append(2, 1, 1, [0, 0], [1]))
   const again = node.takeReady().append
   assert.ok(first && again?.ack)

@@ -13,7 +13,7 @@ import {
   voteRequest,
 } from './harness/test-node.ts'
 
-test('a target that has everything is told to campaign at once', () => {
+test('a target that is caught up receives TimeoutNow immediately', () => {
   const node = new TestNode().lead(2, 3)
   node.raft.transferLeader(2)
   assert.equal(only(node.drain(), 'TimeoutNow').to, 2)
@@ -29,7 +29,7 @@ test('a target that lacks entries gets them first', () => {
   assert.equal(only(node.drain(), 'TimeoutNow').to, 2)
 })
 
-test('only the target is told to campaign', () => {
+test('only the target receives TimeoutNow', () => {
   const node = new TestNode().lead(2, 3)
   node.propose('a')
   node.drain()
@@ -38,7 +38,7 @@ test('only the target is told to campaign', () => {
   assert.deepEqual(ofType(node.drain(), 'TimeoutNow'), [])
 })
 
-test('the target campaigns at once, without a poll, and says why', () => {
+test('the target skips PreVote and sets leadershipTransfer', () => {
   const node = new TestNode({ id: 2, options: { preVote: true, checkQuorum: true } })
   node.step(heartbeat(1, 2, 1))
   node.drain()
@@ -54,7 +54,7 @@ test('the target campaigns at once, without a poll, and says why', () => {
   )
 })
 
-test('an ordinary election does not claim to be a transfer', () => {
+test('an ordinary election does not set leadershipTransfer', () => {
   const node = new TestNode()
   node.raft.campaign()
   assert.deepEqual(
@@ -63,7 +63,7 @@ test('an ordinary election does not claim to be a transfer', () => {
   )
 })
 
-test('votes for a transfer are granted although the leader is alive, all others are not (Thesis §4.2.3)', () => {
+test('only a transfer election overrides leader stickiness (Thesis §4.2.3)', () => {
   const options = { checkQuorum: true }
   const node = new TestNode({ id: 3, options })
   node.step(heartbeat(1, 3, 1))
@@ -79,17 +79,17 @@ test('votes for a transfer are granted although the leader is alive, all others 
   assert.equal(leader.raft.role, 'follower')
 })
 
-test('a leader that hands over refuses proposals', () => {
+test('a leader rejects proposals during a transfer', () => {
   const node = new TestNode().lead(2, 3)
   node.raft.transferLeader(2)
   assert.deepEqual(node.propose('a'), { ok: false, reason: 'transferring', leader: 1 })
 })
 
-test('a transfer that takes longer than an election timeout is given up, and proposals are taken again', () => {
+test('a transfer is aborted after an election timeout, and proposals resume', () => {
   const node = new TestNode().lead(2, 3)
   node.tick(ELECTION_TICKS - 1)
   node.raft.transferLeader(2)
-  // The time counts from the request.
+  // The timeout starts with the transfer request.
   node.tick(ELECTION_TICKS - 1)
   assert.equal(node.raft.status().transferee, 2)
   node.tick(1)
@@ -97,7 +97,7 @@ test('a transfer that takes longer than an election timeout is given up, and pro
   assert.equal(node.propose('a').ok, true)
 })
 
-test('a joint membership that could not be left during a transfer is left when the transfer is given up (Thesis §4.3)', () => {
+test('auto-leave that was blocked by a transfer resumes when the transfer is aborted (Thesis §4.3)', () => {
   const node = new TestNode({ options: { asyncStorage: true } }).lead(2, 3)
   const joint = change([{ kind: 'add-voter', replica: 4 }], 'joint-implicit')
   assert.equal(node.raft.proposeMembership(joint).ok, true)
@@ -111,7 +111,7 @@ test('a joint membership that could not be left during a transfer is left when t
   node.raft.transferLeader(2)
   node.finishApplying(apply.entries)
   assert.equal(node.raft.lastIndex, 2, 'nothing is proposed while it hands over')
-  // Nobody proposes anything, so only time can end it.
+  // There are no proposals, so only a tick can trigger the leave.
   node.tick(ELECTION_TICKS)
   assert.equal(node.raft.status().transferee, 0)
   assert.equal(node.raft.lastIndex, 3)
@@ -119,7 +119,7 @@ test('a joint membership that could not be left during a transfer is left when t
   assert.equal(node.raft.lastIndex, 3, 'and it is proposed once')
 })
 
-test('a leader that was given up as such forgets the transfer', () => {
+test('stepping down clears a pending transfer', () => {
   const node = new TestNode().lead(2, 3)
   node.raft.transferLeader(2)
   node.step(heartbeat(3, 1, 2))
@@ -130,7 +130,7 @@ test('a leader that was given up as such forgets the transfer', () => {
   assert.equal(node.propose('a').ok, true)
 })
 
-test('a transfer to the leader itself, to a learner or to a stranger is ignored', () => {
+test('a transfer to the leader, a learner or a non-member is ignored', () => {
   const node = new TestNode({ membership: { learners: [4] } }).lead(2, 3)
   for (const to of [1, 4, 99]) {
     node.raft.transferLeader(to)
@@ -139,7 +139,7 @@ test('a transfer to the leader itself, to a learner or to a stranger is ignored'
   assert.deepEqual(node.drain(), [])
 })
 
-test('a new target replaces the one before; the same one again changes nothing', () => {
+test('a new target replaces the pending one, and repeating the same target has no effect', () => {
   const node = new TestNode().lead(2, 3)
   node.raft.transferLeader(2)
   node.raft.transferLeader(2)
@@ -149,14 +149,14 @@ test('a new target replaces the one before; the same one again changes nothing',
   assert.equal(only(node.drain(), 'TimeoutNow').to, 3)
 })
 
-test('a wish for the leader itself ends the transfer that is under way', () => {
+test('a transfer to the leader itself aborts the pending transfer', () => {
   const node = new TestNode().lead(2, 3)
   node.raft.transferLeader(2)
   node.raft.transferLeader(1)
   assert.equal(node.raft.status().transferee, 0)
 })
 
-test('a target that is no voter any more ends the transfer', () => {
+test('a transfer is aborted when its target stops being a voter', () => {
   const node = new TestNode({ options: { asyncStorage: true } }).lead(2, 3)
   node.raft.proposeMembership(change([{ kind: 'remove', replica: 2 }]))
   node.drain()
@@ -170,7 +170,7 @@ test('a target that is no voter any more ends the transfer', () => {
   assert.equal(node.raft.status().transferee, 0)
 })
 
-test('a follower passes the wish on to its leader', () => {
+test('a follower forwards a transfer request to its leader', () => {
   const node = new TestNode({ id: 3 })
   node.raft.transferLeader(2)
   assert.deepEqual(node.drain(), [])
@@ -184,7 +184,7 @@ test('a follower passes the wish on to its leader', () => {
   assert.equal(leader.raft.status().transferee, 2)
 })
 
-test('a target whose log turned out to be behind is brought up to date before it is told', () => {
+test('a target that is found to lag catches up before it receives TimeoutNow', () => {
   const node = new TestNode({ terms: [1, 1], hardState: { term: 1 } })
   node.elect(2)
   node.acknowledge(3, 2)
@@ -199,7 +199,7 @@ test('a target whose log turned out to be behind is brought up to date before it
   assert.equal(only(node.drain(), 'TimeoutNow').to, 3)
 })
 
-test('a replica that may not lead ignores the call to campaign', () => {
+test('an ineligible replica ignores TimeoutNow', () => {
   const node = new TestNode({ id: 4, voters: [1, 2, 3], membership: { learners: [4] } })
   node.step(append(1, 4, 1, [0, 0]))
   node.drain()

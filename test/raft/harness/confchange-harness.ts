@@ -1,4 +1,4 @@
-/** The commands `simple`, `enter-joint` and `leave-joint` on a membership and the progress of its members. */
+/** Implements the `simple`, `enter-joint` and `leave-joint` directives of the membership conformance files. */
 import { EMPTY_MEMBERSHIP, type MembershipOperation, type MembershipResult } from '../../../src/raft/index.ts'
 import { enterJoint, leaveJoint, simpleChange } from '../../../src/raft/membership.ts'
 import { progressStatus } from '../../../src/raft/status.ts'
@@ -8,7 +8,7 @@ import { configurationText, progressMapText } from './format.ts'
 
 const KINDS = { v: 'add-voter', l: 'add-learner', r: 'remove', u: 'update' } as const
 
-/** `v1 l2 r3 u4` */
+/** Parses a list of operations such as `v1 l2 r3 u4`. */
 export function parseOperations(text: string): readonly MembershipOperation[] {
   if (text === '') return []
   return text.split(' ').map((token) => {

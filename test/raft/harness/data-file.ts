@@ -1,6 +1,6 @@
 /**
- * Reads data-driven test files: blocks of one directive line, input lines, a line of four dashes, and the expected output up
- * to a blank line. Features that the files of this project do not use are refused loudly.
+ * Parses data-driven test files. Each block has a directive line, input lines, a `----` line, and the expected output
+ * up to a blank line. Unsupported syntax throws an error.
  */
 import { assert } from '../../../src/base/index.ts'
 
@@ -98,7 +98,7 @@ function splitList(text: string): readonly string[] {
   return values
 }
 
-/** A handler's text as it is compared: with a final line feed unless it is empty. */
+/** Normalises handler output for comparison: non-empty text ends with a newline. */
 export function withFinalLineFeed(text: string): string {
   return text === '' || text.endsWith('\n') ? text : `${text}\n`
 }
@@ -147,7 +147,7 @@ export class Arguments {
     return this.#directive.args.filter((arg) => arg.values.length === 0).map((arg) => arg.key)
   }
 
-  /** Node numbers among the arguments without a value. */
+  /** The positional arguments that are node ids. */
   get nodes(): readonly number[] {
     return this.positional.filter((text) => /^\d+$/.test(text)).map(integer)
   }

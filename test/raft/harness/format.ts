@@ -1,4 +1,4 @@
-/** The texts in which the data files show messages, entries, states and progress. Formatting only, no behaviour. */
+/** Formats messages, entries, states and progress in the notation of the conformance files. */
 import { utf8Decode } from '../../../src/base/index.ts'
 import {
   type AppendAck,
@@ -35,7 +35,7 @@ export function hex(id: number): string {
 export function quoted(bytes: Uint8Array): string {
   const text = utf8Decode(bytes)
   if (text === undefined) {
-    // Byte by byte: what is not ASCII in a malformed string is shown as a byte.
+    // Non-ASCII bytes of a malformed string are escaped individually.
     let out = ''
     for (const byte of bytes) {
       out += byte < 0x80 ? escapeCharacter(String.fromCharCode(byte)) : `\\x${byte.toString(16).padStart(2, '0')}`
@@ -149,7 +149,7 @@ export function progressMapText(progress: Iterable<readonly [number, ProgressSta
   return [...progress].map(([id, one]) => `${id}: ${progressText(one)}\n`).join('')
 }
 
-/** A message as the files show it: one shape for all types, absent parts zero. */
+/** The flat message form of the conformance files. Fields that a message type lacks are zero. */
 export interface ShownMessage {
   readonly from: string
   readonly to: string

@@ -1,7 +1,7 @@
 /**
- * Knows everything that ever happened in a random run and says whether Raft's five properties held (Raft, Figure 3), across
- * restarts: election safety, leader append-only and log matching, leader completeness, state machine safety; and that reads
- * are linearizable.
+ * Records the full history of a randomized run, across restarts. Checks that reads are linearizable and that the five
+ * Raft properties hold (Figure 3): Election Safety, Leader Append-Only, Log Matching, Leader Completeness and State
+ * Machine Safety.
  */
 import { assert, bytesToLatin1 } from '../../../src/base/index.ts'
 import type { Entry, Message, RaftNode, SnapshotMeta } from '../../../src/raft/index.ts'
@@ -10,14 +10,14 @@ export class GroupOracle {
   readonly #leaderOfTerm = new Map<number, number>()
   /** Voter and term -> candidate. */
   readonly #votes = new Map<string, number>()
-  /** Index and term -> contents and the term before it: equal keys with equal contents and predecessors are log matching. */
+  /** (index, term) -> data and previous term. If this mapping is unique, Log Matching holds by induction. */
   readonly #entries = new Map<string, string>()
   /** Term of each committed index. */
   readonly #committed = new Map<number, number>()
   #committedMax = 0
   readonly #applied = new Map<number, string>()
   readonly #readFloor = new Map<string, number>()
-  /** Counts what happened, so that a run that proves nothing is noticed. */
+  /** Event counts, used to detect runs that exercise too little. */
   readsAnswered = 0
   readsVouched = 0
 
@@ -34,7 +34,7 @@ export class GroupOracle {
     this.#committedMax = snapshot.index
   }
 
-  /** After each event of a replica; `committedBefore` is where it was looked at last. */
+  /** Checks a replica after an event. `committedBefore` is its commit index at the previous check. */
   observe(raft: RaftNode, committedBefore: number): void {
     for (let index = Math.max(committedBefore, raft.commitIndex - 200) + 1; index <= raft.commitIndex; index++) {
       const term = raft.termOf(index)
@@ -68,7 +68,7 @@ export class GroupOracle {
     }
   }
 
-  /** A message leaves a replica. */
+  /** Checks an outgoing message. */
   sent(message: Message): void {
     if (message.type === 'RequestVoteReply' && message.granted) {
       const key = `${message.from}/${message.term}`
@@ -82,7 +82,7 @@ export class GroupOracle {
     if (message.type === 'AppendEntries') this.#entriesSeen(message.entries, message.prevLogTerm)
   }
 
-  /** Entries became durable somewhere. */
+  /** Checks entries that a replica has persisted. */
   stored(entries: readonly Entry[], termBefore: number): void {
     this.#entriesSeen(entries, termBefore)
   }
@@ -106,14 +106,14 @@ export class GroupOracle {
     this.#applied.set(entry.index, contents)
   }
 
-  /** `life` tells the replica's lives between restarts apart. */
+  /** `instance` distinguishes the runs of a replica between restarts. */
   readAsked(id: number, life: number, readId: number): void {
     const key = `${id}/${life}/${readId}`
     assert(!this.#readFloor.has(key), `read ${key} was asked for twice`)
     this.#readFloor.set(key, this.#committedMax)
   }
 
-  /** A read that was asked for when `floor` was committed may run at `index`, by the word of a voter. */
+  /** Checks the read `index` granted by a voucher against `floor`, the commit index when the read started. */
   readVouched(index: number, floor: number): void {
     this.readsVouched += 1
     assert(index >= floor, `a vouched read may run at ${index}, but ${floor} was committed before it was asked for`)
@@ -121,7 +121,7 @@ export class GroupOracle {
 
   readAnswered(id: number, life: number, readId: number, index: number): void {
     const floor = this.#readFloor.get(`${id}/${life}/${readId}`)
-    // A late answer to a read of a former life: nobody waits for it any more.
+    // Ignore a delayed response to a read from before the restart.
     if (floor === undefined) return
     this.readsAnswered += 1
     assert(

@@ -1,4 +1,4 @@
-/** One node of the interaction harness: a RaftNode with its storage, its history of snapshots and its two storage threads. */
+/** A node of the interaction harness: a RaftNode, its storage, its snapshots, and its append and apply threads. */
 import { assert, utf8Encode } from '../../../src/base/index.ts'
 import {
   type AppendWork,
@@ -55,7 +55,7 @@ export class InteractionNode {
       batchAppends: false,
       quietCommits: false,
       vouchedReads: false,
-      // Any source passes: the files let time pass only on leaders, or after fixing the timeout.
+      // The random source is irrelevant: the files tick only leaders, or set the election timeout first.
       random: { below: (bound) => Math.min(id, bound - 1) },
       trace: (event) => {
         if (event.kind === 'membership-switched') {
@@ -101,7 +101,7 @@ export class InteractionNode {
     return this.raft.applyMembership(decoded.value)
   }
 
-  /** (index, term) of everything in the node's own view of its log, from the one before the first entry on. */
+  /** The (index, term) pairs of the node's log, starting at firstIndex - 1. */
   logView(): readonly string[] {
     const { firstIndex, lastIndex } = this.raft.status()
     const view: string[] = []

@@ -1,4 +1,4 @@
-/** The commands of the interaction harness on a group of nodes and one network between them. */
+/** Implements the directives of the interaction conformance files on a group of nodes with a simulated network. */
 import { EMPTY_BYTES, present } from '../../../src/base/index.ts'
 import {
   type AppendAck,
@@ -23,7 +23,7 @@ const STEP_ERRORS: Readonly<Record<StepError, string>> = {
   'proposal-dropped': 'raft proposal dropped',
 }
 
-/** The text of a directive that was refused. */
+/** An expected directive failure, whose message appears in the transcript. */
 class DirectiveError extends Error {}
 
 export class InteractionHarness {
@@ -38,7 +38,7 @@ export class InteractionHarness {
     try {
       this.#run(directive)
     } catch (thrown) {
-      // A refused directive is part of the transcript; anything else fails the file.
+      // A rejected directive is part of the transcript. Any other error fails the test.
       if (!(thrown instanceof DirectiveError)) throw thrown
       error = thrown.message
     }
@@ -146,7 +146,7 @@ export class InteractionHarness {
     }
     const change: MembershipChange = { transition, operations, context: EMPTY_BYTES }
     const result = this.#node(args.nodes[0]).raft.proposeMembership(change, isV1 ? 'membership-v1' : 'membership')
-    // A refused change leaves an empty entry, which the transcript shows; only refused proposals are errors.
+    // A rejected change appears in the transcript as an empty entry. Only a rejected proposal is an error.
     if (!result.ok && 'leader' in result) throw new DirectiveError('raft proposal dropped')
   }
 
@@ -183,7 +183,7 @@ export class InteractionHarness {
     if (override !== undefined) this.#output.level = parseLevel(override)
     const nodes = args.nodes.length > 0 ? args.nodes.map((id) => this.#node(id)) : this.#nodes
     while (this.#stabilizeRound(nodes)) {
-      // Until a round finds nothing to do.
+      // Repeat until no work remains.
     }
     this.#output.level = level
   }
@@ -297,7 +297,7 @@ function typeOf(delivery: Delivery): string {
   }
 }
 
-/** Storage speaks about durability, not about the log: a node's view of its log must not change by it. */
+/** Asserts that a storage acknowledgement leaves the contents of the node's log unchanged. */
 function stepAppendAck(node: InteractionNode, ack: AppendAck): void {
   const before = node.logView().join(' ')
   node.raft.appended(ack)
@@ -305,7 +305,7 @@ function stepAppendAck(node: InteractionNode, ack: AppendAck): void {
   if (before !== after) throw new Error(`${node.id}: a storage answer changed the log from [${before}] to [${after}]`)
 }
 
-/** Applying may make a leader propose, so the view may grow, no more. */
+/** Applying can make a leader propose, so the log may grow but must not otherwise change. */
 function stepApplyAck(node: InteractionNode, entries: readonly Entry[]): void {
   const before = node.logView()
   node.raft.applied((entries[entries.length - 1] as Entry).index)

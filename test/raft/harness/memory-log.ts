@@ -1,4 +1,4 @@
-/** A StableLog in memory, with the rules of the interaction harness's storage; what is in it counts as durable. */
+/** An in-memory StableLog for the test harnesses. Its contents count as durable. */
 import { assert } from '../../../src/base/index.ts'
 import { limitBytes } from '../../../src/raft/entry.ts'
 import {
@@ -14,7 +14,7 @@ export const NO_SNAPSHOT: SnapshotMeta = { index: 0, term: 0, membership: EMPTY_
 export class MemoryLog implements StableLog {
   hardState: HardState = { term: 0, votedFor: 0, commitIndex: 0 }
   snapshotStored: SnapshotMeta = NO_SNAPSHOT
-  /** What a peer is offered; an index of 0 means none. */
+  /** The snapshot offered to peers. Index 0 means none. */
   offer: () => SnapshotMeta = () => this.snapshotStored
   #before = { index: 0, term: 0 }
   #entries: Entry[] = []
@@ -40,7 +40,7 @@ export class MemoryLog implements StableLog {
     return limitBytes(this.#entries.slice(low - shift, high - shift), bytesMax).entries
   }
 
-  /** All entries that are there. */
+  /** All entries that have not been compacted. */
   all(): readonly Entry[] {
     return this.#entries
   }

@@ -1,4 +1,4 @@
-/** Handling a Ready, and the two storage threads, of a node of the interaction harness: print, perform, pass messages on. */
+/** Processes and prints the Readys, append work and apply work of a node in the interaction harness. */
 import type { AppendAck, AsyncReady, Entry, Message, Ready, SnapshotMeta, SyncReady } from '../../../src/raft/index.ts'
 import {
   entriesText,
@@ -16,7 +16,7 @@ import {
 import type { InteractionNode } from './interaction-node.ts'
 import type { Output } from './output.ts'
 
-/** Something on its way to a node. */
+/** A message in transit. */
 export type Delivery =
   | { readonly kind: 'message'; readonly to: number; readonly message: Message }
   | {
@@ -46,7 +46,7 @@ function toDelivery(message: Message): Delivery {
   return { kind: 'message', to: message.to, message }
 }
 
-/** Takes one Ready; returns what goes onto the network. */
+/** Processes one Ready and returns its outgoing messages. */
 export function handleReady(node: InteractionNode, output: Output): readonly Delivery[] {
   const ready = node.raft.ready()
   output.print(readyText(node, ready))
@@ -124,7 +124,7 @@ function syncParts(ready: SyncReady): ReadyParts {
   return { hardState, entries, snapshot, committed, mustSync, messages: ready.messages.map(shown) }
 }
 
-/** The two pieces of storage work appear as messages to the two threads. */
+/** The transcript shows append and apply work as messages to the two storage threads. */
 function asyncParts(id: number, ready: AsyncReady): ReadyParts {
   const { append, apply } = ready
   const messages = ready.messages.map(shown)

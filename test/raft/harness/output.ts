@@ -1,4 +1,4 @@
-/** The output of one directive: levels, indentation, and nothing at all at level NONE. */
+/** Collects the output of one directive, with log levels and indentation. Level NONE suppresses it. */
 const LEVELS = ['debug', 'info', 'warn', 'error', 'fatal', 'none'] as const
 
 export type OutputLevel = (typeof LEVELS)[number]
@@ -25,12 +25,12 @@ export class Output {
     if (!this.isSilent) this.#text += text
   }
 
-  /** An INFO line, if such lines are shown. */
+  /** Writes a line if the INFO level is enabled. */
   info(text: string): void {
     if (LEVELS.indexOf(this.level) <= LEVELS.indexOf('info')) this.print(`INFO ${text}\n`)
   }
 
-  /** What `run` prints is indented by two spaces. */
+  /** Indents the output of `run` by two spaces. */
   indented<T>(run: () => T): T {
     const before = this.#text
     this.#text = ''
@@ -44,7 +44,7 @@ export class Output {
     return result
   }
 
-  /** The result of the directive; a refused one adds its error, alone when everything else is silent. */
+  /** Returns the collected output, followed by the directive's error, which is shown at every level. */
   end(error: string | undefined): string {
     if (error !== undefined) return this.isSilent ? error : this.#text + error
     return this.#text === '' ? 'ok' : this.#text

@@ -1,6 +1,6 @@
 /**
- * Compares transcripts by protocol: log lines are ignored, except that a replica switched to a configuration. Which lines are
- * log lines is decided by their first word.
+ * Compares transcripts while ignoring log lines, which are recognised by their first word. Log lines that report a
+ * configuration switch are kept.
  */
 const LOG_LINE = /^ *(DEBUG|INFO|WARN|ERROR|FATAL) /
 const CONFIGURATION_LINE = /^ *INFO [0-9a-f]+ switched to configuration /

@@ -1,4 +1,4 @@
-/** The commands `committed` and `vote` on the arithmetic of quorums, with the self-checks of the data format. */
+/** Implements the `committed` and `vote` directives of the quorum conformance files, including their cross-checks. */
 import {
   jointIndex,
   jointVote,
@@ -49,7 +49,7 @@ function indexOf(half: readonly number[], known: ReadonlyMap<number, number>): n
   return majorityIndex(half.map((id) => known.get(id) ?? 0))
 }
 
-/** The largest known index that a majority has acknowledged: the definition, without any cleverness. */
+/** Naive reference implementation: the highest index that a majority has acknowledged. */
 export function naiveIndex(half: readonly number[], known: ReadonlyMap<number, number>): number {
   if (half.length === 0) return Number.POSITIVE_INFINITY
   let best = 0

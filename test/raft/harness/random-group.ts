@@ -1,6 +1,6 @@
 /**
- * Plays one random history of a group: loss, duplication, reordering, partitions, late disks, crashes, membership changes,
- * transfers, snapshots and reads, then heals everything and demands that the group gets on. One seed, one history.
+ * Runs one seeded history of a group with message loss, duplication, reordering, partitions, slow disks, crashes,
+ * membership changes, transfers, snapshots and reads. It then heals all faults and requires the group to make progress.
  */
 import { assert, EMPTY_BYTES, SeededRandom, utf8Encode } from '../../../src/base/index.ts'
 import {
@@ -14,7 +14,7 @@ import {
 import { GroupOracle } from './group-oracle.ts'
 import { RandomReplica } from './random-replica.ts'
 
-/** Ids of one digit and of more: order and texts must not depend on it. */
+/** Mixes single-digit and multi-digit ids to catch lexicographic sorting. */
 const IDS = [1, 2, 3, 10, 17]
 const VOTERS = [1, 2, 10]
 const VOUCHERS_MAX = 12
@@ -33,11 +33,11 @@ export class RandomGroup {
   readonly #oracle = new GroupOracle()
   readonly #replicas: RandomReplica[] = []
   #network: Message[] = []
-  /** A replica nobody reaches at present; 0 for none. */
+  /** The currently partitioned replica, or 0. */
   #isolated = 0
   #proposals = 0
   readonly #modes: RandomModes
-  /** Words that voters gave with reads: they may come to any replica, at any time, more than once. */
+  /** Issued read vouchers. Each may be delivered to any replica, at any time, repeatedly. */
   readonly #vouchers: { readonly voter: number; readonly term: number; readonly floor: number }[] = []
 
   constructor(seed: number, modes: RandomModes) {
@@ -61,7 +61,7 @@ export class RandomGroup {
       checkQuorum: this.#modes.checkQuorum,
       readMode: 'safe',
       asyncStorage: this.#modes.asyncStorage,
-      // Small enough that every limit is met all the time.
+      // The limits are small so that they are reached often.
       maxMessageBytes: 80,
       maxInflightMessages: 3,
       maxInflightBytes: 200,
@@ -78,13 +78,13 @@ export class RandomGroup {
     }
   }
 
-  /** What happened, for a test that wants to know that enough did. */
+  /** Event counts for coverage assertions. */
   get summary(): { committed: number; leaders: number; reads: number; vouched: number } {
     const { committedMax: committed, leadersSeen: leaders, readsAnswered: reads, readsVouched: vouched } = this.#oracle
     return { committed, leaders, reads, vouched }
   }
 
-  /** The wild part. */
+  /** The fault-injection phase. */
   run(steps: number): void {
     for (let i = 0; i < steps; i++) this.#event()
   }
@@ -116,7 +116,7 @@ export class RandomGroup {
     else replica.raft.campaign()
   }
 
-  /** Long enough, often, for the others to elect and commit, while whoever led goes on believing that it does. */
+  /** Partitions often last long enough for a new leader to commit while the old one still acts as leader. */
   #isolateOrHeal(): void {
     if (this.#isolated !== 0) {
       if (this.#random.chance(300)) this.#isolated = 0
@@ -137,7 +137,7 @@ export class RandomGroup {
       this.#network[at] = this.#network[this.#network.length - 1] as Message
       this.#network.pop()
     }
-    // A network that forgets nothing would fill up with the messages of long ago; some of them must stay, though.
+    // Bound the backlog of old messages, but keep some to test long delays.
     if (this.#network.length > 60) this.#network.splice(this.#random.below(40), 20)
     if (message.type === 'InstallSnapshot') this.#replica(message.from).raft.reportSnapshot(message.to, !isLost)
     if (!isLost) this.#step(message)
@@ -166,8 +166,8 @@ export class RandomGroup {
   }
 
   /**
-   * Somebody gives its word with a read, and all that was given comes to everybody who believes to lead: those who were deposed and do not know it, and those
-   * who were elected and know little yet, are few and soon gone, so none of them is passed by.
+   * Issues a voucher, then presents all vouchers to every replica in the leader role. Deposed and newly elected leaders
+   * are the critical cases, and are too short-lived to be hit by random delivery.
    */
   #vouch(): void {
     const { id: voter, raft } = this.#random.pick(this.#replicas) as RandomReplica
@@ -197,7 +197,7 @@ export class RandomGroup {
     replica.raft.proposeMembership({ transition, operations, context: EMPTY_BYTES })
   }
 
-  /** Heals everything; the group must elect a leader, commit, and bring all its members to the same state. */
+  /** Heals all faults. The group must elect a leader, commit, and converge on all members. */
   settle(): void {
     this.#isolated = 0
     const floor = this.#oracle.committedMax
@@ -218,7 +218,7 @@ export class RandomGroup {
     assert(false, `the group did not settle:\n${this.#describe()}`)
   }
 
-  /** The newest leader: an older one may linger outside of the membership. */
+  /** The leader with the highest term. A removed leader of an older term may still exist. */
   #leads(replica: RandomReplica): boolean {
     return this.#replicas.every((other) => !other.raft.isLeader || other.raft.term <= replica.raft.term)
   }
@@ -230,7 +230,7 @@ export class RandomGroup {
     return !isJoint(leader.raft.membership) && members.every(isEven)
   }
 
-  /** Everything that can happen without time passing, happens. */
+  /** Processes all pending work without advancing time. */
   #pump(): void {
     for (let i = 0; i < 2000; i++) {
       for (const replica of this.#replicas) {

@@ -1,6 +1,6 @@
 /**
- * A host for one replica in a random run: storage whose writes finish late, in order, and are lost in a crash; a state machine
- * that applies late; restarts from what was durable.
+ * Hosts one replica in a randomized run. Writes complete in order after a delay and are lost in a crash until then.
+ * Applying is also delayed, and a restart recovers only durable state.
  */
 import { assert } from '../../../src/base/index.ts'
 import {
@@ -25,17 +25,17 @@ export class RandomReplica {
   readonly #send: (message: Message) => void
   readonly storage = new MemoryLog()
   raft: RaftNode
-  /** Handed out and not durable yet, oldest first. */
+  /** Writes in progress, oldest first. */
   writing: AppendWork[] = []
-  /** Handed out and not applied yet. */
+  /** Committed entries that wait to be applied. */
   applying: Entry[] = []
   #appliedIndex = 0
-  /** Membership after each applied index at which it changed; what a real state machine keeps with its data. */
+  /** The membership after each applied change. A real state machine stores it with its data. */
   #memberships: { index: number; membership: MembershipState }[] = [{ index: 0, membership: EMPTY_MEMBERSHIP }]
   /** The hard state as of the last write that had to be synced. */
   #syncedHardState: HardState
   #committedSeen = 0
-  /** Grows with every restart. */
+  /** Incremented on every restart. */
   life = 0
 
   constructor(
@@ -88,7 +88,7 @@ export class RandomReplica {
     })
   }
 
-  /** Loses what was not durable; the state machine may fall back as far as the log reaches. */
+  /** Discards non-durable state. The state machine may roll back as far as the start of the log. */
   crash(keepApplied: boolean): void {
     this.writing = []
     this.applying = []
@@ -106,7 +106,7 @@ export class RandomReplica {
     this.#committedSeen = this.raft.commitIndex
   }
 
-  /** `crashBefore`: a synchronous host dies with the Ready in its hands. */
+  /** With `crashBefore`, a synchronous host crashes after taking the Ready and before processing it. */
   handleReady(crashBefore: boolean): void {
     if (!this.raft.hasReady()) return
     const ready = this.raft.ready()
@@ -133,7 +133,7 @@ export class RandomReplica {
     this.#send(message)
   }
 
-  /** The oldest write becomes durable. */
+  /** Completes the oldest pending write. */
   finishWrite(): void {
     const work = this.writing.shift()
     if (work === undefined) return

@@ -1,4 +1,4 @@
-/** What must hold between any two directives, or events of a random run, whatever the transcript says. */
+/** Invariants checked after each directive or random event, independently of the expected transcript. */
 import { assert } from '../../../src/base/index.ts'
 import type { RaftNode } from '../../../src/raft/index.ts'
 
@@ -18,7 +18,7 @@ export class SafetyChecks {
   readonly #seen = new Map<number, Seen>()
   readonly #leaderOfTerm = new Map<number, number>()
 
-  /** A replica restarts: what it kept only in memory may be gone. */
+  /** Records a restart, after which volatile state may regress. */
   restarted(id: number): void {
     this.#seen.delete(id)
   }

@@ -1,6 +1,6 @@
 /**
- * One replica under a microscope: a RaftNode with storage in memory, whose other members are played by the test. Drained, it
- * does everything its Readys ask for at once; in asynchronous mode a test may do it piece by piece instead.
+ * A single RaftNode with in-memory storage, whose peers are simulated by the test. Draining it processes all Readys. In
+ * asynchronous mode a test can instead complete the work step by step.
  */
 import { assert, EMPTY_BYTES, utf8Encode } from '../../../src/base/index.ts'
 import {
@@ -63,7 +63,7 @@ export class TestNode {
   readonly storage: MemoryLog
   readonly applied: Entry[] = []
   readonly reads: ReadState[] = []
-  /** Everything handed out to be persisted or sent, Ready by Ready, newest last. */
+  /** The history of Readys, oldest first. */
   readonly readies: (SyncReady | AsyncReady)[] = []
 
   constructor(setup: TestSetup = {}, storage: MemoryLog = new MemoryLog()) {
@@ -93,7 +93,7 @@ export class TestNode {
     return parts.join(' ')
   }
 
-  /** Does all there is to do and returns the messages for others. */
+  /** Processes all pending work and returns the messages addressed to peers. */
   drain(): Message[] {
     const messages: Message[] = []
     for (let i = 0; this.raft.hasReady(); i++) {
@@ -103,7 +103,7 @@ export class TestNode {
     return messages
   }
 
-  /** One Ready, completely. */
+  /** Fully processes one Ready. */
   handleReady(): Message[] {
     const ready = this.raft.ready()
     this.readies.push(ready)
@@ -120,7 +120,7 @@ export class TestNode {
     return messages
   }
 
-  /** Asynchronous mode: takes a Ready and does nothing about it. */
+  /** Asynchronous mode: returns a Ready without processing it. */
   takeReady(): AsyncReady {
     const ready = this.raft.ready()
     assert(ready.mode === 'async', 'only asynchronous storage can wait')
@@ -167,7 +167,7 @@ export class TestNode {
     for (let i = 0; i < count; i++) this.raft.tick()
   }
 
-  /** Wins an election with the votes of `voters` and returns what the new leader sends first. */
+  /** Wins an election with the votes of `voters` and returns the new leader's first messages. */
   elect(...voters: number[]): Message[] {
     this.raft.campaign()
     this.drain()
@@ -180,7 +180,7 @@ export class TestNode {
     return this.drain()
   }
 
-  /** Elected, and its first entry acknowledged by `voters`, so that their logs match and it has committed in its term. */
+  /** Wins an election and commits the no-op entry with acknowledgements from `voters`. */
   lead(...voters: number[]): this {
     this.elect(...voters)
     this.acknowledge(this.raft.lastIndex, ...voters)
@@ -275,12 +275,12 @@ export function change(
   return { transition, operations, context: EMPTY_BYTES }
 }
 
-/** The messages of one type, each with the fields of that type. */
+/** Filters messages by type and narrows their TypeScript type. */
 export function ofType<T extends MessageType>(messages: readonly Message[], type: T): (Message & { type: T })[] {
   return messages.filter((message): message is Message & { type: T } => message.type === type)
 }
 
-/** The only message of a type. */
+/** Asserts that exactly one message has the type, and returns it. */
 export function only<T extends MessageType>(messages: readonly Message[], type: T): Message & { type: T } {
   const found = ofType(messages, type)
   assert(
@@ -290,7 +290,7 @@ export function only<T extends MessageType>(messages: readonly Message[], type: 
   return found[0] as Message & { type: T }
 }
 
-/** Asks for a read where that must work, and returns its id. */
+/** Starts a ReadIndex request, asserts that it is accepted, and returns its id. */
 export function askedId(node: TestNode): number {
   const asked = node.raft.readIndex()
   assert(asked.ok, JSON.stringify(asked))

@@ -1,4 +1,4 @@
-/** Reads messages out of transcripts back into the shape they are printed from: the formatter is checked against the files. */
+/** Parses messages from transcripts, so that the formatter can be tested by a round trip. */
 import type { ShownMessage } from './format.ts'
 
 const HEAD =
@@ -7,11 +7,11 @@ const ONE_LINE_ENTRIES = / Entries:\[(.+)\]$/
 
 export interface ParsedMessage {
   readonly message: ShownMessage
-  /** Lines it took. */
+  /** The number of lines consumed. */
   readonly lines: number
 }
 
-/** The message that begins at line `at`, if one does. */
+/** Parses the message that starts at line `at`, if any. */
 export function parseMessage(lines: readonly string[], at: number): ParsedMessage | undefined {
   const line = lines[at] ?? ''
   const head = HEAD.exec(line)

@@ -1,4 +1,4 @@
-/** Bugs planted in the Raft core and in how reads are confirmed. See `mutant.ts`. */
+/** Mutants of the Raft core and of linearizable reads. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
 export const CORE_MUTANTS: readonly Mutant[] = [
@@ -40,7 +40,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/elections.ts',
     before: 'return core.votes.has(core.id) || !isVoter(core.membership, core.id)',
     after: 'return true',
-    breaks: 'an (index, term) names one entry',
+    breaks: 'index and term uniquely identify an entry',
   },
   {
     id: 'do not sync term and vote',
@@ -56,7 +56,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/replication.ts',
     before: 'if (index <= core.log.commitIndex || core.log.term(index) !== core.term) return false',
     after: 'if (index <= core.log.commitIndex) return false',
-    breaks: 'committed entries stay (Raft §5.4.2, Figure 8)',
+    breaks: 'committed entries are never overwritten (Raft §5.4.2, Figure 8)',
   },
   {
     id: 'follower commits what nobody verified',
@@ -72,7 +72,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/replication.ts',
     before: 'const commitIndex = Math.min(progress.matchIndex, core.log.commitIndex)',
     after: 'const commitIndex = core.log.commitIndex',
-    breaks: 'only matching entries are called committed',
+    breaks: 'a follower commits only entries that match the leader',
   },
   {
     id: 'cut the log on a stale append',
@@ -80,7 +80,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/log.ts',
     before: 'if (entry.index <= this.#lastIndex && this.term(entry.index) === entry.term) continue',
     after: 'if (entry.index <= this.#commitIndex) continue',
-    breaks: 'acknowledged entries stay (Raft §5.3: only conflicts are cut)',
+    breaks: 'only conflicting entries are truncated (Raft §5.3)',
   },
   {
     id: 'append without looking at the entry before',
@@ -96,7 +96,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/follower.ts',
     before: "core.sendAfterAppend({\n    type: 'AppendEntriesReply',\n    from: core.id,\n    to: leader,",
     after: "core.send({\n    type: 'AppendEntriesReply',\n    from: core.id,\n    to: leader,",
-    breaks: 'what a quorum acknowledged survives a power cut',
+    breaks: 'entries acknowledged by a quorum survive a power failure',
   },
   {
     id: 'leader counts its own entry before its disk has it',
@@ -104,7 +104,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/proposals.ts',
     before: '  core.log.append(entries)\n',
     after: '  core.log.append(entries)\n  core.tracker.get(core.id)?.acknowledge(core.log.lastIndex)\n',
-    breaks: 'what a quorum acknowledged survives a power cut (Thesis §10.2.1)',
+    breaks: 'entries acknowledged by a quorum survive a power failure (Thesis §10.2.1)',
   },
   {
     id: 'believe a write of an older term',
@@ -112,7 +112,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/ready.ts',
     before: 'const isCurrent = ack.term === core.term && core.log.stableTo(ack.lastIndex, ack.lastTerm)',
     after: 'const isCurrent = core.log.stableTo(ack.lastIndex, ack.lastTerm)',
-    breaks: 'a write that was superseded proves nothing about its successor',
+    breaks: 'a superseded write does not mark its replacement as durable',
   },
   {
     id: 'believe a write of an overwritten entry',
@@ -120,7 +120,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/log.ts',
     before: 'if (index < this.#offset || index > this.#lastIndex || this.term(index) !== term) return false',
     after: 'if (index < this.#offset || index > this.#lastIndex) return false',
-    breaks: 'an entry counts as durable only when it is (the ABA of asynchronous writes)',
+    breaks: 'an entry is marked durable only by its own write (the ABA problem of asynchronous writes)',
   },
   {
     id: 'apply what is not durable here',
@@ -128,7 +128,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/log.ts',
     before: 'return this.#options.applyOnlyDurable ? Math.min(this.#commitIndex, this.#offset - 1) : this.#commitIndex',
     after: 'return this.#commitIndex',
-    breaks: 'the data never gets ahead of the log',
+    breaks: 'the state machine is never ahead of the durable log',
   },
   {
     id: 'take half for a majority',
@@ -136,7 +136,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/quorum.ts',
     before: 'return Math.floor(count / 2) + 1',
     after: 'return Math.ceil(count / 2)',
-    breaks: 'two quorums meet, also in groups of even size',
+    breaks: 'any two quorums intersect, including in groups of even size',
   },
   {
     id: 'joint membership asks only the new half',
@@ -152,7 +152,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/follower.ts',
     before: 'const isKnown = snapshot.index > log.commitIndex && log.term(snapshot.index) === snapshot.term',
     after: 'const isKnown = snapshot.index < 0',
-    breaks: 'acknowledged entries behind a snapshot stay (Raft §7, step 6)',
+    breaks: 'acknowledged entries after the snapshot index are kept (Raft §7, step 6)',
   },
   {
     id: 'refusal that was overtaken is acted on',
@@ -160,7 +160,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/progress.ts',
     before: 'if (this.nextIndex - 1 !== rejectedIndex) return false',
     after: '',
-    breaks: 'old answers do not move what is known of a peer',
+    breaks: 'stale responses do not change replication progress',
   },
   {
     id: 'campaign with an unapplied membership change',
@@ -168,7 +168,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/elections.ts',
     before: 'if (core.log.hasUnappliedMembershipChange()) {\n    core.options',
     after: 'if (core.term < 0) {\n    core.options',
-    breaks: 'votes are counted by the membership in force (Thesis §4.1)',
+    breaks: 'votes are counted against the current membership (Thesis §4.1)',
   },
   {
     id: 'any heartbeat answer confirms all reads',
@@ -184,7 +184,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/read-index.ts',
     before: 'if (holdsLease(core)) {',
     after: "if (core.role === 'leader') {",
-    breaks: 'a deposed leader answers nothing stale (Thesis §6.4)',
+    breaks: 'a deposed leader serves no stale read (Thesis §6.4)',
   },
   {
     id: 'read before the first commit of the term',
@@ -192,7 +192,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/read-index.ts',
     before: "  if (!hasCommittedInTerm(core)) return { ok: false, reason: 'no-commit-in-term', leader: core.leader }\n",
     after: '',
-    breaks: 'a new leader knows what its predecessors committed (Raft §8)',
+    breaks: 'the read index covers all commits of earlier terms (Raft §8)',
   },
   {
     id: 'read at the applied index',
@@ -208,7 +208,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/read-index.ts',
     before: "if (core.role !== 'leader' || term !== core.term || !hasCommittedInTerm(core)) return undefined",
     after: "if (core.role !== 'leader' || !hasCommittedInTerm(core)) return undefined",
-    breaks: 'only a voter of the same term shows that nobody else was elected',
+    breaks: 'only a voucher for the same term rules out a newer leader',
   },
   {
     id: 'a single voter vouches for any group',
@@ -216,7 +216,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/tracker.ts',
     before: 'return count >= quorumSize(voters.length)',
     after: 'return count >= 2',
-    breaks: 'a read needs a quorum, and two of five are none',
+    breaks: 'a read requires confirmation by a full quorum',
   },
   {
     id: 'a voter vouches for an earlier term',
@@ -225,7 +225,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     before: 'export function vouchingTerm(core: RaftCore): number {\n  return core.term\n',
     after:
       'export function vouchingTerm(core: RaftCore): number {\n  return core.log.term(core.log.commitIndex) as number\n',
-    breaks: 'a voter that moved on says nothing for a leader that it left behind',
+    breaks: 'a voter in a later term does not vouch for an earlier leader',
   },
   {
     id: 'a voucher counts before the first commit of the term',
@@ -233,7 +233,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/read-index.ts',
     before: "if (core.role !== 'leader' || term !== core.term || !hasCommittedInTerm(core)) return undefined",
     after: "if (core.role !== 'leader' || term !== core.term) return undefined",
-    breaks: 'a new leader knows what its predecessors committed (Raft §8)',
+    breaks: 'the read index covers all commits of earlier terms (Raft §8)',
   },
   {
     id: 'a follower may read without any proof of its leader',
@@ -242,7 +242,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     before:
       'if (vouchedReadIndex(core, message.from, message.senderTerm) === undefined) begin(core, read)\n  else settle(core, read)',
     after: 'settle(core, read)',
-    breaks: 'a deposed leader answers nothing stale (Thesis §6.4)',
+    breaks: 'a deposed leader serves no stale read (Thesis §6.4)',
   },
   {
     id: 'a follower takes the commit index from an answer whatever its log ends with',
@@ -250,7 +250,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/read-index.ts',
     before: 'if (core.options.vouchedReads && log.lastTerm === core.term) log.commitTo',
     after: 'if (core.options.vouchedReads) log.commitTo',
-    breaks: 'only what is the same in the log of the leader is committed (Raft §5.3)',
+    breaks: 'a follower commits only entries that match the leader (Raft §5.3)',
   },
   {
     id: 'serve reads before their index is applied',
@@ -283,6 +283,6 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/turn/read-server.ts',
     before: 'if (request.rangeEpoch !== replica.shard.epoch.range) {',
     after: 'if (request.rangeEpoch < 0) {',
-    breaks: 'a read that waited over a split is not answered for a range that is gone',
+    breaks: 'a read that is pending during a split is not served from the old range',
   },
 ]

@@ -1,4 +1,4 @@
-/** Bugs planted in placement and in the checker that judges all others. See `mutant.ts`. */
+/** Mutants of placement and of the linearizability checker. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
 export const PLACEMENT_MUTANTS: readonly Mutant[] = [
@@ -8,7 +8,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/machine/placement/placement-machine.ts',
     before: '    this.#nextId = first + count\n',
     after: '    this.#nextId = first + count - 1\n',
-    breaks: 'ids of shards and replicas are never used again',
+    breaks: 'shard and replica ids are never reused',
   },
   {
     id: 'forget the ids of the first map',
@@ -16,7 +16,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/machine/placement/placement-machine.ts',
     before: 'this.#nextId = Math.max(this.#nextId, idsAbove(applied.map))',
     after: 'this.#nextId = Math.max(this.#nextId, FIRST_ID)',
-    breaks: 'ids of shards and replicas are never used again',
+    breaks: 'shard and replica ids are never reused',
   },
   {
     id: 'save an old state after an allocation',
@@ -24,7 +24,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/machine/placement/placement-machine.ts',
     before: "    this.#saved = undefined\n    return { kind: 'ids', first: this.#takeIds(count), count }\n",
     after: "    return { kind: 'ids', first: this.#takeIds(count), count }\n",
-    breaks: 'what was allocated stays allocated over a restart',
+    breaks: 'id allocations survive a restart',
   },
   {
     id: 'a report of an older leader wins',
@@ -32,7 +32,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/placement/liveness.ts',
     before: 'if (known !== undefined && known.term > term) continue',
     after: 'if (known !== undefined && known.term === term) continue',
-    breaks: 'the newer term is right about who leads',
+    breaks: 'the leader report with the higher term wins',
   },
   {
     id: 'what a leader said of a silent member grows older by itself',
@@ -40,7 +40,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/placement/liveness.ts',
     before: 'return Math.min(leader.toldMs, picture.heardMs) -',
     after: 'return nowMs -',
-    breaks: 'an old report is no proof that a replica is lost',
+    breaks: 'a stale report does not prove that a replica is lost',
   },
   {
     id: 'the absence of a store counts against its replicas',
@@ -48,7 +48,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/placement/liveness.ts',
     before: 'Math.max(led.heardMs - silent.silentMs, picture.sinceMs)',
     after: '(led.heardMs - silent.silentMs)',
-    breaks: 'a replica whose store comes back is given the time to answer',
+    breaks: 'a replica gets time to respond after its store returns',
   },
   {
     id: 'a silent replica goes before it is replaced',
@@ -56,7 +56,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'shard-map/plan/repair.ts',
     before: "return store.statistics.liveness === 'up' && !isLost(store) && statistics.lostReplicas.includes(store.id)",
     after: 'return !isLost(store)',
-    breaks: 'no voter goes for good that may be sound',
+    breaks: 'a voter that may be healthy is replaced before it is removed',
   },
   {
     id: 'a rival of the same range epoch does not count',
@@ -64,7 +64,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'shard-map/update-shards.ts',
     before: '(shard) => !ids.has(shard.id) && shard.epoch.range >= report.epoch.range,',
     after: '(shard) => !ids.has(shard.id) && shard.epoch.range > report.epoch.range,',
-    breaks: 'a report that overlaps is rejected, and the refusal says by how much it is behind',
+    breaks: 'an overlapping report is rejected with the epoch that supersedes it',
   },
   {
     id: 'a shard of the same range epoch is cut by a report',
@@ -72,7 +72,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'shard-map/update-shards.ts',
     before: 'const rival = above.find((report) => report.epoch.range <= shard.epoch.range)',
     after: 'const rival = above.find((report) => report.epoch.range < shard.epoch.range)',
-    breaks: 'a report that overlaps is rejected',
+    breaks: 'an overlapping report is rejected',
   },
   {
     id: 'a map with a hole is taken',
@@ -88,7 +88,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'shard-map/view.ts',
     before: "? compareEpochs(other.epoch, shard.epoch) === 'older'",
     after: "? compareEpochs(other.epoch, shard.epoch) !== 'same'",
-    breaks: 'epochs only grow in a view',
+    breaks: 'epochs in a cached view never decrease',
   },
   {
     id: 'let a store that lost its data join again',
@@ -97,7 +97,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     before:
       "if (known === undefined || known.incarnation === '' || known.incarnation === incarnation) return { kind: 'join' }",
     after: "if (known === undefined || incarnation.length > 0) return { kind: 'join' }",
-    breaks: 'a store that forgot its votes takes no part',
+    breaks: 'a store that lost its votes cannot rejoin',
   },
   {
     id: 'ask for a split at whatever range there is',
@@ -105,7 +105,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/placement/step-refusals.ts',
     before: "return step.what === 'split' ? { ...newest, range: plannedOf(plan, step.shard).range } : newest",
     after: 'return newest',
-    breaks: 'a split whose answer was lost is not done a second time under the same ids',
+    breaks: 'a split whose response was lost is not repeated with the same ids',
   },
   {
     id: 'leave stores unknown that a shard names',
@@ -113,7 +113,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/placement/shard-reports.ts',
     before: "return [...named, { kind: 'update-shards', shards }]",
     after: "return [{ kind: 'update-shards', shards }]",
-    breaks: 'what a group says of its range reaches the map, wherever its replicas are',
+    breaks: 'a reported range reaches the map even if its replicas are on unregistered stores',
   },
   {
     id: 'save nothing of when shards were split',
@@ -121,7 +121,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/machine/placement/operator-book.ts',
     before: 'rangeChanges: [...this.#rangeChanges.all.values()],',
     after: 'rangeChanges: [],',
-    breaks: 'what was cut a short while ago is not joined again, whoever leads group 1',
+    breaks: 'the merge cooldown after a split survives a placement driver failover',
   },
   {
     id: 'believe a leader whose shard was merged away',
@@ -129,7 +129,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/placement/liveness.ts',
     before: '      if (isMergedAway(shard)) continue\n',
     after: '',
-    breaks: 'a store that died can be drained, whatever it said last',
+    breaks: 'a dead store can be drained regardless of its last report',
   },
   {
     id: 'merge beside a silent store',
@@ -137,7 +137,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'shard-map/plan/merge.ts',
     before: "const silent = entry.stores.find((store) => store.statistics.liveness !== 'up')",
     after: "const silent = entry.stores.find((store) => store.statistics.liveness === 'unheard')",
-    breaks: 'no shard is stopped for a merge that cannot end',
+    breaks: 'a shard is not frozen for a merge that cannot complete',
   },
   {
     id: 'place a lost delete that happened where it changes nothing',
@@ -145,7 +145,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/testing/check/register-search.ts',
     before: "        step.operation.outcome.kind !== 'unknown' &&\n",
     after: '',
-    breaks: 'a history that one order explains is called linearizable',
+    breaks: 'a history with a valid linearization is accepted',
   },
   {
     id: 'put an operation before one that had ended when it began',
@@ -153,7 +153,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/testing/check/register-search.ts',
     before: '      if (step.operation.calledMs > earliestReturnMs) break\n',
     after: '',
-    breaks: 'what returned before another was called comes before it',
+    breaks: 'a linearization respects real-time order',
   },
   {
     id: 'hand leaders back once a second',
@@ -161,7 +161,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     file: 'src/placement/driver.ts',
     before: 'else if (isOneOfManyTransfers(operator)) this.#goOn()',
     after: '',
-    breaks: 'a store that comes back has its share of leaders at once',
+    breaks: 'a restarted store promptly regains its share of leaders',
   },
   {
     id: 'take leaders from a drained store once a second',
