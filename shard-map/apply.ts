@@ -1,6 +1,6 @@
 /**
- * A map and a change give a new map, or a refusal that says why. Every new map covers each key exactly once; a change that would break
- * that is refused whole. A change that changes nothing answers the very same map, so callers compare by identity.
+ * Applies changes to the immutable shard map. A change that would leave a gap or an overlap in the key space is
+ * rejected as a whole. A no-op returns the same map object, so callers can compare by identity.
  */
 import type { MapChange } from './change.ts'
 import { compareEpochs } from './epoch.ts'
@@ -13,6 +13,12 @@ import { updateShards } from './update-shards.ts'
 
 export type Applied = { readonly ok: true; readonly map: ShardMap } | Refusal
 
+/**
+ * Applies one change. Returns the new map, or a rejection with a `reason` code.
+ *
+ * @example
+ * const result = applyChange(map, { kind: 'label-store', store: 's1', labels: { zone: 'a' } })
+ */
 export function applyChange(map: ShardMap, change: MapChange): Applied {
   switch (change.kind) {
     case 'bootstrap':
@@ -28,7 +34,7 @@ export function applyChange(map: ShardMap, change: MapChange): Applied {
     case 'split': {
       const shard = expected(map, change.shard, change.epoch)
       if ('ok' in shard) return shard
-      if (shardById(map, change.rightId) !== undefined) return refuse('invalid', `shard ${change.rightId} exists`)
+      if (shardById(map, change.rightId) !== undefined) return refuse('invalid', `shard ${change.rightId} already exists`)
       const split = splitShard(shard, change.key, change.rightId, change.rightReplicas)
       return split.ok ? replace(map, [shard], [split.left, split.right]) : split
     }
@@ -56,9 +62,9 @@ export function applyChange(map: ShardMap, change: MapChange): Applied {
 }
 
 function bootstrap(map: ShardMap, change: MapChange & { kind: 'bootstrap' }): Applied {
-  if (isBootstrapped(map)) return refuse('already-bootstrapped', 'the cluster has its shards already')
+  if (isBootstrapped(map)) return refuse('already-bootstrapped', 'the cluster is already bootstrapped')
   const known = new Set(change.stores.map((store) => store.id))
-  // Stores may have registered before the first shards existed; they stay.
+  // Keep stores that registered before bootstrap.
   const stores = [...change.stores, ...map.stores.filter((store) => !known.has(store.id))]
   const next: ShardMap = {
     version: map.version + 1,
@@ -66,11 +72,11 @@ function bootstrap(map: ShardMap, change: MapChange & { kind: 'bootstrap' }): Ap
     shards: [...change.shards].sort((a, b) => (a.start < b.start ? -1 : 1)),
     stores: stores.sort((a, b) => (a.id < b.id ? -1 : 1)),
   }
-  const [problem] = [...violations(next), ...(next.shards.length === 0 ? ['no shards'] : [])]
+  const [problem] = [...violations(next), ...(next.shards.length === 0 ? ['a bootstrap must contain at least one shard'] : [])]
   return problem === undefined ? { ok: true, map: next } : refuse('invalid', problem)
 }
 
-/** The shard if the map has it with exactly this epoch. */
+/** Returns the shard if it exists at exactly this epoch. */
 function expected(map: ShardMap, id: ShardId, epoch: Epoch): Shard | Refusal {
   const shard = shardById(map, id)
   if (shard === undefined) return refuse('shard-unknown', `there is no shard ${id}`)
@@ -78,7 +84,7 @@ function expected(map: ShardMap, id: ShardId, epoch: Epoch): Shard | Refusal {
   return refuse('stale-epoch', `shard ${id} is at epoch ${shard.epoch.membership}.${shard.epoch.range}`)
 }
 
-/** Puts neighbours in the place of neighbours that cover the same keys. */
+/** Replaces adjacent shards with shards that cover the same range. */
 function replace(map: ShardMap, before: readonly Shard[], after: readonly Shard[]): Applied {
   for (const shard of after) {
     const [problem] = shardProblems(shard)
@@ -91,7 +97,12 @@ function replace(map: ShardMap, before: readonly Shard[], after: readonly Shard[
   return { ok: true, map: { ...map, version: map.version + 1, shards } }
 }
 
-/** A map after several changes, or the first refusal. */
+/**
+ * Applies the changes in order. Returns the final map or the first rejection.
+ *
+ * @example
+ * const result = applyChanges([planBootstrap({ stores, replicas: 3 }).change])
+ */
 export function applyChanges(changes: readonly MapChange[], map: ShardMap = EMPTY_MAP): Applied {
   let current = map
   for (const change of changes) {

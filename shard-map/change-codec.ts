@@ -1,12 +1,18 @@
 /**
- * Changes of a map as plain arrays, beginning with their kind's number; see `codec.ts` for the parts and for how failure looks. The
- * placement driver's log holds them, so numbers stay what they are and new kinds get new ones.
+ * Encodes map changes as plain arrays that start with a kind number. They are stored in the placement driver's log, so
+ * numbers must never be reassigned. `m` and `r` are the membership and range epochs; `codec.ts` defines the other
+ * parts.
  *
- *   [0, placement, [shard, ...], [store, ...]]      bootstrap         [5, store]                               forget-store
- *   [1, store]                                      register-store    [6, [shard, ...]]                        update-shards
- *   [2, store, incarnation, address, version]       update-store      [7, id, m, r, key, id, [replica, ...]]   split
- *   [3, store, [label, value or null, ...]]         label-store       [8, left, m, r, right, m, r]             merge
- *   [4, store, state]                               set-store-state   [9, id, m, r, replicas]                  change-replicas
+ *   [0, placement, [shard, ...], [store, ...]]    bootstrap
+ *   [1, store]                                    register-store
+ *   [2, store, incarnation, address, version]     update-store
+ *   [3, store, [label, value or null, ...]]       label-store
+ *   [4, store, state]                             set-store-state
+ *   [5, store]                                    forget-store
+ *   [6, [shard, ...]]                             update-shards
+ *   [7, id, m, r, key, id, [replica, ...]]        split
+ *   [8, left, m, r, right, m, r]                  merge
+ *   [9, id, m, r, replicas]                       change-replicas
  */
 
 import type { MapChange } from './change.ts'
@@ -26,6 +32,12 @@ import type { Shard, StoreInfo } from './types.ts'
 
 const STATES: readonly string[] = ['registered', 'up', 'draining', 'decommissioning', 'gone']
 
+/**
+ * Encodes a change as a plain array.
+ *
+ * @example
+ * changeToPlain({ kind: 'forget-store', store: 's4' }) // [5, 's4']
+ */
 export function changeToPlain(change: MapChange): Plain {
   switch (change.kind) {
     case 'bootstrap':
@@ -67,20 +79,31 @@ export function changeToPlain(change: MapChange): Plain {
   }
 }
 
-/** The first number that no kind has yet. */
+/** The first unassigned kind number. */
 const KINDS_END = 10
 
-/** The kind of a change that only a newer release knows; undefined for everything else, whether it can be read or not. */
+/**
+ * Describes a change kind from a newer release. Returns undefined for any other input, valid or not.
+ *
+ * @example
+ * foreignChange([99]) // 'change kind 99'
+ */
 export function foreignChange(plain: unknown): string | undefined {
   const [kind] = Array.isArray(plain) ? (plain as unknown[]) : []
   return isCount(kind) && kind >= KINDS_END ? `change kind ${kind}` : undefined
 }
 
+/**
+ * Decodes and validates a change.
+ *
+ * @example
+ * changeFromPlain([5, 's4']) // { kind: 'forget-store', store: 's4' }
+ */
 export function changeFromPlain(plain: unknown): MapChange | Unreadable {
-  if (!Array.isArray(plain)) return { unreadable: 'a change is a list' }
+  if (!Array.isArray(plain)) return { unreadable: 'a change must be an array' }
   const [kind, ...fields] = plain as unknown[]
   const change = readChange(kind, fields)
-  return change ?? { unreadable: `no change of kind ${shown(kind)} has these ${fields.length} fields` }
+  return change ?? { unreadable: `invalid change of kind ${shown(kind)} with ${fields.length} fields` }
 }
 
 function readChange(kind: unknown, fields: readonly unknown[]): MapChange | Unreadable | undefined {
@@ -192,6 +215,6 @@ function isState(value: unknown): value is StoreInfo['state'] {
 }
 
 function isCount(value: unknown): value is number {
-  // Negative zero would not survive its own plain form.
+  // Negative zero does not round-trip through the encodings.
   return Number.isSafeInteger(value) && (value as number) >= 0 && !Object.is(value, -0)
 }

@@ -1,11 +1,11 @@
 /**
- * Everything that can happen to a map, as data. A change is what a person or a store asks for; `apply.ts` decides. The placement
- * driver's group replicates changes, so they hold no clock and no chance.
+ * The commands that modify a shard map; `apply.ts` validates and applies them. They are replicated through the
+ * placement driver's Raft log, so applying them must not depend on time or randomness.
  */
 import type { Epoch, Key, Replica, ReplicaId, Shard, ShardId, StoreId, StoreInfo } from './types.ts'
 
 export type MapChange =
-  /** The first shards and stores; only ever once. */
+  /** Creates the initial shards and stores. Allowed only once. */
   | {
       readonly kind: 'bootstrap'
       readonly placement: Shard
@@ -13,11 +13,11 @@ export type MapChange =
       readonly stores: readonly StoreInfo[]
     }
   /**
-   * A store announces itself, with its incarnation, or an operator announces one that will join, without. Labels that the map has
-   * already win over those announced, because somebody may have changed them since; new ones are added.
+   * Registers a running store or, with an empty incarnation, a store that will join later. New labels are added, but
+   * existing labels take precedence because an administrator may have changed them.
    */
   | { readonly kind: 'register-store'; readonly store: StoreInfo }
-  /** A running store's address or version; refused from another incarnation. Labels and state are not the store's to change. */
+  /** Updates a store's address and version if its incarnation matches. Cannot change its labels or state. */
   | {
       readonly kind: 'update-store'
       readonly store: StoreId
@@ -30,8 +30,8 @@ export type MapChange =
   | { readonly kind: 'set-store-state'; readonly store: StoreId; readonly state: StoreInfo['state'] }
   | { readonly kind: 'forget-store'; readonly store: StoreId }
   /**
-   * Shards as their own groups report them, together: newer ones replace what they overlap, older ones change nothing. What the groups
-   * say is the truth, so a split or a merge that the map has not heard of arrives here too.
+   * A batch of descriptors reported by the shards' own groups, which are authoritative. Newer descriptors replace those
+   * they overlap, and older ones are ignored. The map learns of completed splits and merges this way.
    */
   | { readonly kind: 'update-shards'; readonly shards: readonly Shard[] }
   | {
@@ -42,7 +42,7 @@ export type MapChange =
       readonly rightId: ShardId
       readonly rightReplicas: readonly ReplicaId[]
     }
-  /** The left one survives. */
+  /** The left shard absorbs the right one and keeps its id. */
   | {
       readonly kind: 'merge'
       readonly left: ShardId

@@ -1,24 +1,30 @@
 /**
- * The difference between two versions of a map, so that a router which knows one version need not be sent a million shards to learn
- * of one split. Compared by contents, not by epoch: a map may cut a shard whose epoch it has not seen change.
+ * Incremental map updates, so that a small change does not require sending the whole map. Shards are compared by
+ * content, because `updateShards` can trim a shard's range without changing its epoch.
  */
 import { sameShard } from './shard.ts'
 import { sameStore } from './store-changes.ts'
 import type { Shard, ShardId, ShardMap, StoreId, StoreInfo } from './types.ts'
 
 export interface MapDelta {
-  /** The version it applies to, and no other. */
+  /** The only map version to which this delta applies. */
   readonly from: number
   readonly to: number
-  /** The placement shard as it is now, whether or not it changed. */
+  /** The current placement shard, included even if it is unchanged. */
   readonly placement: Shard | undefined
-  /** Shards that are new or different. */
+  /** Added and modified shards. */
   readonly shards: readonly Shard[]
   readonly removedShards: readonly ShardId[]
   readonly stores: readonly StoreInfo[]
   readonly removedStores: readonly StoreId[]
 }
 
+/**
+ * Computes the delta that turns `from` into `to`.
+ *
+ * @example
+ * const { shards, removedShards } = deltaBetween(before, after)
+ */
 export function deltaBetween(from: ShardMap, to: ShardMap): MapDelta {
   const shardsBefore = new Map(from.shards.map((shard) => [shard.id, shard]))
   const storesBefore = new Map(from.stores.map((store) => [store.id, store]))
@@ -45,7 +51,12 @@ export function deltaBetween(from: ShardMap, to: ShardMap): MapDelta {
   }
 }
 
-/** The newer map; undefined when the delta is not for this version, and the whole map must be asked for. */
+/**
+ * Returns the updated map, or undefined if the delta is for another version and the full map must be fetched.
+ *
+ * @example
+ * const current = applyDelta(cached, delta) ?? (await fetchFullMap())
+ */
 export function applyDelta(map: ShardMap, delta: MapDelta): ShardMap | undefined {
   if (map.version !== delta.from) return undefined
   return {

@@ -1,12 +1,17 @@
 /**
- * Epochs compared. Every change of a shard raises one of the two counters and lowers none, so two pictures of one shard are
- * always the same, or one is newer; anything else means that somebody invented an epoch.
+ * Epoch ordering. Every change to a shard increases one counter and decreases neither, so the epochs of one shard are
+ * totally ordered. `contradictory` indicates an invalid epoch.
  */
 import type { Epoch } from './types.ts'
 
 export type EpochOrder = 'same' | 'newer' | 'older' | 'contradictory'
 
-/** How `epoch` stands to `other`: `newer` when it has seen all that `other` has, and more. */
+/**
+ * Compares `epoch` with `other`. It is `newer` if one counter is higher and neither is lower.
+ *
+ * @example
+ * compareEpochs({ membership: 2, range: 1 }, { membership: 1, range: 1 }) // 'newer'
+ */
 export function compareEpochs(epoch: Epoch, other: Epoch): EpochOrder {
   const membership = epoch.membership - other.membership
   const range = epoch.range - other.range
@@ -16,7 +21,12 @@ export function compareEpochs(epoch: Epoch, other: Epoch): EpochOrder {
   return 'contradictory'
 }
 
-/** `membership.range`, as headers show it. */
+/**
+ * Formats an epoch as `membership.range`, the form used in HTTP headers.
+ *
+ * @example
+ * epochToText({ membership: 3, range: 2 }) // '3.2'
+ */
 export function epochToText(epoch: Epoch): string {
   return `${epoch.membership}.${epoch.range}`
 }

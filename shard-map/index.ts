@@ -1,4 +1,7 @@
-/** The pure theory of where keys live: model, lookup, changes, planners. Imports nothing; everybody may import it. */
+/**
+ * `flotilla/shard-map`: the shard map, its lookups and changes, and the placement planners. The module is pure and has
+ * no dependencies. See docs/internals/placement.md.
+ */
 export { type Applied, applyChange, applyChanges } from './apply.ts'
 export type { MapChange } from './change.ts'
 export { changeFromPlain, changeToPlain, foreignChange } from './change-codec.ts'

@@ -1,15 +1,21 @@
 /**
- * Keys as this folder holds them: latin-1 text, one code unit per byte. Conversions to and from bytes, text and the percent-encoded
- * form in which people read and type bounds. Used by everybody who shows a key or takes one from outside.
+ * Keys are Latin-1 strings with one code unit per byte. This module converts them to and from bytes, UTF-8 text, and
+ * the percent-encoded form used in URLs and on the command line.
  */
 import type { Key } from './types.ts'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** More arguments than this in one call may overflow the stack. */
+/** Limits the arguments per `String.fromCharCode` call, to avoid a stack overflow. */
 const CHUNK_BYTES = 8192
 
+/**
+ * Converts bytes to a key.
+ *
+ * @example
+ * keyFromBytes(Uint8Array.of(0x61, 0xff)) // 'a\xff'
+ */
 export function keyFromBytes(bytes: Uint8Array): Key {
   if (bytes.length <= CHUNK_BYTES) return String.fromCharCode.apply(null, bytes as unknown as number[])
   let key = ''
@@ -17,34 +23,60 @@ export function keyFromBytes(bytes: Uint8Array): Key {
   return key
 }
 
+/**
+ * Converts a key to bytes.
+ *
+ * @example
+ * keyToBytes('ab') // Uint8Array.of(0x61, 0x62)
+ */
 export function keyToBytes(key: Key): Uint8Array {
   const bytes = new Uint8Array(key.length)
   for (let i = 0; i < key.length; i++) bytes[i] = key.charCodeAt(i)
   return bytes
 }
 
-/** The key whose bytes are the UTF-8 form of `text`. */
+/**
+ * Returns the key that consists of the UTF-8 bytes of `text`.
+ *
+ * @example
+ * keyFromText('é') // '\xc3\xa9'
+ */
 export function keyFromText(text: string): Key {
   return isAscii(text) ? text : keyFromBytes(encoder.encode(text))
 }
 
-/** The text of a key that is valid UTF-8, otherwise undefined. */
+/**
+ * Decodes a key as UTF-8. Returns undefined if it is not valid UTF-8.
+ *
+ * @example
+ * keyToText('\xc3\xa9') // 'é'
+ */
 export function keyToText(key: Key): string | undefined {
   if (isAscii(key)) return key
   try {
     return decoder.decode(keyToBytes(key))
   } catch {
-    // The only error of a fatal decoder is malformed input, and that is the answer.
+    // The decoder throws only for malformed UTF-8.
     return undefined
   }
 }
 
-/** The smallest key greater than `key`. */
+/**
+ * Returns the smallest key greater than `key`.
+ *
+ * @example
+ * keySuccessor('a') // 'a\0'
+ */
 export function keySuccessor(key: Key): Key {
   return `${key}\0`
 }
 
-/** The smallest key greater than every key that begins with `prefix`; undefined where there is none. */
+/**
+ * Returns the exclusive end of the range of keys with this prefix, or undefined if the range is unbounded.
+ *
+ * @example
+ * keyPrefixEnd('user/') // 'user0'
+ */
 export function keyPrefixEnd(prefix: Key): Key | undefined {
   for (let i = prefix.length - 1; i >= 0; i--) {
     const code = prefix.charCodeAt(i)
@@ -54,8 +86,11 @@ export function keyPrefixEnd(prefix: Key): Key | undefined {
 }
 
 /**
- * Percent-encoded, so that it reads the same in a path, in a query and on a terminal. Letters, digits and `-._~/:` stay as they are;
- * everything else, a plus included, becomes %XX in capitals.
+ * Percent-encodes a key for use in a URL path, a query or a terminal. Letters, digits and `-._~/:` are unchanged. Every
+ * other byte, including `+`, becomes upper-case %XX.
+ *
+ * @example
+ * keyToPathText('a b+c') // 'a%20b%2Bc'
  */
 export function keyToPathText(key: Key): string {
   let text = ''
@@ -67,8 +102,11 @@ export function keyToPathText(key: Key): string {
 }
 
 /**
- * The inverse, and generous: whatever is not a percent sequence stands for its own UTF-8 bytes, a plus for a plus. Undefined when a
- * percent sign is not followed by two hexadecimal digits.
+ * Decodes a percent-encoded key. Unescaped characters, including `+`, stand for their UTF-8 bytes. Returns undefined if
+ * a percent sign is not followed by two hexadecimal digits.
+ *
+ * @example
+ * keyFromPathText('a%20b+c') // 'a b+c'
  */
 export function keyFromPathText(text: string): Key | undefined {
   let key = ''

@@ -1,6 +1,4 @@
-/**
- * Questions to a map: which shard holds a key, which ones cover a range, which one has an id. Nothing here changes a map.
- */
+/** Read-only lookups in a shard map, by key, range, id and store. */
 import {
   type Key,
   PLACEMENT_SHARD,
@@ -11,10 +9,15 @@ import {
   type StoreInfo,
 } from './types.ts'
 
-/** What one knows before one knows anything. */
+/** The map before bootstrap, or before the first map has been received. */
 export const EMPTY_MAP: ShardMap = { version: 0, placement: undefined, shards: [], stores: [] }
 
-/** Whether the placement driver has registered this store, and not one that had its id before. */
+/**
+ * Whether the map contains a store with this id and this incarnation.
+ *
+ * @example
+ * const hasJoined = isRegistered(map, { id: 's1', incarnation })
+ */
 export function isRegistered(
   { stores }: ShardMap,
   { id, incarnation }: Pick<StoreInfo, 'id' | 'incarnation'>,
@@ -22,22 +25,38 @@ export function isRegistered(
   return stores.some((store) => store.id === id && store.incarnation === incarnation)
 }
 
-/** Whether the shards of a map exist at all: before the bootstrap they do not. */
+/**
+ * Whether the initial shards have been created.
+ *
+ * @example
+ * isBootstrapped(EMPTY_MAP) // false
+ */
 export function isBootstrapped(map: ShardMap): boolean {
   return map.shards.length > 0
 }
 
+/**
+ * Whether the shard's range contains `key`.
+ *
+ * @example
+ * const local = keys.filter((key) => shardCovers(shard, key))
+ */
 export function shardCovers(shard: Shard, key: Key): boolean {
   return key >= shard.start && (shard.end === undefined || key < shard.end)
 }
 
-/** Whether the ranges share a key. An empty range shares none. */
+/**
+ * Whether the shard overlaps [start, end). An empty range overlaps nothing.
+ *
+ * @example
+ * const hasUsers = shardOverlaps(shard, 'user/', keyPrefixEnd('user/'))
+ */
 export function shardOverlaps(shard: Shard, start: Key, end: Key | undefined): boolean {
   if (end !== undefined && end <= start) return false
   return (shard.end === undefined || start < shard.end) && (end === undefined || shard.start < end)
 }
 
-/** Place of the last shard that starts at or before `key`, -1 when there is none. Logarithmic. */
+/** Binary search for the position of the last shard that starts at or before `key`. Returns -1 if there is none. */
 export function shardPlace(shards: readonly Shard[], key: Key): number {
   let low = 0
   let high = shards.length
@@ -49,13 +68,23 @@ export function shardPlace(shards: readonly Shard[], key: Key): number {
   return low - 1
 }
 
-/** The shard that holds `key`; undefined only when the map is empty. */
+/**
+ * Returns the shard that contains `key`, or undefined if the map is empty. Takes logarithmic time.
+ *
+ * @example
+ * const shard = locate(map, keyFromText('user/42'))
+ */
 export function locate(map: ShardMap, key: Key): Shard | undefined {
   const shard = map.shards[shardPlace(map.shards, key)]
   return shard !== undefined && shardCovers(shard, key) ? shard : undefined
 }
 
-/** The shards that share a key with [start, end), in key order. */
+/**
+ * Returns the shards that overlap [start, end), in key order. An undefined `end` is unbounded.
+ *
+ * @example
+ * const shards = covering(map, 'user/', keyPrefixEnd('user/'))
+ */
 export function covering(map: ShardMap, start: Key, end: Key | undefined): readonly Shard[] {
   if (end !== undefined && end <= start) return []
   const found: Shard[] = []
@@ -67,7 +96,12 @@ export function covering(map: ShardMap, start: Key, end: Key | undefined): reado
   return found
 }
 
-/** The shard with this id, the placement shard included. Linear: who asks often wants `shardsById`. */
+/**
+ * Finds a data shard or the placement shard by id in linear time. Use `shardsById` for repeated lookups.
+ *
+ * @example
+ * const replicas = shardById(map, 2)?.replicas
+ */
 export function shardById(map: ShardMap, id: ShardId): Shard | undefined {
   if (id === PLACEMENT_SHARD) return map.placement
   return map.shards.find((shard) => shard.id === id)
@@ -75,7 +109,12 @@ export function shardById(map: ShardMap, id: ShardId): Shard | undefined {
 
 const INDEXES = new WeakMap<ShardMap, ReadonlyMap<ShardId, Shard>>()
 
-/** An index over all shards, the placement shard included. It belongs to this version of the map only, and is made once for it. */
+/**
+ * Returns all shards by id, including the placement shard. The index is cached per map object.
+ *
+ * @example
+ * const shard = shardsById(map).get(2)
+ */
 export function shardsById(map: ShardMap): ReadonlyMap<ShardId, Shard> {
   const known = INDEXES.get(map)
   if (known !== undefined) return known
@@ -86,11 +125,22 @@ export function shardsById(map: ShardMap): ReadonlyMap<ShardId, Shard> {
   return index
 }
 
+/**
+ * Finds a store by id in linear time.
+ *
+ * @example
+ * const zone = storeById(map, 's1')?.labels.zone
+ */
 export function storeById(map: ShardMap, id: StoreId): StoreInfo | undefined {
   return map.stores.find((store) => store.id === id)
 }
 
-/** The shards with a replica on a store, the placement shard first. */
+/**
+ * Returns the shards that have a replica on the store, starting with the placement shard.
+ *
+ * @example
+ * const replicaCount = shardsOnStore(map, 's1').length
+ */
 export function shardsOnStore(map: ShardMap, store: StoreId): readonly Shard[] {
   const all = map.placement === undefined ? map.shards : [map.placement, ...map.shards]
   return all.filter((shard) => shard.replicas.some((replica) => replica.store === store))

@@ -1,6 +1,6 @@
 /**
- * The algebra of single shards: split, merge, change of replicas. The same functions run where a shard's own group applies the change
- * and where the placement driver draws its map, so both arrive at the same descriptor. Pure; an impossible change is a refusal.
+ * Pure transitions of shard descriptors: split, merge and membership change. A shard's Raft group and the placement
+ * driver use the same functions, so both compute the same descriptor. Invalid changes return a `Refusal`.
  */
 import { compareEpochs } from './epoch.ts'
 import type { Key, Replica, ReplicaId, Shard, ShardId } from './types.ts'
@@ -8,7 +8,7 @@ import type { Key, Replica, ReplicaId, Shard, ShardId } from './types.ts'
 export interface Refusal {
   readonly ok: false
   readonly reason: RefusalReason
-  /** For people: what was asked, and why not. */
+  /** A human-readable explanation. */
   readonly message: string
 }
 
@@ -30,8 +30,12 @@ export function refuse(reason: RefusalReason, message: string): Refusal {
 }
 
 /**
- * Cuts a shard at `key`, which becomes the first key of the right half. The left half keeps the id; the right one gets `rightId` and, store
- * by store, replicas with `rightReplicas` as their ids. Both take the next range epoch and keep the membership epoch.
+ * Splits a shard so that `key` is the first key of the right shard. The left shard keeps its id. The right shard gets
+ * `rightId`, and replicas on the same stores with the ids in `rightReplicas`. Both get the next range epoch and keep
+ * the membership epoch.
+ *
+ * @example
+ * const result = splitShard(shard, 'm', 40, [41, 42, 43])
  */
 export function splitShard(
   shard: Shard,
@@ -40,13 +44,13 @@ export function splitShard(
   rightReplicas: readonly ReplicaId[],
 ): { readonly ok: true; readonly left: Shard; readonly right: Shard } | Refusal {
   if (key <= shard.start || (shard.end !== undefined && key >= shard.end)) {
-    return refuse('invalid', `the split key is not inside shard ${shard.id}, or is its first key`)
+    return refuse('invalid', `the split key must be inside shard ${shard.id} and must not be its first key`)
   }
   if (rightReplicas.length !== shard.replicas.length) {
-    return refuse('invalid', `${rightReplicas.length} replica ids for ${shard.replicas.length} replicas`)
+    return refuse('invalid', `the split requires ${shard.replicas.length} replica ids, but has ${rightReplicas.length}`)
   }
   if (shard.replicas.some((replica) => replica.role === 'incoming' || replica.role === 'outgoing')) {
-    return refuse('invalid', `shard ${shard.id} is changing its members`)
+    return refuse('invalid', `shard ${shard.id} is in a joint membership`)
   }
   const epoch = { membership: shard.epoch.membership, range: shard.epoch.range + 1 }
   const replicas = shard.replicas.map((replica, i) => ({ ...replica, id: rightReplicas[i] as ReplicaId }))
@@ -58,15 +62,18 @@ export function splitShard(
 }
 
 /**
- * Joins two neighbours; the left one survives with its id and replicas. Its range epoch rises above both, so that nothing routed by
- * either picture passes.
+ * Merges two adjacent shards on the same stores. The result keeps the left shard's id and replicas. Its range epoch
+ * exceeds both old ones, so requests routed by either old descriptor are rejected.
+ *
+ * @example
+ * const result = mergeShards(left, right)
  */
 export function mergeShards(left: Shard, right: Shard): { readonly ok: true; readonly merged: Shard } | Refusal {
   if (left.end !== right.start)
     return refuse('invalid', `shards ${left.id} and ${right.id} are not neighbours in this order`)
   for (const shard of [left, right]) {
     if (shard.replicas.some((replica) => replica.role === 'incoming' || replica.role === 'outgoing')) {
-      return refuse('invalid', `shard ${shard.id} is changing its members`)
+      return refuse('invalid', `shard ${shard.id} is in a joint membership`)
     }
   }
   const placed = (shard: Shard): string =>
@@ -80,7 +87,12 @@ export function mergeShards(left: Shard, right: Shard): { readonly ok: true; rea
   return { ok: true, merged: { ...left, end: right.end, epoch } }
 }
 
-/** Replaces the replicas of a shard, one step of a membership change, and takes the next membership epoch. */
+/**
+ * Replaces a shard's replicas and increments its membership epoch.
+ *
+ * @example
+ * const result = changeReplicas(shard, [...shard.replicas, { id: 44, store: 's4', role: 'learner' }])
+ */
 export function changeReplicas(
   shard: Shard,
   replicas: readonly Replica[],
@@ -91,16 +103,21 @@ export function changeReplicas(
   return { ok: true, shard: { ...shard, replicas, epoch } }
 }
 
-/** What makes a list of replicas impossible, undefined when nothing does. */
+/** Returns the reason why a replica list is invalid, if any. */
 export function replicasProblem(replicas: readonly Replica[]): string | undefined {
   if (!replicas.some((replica) => replica.role === 'voter' || replica.role === 'incoming')) return 'no voter'
   if (new Set(replicas.map((replica) => replica.store)).size !== replicas.length) return 'two replicas on one store'
-  if (new Set(replicas.map((replica) => replica.id)).size !== replicas.length) return 'two replicas with one id'
+  if (new Set(replicas.map((replica) => replica.id)).size !== replicas.length) return 'duplicate replica id'
   const bad = replicas.find((replica) => !Number.isSafeInteger(replica.id) || replica.id < 1)
-  return bad === undefined ? undefined : `replica id ${bad.id}`
+  return bad === undefined ? undefined : `invalid replica id ${bad.id}`
 }
 
-/** Whether two descriptors say the same in every field. */
+/**
+ * Whether two shard descriptors are equal in every field.
+ *
+ * @example
+ * const hasChanged = !sameShard(cached, reported)
+ */
 export function sameShard(a: Shard, b: Shard): boolean {
   if (a === b) return true
   return (

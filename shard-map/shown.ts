@@ -1,6 +1,9 @@
 /**
- * Words for a value of unknown kind, for messages about damaged input. `String` is not good enough: it throws on an object whose own
- * `toString` is no function, and a decoder must not throw, whatever it is given.
+ * Formats an untrusted value for a decoding error. Decoders must never throw, and `String` throws for an object whose
+ * `toString` property is not a function.
+ *
+ * @example
+ * shown({}) // 'of type object'
  */
 export function shown(value: unknown): string {
   switch (typeof value) {

@@ -1,6 +1,4 @@
-/**
- * What happens to the stores of a map: announced, updated, labelled, moved through their states, forgotten. Called by `apply.ts` alone.
- */
+/** Applies the map changes that register, update, label and remove stores, or change their state. */
 import type { MapChange } from './change.ts'
 import { isBootstrapped, shardsOnStore, storeById } from './map.ts'
 import { type Refusal, refuse } from './shard.ts'
@@ -30,7 +28,7 @@ export function applyStoreChange(map: ShardMap, change: StoreChange): Applied {
       return withStore(map, { ...store, labels })
     }
     case 'set-store-state': {
-      if (change.state === 'registered') return refuse('invalid', `store ${store.id} cannot become unknown again`)
+      if (change.state === 'registered') return refuse('invalid', `store ${store.id} cannot return to the registered state`)
       const replicas = shardsOnStore(map, store.id).length
       if (change.state === 'gone' && replicas > 0) {
         return refuse('store-in-use', `store ${store.id} still holds ${replicas} replicas`)
@@ -45,13 +43,13 @@ export function applyStoreChange(map: ShardMap, change: StoreChange): Applied {
 }
 
 function registerStore(map: ShardMap, store: StoreInfo): Applied {
-  if (store.id === '') return refuse('invalid', 'a store needs an id')
+  if (store.id === '') return refuse('invalid', 'a store id must not be empty')
   const existing = storeById(map, store.id)
   if (existing === undefined) return withStore(map, { ...store, state: store.incarnation === '' ? 'registered' : 'up' })
   if (existing.state === 'gone') return refuse('store-gone', `store ${store.id} was decommissioned; forget it first`)
   const labels = { ...store.labels, ...existing.labels }
   if (store.incarnation === '') {
-    if (existing.state !== 'registered') return refuse('store-exists', `store ${store.id} is in the cluster already`)
+    if (existing.state !== 'registered') return refuse('store-exists', `store ${store.id} is already in the cluster`)
     return withStore(map, { ...existing, address: store.address, labels })
   }
   if (existing.incarnation !== '' && existing.incarnation !== store.incarnation) return otherIncarnation(existing)
@@ -62,7 +60,7 @@ function registerStore(map: ShardMap, store: StoreInfo): Applied {
 function otherIncarnation(store: StoreInfo): Refusal {
   return refuse(
     'store-exists',
-    `store ${store.id} has another data directory; give the new one an id of its own, or decommission and forget the old one`,
+    `store ${store.id} is registered with another data directory; use a new store id, or decommission and forget the old store`,
   )
 }
 
@@ -71,13 +69,13 @@ function forgetStore(map: ShardMap, store: StoreInfo): Applied {
     return refuse('store-in-use', `store ${store.id} is ${store.state}; decommission it first`)
   }
   if (isBootstrapped(map) && shardsOnStore(map, store.id).length > 0) {
-    return refuse('store-in-use', `store ${store.id} is to hold replicas`)
+    return refuse('store-in-use', `store ${store.id} still has replicas assigned`)
   }
   const stores = map.stores.filter((other) => other !== store)
   return { ok: true, map: { ...map, version: map.version + 1, stores } }
 }
 
-/** The map with this store in the place of the one with its id; the same map when nothing differs. */
+/** Inserts or replaces a store. Returns the same map object if nothing changes. */
 function withStore(map: ShardMap, store: StoreInfo): Applied {
   const existing = storeById(map, store.id)
   if (existing !== undefined && sameStore(existing, store)) return { ok: true, map }
@@ -89,7 +87,12 @@ function byId(a: { readonly id: StoreId }, b: { readonly id: StoreId }): number 
   return a.id < b.id ? -1 : 1
 }
 
-/** Whether two descriptions of a store say the same in every field; the order of labels means nothing. */
+/**
+ * Whether two store descriptors are equal in every field, ignoring the order of labels.
+ *
+ * @example
+ * const hasChanged = !sameStore(cached, reported)
+ */
 export function sameStore(a: StoreInfo, b: StoreInfo): boolean {
   if (a === b) return true
   const names = Object.keys(a.labels)

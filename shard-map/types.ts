@@ -1,28 +1,28 @@
 /**
- * The model of where keys live: shards, epochs, replicas, stores, the map. Plain immutable values without behaviour; `map.ts`
- * looks things up, `change.ts` and `apply.ts` alter, `invariants.ts` judges.
+ * The immutable data types of the shard map. See `map.ts` for lookups, `apply.ts` for changes and `invariants.ts` for
+ * validation.
  */
 
-/** A key is a byte string held as latin-1 text: code units 0 to 255 in the order of the bytes, so `<` compares as bytes do. */
+/** A byte string stored as Latin-1 text, one code unit per byte, so that `<` compares keys in byte order. */
 export type Key = string
 export type ShardId = number
 export type StoreId = string
 export type ReplicaId = number
 
-/** The placement driver's own group. Its shard owns no user keys. */
+/** The id of the placement driver's Raft group. Its shard holds no user keys. */
 export const PLACEMENT_SHARD: ShardId = 1
 
-/** Grows with every change of a shard; the holder of an older epoch has an outdated picture. */
+/** The version of a shard descriptor. Replica changes increase `membership`; splits and merges increase `range`. */
 export interface Epoch {
   readonly membership: number
   readonly range: number
 }
 
-/** `incoming` and `outgoing` exist only inside a joint configuration: a voter of only the new, or only the old half. */
+/** In a joint configuration, `incoming` votes only in the new voter set and `outgoing` only in the old one. */
 export type ReplicaRole = 'voter' | 'learner' | 'incoming' | 'outgoing'
 
 export interface Replica {
-  /** Never used again for another replica. */
+  /** Unique in the cluster and never reused. */
   readonly id: ReplicaId
   readonly store: StoreId
   readonly role: ReplicaRole
@@ -32,7 +32,7 @@ export interface Shard {
   readonly id: ShardId
   /** Inclusive; '' is the lowest key. */
   readonly start: Key
-  /** Exclusive; undefined is beyond the highest key. */
+  /** Exclusive; undefined means unbounded. */
   readonly end: Key | undefined
   readonly epoch: Epoch
   readonly replicas: readonly Replica[]
@@ -40,18 +40,18 @@ export interface Shard {
 
 export interface StoreInfo {
   readonly id: StoreId
-  /** The gateway's `host:port`, empty when it runs none. */
+  /** The `host:port` of the store's gateway, or empty if it has none. */
   readonly address: string
   readonly labels: Readonly<Record<string, string>>
-  /** Random, made with the data directory: a store that lost its data is not the store it was. Empty for one that is only registered. */
+  /** The random id of the data directory, used to detect a store that lost its data. Empty until the store joins. */
   readonly incarnation: string
   readonly version: string
   readonly state: 'registered' | 'up' | 'draining' | 'decommissioning' | 'gone'
 }
 
-/** Invariant: `shards` is ordered by start and covers every key exactly once; the placement shard stands apart. */
+/** Invariant: `shards` is sorted by start key and covers every key exactly once. It excludes the placement shard. */
 export interface ShardMap {
-  /** Grows with every change; 0 is "nothing known". */
+  /** Increases with every change. The empty map has version 0. */
   readonly version: number
   readonly placement: Shard | undefined
   readonly shards: readonly Shard[]

@@ -1,12 +1,14 @@
 /**
- * Takes in what the groups themselves report of their shards. Reports come late, twice and in any order, from leaders and from deposed
- * ones; epochs decide. Called by `apply.ts` alone.
+ * Merges shard descriptors reported by Raft groups into the map. Reports can be delayed, duplicated, reordered or sent
+ * by deposed leaders, so conflicts are resolved by epoch.
  *
- * A report that is newer than what the map has of its shard replaces it, and wins against overlapping shards with a lower range
- * epoch: those are pictures from before a split or a merge. What is left of such a shard at one side keeps its old epoch, so that a
- * router which follows it learns better from the store; only the first epoch of all, by which stores know the shards that they must
- * found, becomes range epoch 0, which no shard has. Example: shard 5 [a,z) splits into 5 [a,m) and 9 [m,z). If 9 reports first,
- * 5 is cut to [a,m); if 5 reports alone first, nobody would cover [m,z): that report is rejected, and good when it comes again.
+ * A newer report replaces its shard's descriptor and overrides overlapping shards with a lower range epoch, which
+ * predate a split or merge. The remainder of such a shard keeps its stale epoch, so a router that uses it is corrected
+ * by the store. The exception is epoch 1.1, which tells stores to bootstrap the shard: its remainder gets range epoch
+ * 0, which no real shard has.
+ *
+ * For example, shard 5 [a,z) splits into 5 [a,m) and 9 [m,z). If 9 reports first, 5 is trimmed to [a,m). If 5 reports
+ * first, [m,z) would be uncovered, so its report is rejected until 9 has reported.
  */
 import { compareEpochs } from './epoch.ts'
 import { shardProblems } from './invariants.ts'
@@ -14,15 +16,19 @@ import { covering, shardById, shardOverlaps, storeById } from './map.ts'
 import { type Refusal, refuse, sameShard } from './shard.ts'
 import { PLACEMENT_SHARD, type Shard, type ShardId, type ShardMap } from './types.ts'
 
-/** A report that the map did not take in. */
+/** A report that could not be merged into the map. */
 export interface RejectedReport {
   readonly shard: ShardId
   readonly refusal: Refusal
 }
 
 /**
- * Takes in what it can. Refused only when something was rejected and nothing taken; reports that say nothing new are neither, and
- * then the map is the very same. At worst quadratic in the reports, in the usual case one pass over the map.
+ * Merges as many reports as possible. Fails only if some are rejected and none is accepted. Stale and duplicate reports
+ * are ignored; if there are no others, the same map object is returned. Usually takes one pass over the map, and is
+ * quadratic in the number of reports at worst.
+ *
+ * @example
+ * const result = updateShards(map, [left, right])
  */
 export function updateShards(
   map: ShardMap,
@@ -45,7 +51,7 @@ export function updateShards(
     shards = all
     waiting = []
   }
-  // Together they do not fit, so each is tried alone, as long as one more fits because of those before it.
+  // The batch does not fit as a whole. Try the reports individually until a pass accepts none.
   for (let before = -1; waiting.length > 0 && waiting.length !== before; ) {
     before = waiting.length
     waiting = waiting.filter((report) => {
@@ -66,21 +72,21 @@ export function updateShards(
   return first === undefined ? { ok: true, map, rejected } : first.refusal
 }
 
-/** Whether a report is news, seen without the others; `ids` are the shards that report too. */
+/** Classifies one report as new, already known or invalid. `ids` lists all shards in the batch. */
 function judge(map: ShardMap, report: Shard, ids: ReadonlySet<ShardId>): 'news' | 'known' | Refusal {
   const [problem] = shardProblems(report)
   if (problem !== undefined) return refuse('invalid', problem)
   const stranger = report.replicas.find((replica) => storeById(map, replica.store) === undefined)
-  if (stranger !== undefined) return refuse('store-unknown', `shard ${report.id} is on store ${stranger.store}`)
+  if (stranger !== undefined) return refuse('store-unknown', `shard ${report.id} is on unknown store ${stranger.store}`)
   const known = shardById(map, report.id)
   if (known !== undefined) {
     const order = compareEpochs(report.epoch, known.epoch)
     if (order === 'older') return 'known'
-    // At the same epoch the map may hold less of the range, when somebody newer took the rest; the replicas must agree.
+    // At the same epoch the replicas must be equal, but a newer neighbour may have trimmed the range in the map.
     if (order === 'same' && sameShard({ ...report, start: known.start, end: known.end }, known)) return 'known'
     if (order !== 'newer') {
       const text = `${report.epoch.membership}.${report.epoch.range}`
-      return refuse('stale-epoch', `shard ${report.id} is reported at epoch ${text} with other contents than known`)
+      return refuse('stale-epoch', `the report of shard ${report.id} at epoch ${text} conflicts with its known descriptor`)
     }
   }
   if (report.id === PLACEMENT_SHARD) return 'news'
@@ -95,11 +101,11 @@ function judge(map: ShardMap, report: Shard, ids: ReadonlySet<ShardId>): 'news' 
   )
 }
 
-/** The shards with `news` among them; the very same list when there are none. */
+/** Merges new descriptors into the list. Returns the same list if there are none. */
 function takeIn(shards: readonly Shard[], news: readonly Shard[]): readonly Shard[] | Refusal {
   if (news.length === 0) return shards
   const byId = new Map(news.map((shard) => [shard.id, shard]))
-  if (byId.size !== news.length) return refuse('invalid', 'one report names a shard twice')
+  if (byId.size !== news.length) return refuse('invalid', 'the report contains a shard twice')
   const fastPath = sameRanges(shards, byId)
   if (fastPath !== undefined) return fastPath
   const kept: Shard[] = []
@@ -114,19 +120,19 @@ function takeIn(shards: readonly Shard[], news: readonly Shard[]): readonly Shar
   return covered([...kept, ...news])
 }
 
-/** The shards in order, if they cover every key once. */
+/** Sorts the shards and checks that they cover every key exactly once. */
 function covered(unordered: readonly Shard[]): readonly Shard[] | Refusal {
   const shards = [...unordered].sort((a, b) => (a.start < b.start ? -1 : 1))
   let end: string | undefined = ''
   for (const shard of shards) {
     if (end === undefined || shard.start < end) return refuse('overlap', `shard ${shard.id} overlaps another report`)
-    if (shard.start > end) return refuse('uncovered', `nobody would cover the keys before shard ${shard.id}`)
+    if (shard.start > end) return refuse('uncovered', `no shard would cover the keys before shard ${shard.id}`)
     end = shard.end
   }
-  return end === undefined ? shards : refuse('uncovered', 'nobody would cover the last keys')
+  return end === undefined ? shards : refuse('uncovered', 'no shard would cover the end of the key space')
 }
 
-/** The usual report: known shards whose range is as it was. Costs one copy of the list; undefined when it is another case. */
+/** Fast path for reports that change no range; it copies the list once. Returns undefined for other reports. */
 function sameRanges(shards: readonly Shard[], byId: ReadonlyMap<ShardId, Shard>): readonly Shard[] | undefined {
   let found = 0
   for (const shard of shards) {
@@ -139,8 +145,8 @@ function sameRanges(shards: readonly Shard[], byId: ReadonlyMap<ShardId, Shard>)
 }
 
 /**
- * What is left of `shard` beside everything that replaces parts of it: the piece below, else the piece above. Only one piece can keep the
- * id; where both would be left, the check for cover finds the hole.
+ * Returns the part of `shard` that the overlapping reports leave: the lower part, or else the upper one. Only one part
+ * can keep the id. If both remain, the coverage check rejects the resulting gap.
  */
 function remainder(shard: Shard, above: readonly Shard[]): Shard | undefined {
   if (above.length === 0) return shard

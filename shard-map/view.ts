@@ -1,15 +1,18 @@
 /**
- * A map as one router sees it: the placement driver's, mended with what stores said since when they refused a request. For finding
- * shards by key only. A view covers every key like any map, but the rest of a shard that is known to have shrunk stays in it under the
- * old epoch, so an id may stand in it twice, until the next map of the placement driver replaces the whole.
+ * A router's cached view: the placement driver's map, patched with newer descriptors from stores' error responses. Use
+ * it only for lookups by key. It covers every key, but the remainders of a shrunken shard keep its id and old epoch, so
+ * an id can occur more than once until the next full map arrives.
  */
 import { compareEpochs } from './epoch.ts'
 import { shardOverlaps, shardPlace } from './map.ts'
 import { PLACEMENT_SHARD, type Shard, type ShardMap } from './types.ts'
 
 /**
- * The view with `shard` in it, which wins over what it overlaps if it is newer; otherwise the very same view. Keeps the version, so that the
- * driver's next map is still newer. A whole view is needed: an empty one stays empty.
+ * Patches a view with `shard` if it is newer than every descriptor that it overlaps, and otherwise returns the same
+ * view. The version is unchanged, so the driver's next map still supersedes it. An empty view gains no data shards.
+ *
+ * @example
+ * view = withShard(view, newerShard)
  */
 export function withShard(view: ShardMap, shard: Shard): ShardMap {
   if (shard.id === PLACEMENT_SHARD) {

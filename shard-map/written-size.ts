@@ -1,13 +1,13 @@
 /**
- * How many bytes a shard takes where a map is written as MessagePack (`codec.ts` has the layout), with its leader beside it, as stores are told both. It
- * writes nothing: who asks wants to know whether the next shard still fits, without writing a map of many thousands for that.
+ * Computes the MessagePack size of a shard and its leader entry in a distributed map (see `codec.ts`), so that the map
+ * size limit can be checked without encoding the map.
  */
 import type { Shard } from './types.ts'
 
 const LIST_BYTES = 1
 const ROLE_BYTES = 1
 
-/** Exact where the store that leads has a name as long as that of the first replica. */
+/** Exact if the leader's store id is as long as that of the first replica. */
 export function shardBytes({ id, start, end, epoch, replicas }: Shard): number {
   let bytes = 2 * LIST_BYTES + (replicas.length * 3 < 16 ? 0 : 2)
   bytes += countBytes(id) + textBytes(start) + (end === undefined ? 1 : textBytes(end))
@@ -24,7 +24,7 @@ function countBytes(count: number): number {
   return count < 0x1_0000_0000 ? 5 : 9
 }
 
-/** Keys are latin-1 text, of which the upper half takes two bytes. */
+/** In UTF-8, Latin-1 characters from 0x80 take two bytes. */
 function textBytes(text: string): number {
   let bytes = text.length
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0x80) bytes++

@@ -1,6 +1,6 @@
 /**
- * What a step of an operator makes of a shard's replicas: the theory of membership changes that the expansions promise to keep. Used offline
- * by what-if runs, simulations and tests; in a running cluster the shard's own group does this.
+ * A model of how operator steps change a shard's replicas, used for what-if analysis, simulation and tests. In a
+ * running cluster, the shard's Raft group applies the steps.
  */
 import { changeReplicas, type Refusal, refuse } from '../shard.ts'
 import type { Replica, ReplicaId, Shard } from '../types.ts'
@@ -9,11 +9,14 @@ import type { OperatorStep } from './operator.ts'
 export type AppliedStep = { readonly ok: true; readonly shard: Shard } | Refusal
 
 /**
- * The shard after a step that concerns its members; steps that change no member give the shard itself. Splits and merges concern two shards
- * and belong to `splitShard` and `mergeShards`. `freshId` is asked for the id of a new learner that has none yet.
+ * Returns the shard after a membership step. Other steps return it unchanged; use `splitShard` and `mergeShards` for
+ * range changes. `freshId` supplies the id of a new learner if the step has none.
+ *
+ * @example
+ * const result = applyStep(shard, { what: 'add-learner', shard: shard.id, store: 's4' }, () => nextId++)
  */
 export function applyStep(shard: Shard, step: OperatorStep, freshId: () => ReplicaId): AppliedStep {
-  if (step.shard !== shard.id) return refuse('invalid', `the step is about shard ${step.shard}, not ${shard.id}`)
+  if (step.shard !== shard.id) return refuse('invalid', `the step is for shard ${step.shard}, not ${shard.id}`)
   const { replicas } = shard
   switch (step.what) {
     case 'add-learner': {
@@ -44,7 +47,7 @@ export function applyStep(shard: Shard, step: OperatorStep, freshId: () => Repli
       const role = replicas.find(({ store }) => store === step.to)?.role
       return role === 'voter' || role === 'incoming'
         ? { ok: true, shard }
-        : refuse('invalid', `shard ${shard.id} has no voter to stay on ${step.to}`)
+        : refuse('invalid', `shard ${shard.id} has no voter or incoming voter on ${step.to}`)
     }
     case 'split':
     case 'prepare-merge':
@@ -54,12 +57,18 @@ export function applyStep(shard: Shard, step: OperatorStep, freshId: () => Repli
   }
 }
 
+/**
+ * Whether the shard is in a joint configuration.
+ *
+ * @example
+ * const changing = map.shards.filter(isJoint)
+ */
 export function isJoint(shard: Shard): boolean {
   return shard.replicas.some(({ role }) => role === 'incoming' || role === 'outgoing')
 }
 
 function enterJoint(shard: Shard, step: OperatorStep & { readonly what: 'enter-joint' }): AppliedStep {
-  if (isJoint(shard)) return refuse('invalid', `shard ${shard.id} is in a joint membership already`)
+  if (isJoint(shard)) return refuse('invalid', `shard ${shard.id} is already in a joint membership`)
   for (const [stores, role] of [
     [step.promote, 'learner'],
     [step.demote, 'voter'],

@@ -1,27 +1,26 @@
 /**
- * Decides which shards should get another leader, so that each store leads a share that fits its weight. Pure: the same numbers give the
- * same plan, and each transfer carries the numbers that justify it.
+ * A standalone, deterministic leader balancer that works on plain lists and distributes leaders in proportion to store
+ * weights. The placement driver uses the indexed scheduler in `schedulers/spread-leaders.ts` instead.
  *
- * Why it does not ping-pong: transfers under way count as done; and one is planned only if the giver stays above the taker afterwards, or
- * level with it, by `tolerance` on both sides. Each transfer lowers the sum of leaders²/weight, so a plan that is carried out is followed
- * by an empty one.
+ * It cannot oscillate. Transfers in progress count as complete, and a transfer is planned only if the source remains at
+ * least as loaded as the target, with `tolerance` on both sides. Each transfer lowers the sum of leaders²/weight.
  */
 import type { ShardId, StoreId } from '../types.ts'
 
 export interface LedShard {
   readonly shard: ShardId
   readonly leader: StoreId
-  /** Stores that could lead it: voters that are up and not behind. */
+  /** Eligible leaders: stores that are up and have a caught-up voter. */
   readonly candidates: readonly StoreId[]
 }
 
 export interface LeaderStore {
   readonly id: StoreId
-  /** Relative share, 1 for an ordinary store. 0 wants no leaders. */
+  /** Relative share of leaders, normally 1. A store with weight 0 should have none. */
   readonly weight: number
-  /** Takes more leaders: it is up and not draining. */
+  /** Whether the store can receive leaders: it is up and not draining. */
   readonly accepts: boolean
-  /** Should lead nothing (drain, decommission): its leaders go wherever they can, whatever the balance. */
+  /** Move all leaders off this store regardless of balance, for a drain or decommission. */
   readonly evict: boolean
 }
 
@@ -32,9 +31,9 @@ export interface LeaderTransfer {
 }
 
 export interface PlannedTransfer extends LeaderTransfer {
-  /** One sentence for people. */
+  /** A human-readable explanation. */
   readonly reason: string
-  /** What the sentence rests on: leaders of both, before this transfer, with those under way. */
+  /** Actual and ideal leader counts before this transfer, including transfers in progress. */
   readonly numbers: {
     readonly fromLeaders: number
     readonly toLeaders: number
@@ -46,18 +45,24 @@ export interface PlannedTransfer extends LeaderTransfer {
 export interface LeaderBalanceInput {
   readonly shards: readonly LedShard[]
   readonly stores: readonly LeaderStore[]
-  /** Transfers that have begun; their shards are left alone. */
+  /** Transfers in progress. Their shards are skipped. */
   readonly inFlight: readonly LeaderTransfer[]
-  /** Leaders that a store of weight 1 may be off on either side before it is worth a transfer; 0.5 or so is good. Not negative. */
+  /** The allowed deviation in leaders, in either direction. Must not be negative; 0.5 is a typical value. */
   readonly tolerance: number
   readonly transfersMax: number
 }
 
+/**
+ * Plans up to `transfersMax` leadership transfers, evictions first.
+ *
+ * @example
+ * const transfers = planLeaderBalance({ shards, stores, inFlight: [], tolerance: 0.5, transfersMax: 16 })
+ */
 export function planLeaderBalance(input: LeaderBalanceInput): readonly PlannedTransfer[] {
   const stores = new Map(input.stores.map((store) => [store.id, store]))
   const leaders = new Map(input.stores.map((store) => [store.id, 0]))
   const moved = new Map(input.inFlight.map((transfer) => [transfer.shard, transfer.to]))
-  /** Shards that may still move, by the store that leads them. */
+  /** Shards without a transfer in progress, by leader store. */
   const movable = new Map<StoreId, LedShard[]>()
   for (const shard of input.shards) {
     const leader = moved.get(shard.shard) ?? shard.leader
@@ -89,7 +94,7 @@ interface State {
   readonly stores: ReadonlyMap<StoreId, LeaderStore>
   readonly leaders: Map<StoreId, number>
   readonly movable: ReadonlyMap<StoreId, LedShard[]>
-  /** Leaders that a store of weight 1 would have in perfect balance. */
+  /** The ideal number of leaders for a store of weight 1. */
   readonly perWeight: number
 }
 
@@ -97,13 +102,13 @@ function count(state: State, store: StoreId): number {
   return state.leaders.get(store) ?? 0
 }
 
-/** How full a store is when it has `leaders`. A store of weight 0 is full with anything. */
+/** Leaders per unit of weight. Infinite for a store of weight 0 that has any leader. */
 function fullness(store: LeaderStore, leaders: number): number {
   if (store.weight > 0) return leaders / store.weight
   return leaders > 0 ? Number.POSITIVE_INFINITY : 0
 }
 
-/** A leader of a store that should lead nothing, to the emptiest store that can take it. */
+/** Plans one transfer from an evicted store to the least loaded eligible store. */
 function evictNext(state: State): PlannedTransfer | undefined {
   for (const store of state.stores.values()) {
     if (!store.evict) continue
@@ -115,14 +120,14 @@ function evictNext(state: State): PlannedTransfer | undefined {
   return undefined
 }
 
-/** The transfer that helps most: from the fullest store that can give to the emptiest that can take, if it is worth it. */
+/** Plans one transfer from the most loaded possible source to the least loaded target, if beyond the tolerance. */
 function balanceNext(state: State, tolerance: number): PlannedTransfer | undefined {
   const givers = [...state.stores.values()]
     .filter((store) => !store.evict)
     .sort((a, b) => compare(fullness(b, count(state, b.id)), fullness(a, count(state, a.id))) || (a.id < b.id ? -1 : 1))
   for (const from of givers) {
     let best: { readonly shard: LedShard; readonly to: LeaderStore; readonly after: number } | undefined
-    // What remains of the advantage once the leader has moved, less the tolerance on this side.
+    // The source's score halfway through the transfer, less the tolerance.
     const giverAfter =
       from.weight > 0 ? fullness(from, count(state, from.id) - 0.5 - tolerance) : Number.POSITIVE_INFINITY
     for (const shard of state.movable.get(from.id) ?? []) {
@@ -165,7 +170,7 @@ function planned(state: State, shard: LedShard, from: LeaderStore, to: LeaderSto
   }
 }
 
-/** Also orders two infinities. */
+/** Unlike subtraction, this handles two infinite values. */
 function compare(a: number, b: number): number {
   return a === b ? 0 : a < b ? -1 : 1
 }

@@ -1,7 +1,8 @@
 /**
- * Hot stores: those that serve, or keep, far more requests than their share. A leader is handed to a replica on a cool store, which costs
- * nothing; only where no replica stands on a cool store a whole replica moves. The shard that is chosen is the smallest that cools the store to
- * its line at once, or else the largest that fits anywhere. A shard that is more than any store has room for stays, with the reason.
+ * The hot-store scheduler. It relieves stores whose request or write rate is far above their share. It prefers
+ * leadership transfers, which copy no data, and moves a replica only if no transfer helps. It picks the smallest shard
+ * that brings the store below its hot threshold, or else the largest that fits on a target. A shard too busy for every
+ * target stays, and the decision records why.
  */
 import { canTakeLeader, canTakeReplica, givingLimit, isWithinLimits, wouldLeadWorse } from './eligibility.ts'
 import { replaceVoter, transferLeader } from './expand.ts'
@@ -15,10 +16,10 @@ import type { StoreOrder } from './store-order.ts'
 import { weighAgain, weighHotShards } from './weigh-hot-shards.ts'
 
 const SCHEDULER = 'balance-load'
-/** Hot stores that one round helps, and those that it finds beyond help before it stops looking. */
+/** Per round, the limits on hot stores considered and on stores for which no move is found. */
 const STORES_MAX = 32
 const HELPLESS_MAX = 4
-/** Moves away from one store in one round: what they bring should be seen before more follow. */
+/** Limit on moves off one store per round, so that their effect is measured before more follow. */
 const MOVES_MAX = 4
 
 export function planLoadBalance(planning: Planning): void {
@@ -42,9 +43,9 @@ export function planLoadBalance(planning: Planning): void {
 export class LoadBalance {
   readonly #planning: Planning
   readonly #heat: Heat
-  /** The coolest first. Made for the first hot store: most rounds have none. */
+  /** Stores by descending headroom. Built lazily, because most rounds have no hot store. */
   readonly #coolest: Partial<Record<HeatDimension, StoreOrder>> = {}
-  /** What the store that is cooled now could give; a store may have thousands of shards, so that they are gone through once and not for each move. */
+  /** Candidate shards of the current source, cached across moves because a store can have thousands of shards. */
   #weighed:
     | { readonly of: IndexedStore; readonly by: HeatDimension; readonly shards: readonly IndexedShard[] }
     | undefined
@@ -54,7 +55,7 @@ export class LoadBalance {
     this.#heat = new Heat(planning.index)
   }
 
-  /** As many as one round helps; those that have to wait come last. */
+  /** Returns the hot stores for this round, hottest first. Stores that only recently became hot come last. */
   hottest(dimension: HeatDimension): readonly IndexedStore[] {
     const lasted = (store: IndexedStore): number => Number(this.#planning.hasHeatLasted(store))
     return [...this.#planning.index.stores()]
@@ -72,7 +73,7 @@ export class LoadBalance {
     return this.#heat.excess(store, dimension) > 0
   }
 
-  /** The next move that cools a store. */
+  /** Plans the next transfer or move that reduces the store's load. */
   plan(store: IndexedStore, dimension: HeatDimension): Plan {
     const heat = this.#heat
     const planning = this.#planning
@@ -82,16 +83,17 @@ export class LoadBalance {
       idealPerSecond: heat.ideal(store, dimension),
       hotLinePerSecond: heat.line(store, dimension),
     }
-    if (excess <= 0) return refusePlan('nothing-to-do', `store ${store.id} is below its hot line`, numbers)
+    if (excess <= 0) return refusePlan('nothing-to-do', `store ${store.id} is below its hot threshold`, numbers)
     if (!planning.hasHeatLasted(store))
       return refusePlan(
         'too-soon',
-        `store ${store.id} has been hot for a moment only, or is cooling by itself`,
+        `store ${store.id} only recently became hot, or its load is already falling`,
         numbers,
       )
     const shards = this.#weigh(store, dimension, excess)
     let refusal: PlanRefusal | undefined
-    // Leaders first, then replicas; each first to stores that stay cool, so that nothing is handed on, then to any that is clearly cooler than this one.
+    // Try leadership transfers before replica moves. For each, prefer targets that stay well below their threshold, so
+    // that the load need not move again, then accept any target that is clearly less loaded than the source.
     const rooms = [this.#coolRooms(dimension), this.#relativeRooms(dimension, store)]
     for (const cool of dimension === 'ops' ? [handOver, moveAway] : [moveAway]) {
       for (const room of rooms) {
@@ -147,7 +149,7 @@ export class LoadBalance {
     return { of, ...once(roomiest) }
   }
 
-  /** The coolest first, without those whom operators keep busy. */
+  /** Stores below their operator limits, by descending headroom. */
   #free(dimension: HeatDimension): readonly IndexedStore[] {
     const { index, settings } = this.#planning
     this.#coolest[dimension] ??= this.#planning.order(
@@ -158,14 +160,14 @@ export class LoadBalance {
   }
 }
 
-/** Load that stores may be given, by one way to look at it. */
+/** A measure of how much additional load each store can take. */
 interface Room {
   readonly of: (to: IndexedStore) => number
-  /** Those that operators leave time for a replica, the one with the most room first. */
+  /** Stores that can receive a replica within their operator limits, by descending headroom. */
   readonly roomiest: () => readonly IndexedStore[]
 }
 
-/** Many a search ends before it needs the list. */
+/** Builds the list lazily, because many searches finish without it. */
 function once(list: () => readonly IndexedStore[]): Pick<Room, 'roomiest'> {
   let made: readonly IndexedStore[] | undefined
   return {
@@ -199,7 +201,7 @@ function handOver({ planning, entry, from, room, numbers }: Cooling): Plan | und
     if (best === undefined || room.of(store) > room.of(best)) best = store
   }
   if (best === undefined) return undefined
-  const reason = `store ${from.id} serves more than its share, ${best.id} less`
+  const reason = `store ${from.id} serves more than its share of requests, and ${best.id} has spare capacity`
   return transferLeader(entry, best, {
     scheduler: SCHEDULER,
     reason,
@@ -214,7 +216,7 @@ function moveAway({ planning, heat, entry, from, dimension, room, numbers }: Coo
   if (isResting(entry, 'replica', planning.nowMs, settings)) {
     return refusePlan(
       'too-soon',
-      `a replica of shard ${entry.shard.id} was moved for balance a short while ago`,
+      `shard ${entry.shard.id} is in cooldown after a recent replica move`,
       numbers,
     )
   }
@@ -231,9 +233,9 @@ function moveAway({ planning, heat, entry, from, dimension, room, numbers }: Coo
     break
   }
   if (best === undefined) {
-    const message = `no store is cool enough to take shard ${entry.shard.id} with its ${entry[dimension]} requests a second`
+    const message = `no store has spare capacity for shard ${entry.shard.id} (${entry[dimension]} requests per second)`
     return refusePlan('no-target', message, numbers)
   }
-  const reason = `store ${from.id} ${dimension === 'ops' ? 'serves' : 'writes'} more than its share, ${best.id} less`
+  const reason = `store ${from.id} ${dimension === 'ops' ? 'serves' : 'writes'} more than its share, and ${best.id} has spare capacity`
   return replaceVoter(entry, from, best, settings, { scheduler: SCHEDULER, reason, numbers })
 }

@@ -1,8 +1,8 @@
 /**
- * Balance of replicas, by number and by bytes. Something moves only when a store is off its ideal by more than the tolerance, and only from a
- * store with too much to one with too little, so that neither ends beyond the tolerance on its other side. A move that mends numbers may harm
- * bytes (or the reverse) by at most half of what it mends; so each move lowers the sum of squared deviations, and moves come to an end. No move
- * makes isolation worse or pushes a store over its hot line.
+ * The replica balancing scheduler, which evens out replica counts and bytes. A move requires a store that deviates from
+ * its ideal by more than the tolerance, and must not overshoot the tolerance on either store. A move that improves one
+ * dimension may worsen the other by at most half of its gain, so each move lowers the sum of squared deviations and
+ * balancing converges. No move worsens isolation or makes a store hot.
  */
 
 import { canTakeReplica, givingLimit, isBalanced } from './eligibility.ts'
@@ -17,23 +17,26 @@ import type { Planning } from './planning.ts'
 import type { StoreOrder } from './store-order.ts'
 
 const SCHEDULER = 'balance-replicas'
-/** Shards of a store that are weighed for one move. */
+/** Candidate shards sampled per move. */
 const WEIGHED_MAX = 32
-/** Targets that are tried for one move. */
+/** Target stores tried per move. */
 const TARGETS_MAX = 16
-/** Stores from which nothing could be moved before the round gives up; another round begins with others. */
+/** A pass stops after this many sources without a possible move. Later rounds start at other sources. */
 const FRUITLESS_MAX = 4
-/** Shards that are weighed against targets in one pass over the sources, one against each: most moves need a few dozen. */
+/** Limit on (shard, target) pairs evaluated per pass. Most moves need a few dozen. */
 const PAIRS_MAX = 8192
 
-/** A shard that balance has moved is as any other after so long. */
+/** For this long after a balancing move, other shards are preferred. */
 const MOVED_LATELY_MS = 3_600_000
 
 /**
- * A direct move takes from too much and gives to too little, so that no store hands on what it was given, and leaves the other amount within its
- * tolerance on both, so that what is moved for numbers is not moved again for bytes. First those of shards that balance has not moved lately: a store
- * that takes one for its bytes may be given others for their load, and then gives. Only where no such move exists, and after what is under way
- * has arrived, any shard may go; and only where that does not help either, a move may trade.
+ * Strategies in order of preference. The later ones run only when no replica is in transit.
+ *
+ * - `first`: a direct move of a shard that was not moved recently. This avoids moving a shard twice when its new store
+ *   later also receives shards from load balancing.
+ * - `direct`: a move from above the ideal to below it that keeps the other dimension within tolerance on both stores,
+ *   so that no follow-up move is needed.
+ * - `trade`: a move that may worsen the other dimension.
  */
 const WAYS = ['first', 'direct', 'trade'] as const
 type Way = (typeof WAYS)[number]
@@ -71,11 +74,11 @@ function pass(planning: Planning, balance: ReplicaBalance, amount: Amount, way: 
   return planned
 }
 
-/** A shard that could leave a store, weighed against many others that might take it. */
+/** A candidate shard, with values precomputed for comparing many targets. */
 interface Movable {
   readonly entry: IndexedShard
   readonly staying: readonly IndexedStore[]
-  /** What the store shares with those that stay; no other may share more. */
+  /** The source's sharing score with the remaining replicas. A target must not exceed it. */
   readonly sharingMax: number
 }
 
@@ -84,7 +87,7 @@ export class ReplicaBalance {
   readonly #heat: Heat
   readonly #standings: Readonly<Record<Amount, ReadonlyMap<IndexedStore, Standing>>>
   readonly #orders: Readonly<Record<Amount, StoreOrder>>
-  /** One over the mean ideal, so that numbers and bytes can be added. */
+  /** The reciprocal of the mean ideal, which makes counts and bytes comparable. */
   readonly #scale: Readonly<Record<Amount, number>>
   #pairs = 0
 
@@ -93,7 +96,7 @@ export class ReplicaBalance {
     this.#heat = new Heat(planning.index)
     const { settings } = planning
     this.#standings = { replicas: standingsOf(planning, 'replicas'), bytes: standingsOf(planning, 'bytes') }
-    // A store of weight 0 has no ideal and gives everything away.
+    // Include stores of weight 0: their ideal is zero, so all their replicas are moved away.
     const stores = [...planning.index.stores()].filter(
       (store) => isBalanced(store, settings) || (isUp(store) && store.statistics.weight <= 0),
     )
@@ -108,14 +111,14 @@ export class ReplicaBalance {
     }
   }
 
-  /** Shards that were weighed so far, once for each target. */
+  /** The number of (shard, target) pairs evaluated so far. */
   get pairs(): number {
     return this.#pairs
   }
 
   /**
-   * Stores that may have something to give, the fullest first; every other round begins elsewhere, so that some that cannot give do not hide
-   * the rest.
+   * Returns possible sources, fullest first. Odd rounds rotate the list, so that sources without a possible move cannot
+   * starve the others.
    */
   sources(amount: Amount): readonly IndexedStore[] {
     const descending = [...this.#orders[amount].ascending].reverse()
@@ -130,7 +133,7 @@ export class ReplicaBalance {
     return this.#worth(amount)(from)
   }
 
-  /** Whether a store has too much, or enough to give to one that has too little. */
+  /** Returns a test for sources: stores above their tolerance, or able to supply a store that is below its own. */
   #worth(amount: Amount): (from: IndexedStore) => boolean {
     const emptiest = this.#orders[amount].ascending[0]
     const isAnyShort =
@@ -146,12 +149,12 @@ export class ReplicaBalance {
     return this.#standings[amount].get(store) as Standing
   }
 
-  /** What the store has more than it should; negative when it has less. */
+  /** The planned amount minus the ideal. */
   #deviation(store: IndexedStore, amount: Amount): number {
     return store.planned[amount] - this.#standing(store, amount).ideal
   }
 
-  /** The best move away from a store, or why there is none. */
+  /** Returns the best move off a store, or the reason why there is none. */
   plan(from: IndexedStore, amount: Amount, way: Way): Plan {
     const numbers = {
       [amount]: from.planned[amount],
@@ -168,7 +171,7 @@ export class ReplicaBalance {
     const { operatorsPerStore } = settings.limits
     const fullness = this.#relative(from, amount)
     for (const to of this.#orders[amount].ascending) {
-      // While much is under way, that is most of them.
+      // During heavy rebalancing this skips most stores, so check it first.
       if (to.replicaOperators >= operatorsPerStore) continue
       const exchange = this.#exchange(from, to, amount)
       if (to === from || !exchange.helps || fullness <= this.#relative(to, amount)) break
@@ -180,14 +183,14 @@ export class ReplicaBalance {
     const reason =
       shards.length === 0
         ? `no shard of store ${from.id} can move now`
-        : `no store can take a replica from ${from.id} without harm to isolation, load or balance`
+        : `no store can take a replica from ${from.id} without worsening isolation, load or balance`
     return refusePlan('no-target', reason, { ...numbers, targetsTried: tried })
   }
 
   /**
-   * Whether shards that balance has moved here lately may go: from a store that is off by twice the tolerance, or that has few. Any other has older
-   * ones among its shards, and those that are weighed in one round only happen not to be them. Bytes that are off by less than twice the tolerance are not
-   * worth a shard's second journey.
+   * Whether recently moved shards may move again. This is allowed if the store exceeds twice its tolerance, or if the
+   * sample covers all of its shards; otherwise a later sample will find older shards. For bytes, a second move also
+   * requires some store to deviate by twice the tolerance.
    */
   #mayMoveAgain(from: IndexedStore, amount: Amount): boolean {
     if (this.#deviation(from, amount) > 2 * this.#standing(from, amount).tolerance) return true
@@ -196,12 +199,12 @@ export class ReplicaBalance {
     return amount === 'replicas' || this.#deviation(emptiest, amount) < -2 * this.#standing(emptiest, amount).tolerance
   }
 
-  /** Followers first: they move without a change of leader. */
+  /** Samples candidate shards. Followers come first, because moving them needs no leadership transfer. */
   #movable(from: IndexedStore, isFirst: boolean): readonly Movable[] {
     const { index, round, nowMs, settings } = this.#planning
     const shards: Movable[] = []
     for (const set of [from.followed, from.led]) {
-      // Successive moves of one round should not weigh the same shards again.
+      // Vary the sample between successive moves in one round.
       const turn = round + index.shardCount + from.planned.replicas
       for (const entry of set.some(WEIGHED_MAX, turn)) {
         const { lastMoveMs } = entry.statistics
@@ -224,7 +227,8 @@ export class ReplicaBalance {
     way: Way,
   ): IndexedShard | undefined {
     const otherExchange = this.#exchange(from, to, amount === 'replicas' ? 'bytes' : 'replicas')
-    // Replicas go in sizes that bring bytes and numbers to their ideals together: the largest first would fill a store's bytes before its number.
+    // Prefer the shard size that closes both gaps together. Taking the largest first would reach the target's byte
+    // share before its replica share.
     const bytesWanted = otherExchange.gap / Math.max(1, exchange.gap)
     let best: IndexedShard | undefined
     let bestFitness = Number.NEGATIVE_INFINITY
@@ -266,7 +270,7 @@ export class ReplicaBalance {
     const what = amount === 'replicas' ? 'replicas' : 'bytes'
     const reason =
       `${from.planned[amount]} ${what} on ${from.id} and ${to.planned[amount]} on ${to.id}, ` +
-      `where ${Math.round(numbers.idealFrom)} and ${Math.round(numbers.idealTo)} would be their shares`
+      `but their ideal shares are ${Math.round(numbers.idealFrom)} and ${Math.round(numbers.idealTo)}`
     return replaceVoter(entry, from, to, this.#planning.settings, { scheduler: SCHEDULER, reason, numbers })
   }
 
@@ -284,7 +288,7 @@ export class ReplicaBalance {
   }
 }
 
-/** Of every store, whether it takes part or not: people ask about all. */
+/** Includes stores that are excluded from balancing, because `explain` can be called for any store. */
 function standingsOf({ index, shares, settings }: Planning, amount: Amount): ReadonlyMap<IndexedStore, Standing> {
   const { balance } = settings
   const least = amount === 'replicas' ? balance.replicasToleranceMin : balance.bytesToleranceMin
@@ -299,7 +303,7 @@ function standingsOf({ index, shares, settings }: Planning, amount: Amount): Rea
   return standings
 }
 
-/** By how much the sum of squared deviations falls; 0 when the move is not allowed. */
+/** The reduction in the sum of squared deviations, or 0 if the move is not allowed. */
 function gainOf(exchange: Exchange, moved: number, other: Exchange, otherMoved: number, way: Way): number {
   if (!exchange.staysWithin(moved)) return 0
   if (way !== 'trade' && !(exchange.isDirect(moved) && other.staysWithin(otherMoved))) return 0

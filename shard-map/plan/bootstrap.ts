@@ -1,7 +1,6 @@
 /**
- * The first map of a cluster: which shards there are, and on which stores. Every store computes the same answer from the same
- * configuration, whatever the order in which it lists the stores, because the placement driver's group must exist before there is
- * anybody to ask. Called by the composition roots and by the CLI to show what a configuration would do.
+ * Plans the initial shard map. The placement driver's group must form before any coordinator exists, so every store
+ * computes the same plan from its configuration, regardless of the order in which stores are listed.
  */
 import type { MapChange } from '../change.ts'
 import {
@@ -17,12 +16,15 @@ import { planBoundaries } from './boundaries.ts'
 
 const FIRST_EPOCH: Epoch = { membership: 1, range: 1 }
 
-/** The shards that a new cluster gets unless told otherwise. */
+/** The default number of data shards in a new cluster. */
 export const BOOTSTRAP_SHARDS_DEFAULT = 8
 
 /**
- * The placement driver's own shard: one voter on each of up to `replicasMax` stores, those with the lowest ids, with 1, 2, 3... as replica
- * ids. `stores` are those of the bootstrap configuration.
+ * Plans the placement driver's shard: one voter on each of the `replicasMax` bootstrap stores with the lowest ids.
+ * Replica ids start at 1.
+ *
+ * @example
+ * planPlacementShard(['s3', 's1', 's2'], 3).replicas[0] // { id: 1, store: 's1', role: 'voter' }
  */
 export function planPlacementShard(stores: readonly StoreId[], replicasMax: number): Shard {
   const chosen = [...new Set(stores)].sort().slice(0, Math.max(1, replicasMax))
@@ -37,13 +39,18 @@ export function planPlacementShard(stores: readonly StoreId[], replicasMax: numb
 
 export interface BootstrapPlan {
   readonly change: MapChange & { readonly kind: 'bootstrap' }
-  /** The first id for shards and replicas that the plan has not used. */
+  /** The first shard or replica id that the plan leaves unused. */
   readonly nextId: number
 }
 
 /**
- * `shards` data shards with ids from 2, `replicas` voters each (fewer when there are fewer stores), as even over the stores and as far
- * apart in zones and hosts as possible. The first replica, which campaigns first, goes round the stores.
+ * Plans `shards` data shards with ids from 2. Each has `replicas` voters, or one per store if there are fewer stores.
+ * Replicas are spread over zones, then hosts, then stores. The first replica of a shard campaigns first, and is
+ * assigned round-robin.
+ *
+ * @example
+ * const { change } = planBootstrap({ stores, replicas: 3, shards: 16 })
+ * const result = applyChange(EMPTY_MAP, change)
  */
 export function planBootstrap(options: {
   readonly stores: readonly StoreInfo[]
@@ -70,7 +77,7 @@ export function planBootstrap(options: {
   return { change: { kind: 'bootstrap', placement, shards, stores }, nextId }
 }
 
-/** Gives each shard its stores, remembering how many replicas each store has been given. */
+/** Selects the stores for each shard and tracks the replica count per store. */
 class ReplicaChooser {
   readonly #stores: readonly StoreInfo[]
   readonly #given = new Map<StoreInfo, number>()
@@ -82,7 +89,7 @@ class ReplicaChooser {
   choose(shard: number, replicas: number): readonly StoreInfo[] {
     const chosen: StoreInfo[] = []
     while (chosen.length < Math.min(replicas, this.#stores.length)) {
-      // The first goes round; for the others the turn only breaks ties.
+      // The rotation selects the first replica, and only breaks ties for the others.
       const turn = shard % this.#stores.length
       const candidates = [...this.#stores.slice(turn), ...this.#stores.slice(0, turn)].filter(
         (store) => !chosen.includes(store),
@@ -108,7 +115,7 @@ class ReplicaChooser {
   }
 }
 
-/** How many of the chosen stores have the same value for a label; stores without the label share nothing. */
+/** Counts the chosen stores with the same value for a label. A missing label matches nothing. */
 function sharing(store: StoreInfo, chosen: readonly StoreInfo[], label: string): number {
   const value = store.labels[label]
   return value === undefined ? 0 : chosen.filter((other) => other.labels[label] === value).length

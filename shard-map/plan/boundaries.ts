@@ -1,13 +1,12 @@
 /**
- * Where to cut the key space of a cluster that has no keys yet. Cuts at even byte values would put all text into two shards, since text
- * uses a third of the bytes and mostly begins with a letter or a digit. So the cuts follow a guess at first characters: one part
- * hexadecimal ids, one part lower-case words, one part random letters and digits of both cases. With 8 shards: random hexadecimal keys meet
- * 6 of them, random words 5, base-62 ids all. Keys that share a prefix (`user:1`, `user:2`) share a shard whatever the cuts; splits by
- * size and load are the cure for those.
+ * Pre-split points for an empty cluster. Evenly spaced byte values would put almost all text keys into two shards, so
+ * the points follow an assumed distribution of characters: equal parts hexadecimal ids, lower-case words and base-62
+ * ids. With 8 shards, these spread over 6, 5 and 8 shards respectively. Keys with a common prefix (`user:1`, `user:2`)
+ * start in one shard in any case, until it splits by size or load.
  */
 import type { Key } from '../types.ts'
 
-/** Share of one character among first characters, in parts of a whole that is the sum over the alphabet. */
+/** The assumed frequency of a character, relative to `WEIGHT_SUM`. */
 interface Weighted {
   readonly code: number
   readonly weight: number
@@ -27,8 +26,11 @@ function weighAlphabet(): readonly Weighted[] {
 }
 
 /**
- * The `count - 1` keys that cut the key space into `count` ranges of about equal expected use; strictly ascending. A cut
- * has as few characters as keep it within a quarter of a range of its ideal place, so that a few shards get cuts that a person can read.
+ * Returns `count - 1` strictly ascending keys that divide the key space into ranges with about equal expected use. For
+ * readability, each is the shortest key within a quarter of a range of its ideal position.
+ *
+ * @example
+ * planBoundaries(8).length // 7
  */
 export function planBoundaries(count: number): readonly Key[] {
   const boundaries: Key[] = []
@@ -36,7 +38,7 @@ export function planBoundaries(count: number): readonly Key[] {
   return boundaries
 }
 
-/** The shortest key whose place among random keys is within `tolerance` of `share`. */
+/** Returns the shortest key whose quantile is within `tolerance` of `share`. */
 function boundaryAt(share: number, tolerance: number): Key {
   let key = ''
   let rest = share
@@ -44,7 +46,7 @@ function boundaryAt(share: number, tolerance: number): Key {
   for (;;) {
     let below = 0
     let place = 0
-    // The character whose slice of the present range holds the rest.
+    // Find the character whose interval contains the remaining fraction.
     while (place < ALPHABET.length - 1 && below + weightAt(place) <= rest) below += weightAt(place++)
     const slice = weightAt(place)
     const here = String.fromCharCode((ALPHABET[place] as Weighted).code)

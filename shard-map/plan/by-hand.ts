@@ -1,7 +1,6 @@
 /**
- * What a person asks for, made into an operator: the requests behind `shard move`, `add-replica`, `remove-replica`, `transfer-leader`, `split` and
- * `merge`. A dry run prints the steps of the operator that this returns, the real command carries out the same. Limits that keep planners modest
- * do not bind people; safety does.
+ * Plans operators for the manual commands `shard move`, `add-replica`, `remove-replica`, `transfer-leader`, `split` and
+ * `merge`. Dry runs and real runs use the same plan. Manual requests bypass rate limits but not safety checks.
  */
 import type { Key, ShardId, StoreId } from '../types.ts'
 import { addLearner, addVoter, dropLearner, dropVoter, replaceVoter, transferLeader } from './expand.ts'
@@ -22,11 +21,17 @@ export type HandRequest =
   | { readonly kind: 'remove-replica'; readonly shard: ShardId; readonly store: StoreId }
   | { readonly kind: 'transfer-leader'; readonly shard: ShardId; readonly store: StoreId }
   | { readonly kind: 'split'; readonly shard: ShardId; readonly key?: Key; readonly policy?: 'size' | 'load' }
-  /** With the neighbour on the right unless another neighbour is named. */
+  /** `with` names an adjacent shard and defaults to the right neighbour. */
   | { readonly kind: 'merge'; readonly shard: ShardId; readonly with?: ShardId }
 
-const MOTIVE = { scheduler: 'by-hand', reason: 'somebody asked for it', numbers: {} } as const
+const MOTIVE = { scheduler: 'by-hand', reason: 'requested manually', numbers: {} } as const
 
+/**
+ * Plans the operator for a manual request, or returns a rejection with a `code`.
+ *
+ * @example
+ * const plan = planByHand(index, { kind: 'move', shard: 2, from: 's1', to: 's4' })
+ */
 export function planByHand(index: PlacementIndex, request: HandRequest): Plan {
   const entry = index.shard(request.shard)
   if (entry === undefined) return refusePlan('shard-unknown', `there is no shard ${request.shard}`)
@@ -60,7 +65,7 @@ function splitByHand(index: PlacementIndex, entry: IndexedShard, request: HandRe
   if (request.policy !== 'load') return splitAt(index, entry, { policy: 'size' }, MOTIVE)
   const middle = middleOfLoad(entry.shard, entry.statistics.keySamples, index.settings)
   if (middle.ok) return splitAt(index, entry, { keys: [middle.key] }, MOTIVE)
-  // The store may have fresher samples than its heartbeats have told.
+  // The leader may have samples that it has not reported yet.
   return middle.code === 'no-samples' ? splitAt(index, entry, { policy: 'load' }, MOTIVE) : middle
 }
 

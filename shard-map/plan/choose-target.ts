@@ -1,6 +1,6 @@
 /**
- * Which store should get a replica: the one that keeps the replicas farthest apart, and among those the emptiest. Every planner that brings a
- * replica somewhere because it must, asks here; balance has its own reasons.
+ * Target selection for mandatory moves such as repair and drain: the store with the best isolation, then the emptiest.
+ * The balancing schedulers choose their own targets.
  */
 import { canTakeLeader, canTakeReplica, couldHold, isCrowded, leaderWeight } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting } from './index-entries.ts'
@@ -11,11 +11,11 @@ import type { Planning } from './planning.ts'
 export interface Target {
   readonly ok: true
   readonly store: IndexedStore
-  /** The sharing of the staying replicas and this one. */
+  /** The sharing score (see `isolation.ts`) of the remaining replicas together with the target. */
   readonly sharing: number
 }
 
-/** For a replica beside those that stay. */
+/** Chooses a store for a new replica, given the stores whose replicas remain. */
 export function chooseTarget(
   planning: Planning,
   entry: IndexedShard,
@@ -36,14 +36,14 @@ export function chooseTarget(
   }
   if (best === undefined) return noTarget(planning, entry)
   if (bestSharing > leastSharing) {
-    // A second move would follow this one; waiting for a better store is less work and leaves the replicas apart.
-    const message = `the stores that keep the replicas of shard ${entry.shard.id} apart are busy with other operators`
+    // Wait for the better store. Using this one would weaken isolation and require a second move.
+    const message = `the stores that best isolate the replicas of shard ${entry.shard.id} are busy with other operators`
     return refusePlan('store-limit', message, { sharing: bestSharing, sharingMin: leastSharing })
   }
   return { ok: true, store: best, sharing: sharingOf(staying) + bestSharing }
 }
 
-/** The voter that could lead and leads least for its weight; one without room on its disk only where there is no other. */
+/** Chooses the eligible voter with the fewest leaders per weight. A store low on disk space is the last resort. */
 export function chooseHeir(planning: Planning, entry: IndexedShard): IndexedStore | undefined {
   let best: IndexedStore | undefined
   for (const store of entry.stores) {

@@ -1,6 +1,6 @@
 /**
- * Drain and decommission. A draining store gives its leaders away and keeps its replicas; a decommissioned one gives those too, the placement
- * driver's own among them. A store that is lost instead of leaving is the business of repair.
+ * The drain scheduler. It moves leaders off draining stores, and both leaders and replicas off decommissioning stores,
+ * including those of the placement driver. Stores that are down are handled by repair.
  */
 import { chooseHeir, chooseTarget } from './choose-target.ts'
 import { givingLimit } from './eligibility.ts'
@@ -26,18 +26,18 @@ function visit(planning: Planning, store: IndexedStore, shards: IndexedStore['le
     if (!isIdle(entry)) continue
     const plan = drainPlan(planning, entry, store)
     planning.conclude(SCHEDULER, { shard: entry.shard.id, store: store.id }, plan)
-    // The limit is the store's own, so that the other shards would hear the same.
+    // The limit is per store, so the remaining shards would be rejected too.
     if (!plan.ok && plan.code === 'store-limit') return
   }
 }
 
-/** What brings the shard away from a store that is leaving. */
+/** Plans the next operator that moves a shard's leader or replica off a draining or decommissioning store. */
 export function drainPlan(planning: Planning, entry: IndexedShard, from: IndexedStore): Plan {
   const { state } = from.statistics
   if (entry.leader === from) {
     const heir = chooseHeir(planning, entry)
     if (heir !== undefined) {
-      const reason = `store ${from.id} is ${state}, so it gives its leaders away`
+      const reason = `store ${from.id} is ${state}, so its leaders are transferred`
       const numbers = { leaders: from.planned.leaders, heirLeaders: heir.planned.leaders }
       return transferLeader(entry, heir, { scheduler: SCHEDULER, reason, numbers })
     }

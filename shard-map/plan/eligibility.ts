@@ -1,13 +1,13 @@
 /**
- * May this store take a replica, or lead? Problems that forbid it to everybody are told apart from limits, which only planners respect: a
- * person who asks for a move by hand has it, even when the store is busy. Used by the expansions and by every planner.
+ * Filters that decide whether a store may receive a replica or a leader. A *problem* is a hard constraint. A *limit*
+ * only throttles the schedulers, and manual requests bypass it.
  */
 
 import { type IndexedShard, type IndexedStore, isAccepting } from './index-entries.ts'
 import { type PlanRefusal, refusePlan } from './operator.ts'
 import type { PlanSettings } from './statistics.ts'
 
-/** Why a replica of the shard cannot go to the store, undefined when it can. */
+/** Returns the reason why the store cannot hold a replica of the shard, if any. */
 export function replicaProblem(
   store: IndexedStore,
   shard: IndexedShard,
@@ -15,10 +15,10 @@ export function replicaProblem(
 ): PlanRefusal | undefined {
   const { state, liveness } = store.statistics
   if (state !== 'up' || liveness !== 'up') {
-    return refusePlan('store-not-up', `store ${store.id} is ${state === 'up' ? liveness : state} and takes no replicas`)
+    return refusePlan('store-not-up', `store ${store.id} is ${state === 'up' ? liveness : state} and cannot receive replicas`)
   }
   if (shard.stores.includes(store)) {
-    return refusePlan('already-there', `store ${store.id} has a replica of shard ${shard.shard.id} already`)
+    return refusePlan('already-there', `store ${store.id} already has a replica of shard ${shard.shard.id}`)
   }
   if (!hasRoom(store, shard.statistics.bytes, settings)) {
     const { availableBytes, capacityBytes } = store.statistics
@@ -31,7 +31,7 @@ export function replicaProblem(
   return undefined
 }
 
-/** Whether `bytes` more, beside all that is on its way, leave the store the free space that it should keep. */
+/** Whether the store keeps its minimum free space after receiving `bytes` and all replicas in transit. */
 export function hasRoom(store: IndexedStore, bytes: number, settings: PlanSettings): boolean {
   const { availableBytes, capacityBytes, reserveBytes = 0 } = store.statistics
   if (capacityBytes === 0) return true
@@ -41,8 +41,8 @@ export function hasRoom(store: IndexedStore, bytes: number, settings: PlanSettin
 }
 
 /**
- * Whether the store should give replicas away for the sake of its disk: well before it refuses writes, and well after it has begun to take no replicas, so that between the two
- * nothing moves. What is on its way out counts as gone.
+ * Whether replicas should move off the store to free disk space. The threshold lies between the reserve at which writes
+ * are rejected and the threshold of `hasRoom`, which provides hysteresis. Departing replicas count as freed.
  */
 export function isCrowded(store: IndexedStore, settings: PlanSettings): boolean {
   const { state, liveness, availableBytes, capacityBytes, reserveBytes = 0 } = store.statistics
@@ -51,28 +51,28 @@ export function isCrowded(store: IndexedStore, settings: PlanSettings): boolean 
   return availableBytes + store.leavingBytes < line
 }
 
-/** Why no replica should be taken away from the store just now. */
+/** Returns a rejection if the store's operator limit prevents moving another replica off it. */
 export function givingLimit(store: IndexedStore, settings: PlanSettings): PlanRefusal | undefined {
   const { limits } = settings
   if (store.replicaOperators < limits.operatorsPerStore) return undefined
   const count = `${store.replicaOperators} ${store.replicaOperators === 1 ? 'operator' : 'operators'}`
-  return refusePlan('store-limit', `store ${store.id} has ${count} running already`, {
+  return refusePlan('store-limit', `store ${store.id} already has ${count} running`, {
     operators: store.replicaOperators,
     operatorsPerStore: limits.operatorsPerStore,
   })
 }
 
-/** Why the store's replica cannot lead the shard, undefined when it can. */
+/** Returns the reason why the store's replica cannot become leader, if any. */
 export function leaderProblem(store: IndexedStore, shard: IndexedShard): PlanRefusal | undefined {
   const place = shard.stores.indexOf(store)
   const role = shard.shard.replicas[place]?.role
   if (role === undefined) return refusePlan('not-there', `store ${store.id} has no replica of shard ${shard.shard.id}`)
   if (role !== 'voter' && role !== 'incoming') {
-    return refusePlan('not-a-voter', `the replica of shard ${shard.shard.id} on store ${store.id} does not vote`)
+    return refusePlan('not-a-voter', `the replica of shard ${shard.shard.id} on store ${store.id} is not a voter`)
   }
   const { state, liveness } = store.statistics
   if (state !== 'up' || liveness !== 'up') {
-    return refusePlan('store-not-up', `store ${store.id} is ${state === 'up' ? liveness : state} and takes no leaders`)
+    return refusePlan('store-not-up', `store ${store.id} is ${state === 'up' ? liveness : state} and cannot receive leaders`)
   }
   const { downReplicas, pendingReplicas } = shard.statistics
   if (downReplicas.includes(store.id) || pendingReplicas.includes(store.id)) {
@@ -81,12 +81,12 @@ export function leaderProblem(store: IndexedStore, shard: IndexedShard): PlanRef
   return undefined
 }
 
-/** Whether nothing but limits can keep a planner from giving the store a replica. The same rules without words, for long searches. */
+/** Whether a scheduler could place the replica here, ignoring limits. Builds no message, so it suits long searches. */
 export function couldHold(store: IndexedStore, shard: IndexedShard, settings: PlanSettings): boolean {
   return isAccepting(store) && !shard.stores.includes(store) && hasRoom(store, shard.statistics.bytes, settings)
 }
 
-/** Whether operators leave the store time to take a replica. */
+/** Whether the store is below its limits on concurrent operators and snapshots. */
 export function isWithinLimits(store: IndexedStore, { limits }: PlanSettings): boolean {
   return (
     store.replicaOperators < limits.operatorsPerStore &&
@@ -99,7 +99,7 @@ export function canTakeReplica(store: IndexedStore, shard: IndexedShard, setting
   return isWithinLimits(store, settings) && couldHold(store, shard, settings)
 }
 
-/** Whether neither a problem nor a limit keeps a planner from letting the store lead. */
+/** Whether a scheduler may transfer leadership to the store, considering both constraints and limits. */
 export function canTakeLeader(store: IndexedStore, shard: IndexedShard, settings: PlanSettings): boolean {
   return (
     isAccepting(store) &&
@@ -109,12 +109,15 @@ export function canTakeLeader(store: IndexedStore, shard: IndexedShard, settings
   )
 }
 
-/** Stores that take part in balance: they accept, and have room for more. */
+/** Whether the store takes part in balancing: it accepts replicas and has free space. */
 export function isBalanced(store: IndexedStore, settings: PlanSettings): boolean {
   return isAccepting(store) && hasRoom(store, 0, settings)
 }
 
-/** Whether the shard would get a leader without room on its disk, or with a slow one, in the place of a better one. Balance does not do that; a store that has to go may have no better heir. */
+/**
+ * Whether a transfer would move leadership from a healthy disk to a slow or nearly full one. Balancing never does this,
+ * but a drain may have no alternative.
+ */
 export function wouldLeadWorse(to: IndexedStore, { leader }: IndexedShard, settings: PlanSettings): boolean {
   if (leader === undefined) return false
   return (isCrowded(to, settings) && !isCrowded(leader, settings)) || (isSlow(to) && !isSlow(leader))
@@ -124,7 +127,7 @@ function isSlow({ statistics }: IndexedStore): boolean {
   return statistics.slowSyncMs !== undefined
 }
 
-/** Its share of leaders, as the weight is its share of replicas. */
+/** The store's weight for leader balancing, which is 0 while its disk is slow. */
 export function leaderWeight(store: IndexedStore): number {
   return isSlow(store) ? 0 : store.statistics.weight
 }

@@ -1,31 +1,31 @@
 /**
- * What moving something from one store to another does to how far both are off their ideals. Of one pair of stores and one amount, made once and asked
- * for each shard that could move between the two. Decides nothing; who balances replicas calls it.
+ * The cost model of replica balancing. An `Exchange` is built once per source, target and dimension, and then scores
+ * each candidate move by its effect on both stores' deviations from their ideals.
  */
 
 export type Amount = 'replicas' | 'bytes'
 
-/** What a store should have of an amount while one round plans. */
+/** A store's balancing goal in one dimension, fixed for one round. */
 export interface Standing {
   readonly ideal: number
-  /** How far off, either way, is near enough. */
+  /** The allowed deviation in either direction. */
   readonly tolerance: number
-  /** The store's part in all replicas, relative to an average store. */
+  /** The store's share of all replicas, relative to an average store. */
   readonly weight: number
 }
 
-/** What a store of weight 0 has is a deviation that counts heavily, and is yet a number. */
+/** Replaces weight 0, so that any data on such a store has a very high but finite cost. */
 export const WEIGHT_OF_UNWANTED = 1e-6
 
 export class Exchange {
-  /** What each has more than it should; negative when it has less. */
+  /** The amount above the ideal; negative if below it. */
   readonly #giver: number
   readonly #taker: number
   readonly #from: Standing
   readonly #to: Standing
   readonly #scale: number
 
-  /** `scale` makes falls of different amounts comparable. */
+  /** `scale` normalises the gains of different dimensions. */
   constructor(giverHas: number, from: Standing, takerHas: number, to: Standing, scale: number) {
     this.#giver = giverHas - from.ideal
     this.#taker = takerHas - to.ideal
@@ -34,27 +34,27 @@ export class Exchange {
     this.#scale = scale
   }
 
-  /** Whether anything at all may go between the two: one of them is beyond its tolerance. */
+  /** Whether either store is outside its tolerance, which every move requires. */
   get helps(): boolean {
     return this.#giver > this.#from.tolerance || this.#taker < -this.#to.tolerance
   }
 
-  /** How much nearer to its ideal, or beyond it, the giver is than the taker. */
+  /** The source's deviation minus the target's. */
   get gap(): number {
     return this.#giver - this.#taker
   }
 
-  /** Whether the giver does not end with too little, nor the taker with too much. */
+  /** Whether the move leaves the source above its lower tolerance and the target below its upper tolerance. */
   staysWithin(moved: number): boolean {
     return this.#giver - moved >= -this.#from.tolerance && this.#taker + moved <= this.#to.tolerance
   }
 
-  /** Whether it goes from who has too much to who has too little, and neither changes sides by more than half of what is moved. */
+  /** Whether the move goes from above the ideal to below it, overshooting neither by more than half its size. */
   isDirect(moved: number): boolean {
     return this.#giver >= moved / 2 && this.#taker <= -moved / 2
   }
 
-  /** By how much the sum of squared deviations falls. */
+  /** The reduction in the weighted sum of squared deviations. */
   fall(moved: number): number {
     const giver = (moved * (2 * this.#giver - moved)) / this.#from.weight
     const taker = (moved * (2 * this.#taker + moved)) / this.#to.weight

@@ -1,7 +1,8 @@
 /**
- * From "move this replica there" to steps. Every change of voters goes through a learner that has caught up and a joint membership; nobody is
- * removed who votes, and a shard is never left with fewer voters than it should have (or than it has, when it has too few). What cannot be done
- * is a refusal with the reason. Planners and requests by hand use the same functions.
+ * The operator builder, shared by schedulers and manual requests. It expands a goal such as moving a replica into
+ * steps, or returns a rejection. A new voter first catches up as a learner and is promoted by joint consensus. A voter
+ * is demoted before it is removed. Except in `dropDamaged`, no operator reduces the voters below the replication
+ * factor.
  */
 import type { StoreId } from '../types.ts'
 import { isJoint } from './apply-step.ts'
@@ -18,24 +19,24 @@ import {
 } from './operator.ts'
 import type { PlanSettings } from './statistics.ts'
 
-/** Who wants it, and why. */
+/** The origin of an operator and its justification. */
 export interface Motive {
   readonly scheduler: PlannedOperator['scheduler']
   readonly reason: string
   readonly numbers: Numbers
 }
 
-/** Why nothing can be done to the shard's members now. */
+/** Returns the reason why no operator can start on the shard now, if any. */
 export function shardProblem(entry: IndexedShard): PlanRefusal | undefined {
   const { id } = entry.shard
   if (entry.operator !== undefined) {
     return refusePlan('shard-busy', `shard ${id} has a running operator: ${entry.operator.kind}`, {}, id)
   }
-  if (entry.leader === undefined) return refusePlan('no-leader', `nobody leads shard ${id}`, {}, id)
-  return isJoint(entry.shard) ? refusePlan('in-joint', `shard ${id} is between two memberships`, {}, id) : undefined
+  if (entry.leader === undefined) return refusePlan('no-leader', `shard ${id} has no leader`, {}, id)
+  return isJoint(entry.shard) ? refusePlan('in-joint', `shard ${id} is in a joint membership`, {}, id) : undefined
 }
 
-/** Another voter instead of the one on `from`; when that one leads, the new one takes over. */
+/** Moves a voter from `from` to `to`. If the old voter is the leader, leadership moves with it. */
 export function replaceVoter(
   entry: IndexedShard,
   from: IndexedStore,
@@ -50,7 +51,7 @@ export function replaceVoter(
   const steps: OperatorStep[] = [
     ...arrival(shard.id, to.id),
     { what: 'enter-joint', shard: shard.id, promote: [to.id], demote: [from.id] },
-    // The new voter may lead as soon as it is one; who is being demoted must not lead when the joint membership ends.
+    // An incoming voter can lead immediately. An outgoing voter must not be leader when the joint configuration ends.
     ...(isLeader ? [{ what: 'transfer-leader', shard: shard.id, to: to.id } as const] : []),
     { what: 'leave-joint', shard: shard.id },
     { what: 'remove-learner', shard: shard.id, store: from.id },
@@ -71,7 +72,7 @@ export function addVoter(entry: IndexedShard, to: IndexedStore, settings: PlanSe
   return operatorOf(entry, 'add-replica', motive, steps, [...idsOf(entry.stores), to.id], entry.leader?.id)
 }
 
-/** A replica that keeps the data and has no vote, for a person who wants one. */
+/** Adds a permanent non-voting replica. Only manual requests do this. */
 export function addLearner(entry: IndexedShard, to: IndexedStore, settings: PlanSettings, motive: Motive): Plan {
   const problem = shardProblem(entry) ?? replicaProblem(to, entry, settings)
   if (problem !== undefined) return problem
@@ -79,7 +80,10 @@ export function addLearner(entry: IndexedShard, to: IndexedStore, settings: Plan
   return operatorOf(entry, 'add-replica', motive, arrival(entry.shard.id, to.id), replicas, entry.leader?.id)
 }
 
-/** One voter less; refused when too few would remain. A leader hands over to `heir` first, or to the first voter that can lead. */
+/**
+ * Removes a voter unless that violates the replication factor. If it is the leader, leadership first moves to
+ * `successor` or to the first eligible voter.
+ */
 export function dropVoter(
   entry: IndexedShard,
   from: IndexedStore,
@@ -94,7 +98,7 @@ export function dropVoter(
   if (voters - 1 < settings.replicas) {
     return refusePlan(
       'below-replication-factor',
-      `shard ${shard.id} has ${voters} voters and should have ${settings.replicas}, so none can be removed; move it instead`,
+      `cannot remove a voter: shard ${shard.id} has ${voters} voters and must keep ${settings.replicas}; move it instead`,
       { voters, replicas: settings.replicas },
     )
   }
@@ -114,8 +118,8 @@ export function dropVoter(
 }
 
 /**
- * Takes the vote from a replica that cannot run any more, although too few remain: it counted for nothing. The step that adds the missing one may choose the
- * same store. Refused unless a majority of the others is left to decide.
+ * Removes a corrupt or lost voter even though this goes below the replication factor; the voter no longer contributes
+ * to any quorum. A later operator can then recreate it on the same store. The other voters must form a majority.
  */
 export function dropDamaged(entry: IndexedShard, from: IndexedStore, motive: Motive): Plan {
   const problem = shardProblem(entry) ?? voterProblem(entry, from)
@@ -125,7 +129,7 @@ export function dropDamaged(entry: IndexedShard, from: IndexedStore, motive: Mot
   if (voters < 3 || entry.leader === from) {
     return refusePlan(
       'no-target',
-      `shard ${shard.id} has too few sound replicas to go on without the one on ${from.id}`,
+      `shard ${shard.id} has too few healthy replicas to remove the one on ${from.id}`,
     )
   }
   const steps: OperatorStep[] = [
@@ -148,7 +152,7 @@ export function dropLearner(entry: IndexedShard, from: IndexedStore, motive: Mot
   return operatorOf(entry, 'remove-learner', motive, steps, replicas, entry.leader?.id)
 }
 
-/** A learner that has caught up becomes a voter. */
+/** Promotes a learner once it has caught up. */
 export function promoteLearner(entry: IndexedShard, store: IndexedStore, motive: Motive): Plan {
   const problem = shardProblem(entry)
   if (problem !== undefined) return problem
@@ -164,18 +168,18 @@ export function promoteLearner(entry: IndexedShard, store: IndexedStore, motive:
   return operatorOf(entry, 'promote-learner', motive, steps, idsOf(entry.stores), entry.leader?.id)
 }
 
-/** Ends a membership change that somebody began and did not end; those who were demoted go. */
+/** Completes an abandoned joint membership change and removes the demoted replicas. */
 export function leaveJoint(entry: IndexedShard, motive: Motive): Plan {
   const { shard } = entry
   if (entry.operator !== undefined || entry.leader === undefined) return shardProblem(entry) as PlanRefusal
-  if (!isJoint(shard)) return refusePlan('nothing-to-do', `shard ${shard.id} is not between two memberships`)
+  if (!isJoint(shard)) return refusePlan('nothing-to-do', `shard ${shard.id} is not in a joint membership`)
   const demoted = shard.replicas.filter(({ role }) => role === 'outgoing').map(({ store }) => store)
   const heir = shard.replicas.find(
     ({ role }, i) =>
       (role === 'voter' || role === 'incoming') && leaderProblem(entry.stores[i] as IndexedStore, entry) === undefined,
   )
   const isLeaving = demoted.includes(entry.leader.id)
-  if (isLeaving && heir === undefined) return refusePlan('no-target', `no voter to stay can lead shard ${shard.id}`)
+  if (isLeaving && heir === undefined) return refusePlan('no-target', `no remaining voter can lead shard ${shard.id}`)
   const steps: OperatorStep[] = [
     ...(isLeaving && heir !== undefined ? [{ what: 'transfer-leader', shard: shard.id, to: heir.store } as const] : []),
     { what: 'leave-joint', shard: shard.id },
@@ -189,15 +193,15 @@ export function transferLeader(entry: IndexedShard, to: IndexedStore, motive: Mo
   const problem = shardProblem(entry) ?? leaderProblem(to, entry)
   if (problem !== undefined) return problem
   if (entry.leader === to) {
-    return refusePlan('nothing-to-do', `store ${to.id} leads shard ${entry.shard.id} already`)
+    return refusePlan('nothing-to-do', `store ${to.id} already leads shard ${entry.shard.id}`)
   }
   const steps: OperatorStep[] = [{ what: 'transfer-leader', shard: entry.shard.id, to: to.id }]
   return operatorOf(entry, 'transfer-leader', motive, steps, idsOf(entry.stores), to.id)
 }
 
 /**
- * Makes `moved` stand where `anchor` stands, leader included: the steps before a merge. New replicas come first, then one joint membership
- * changes all of them at once.
+ * Returns the steps that co-locate the replicas and leader of `moved` with those of `anchor` before a merge. All new
+ * replicas are added as learners first, then swapped in with one joint change.
  */
 export function alignSteps(
   moved: IndexedShard,
@@ -214,7 +218,7 @@ export function alignSteps(
     if (problem !== undefined) return problem
     if (hasOnlyVoters(entry.shard)) continue
     const { id: unfit } = entry.shard
-    return refusePlan('replica-unfit', `shard ${unfit} has replicas that do not vote`, {}, unfit)
+    return refusePlan('replica-unfit', `shard ${unfit} has non-voting replicas`, {}, unfit)
   }
   for (const store of promote) {
     const problem = replicaProblem(store, moved, settings)
@@ -262,7 +266,7 @@ function voterProblem(entry: IndexedShard, store: IndexedStore): PlanRefusal | u
   const role = roleOn(entry, store)
   if (role === 'voter') return undefined
   if (role === undefined) return refusePlan('not-there', `store ${store.id} has no replica of shard ${entry.shard.id}`)
-  return refusePlan('not-a-voter', `the replica of shard ${entry.shard.id} on store ${store.id} does not vote`)
+  return refusePlan('not-a-voter', `the replica of shard ${entry.shard.id} on store ${store.id} is not a voter`)
 }
 
 function idsOf(stores: readonly IndexedStore[]): StoreId[] {

@@ -1,6 +1,6 @@
 /**
- * Why the schedulers would, or would not, act on one shard or one store right now: each one's decision with its reason and numbers, by the same
- * functions that plan. For `explain`; the history of what was decided is its caller's.
+ * Implements `flotilla explain`: runs each scheduler's planning function for one shard or store and returns its current
+ * decision with the reason. The placement driver keeps the history of past decisions.
  */
 import type { ShardId, StoreId } from '../types.ts'
 import { LoadBalance } from './balance-load.ts'
@@ -19,7 +19,12 @@ import type { PlanOptions } from './round.ts'
 import { splitPlan } from './split.ts'
 import { LeaderBalance } from './spread-leaders.ts'
 
-/** Undefined when there is no such shard. */
+/**
+ * Returns each scheduler's current decision for a shard, or undefined if the shard does not exist.
+ *
+ * @example
+ * const decisions = explainShard(index, 2, { nowMs, round: 0 })
+ */
 export function explainShard(
   index: PlacementIndex,
   id: ShardId,
@@ -33,8 +38,8 @@ export function explainShard(
   if (operator !== undefined || hold !== undefined) {
     const reason =
       operator === undefined
-        ? `shard ${id} rests for a while after its last operator`
-        : `shard ${id} has a running operator: ${operator.kind}, because ${operator.reason}`
+        ? `shard ${id} is in cooldown after its last operator`
+        : `shard ${id} has a running operator: ${operator.kind} (${operator.reason})`
     return [{ scheduler: schedulerOf(operator?.scheduler), ...subject, action: null, reason, numbers: {} }]
   }
   const leaving = entry.stores.find(({ statistics: { state } }) => state === 'draining' || state === 'decommissioning')
@@ -53,7 +58,12 @@ export function explainShard(
   return decisions.map((decision) => unlessPaused(decision, options))
 }
 
-/** Undefined when there is no such store. */
+/**
+ * Returns the balancing decisions for a store, or undefined if the store does not exist.
+ *
+ * @example
+ * const decisions = explainStore(index, 's1', { nowMs, round: 0 })
+ */
 export function explainStore(
   index: PlacementIndex,
   id: StoreId,
@@ -66,7 +76,7 @@ export function explainStore(
   const { state, liveness } = store.statistics
   if (state !== 'up' || liveness !== 'up') {
     const { replicas, leaders } = store.planned
-    const reason = `store ${id} ${awayText(store)}: no balance, and nothing new comes here`
+    const reason = `store ${id} ${awayText(store)}; it is excluded from balancing and receives no new replicas or leaders`
     return [{ scheduler: 'drain', ...subject, action: null, reason, numbers: { replicas, leaders } }]
   }
   const load = new LoadBalance(planning)
@@ -79,7 +89,7 @@ export function explainStore(
   return decisions.map((decision) => unlessPaused(decision, options))
 }
 
-/** Nothing is decided while somebody has paused the scheduler, whatever it thinks. */
+/** Removes the action of a paused scheduler and mentions it in the reason instead. */
 function unlessPaused(decision: Decision, { paused }: PlanOptions): Decision {
   const { scheduler, action, reason } = decision
   if (paused?.has(scheduler) !== true) return decision
@@ -88,12 +98,12 @@ function unlessPaused(decision: Decision, { paused }: PlanOptions): Decision {
 }
 
 function awayText({ statistics: { state, liveness } }: IndexedStore): string {
-  const silence = liveness === 'suspect' ? 'is silent; its replicas are replaced when it counts as down' : 'is down'
+  const silence = liveness === 'suspect' ? 'is unreachable (its replicas are replaced once it is marked down)' : 'is down'
   if (state === 'up') return silence
-  return liveness === 'up' ? `is ${state}` : `is ${state}, and ${silence}`
+  return liveness === 'up' ? `is ${state}` : `is ${state} and ${silence}`
 }
 
-/** A store without room on its disk is no part of the balance. */
+/** Explains replica balancing for a store. Stores low on disk space are excluded from it. */
 function replicasOf(planning: Planning, store: IndexedStore): readonly Plan[] {
   const { settings } = planning
   if (isCrowded(store, settings)) return [reliefPlan(planning, store)]
@@ -104,23 +114,23 @@ function replicasOf(planning: Planning, store: IndexedStore): readonly Plan[] {
 
 function withoutRoom({ id, statistics: { availableBytes, capacityBytes } }: IndexedStore): Plan {
   const free = Math.floor((availableBytes / capacityBytes) * 100)
-  const message = `the disk of store ${id} has ${free} % free: it keeps its replicas and takes no more`
+  const message = `the disk of store ${id} has ${free} % free: it keeps its replicas but receives no new ones`
   return refusePlan('no-room', message, { availableBytes, capacityBytes })
 }
 
-/** What a store has too much of, or why it gives nothing. That one which lacks something gives nothing has its own words. */
+/** Returns the next move off a store, with a specific reason for a store that is at or below its share. */
 function givenAway(balance: ReplicaBalance, store: IndexedStore, amount: 'replicas' | 'bytes'): Plan {
   const plan = balance.plan(store, amount, 'trade')
   const has = store.planned[amount]
   if (plan.ok || plan.code !== 'nothing-to-do' || has > (plan.numbers.ideal ?? has)) return plan
   return refusePlan(
     plan.code,
-    `store ${store.id} has no more ${amount} than its share, so it gives none away`,
+    `store ${store.id} has no more ${amount} than its share, so nothing is moved off it`,
     plan.numbers,
   )
 }
 
-/** Why none of the shard's replicas is moved for balance: of its stores, the first that gives away something tells. */
+/** Explains replica balancing for a shard, using the first of its stores that is a balancing source. */
 function replicaBalanceOf(planning: Planning, { shard, stores }: IndexedShard): Plan {
   const balance = new ReplicaBalance(planning)
   for (const store of stores) {
@@ -129,7 +139,7 @@ function replicaBalanceOf(planning: Planning, { shard, stores }: IndexedShard): 
       if (state !== 'up' || liveness !== 'up' || !hasRoom(store, 0, planning.settings)) continue
       const plan = balance.plan(store, amount, 'trade')
       if (plan.ok && plan.operator.shard === shard.id) return plan
-      if (plan.ok) return refusePlan('nothing-to-do', `store ${store.id} gives shard ${plan.operator.shard} away first`)
+      if (plan.ok) return refusePlan('nothing-to-do', `shard ${plan.operator.shard} will be moved off store ${store.id} first`)
       if (plan.code !== 'nothing-to-do') return plan
     }
   }
@@ -138,12 +148,12 @@ function replicaBalanceOf(planning: Planning, { shard, stores }: IndexedShard): 
 }
 
 function leaderBalanceOf(planning: Planning, { shard, leader }: IndexedShard): Plan {
-  if (leader === undefined) return refusePlan('no-leader', `nobody leads shard ${shard.id}`)
+  if (leader === undefined) return refusePlan('no-leader', `shard ${shard.id} has no leader`)
   const { state, liveness } = leader.statistics
   if (state !== 'up' || liveness !== 'up') return refusePlan('store-not-up', `store ${leader.id} ${awayText(leader)}`)
   const plan = leaderPlan(new LeaderBalance(planning), leader)
   if (!plan.ok || plan.operator.shard === shard.id) return plan
-  const message = `store ${leader.id} gives the leadership of shard ${plan.operator.shard} away first`
+  const message = `the leader of shard ${plan.operator.shard} will be moved off store ${leader.id} first`
   return refusePlan('nothing-to-do', message)
 }
 
@@ -161,7 +171,7 @@ function leaderPlan(balance: LeaderBalance, store: IndexedStore): Plan {
   return direct.ok ? direct : (balance.path(store)[0] ?? direct)
 }
 
-/** A request by hand is told under repair, the first of all schedulers, which has to wait for it. */
+/** Manual operators and cooldowns are reported under repair, the highest-priority scheduler. */
 function schedulerOf(scheduler: SchedulerName | 'by-hand' | undefined): SchedulerName {
   return scheduler === undefined || scheduler === 'by-hand' ? 'repair' : scheduler
 }

@@ -1,8 +1,8 @@
 /**
- * When a store is hot. `ops` are the requests that it serves as leader, `writes` those that it keeps as replica; each store has a line that
- * follows its weight. The planner that cools moves load from above the line to where there is clearly less, and no planner that comes after may bring a store
- * more load than leaves it well below the line: so what one planner does for load, another does not undo for numbers, and loads that waver take nobody
- * over the line again.
+ * Hot-store thresholds. `ops` is the request rate of the shards that a store leads, and `writes` is the write rate of
+ * all its replicas. Thresholds are proportional to store weight. Load balancing moves load off stores above the
+ * threshold, and lower-priority schedulers must keep targets well below it. This hysteresis prevents schedulers from
+ * undoing each other's moves when the load fluctuates.
  */
 import { leaderIdeals } from './ideals.ts'
 import type { IndexedShard, IndexedStore } from './index-entries.ts'
@@ -25,7 +25,7 @@ export class Heat {
     return this.#ideals[dimension].get(store) ?? 0
   }
 
-  /** Above this the store is hot. */
+  /** The rate above which the store is hot. */
   line(store: IndexedStore, dimension: HeatDimension): number {
     return Math.max(this.#opsMin, this.ideal(store, dimension) * (1 + this.#ratio))
   }
@@ -34,12 +34,15 @@ export class Heat {
     return store.planned[dimension] - this.line(store, dimension)
   }
 
-  /** What the store takes and is still well below its hot line. */
+  /** The additional load that the store can take while staying well below its threshold. */
   coolRoom(store: IndexedStore, dimension: HeatDimension): number {
     return Math.max(this.#opsMin * 0.8, this.ideal(store, dimension) * (1 + this.#ratio / 2)) - store.planned[dimension]
   }
 
-  /** What a cool store takes and is still clearly less above its share than the giver was: how a few heavy shards are spread. */
+  /**
+   * The load that the store can take while staying clearly less overloaded than the source. This allows a few very busy
+   * shards to be spread out.
+   */
   relativeRoom(store: IndexedStore, dimension: HeatDimension, from: IndexedStore): number {
     if (this.coolRoom(store, dimension) <= 0) return 0
     const giver = this.ideal(from, dimension)
@@ -48,8 +51,8 @@ export class Heat {
   }
 
   /**
-   * Whether a move for another reason than load may bring the shard's replica here, and its leader. Not up to the line itself: a store that was cooled to
-   * just below it and then given leaders for their number would be over it with the next breath of its load, for ever.
+   * Whether a scheduler other than load balancing may move the shard's replica or leader here. It must leave a margin:
+   * a store filled up to its threshold would become hot again with every small fluctuation.
    */
   allows(
     store: IndexedStore,

@@ -1,17 +1,17 @@
 /**
- * Tells stores that are hot from those that only look so. Each store smooths its rates over seconds and reports them at its own moment. While the load of the
- * whole cluster rises or fades, the figures of one store are therefore ahead of the others', and it looks hot although all serve the same. A leader that is moved
- * for that is moved back for the sake of numbers soon after, and a shard that is split stays split.
+ * Debounces hot-store detection. Stores smooth their rates over several seconds and report them at different times, so
+ * one store can appear hot while the load of the whole cluster rises or falls. Acting on that would cause leadership
+ * transfers that are soon reversed, and unnecessary splits.
  */
 import type { StoreId } from '../types.ts'
 import { Heat } from './heat.ts'
 import type { PlacementIndex } from './placement-index.ts'
 
-/** After so long, rates that began to rise together differ by less than makes a store hot. */
+/** After this time, rates that started rising together have converged to within the hot threshold. */
 const LASTING_MS = 5_000
-/** Of the time between two looks, no more counts: what a store served while nobody looked is not known. */
+/** Caps the time credited between two samples, because the load during a longer gap is unknown. */
 const BETWEEN_LOOKS_MS_MAX = 1_500
-/** A store whose load has fallen to this part of its peak cools by itself, and its spell begins anew. */
+/** If the load drops to this fraction of its peak, it is already falling, and the timer restarts. */
 const FADED = 2 / 3
 
 interface Spell {
@@ -23,7 +23,7 @@ export class HotSpells {
   #spells = new Map<StoreId, Spell>()
   #lookedMs = Number.NEGATIVE_INFINITY
 
-  /** Called before each round of planning. */
+  /** Samples the load of all stores. Call this before each planning round. */
   look(index: PlacementIndex, nowMs: number): void {
     const heat = new Heat(index)
     const elapsedMs = Math.max(0, Math.min(BETWEEN_LOOKS_MS_MAX, nowMs - this.#lookedMs))
@@ -44,7 +44,7 @@ export class HotSpells {
     this.#lookedMs = nowMs
   }
 
-  /** Whether the store has been hot at every look of some seconds. */
+  /** Whether the store was hot in every sample for at least five seconds. */
   hasLasted(store: StoreId): boolean {
     return (this.#spells.get(store)?.lastedMs ?? 0) >= LASTING_MS
   }

@@ -1,13 +1,13 @@
 /**
- * What each store should hold when nothing is in the way. Shares follow weights, but no zone, host or store can hold more of a shard's replicas
- * than keeps them apart: a zone of one store beside two zones of many gets one replica of each shard and not more, and what it cannot take is
- * shared by the others. Without this, balance would strive for what isolation forbids.
+ * Computes each store's ideal share. Shares are proportional to weights but capped by isolation. For example, with
+ * three replicas in three zones, each zone holds one replica of every shard, however many stores it has. Without the
+ * caps, balancing would aim for a distribution that isolation forbids.
  */
 import { isBalanced, leaderWeight } from './eligibility.ts'
 import { type Dimension, type IndexedStore, isAccepting } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
 
-/** Replicas per shard that each store should hold, of stores that take part; they sum to the replication factor where that is possible. */
+/** The ideal replicas per shard for each store in balancing. The sum is the replication factor where possible. */
 export function replicaShares(index: PlacementIndex): ReadonlyMap<IndexedStore, number> {
   const { settings } = index
   const stores = [...index.stores()].filter((store) => isBalanced(store, settings))
@@ -16,7 +16,7 @@ export function replicaShares(index: PlacementIndex): ReadonlyMap<IndexedStore, 
   return shares
 }
 
-/** What each taking part should hold of a dimension that follows replicas, when all that they hold together is shared anew. */
+/** Distributes the stores' current total of a dimension according to their replica shares. */
 export function replicaIdeals(
   shares: ReadonlyMap<IndexedStore, number>,
   dimension: Dimension,
@@ -24,7 +24,7 @@ export function replicaIdeals(
   return spread(shares, dimension)
 }
 
-/** Leaders and requests follow the weights alone, and pass over slow disks. */
+/** Distributes leaders or requests by weight alone. Stores with slow disks get no share. */
 export function leaderIdeals(index: PlacementIndex, dimension: Dimension): Map<IndexedStore, number> {
   const weights = new Map<IndexedStore, number>()
   for (const store of index.stores()) if (isAccepting(store)) weights.set(store, leaderWeight(store))
@@ -43,7 +43,10 @@ function spread(shares: ReadonlyMap<IndexedStore, number>, dimension: Dimension)
   return ideals
 }
 
-/** Gives `amount` replicas per shard to the stores, at most `together` of one shard to all of them, level by level of labels. */
+/**
+ * Recursively distributes `amount` replicas per shard over the label hierarchy. These stores can hold at most
+ * `together` replicas of any one shard.
+ */
 function share(
   stores: readonly IndexedStore[],
   amount: number,
@@ -53,7 +56,7 @@ function share(
   shares: Map<IndexedStore, number>,
 ): void {
   const groups = groupsAt(stores, level, levels)
-  // As even as possible: of `together` replicas in so many places, none has more than this.
+  // The largest number per group when `together` replicas are spread evenly.
   const each = Math.max(1, Math.ceil(together / groups.length))
   const caps = groups.map((group) => Math.min(each, group.length))
   const parts = pour(
@@ -68,7 +71,7 @@ function share(
   }
 }
 
-/** Stores with the same value of a label; below the last label each store is a group of its own. */
+/** Groups stores by the label at `level`. Below the last label, each store is its own group. */
 function groupsAt(stores: readonly IndexedStore[], level: number, levels: number): IndexedStore[][] {
   if (level >= levels) return stores.map((store) => [store])
   const groups = new Map<number, IndexedStore[]>()
@@ -83,7 +86,7 @@ function groupsAt(stores: readonly IndexedStore[], level: number, levels: number
   return [...groups.values(), ...alone]
 }
 
-/** Divides an amount by weights; what a full one cannot take goes to the others. */
+/** Water-filling: divides an amount by weight and redistributes any excess above a cap. */
 function pour(amount: number, weights: readonly number[], caps: readonly number[]): number[] {
   const parts = weights.map(() => 0)
   let open = weights.map((_, i) => i)

@@ -1,6 +1,6 @@
 /**
- * Shards and stores as the index keeps them. Of a shard: descriptor, statistics, the stores it is on, and how it is classed. Of a store: what it holds now, what it will hold once
- * all running operators are done, and how busy operators keep it. Only `placement-index.ts` changes either; planners see `IndexedShard` and `IndexedStore`.
+ * The shard and store entries of `PlacementIndex`, and predicates on them. Only `placement-index.ts` modifies entries.
+ * Schedulers use the read-only interfaces `IndexedShard` and `IndexedStore`.
  */
 import { PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../types.ts'
 import { isJoint } from './apply-step.ts'
@@ -8,7 +8,10 @@ import { IndexedSet } from './indexed-set.ts'
 import type { PlannedOperator } from './operator.ts'
 import { opsPerSecond, type PlanSettings, type ShardStatistics, type StoreStatistics } from './statistics.ts'
 
-/** Who leaves a shard alone. Repair does not wait for what others failed at: until it is done the shard may be one loss away from its last quorum. */
+/**
+ * The schedulers that must skip a shard during a cooldown. Repair is exempt after another scheduler's failure, because
+ * the shard may be one failure away from losing its quorum.
+ */
 export type Hold = 'all' | 'all-but-repair'
 
 export interface IndexedShard {
@@ -18,9 +21,9 @@ export interface IndexedShard {
   readonly stores: readonly IndexedStore[]
   readonly leader: IndexedStore | undefined
   readonly operator: PlannedOperator | undefined
-  /** Left alone for a while, by the placement driver's wish. */
+  /** A temporary cooldown set by the placement driver. */
   readonly hold: Hold | undefined
-  /** Requests per second, in steps in which sums stay exact. */
+  /** Requests per second, quantised so that floating-point sums are exact. */
   readonly ops: number
   readonly writes: number
 }
@@ -34,13 +37,13 @@ export class ShardEntry implements IndexedShard {
   hold: Hold | undefined
   ops = 0
   writes = 0
-  /** Where it counts: its stores, or those of its operator. */
+  /** The stores charged for this shard: those after its running operator, or else the current ones. */
   plannedStores: readonly StoreLoad[] = []
   plannedLeader: StoreLoad | undefined
   plannedBytes = 0
   plannedOps = 0
   plannedWrites = 0
-  /** Which shards of like sharing it stands with; undefined when its replicas share nothing. */
+  /** The shard's bucket by sharing score and replica count. Undefined if its replicas are fully isolated. */
   sharingClass: number | undefined
 
   constructor(shard: Shard, statistics: ShardStatistics) {
@@ -49,27 +52,27 @@ export class ShardEntry implements IndexedShard {
   }
 }
 
-/** Nothing is done to it: no operator runs and none is to begin. */
+/** Whether the shard has neither a running operator nor a cooldown. */
 export function isIdle(entry: IndexedShard): boolean {
   return entry.operator === undefined && entry.hold === undefined
 }
 
-/** The same for repair. */
+/** Like `isIdle`, but ignores cooldowns from which repair is exempt. */
 export function mayBeRepaired(entry: IndexedShard): boolean {
   return entry.operator === undefined && entry.hold !== 'all'
 }
 
-/** Its members are as they should be for a move that nothing forces: all voters, none failing, somebody leads. */
+/** Whether the shard has a leader and healthy members, as optional moves require. */
 export function isSettled(entry: IndexedShard): boolean {
   return entry.leader !== undefined && !isIrregular(entry.shard, entry.statistics, undefined)
 }
 
-/** Whether balance may touch it: idle, settled, and not the placement driver's own. */
+/** Whether balancing may move the shard: it is an idle, healthy data shard. */
 export function isMovable(entry: IndexedShard): boolean {
   return isIdle(entry) && isSettled(entry) && isDataShard(entry.shard.id)
 }
 
-/** Whether balance moved a replica of it, or its leader, so short a while ago that it should not do the same again. */
+/** Whether the shard is in the cooldown that follows a replica move or leadership transfer. */
 export function isResting(
   { statistics }: IndexedShard,
   what: 'replica' | 'leader',
@@ -81,8 +84,8 @@ export function isResting(
 }
 
 /**
- * Members that ask for repair by themselves, whatever the state of the stores. `wanted` is the number of voters that there should be, undefined
- * where any number will do.
+ * Whether the shard needs repair regardless of store health. `wanted` is the required number of voters, or undefined to
+ * accept any number.
  */
 export function isIrregular(shard: Shard, statistics: ShardStatistics, wanted: number | undefined): boolean {
   if (statistics.downReplicas.length > 0 || statistics.stoppedFor !== undefined) return true
@@ -118,12 +121,14 @@ export function isDataShard(id: ShardId): boolean {
   return id !== PLACEMENT_SHARD
 }
 
-/** No learner and nobody between two memberships. */
+/** Whether the shard has no learners and is not in a joint configuration. */
 export function hasOnlyVoters(shard: Shard): boolean {
   return !isJoint(shard) && shard.replicas.every(({ role }) => role === 'voter')
 }
 
-/** What balance is about. `ops` are requests to the shards that a store leads, `writes` those to all that it keeps. */
+/**
+ * The balanced quantities. `ops` counts requests to a store's leaders, and `writes` counts writes to all its replicas.
+ */
 export type Dimension = 'replicas' | 'bytes' | 'leaders' | 'ops' | 'writes'
 
 export type Amounts = Readonly<Record<Dimension, number>>
@@ -131,23 +136,23 @@ export type Amounts = Readonly<Record<Dimension, number>>
 export interface IndexedStore {
   readonly id: StoreId
   readonly statistics: StoreStatistics
-  /** With every running operator done. */
+  /** The totals after all running operators complete. */
   readonly planned: Amounts
   readonly led: IndexedSet<IndexedShard>
-  /** Replicas of shards that another store leads, or nobody. */
+  /** Shards that have a replica here but not their leader. */
   readonly followed: IndexedSet<IndexedShard>
   readonly replicaOperators: number
   readonly transfers: number
-  /** Replicas that running operators bring here, and their bytes. */
+  /** The number of replicas that running operators are adding here. */
   readonly receiving: number
   readonly receivingBytes: number
-  /** What the replicas have that running operators take away. */
+  /** The size of the replicas that running operators are moving away. */
   readonly leavingBytes: number
-  /** A number per isolation label, the same for the same value; 0 where the store has no such label. */
+  /** The interned value of each isolation label, or 0 if the store lacks the label. */
   readonly labelValues: readonly number[]
 }
 
-/** A store that shards speak of before it has been heard: neither a target nor a loss. */
+/** Placeholder for a store that has replicas but has not reported yet. It is neither a target nor considered lost. */
 function unheard(id: StoreId): StoreStatistics {
   return {
     id,
@@ -180,13 +185,23 @@ export class StoreLoad implements IndexedStore {
   }
 }
 
-/** Takes new replicas and leaders, as far as people and its health are concerned. */
+/**
+ * Whether the store's state, liveness and weight allow it to receive replicas and leaders.
+ *
+ * @example
+ * const targets = [...index.stores()].filter(isAccepting)
+ */
 export function isAccepting(store: IndexedStore): boolean {
   const { state, liveness, weight } = store.statistics
   return state === 'up' && liveness === 'up' && weight > 0
 }
 
-/** Its replicas are lost, or as good as lost. */
+/**
+ * Whether the store is down or decommissioned, so that its replicas must be replaced.
+ *
+ * @example
+ * const lost = [...index.stores()].filter(isLost)
+ */
 export function isLost(store: IndexedStore): boolean {
   return store.statistics.liveness === 'down' || store.statistics.state === 'gone'
 }

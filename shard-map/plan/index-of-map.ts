@@ -1,6 +1,6 @@
 /**
- * An index from a map, for who has a whole map at once: the placement driver when it begins to lead, and the command line with a saved map that
- * asks what would happen if. What is not known of a shard is taken as small, idle and led by its first voter on a store that lives.
+ * Builds a `PlacementIndex` from a complete map, for example for what-if analysis of a saved map. A shard without
+ * statistics is assumed to be empty, idle, and led by its first voter on a live store.
  */
 import type { Shard, ShardId, ShardMap, StoreId, StoreInfo } from '../types.ts'
 import { PlacementIndex } from './placement-index.ts'
@@ -11,6 +11,12 @@ export interface KnownStatistics {
   readonly shards?: ReadonlyMap<ShardId, ShardStatistics>
 }
 
+/**
+ * Builds an index from a map and any known statistics.
+ *
+ * @example
+ * const index = indexOfMap(map, PLAN_SETTINGS_DEFAULT)
+ */
 export function indexOfMap(map: ShardMap, settings: PlanSettings, known: KnownStatistics = {}): PlacementIndex {
   const index = new PlacementIndex(settings)
   for (const info of map.stores) index.setStore(known.stores?.get(info.id) ?? healthyStore(info))
@@ -20,7 +26,12 @@ export function indexOfMap(map: ShardMap, settings: PlanSettings, known: KnownSt
   return index
 }
 
-/** A store of which only the map is known: it lives, and has all the room there is. */
+/**
+ * Returns default statistics for a store: live, with weight 1 and no disk limit.
+ *
+ * @example
+ * index.setStore(healthyStore({ id: 's4', labels: { zone: 'a' }, state: 'up' }))
+ */
 export function healthyStore(info: Pick<StoreInfo, 'id' | 'labels' | 'state'>): StoreStatistics {
   const { id, labels, state } = info
   return { id, labels, state, liveness: 'up', weight: 1, capacityBytes: 0, availableBytes: 0, snapshots: 0 }

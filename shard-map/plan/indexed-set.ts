@@ -1,6 +1,6 @@
 /**
- * A set with places, so that a planner can look at a few members from anywhere in it: adding, removing and reading the member at a place take
- * constant time. The order is arbitrary but repeatable: the same calls give the same order.
+ * A set with constant-time insertion, deletion and access by position, so that schedulers can sample large sets. The
+ * order is arbitrary but deterministic for a given sequence of calls.
  */
 export class IndexedSet<T> {
   readonly #members: T[] = []
@@ -31,7 +31,8 @@ export class IndexedSet<T> {
   }
 
   /**
-   * Up to `max` members from a start that differs from turn to turn, so that in time every member is seen. The set must not change meanwhile.
+   * Yields up to `max` members. The window rotates with `turn`, so that all members are eventually visited. The set
+   * must not change during iteration.
    */
   *some(max: number, turn: number): Generator<T> {
     const size = this.#members.length
@@ -42,7 +43,7 @@ export class IndexedSet<T> {
     }
   }
 
-  /** The same for loops over thousands: nothing is made for each. */
+  /** Like `some`, but without an allocation per member. */
   visitSome(max: number, turn: number, visit: (member: T) => void): void {
     const size = this.#members.length
     let place = this.#start(max, turn)
@@ -52,7 +53,7 @@ export class IndexedSet<T> {
     }
   }
 
-  /** Neighbouring turns continue where the one before ended. */
+  /** Consecutive turns get adjacent windows. */
   #start(max: number, turn: number): number {
     const size = this.#members.length
     return size <= max ? 0 : (turn * max) % size

@@ -1,6 +1,6 @@
 /**
- * Isolation: replicas that share a zone or a host although others are free. Such shards are kept in classes of equal sharing, so that a round
- * looks at the worst first and passes over all that cannot be better with the stores there are.
+ * The isolation scheduler. It separates replicas that share a zone or host when a better placement exists. Shards are
+ * bucketed by sharing score, so a round handles the worst first and skips buckets that the topology cannot improve.
  */
 import { chooseTarget, type Target } from './choose-target.ts'
 import { givingLimit } from './eligibility.ts'
@@ -26,7 +26,7 @@ export function planIsolation(planning: Planning): void {
   }
 }
 
-/** The move that brings the replicas farthest apart. */
+/** Plans the move that lowers the shard's sharing score the most. */
 export function isolationPlan(planning: Planning, entry: IndexedShard): Plan {
   const { shard, stores } = entry
   const { settings } = planning
@@ -38,7 +38,7 @@ export function isolationPlan(planning: Planning, entry: IndexedShard): Plan {
   for (const [i, from] of stores.entries()) {
     if (shard.replicas[i]?.role !== 'voter') continue
     const staying = stores.filter((store) => store !== from)
-    // Only who shares something is worth moving.
+    // Moving a replica that shares no failure domain cannot help.
     if (sharingOf(staying) === sharing) continue
     refusal = givingLimit(from, settings)
     if (refusal !== undefined) continue
@@ -49,12 +49,12 @@ export function isolationPlan(planning: Planning, entry: IndexedShard): Plan {
   if (best === undefined || best.target.sharing >= sharing) {
     return refusePlan(
       'no-target',
-      refusal?.message ?? `no store would bring the replicas of shard ${shard.id} farther apart`,
+      refusal?.message ?? `no store would improve the isolation of shard ${shard.id}`,
       { sharing },
     )
   }
   const numbers = { sharing, sharingAfter: best.target.sharing }
-  const reason = `its replica on ${best.from.id} shares a ${labels} with another; ${best.target.store.id} shares less`
+  const reason = `its replica on ${best.from.id} shares a ${labels} with another; ${best.target.store.id} gives better isolation`
   return replaceVoter(entry, best.from, best.target.store, settings, { scheduler: SCHEDULER, reason, numbers })
 }
 

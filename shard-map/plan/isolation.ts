@@ -1,20 +1,21 @@
 /**
- * How far apart the replicas of a shard are. Sharing is counted in pairs: two replicas in one zone share the zone, two on one host the host;
- * pairs at a more important label outweigh all pairs below it. A store without the label shares it with nobody. Less is better, 0 is best.
+ * The sharing score measures how poorly replicas are spread over failure domains; 0 is best. It counts the pairs of
+ * replicas with the same value for each isolation label. One pair at a higher level, such as the zone, outweighs all
+ * pairs at lower levels. A missing label matches nothing.
  */
 import type { IndexedStore } from './index-entries.ts'
 
-/** More pairs than a shard can have: 64 pairs are 11 replicas in one place. */
+/** The radix per label. It must exceed the pair count, which holds for up to 11 replicas in one domain. */
 const LEVEL = 64
 
-/** The sharing among `stores`, as one number that compares by the most important label first. */
+/** The sharing score of a set of stores. */
 export function sharingOf(stores: readonly IndexedStore[]): number {
   let sharing = 0
   for (let i = 1; i < stores.length; i++) sharing += sharingWith(stores[i] as IndexedStore, stores, i)
   return sharing
 }
 
-/** What one more store adds to the sharing among the first `count` of `stores`. */
+/** The score that `store` adds to the first `count` of `stores`. */
 export function sharingWith(store: IndexedStore, stores: readonly IndexedStore[], count = stores.length): number {
   const { labelValues } = store
   let sharing = 0
@@ -28,8 +29,8 @@ export function sharingWith(store: IndexedStore, stores: readonly IndexedStore[]
 }
 
 /**
- * No placement of `replicas` on these stores shares less: with r replicas over v values of a label, even distribution makes the fewest pairs.
- * Each label is looked at alone, so the true minimum may be higher.
+ * A lower bound on the score of `replicas` replicas on these stores, assuming an even spread over each label's values.
+ * Labels are treated independently, so the bound may not be attainable.
  */
 export function sharingMin(stores: Iterable<IndexedStore>, replicas: number, levels: number): number {
   const values = Array.from({ length: levels }, () => new Set<number>())

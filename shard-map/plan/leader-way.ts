@@ -1,7 +1,7 @@
 /**
- * A chain of transfers from a store that leads too much to one that leads too little, where no shard connects the two: each store between them hands one
- * leader on and is given one. Searched from both ends, because from one end alone a search among a thousand stores has to look at most of them
- * before it meets one of the few that are short. Decides nothing; who balances leaders calls it.
+ * Finds a chain of leadership transfers from an overloaded store to an underloaded one with which it shares no shard.
+ * Each intermediate store gains one leader and loses one. The breadth-first search is bidirectional, because a
+ * one-sided search of a thousand stores would visit most of them before finding one of the few targets.
  */
 import type { IndexedShard, IndexedStore } from './index-entries.ts'
 
@@ -13,20 +13,20 @@ export interface Transfer {
 
 export interface WaySearch {
   readonly giver: IndexedStore
-  /** Any of them will do. */
+  /** The path may end at any of these stores. */
   readonly takers: readonly IndexedStore[]
-  /** What the store could hand over to stores that are wanted. */
+  /** Lists possible transfers from the store to stores that satisfy `isWanted`. */
   readonly outOf: (store: IndexedStore, isWanted: (to: IndexedStore) => boolean) => Iterable<Transfer>
-  /** What stores that are wanted could hand over to it. */
+  /** Lists possible transfers to the store from stores that satisfy `isWanted`. */
   readonly into: (store: IndexedStore, isWanted: (from: IndexedStore) => boolean) => Iterable<Transfer>
 }
 
-/** Transfers that one leader less on a store may cost. */
+/** The maximum number of transfers in a path. */
 const HOPS_MAX = 4
-/** Stores that one search asks for what they could hand over or take, on each side. */
+/** The maximum number of stores expanded on each side of a search. */
 const ASKED_MAX = 12
 
-/** One of the shortest ways, in order from the giver; undefined when none was found in the time that a round has. */
+/** Returns a shortest path, starting at the source, or undefined if none is found within the limits. */
 export function shortestWay(search: WaySearch): readonly Transfer[] | undefined {
   const begins: Side = { byWay: new Map([[search.giver, undefined]]), edge: [search.giver], asked: 0 }
   const ends: Side = { byWay: new Map(search.takers.map((taker) => [taker, undefined])), edge: search.takers, asked: 0 }
@@ -39,11 +39,11 @@ export function shortestWay(search: WaySearch): readonly Transfer[] | undefined 
   return undefined
 }
 
-/** What a search has reached from one of its ends. */
+/** The state of one side of the search. */
 interface Side {
-  /** Stores by the transfer that connects them to this end, undefined for the end itself. */
+  /** Visited stores and the transfer by which each was reached; undefined for the starting stores. */
   readonly byWay: Map<IndexedStore, Transfer | undefined>
-  /** The stores that were reached last. */
+  /** The stores reached by the last expansion. */
   edge: readonly IndexedStore[]
   asked: number
 }
@@ -56,7 +56,7 @@ function tailOf({ from }: Transfer): IndexedStore {
   return from
 }
 
-/** One hop further; the store at which the other side was met. */
+/** Expands the frontier by one hop. Returns the store at which the two sides meet, if any. */
 function widen(
   side: Side,
   other: Side,
@@ -78,7 +78,7 @@ function widen(
   return undefined
 }
 
-/** The transfers between the store and the side's end, the nearest to the store first. */
+/** Traces the transfers from `store` back to the start of this side. */
 function wayTo(store: IndexedStore, side: Side, back: (transfer: Transfer) => IndexedStore): Transfer[] {
   const way: Transfer[] = []
   for (let step = side.byWay.get(store); step !== undefined; step = side.byWay.get(back(step))) way.push(step)

@@ -1,6 +1,7 @@
 /**
- * Merges: two small and cold neighbours become one shard, so that a key space that has emptied does not keep its groups. What a split has made is
- * left alone for a while, and a merged shard stays far below the size and the load that would split it again.
+ * The merge scheduler. It combines adjacent shards that are small and cold, so that emptied ranges do not keep their
+ * Raft groups. To avoid split-merge cycles, it skips recently split shards and keeps the result far below the split
+ * thresholds.
  */
 
 import type { ShardId } from '../types.ts'
@@ -14,7 +15,7 @@ import { LOOKED_AT_MAX, type Planning } from './planning.ts'
 import { opsPerSecond, type PlanSettings } from './statistics.ts'
 
 const SCHEDULER = 'merge'
-/** What is merged has at most this share of what splits it again. */
+/** A merged shard may reach at most this fraction of the split thresholds. */
 const OF_SPLIT_MAX = 0.5
 
 export function planMerges(planning: Planning): void {
@@ -28,12 +29,12 @@ export function planMerges(planning: Planning): void {
   }
 }
 
-/** Most small shards have a neighbour that is not; saying so for each would bury the rest. */
+/** Routine rejections are not recorded, because they would crowd out the informative ones. */
 function isUsual({ code }: PlanRefusal): boolean {
   return code === 'nothing-to-do' || code === 'no-neighbour' || code === 'too-big' || code === 'too-busy'
 }
 
-/** The merge of a shard with its right neighbour. */
+/** Plans a merge of the shard with its right neighbour. */
 export function mergePlan(planning: Planning, left: IndexedShard): Plan {
   const { index, settings, nowMs } = planning
   if (index.dataShardCountAfterMerges <= settings.merge.shardsMin) {
@@ -59,7 +60,7 @@ export function mergePlan(planning: Planning, left: IndexedShard): Plan {
   }
   for (const store of anchor.stores) {
     if (moved.stores.includes(store) || canTakeReplica(store, moved, settings)) continue
-    return refusePlan('store-limit', `store ${store.id} can take no replica of shard ${moved.shard.id} now`)
+    return refusePlan('store-limit', `store ${store.id} cannot receive a replica of shard ${moved.shard.id} now`)
   }
   for (const store of moved.stores) {
     const limit = anchor.stores.includes(store) ? undefined : givingLimit(store, settings)
@@ -69,7 +70,8 @@ export function mergePlan(planning: Planning, left: IndexedShard): Plan {
 }
 
 /**
- * The steps by which two neighbours become the left one. Who has fewer bytes moves to where the other is; equal ones move so that less is sent.
+ * Builds the operator in which `left` absorbs `right`. The smaller shard first moves to the stores of the larger one.
+ * If their sizes are equal, the right shard moves.
  */
 export function mergeInto(left: IndexedShard, right: IndexedShard, settings: PlanSettings, motive: Motive): Plan {
   if (!isDataShard(left.shard.id) || !isDataShard(right.shard.id)) {
@@ -110,8 +112,8 @@ export function mergeInto(left: IndexedShard, right: IndexedShard, settings: Pla
 }
 
 /**
- * Lets a shard serve again that was stopped for a merge of which no operator knows any more, as after a loss of the placement driver's own shard. `left` is
- * undefined when `into` has itself gone into another.
+ * Rolls back an orphaned merge: the shard is frozen, but no operator exists, for example after the placement shard was
+ * lost. `left` is undefined if shard `into` has itself been merged away.
  */
 export function releaseStopped(
   right: IndexedShard,
@@ -146,16 +148,16 @@ export function rightNeighbour(index: PlacementIndex, left: IndexedShard): Index
   return end === undefined || !isDataShard(id) ? undefined : index.shardFrom(end)
 }
 
-/** Why a shard is not for merging now. Two that pass are together at most at `OF_SPLIT_MAX` of what splits. */
+/** Returns the reason why a shard cannot merge now. Two eligible shards together stay within `OF_SPLIT_MAX`. */
 function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number): PlanRefusal | undefined {
   const { shard, statistics } = entry
   const { merge, split } = settings
-  if (!isIdle(entry)) return refusePlan('shard-busy', `shard ${shard.id} has a running operator or rests after one`)
+  if (!isIdle(entry)) return refusePlan('shard-busy', `shard ${shard.id} has a running operator or is in cooldown`)
   const bytesMax = Math.min(merge.bytes, (split.bytes * OF_SPLIT_MAX) / 2)
   if (merge.bytes === 0 || statistics.bytes > bytesMax) {
     return refusePlan(
       'too-big',
-      `shard ${shard.id} has ${statistics.bytes} bytes; merged are those up to ${bytesMax}`,
+      `shard ${shard.id} has ${statistics.bytes} bytes; the merge limit is ${bytesMax}`,
       {
         bytes: statistics.bytes,
         bytesMax,
@@ -167,7 +169,7 @@ function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number
   if (ops > opsMax) {
     return refusePlan(
       'too-busy',
-      `shard ${shard.id} serves ${ops} requests a second; merged are those up to ${opsMax}`,
+      `shard ${shard.id} serves ${ops} requests per second; the merge limit is ${opsMax}`,
       {
         opsPerSecond: ops,
         opsPerSecondMax: opsMax,
@@ -176,20 +178,22 @@ function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number
   }
   const lastMs = Math.max(statistics.lastSplitMs ?? -Infinity, statistics.lastMergeMs ?? -Infinity)
   if (nowMs - lastMs < merge.afterSplitMs) {
-    return refusePlan('too-soon', `shard ${shard.id} was split or merged a short while ago`, {
+    return refusePlan('too-soon', `shard ${shard.id} was split or merged recently`, {
       sinceMs: nowMs - lastMs,
       afterSplitMs: merge.afterSplitMs,
     })
   }
   if (statistics.isTentative === true)
-    return refusePlan('too-soon', `the leader of shard ${shard.id} does not know its size and load yet`)
+    return refusePlan('too-soon', `the leader of shard ${shard.id} has not measured its size and load yet`)
   if (!isSettled(entry) || shard.replicas.length !== settings.replicas) {
-    return refusePlan('replica-unfit', `shard ${shard.id} does not have exactly ${settings.replicas} sound voters`)
+    return refusePlan('replica-unfit', `shard ${shard.id} does not have exactly ${settings.replicas} healthy voters`)
   }
   return undefined
 }
 
-/** Every replica has to say how far it is before a shard is stopped; a merge that cannot would be tried in vain again and again. */
+/**
+ * Freezing a shard requires the progress of every replica, so a merge would keep failing while a store is unreachable.
+ */
 function silenceProblem(entry: IndexedShard): PlanRefusal | undefined {
   const silent = entry.stores.find((store) => store.statistics.liveness !== 'up')
   if (silent === undefined) return undefined

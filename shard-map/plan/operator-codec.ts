@@ -1,16 +1,26 @@
 /**
- * Operators as plain lists, as the log of the placement driver and its saved state hold them. Reading validates everything and never throws.
+ * Encodes operators as plain arrays for the placement driver's log and state. Decoders validate every field and never
+ * throw. `m` and `r` are the membership and range epochs.
  *
- *   operator  [kind, shard, m, r, other or null, scheduler, reason, [name, number, ...], [step, ...], bytesToSend, [influence, ...]]
- *   other     [shard, m, r]        influence  [shard, leader or null, [store, ...]]
- *   of a store [kind, store, reason, [step, ...]]   upkeep [kind, group or null, reason, [step, ...]]
- *   step      [what, shard, ...]: add-learner store, replica or null   wait-caught-up store   enter-joint [store, ...], [store, ...]
- *             leave-joint   remove-learner store   transfer-leader store   split [key, ...] or policy   prepare-merge, commit-merge, rollback-merge shard
- *             give-leaders, give-replicas, retire, take-back, flush-store: [what, store]   compact-log: [what, store, group]
+ *   shard operator  [kind, shard, m, r, other or null, scheduler, reason, [name, number, ...], [step, ...],
+ *                    bytesToSend, [influence, ...]]
+ *   other           [shard, m, r]
+ *   influence       [shard, leader or null, [store, ...]]
+ *   store operator  [kind, store, reason, [step, ...]]
+ *   maintenance     [kind, group or null, reason, [step, ...]]
  *
- * Kinds, steps and schedulers are their places in the lists below, which may only grow. A place beyond their ends is of a newer release, and no damage: this
- * one cannot tell what it would do to the state, so `foreignOperator` names it, and a driver that holds it waits for the newer release. Hence a release that brings
- * a new kind reads it first; what starts operators of that kind comes with the release after it.
+ *   [what, shard, store, replica or null]       add-learner
+ *   [what, shard, store]                        wait-caught-up, remove-learner, transfer-leader
+ *   [what, shard, [store, ...], [store, ...]]   enter-joint (promote, demote)
+ *   [what, shard]                               leave-joint
+ *   [what, shard, [key, ...] or policy]         split
+ *   [what, shard, into]                         prepare-merge, commit-merge, rollback-merge
+ *   [what, store]                               give-leaders, give-replicas, retire, take-back, flush-store
+ *   [what, store, group]                        compact-log
+ *
+ * Kinds, steps and schedulers are indexes into the append-only lists below. A higher index comes from a newer release
+ * and is not corruption. `foreignOperator` detects it, and the replica waits for an upgrade because it cannot apply the
+ * entry. A new kind must therefore be decodable one release before it is first used.
  */
 import { isUnreadable, type Plain, type Unreadable } from '../codec.ts'
 import { shown } from '../shown.ts'
@@ -67,10 +77,16 @@ const OWNERS = [
   'balance-leaders',
 ] as const satisfies readonly PlannedOperator['scheduler'][]
 
-/** Far above what any planner makes; what is longer is damage. */
+/** Far above anything that a planner produces. Longer input is treated as corrupt. */
 const LIST_MAX = 256
 const TEXT_MAX = 4096
 
+/**
+ * Encodes an operator as a plain array.
+ *
+ * @example
+ * const json = JSON.stringify(operatorToPlain(operator))
+ */
 export function operatorToPlain(operator: PlannedOperator | StoreOperator): Plain {
   const kind = KINDS.indexOf(operator.kind)
   const steps = operator.steps.map(stepToPlain)
@@ -94,6 +110,12 @@ export function operatorToPlain(operator: PlannedOperator | StoreOperator): Plai
   ]
 }
 
+/**
+ * Encodes a step as a plain array.
+ *
+ * @example
+ * stepToPlain({ what: 'leave-joint', shard: 2 }) // [3, 2]
+ */
 export function stepToPlain(step: OperatorStep | StoreStep): Plain {
   const what = WHATS.indexOf(step.what)
   switch (step.what) {
@@ -125,7 +147,12 @@ export function stepToPlain(step: OperatorStep | StoreStep): Plain {
   }
 }
 
-/** What of an operator only a newer release knows; undefined where it is nothing of that sort, whether it can be read or not. */
+/**
+ * Describes a kind, scheduler or step from a newer release. Returns undefined for any other input, valid or not.
+ *
+ * @example
+ * foreignOperator([99]) // 'operator kind 99'
+ */
 export function foreignOperator(plain: unknown): string | undefined {
   if (!Array.isArray(plain)) return undefined
   const [kind, subject] = plain as unknown[]
@@ -137,16 +164,27 @@ export function foreignOperator(plain: unknown): string | undefined {
   return firstOf(steps, foreignStep)
 }
 
-/** The same for one step. */
+/**
+ * Like `foreignOperator`, for a single step.
+ *
+ * @example
+ * foreignStep([99]) // 'operator step 99'
+ */
 export function foreignStep(plain: unknown): string | undefined {
   const [what] = Array.isArray(plain) ? (plain as unknown[]) : []
   return isBeyond(what, WHATS) ? `operator step ${what}` : undefined
 }
 
+/**
+ * Decodes and validates an operator.
+ *
+ * @example
+ * const operator = operatorFromPlain(JSON.parse(json))
+ */
 export function operatorFromPlain(plain: unknown): PlannedOperator | StoreOperator | Unreadable {
-  if (!Array.isArray(plain)) return unreadable('an operator is a list')
+  if (!Array.isArray(plain)) return unreadable('an operator must be an array')
   const kind = KINDS[plain[0] as number]
-  if (kind === undefined) return unreadable(`no operator of kind ${shown(plain[0])}`)
+  if (kind === undefined) return unreadable(`unknown operator kind ${shown(plain[0])}`)
   switch (kind) {
     case 'drain':
     case 'decommission':
@@ -165,30 +203,30 @@ function plannedFromPlain(kind: OperatorKind, plain: readonly unknown[]): Planne
   const epoch = readEpoch(membership, range)
   const scheduler = OWNERS[owner as number]
   if (!isCount(shard) || epoch === undefined || scheduler === undefined || !isText(reason) || !isAmount(bytesToSend)) {
-    return unreadable('an operator with wrong fields')
+    return unreadable('the operator has invalid fields')
   }
   const numbers = readNumbers(numbersPlain)
   const steps = readAll(stepsPlain, shardStepFromPlain)
   const influence = readAll(influences, influenceFromPlain)
   if (numbers === undefined || steps === undefined || influence === undefined) {
-    return unreadable('an operator with wrong numbers, steps or influence')
+    return unreadable('the operator has invalid numbers, steps or influence')
   }
   const operator = { kind, shard, epoch, scheduler, reason, numbers, steps, bytesToSend, influence }
   if (otherPlain === null) return operator
   const other = readOther(otherPlain)
-  return other === undefined ? unreadable('an operator with a wrong second shard') : { ...operator, other }
+  return other === undefined ? unreadable('the operator has an invalid second shard') : { ...operator, other }
 }
 
 function storeOperatorFromPlain(kind: StoreOperatorKind, plain: readonly unknown[]): StoreOperator | Unreadable {
   const [, subject, reason, stepsPlain] = plain
   const steps = readAll(stepsPlain, storeStepFromPlain)
-  if (!isText(reason) || steps === undefined) return unreadable('an operator of a store with wrong fields')
+  if (!isText(reason) || steps === undefined) return unreadable('the store operator has invalid fields')
   if (kind !== 'snapshot' && kind !== 'compact') {
-    return isText(subject) ? { kind, store: subject, reason, steps } : unreadable('an operator of no store')
+    return isText(subject) ? { kind, store: subject, reason, steps } : unreadable('a store operator must have a store id')
   }
   const upkeep = steps.filter(isUpkeepStep)
   if (upkeep.length < steps.length || !(subject === null || isCount(subject))) {
-    return unreadable('upkeep with wrong fields')
+    return unreadable('the maintenance operator has invalid fields')
   }
   return { kind, group: subject ?? undefined, reason, steps: upkeep }
 }
@@ -196,7 +234,7 @@ function storeOperatorFromPlain(kind: StoreOperatorKind, plain: readonly unknown
 export function shardStepFromPlain(plain: unknown): OperatorStep | Unreadable {
   const step = stepFromPlain(plain)
   if (isUnreadable(step)) return step
-  return 'shard' in step ? step : unreadable('a step of a store in an operator of a shard')
+  return 'shard' in step ? step : unreadable('a shard operator must not contain a store step')
 }
 
 function isUpkeepStep(step: StoreStep): step is UpkeepStep {
@@ -206,15 +244,21 @@ function isUpkeepStep(step: StoreStep): step is UpkeepStep {
 function storeStepFromPlain(plain: unknown): StoreStep | Unreadable {
   const step = stepFromPlain(plain)
   if (isUnreadable(step)) return step
-  return 'shard' in step ? unreadable('a step of a shard in an operator of a store') : step
+  return 'shard' in step ? unreadable('a store operator must not contain a shard step') : step
 }
 
+/**
+ * Decodes and validates a step.
+ *
+ * @example
+ * stepFromPlain([3, 2]) // { what: 'leave-joint', shard: 2 }
+ */
 export function stepFromPlain(plain: unknown): OperatorStep | StoreStep | Unreadable {
-  if (!Array.isArray(plain)) return unreadable('a step is a list')
+  if (!Array.isArray(plain)) return unreadable('a step must be an array')
   const what = WHATS[plain[0] as number]
-  if (what === undefined) return unreadable(`no step ${shown(plain[0])}`)
+  if (what === undefined) return unreadable(`unknown step ${shown(plain[0])}`)
   const [, subject, first, second] = plain as unknown[]
-  return readAnyStep(what, subject, first, second) ?? unreadable(`a ${what} with wrong fields`)
+  return readAnyStep(what, subject, first, second) ?? unreadable(`the ${what} step has invalid fields`)
 }
 
 function readAnyStep(

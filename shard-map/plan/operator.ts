@@ -1,7 +1,7 @@
 /**
- * Operators as plain data: what is to happen to a shard, step by step, with the reason in words and the numbers behind it. Planners and
- * requests by hand make them with the same functions, so that a dry run shows what the real run does. The placement driver carries them out;
- * nothing here does.
+ * Operator types. As in TiKV's placement driver, an operator is a sequence of steps that changes a shard. It also
+ * records the reason and the measurements behind it. Operators are plain data: a dry run prints them, and
+ * `src/placement` executes them.
  */
 import type { Epoch, Key, ReplicaId, ShardId, StoreId } from '../types.ts'
 
@@ -16,7 +16,7 @@ export const SCHEDULERS = [
   'balance-leaders',
 ] as const
 
-/** Who wanted it, in the order in which they are asked. */
+/** `SCHEDULERS` lists these names in priority order. */
 export type SchedulerName = (typeof SCHEDULERS)[number]
 
 export type OperatorKind =
@@ -30,12 +30,12 @@ export type OperatorKind =
   | 'split'
   | 'merge'
 
-/** Where to cut: at given keys, or where the store finds the middle. */
+/** Explicit split keys, or a policy by which the leader finds the midpoint. */
 export type SplitPlace = { readonly keys: readonly Key[] } | { readonly policy: 'size' | 'load' }
 
-/** Each step names its shard, because a merge changes two. */
+/** Each step names its shard, because a merge operator affects two shards. */
 export type OperatorStep =
-  /** The replica's id comes from the placement driver; `replicaId` is there once it has been given. */
+  /** `replicaId` is set once the placement driver has allocated it. */
   | { readonly what: 'add-learner'; readonly shard: ShardId; readonly store: StoreId; readonly replicaId?: ReplicaId }
   | { readonly what: 'wait-caught-up'; readonly shard: ShardId; readonly store: StoreId }
   | {
@@ -48,13 +48,13 @@ export type OperatorStep =
   | { readonly what: 'remove-learner'; readonly shard: ShardId; readonly store: StoreId }
   | { readonly what: 'transfer-leader'; readonly shard: ShardId; readonly to: StoreId }
   | { readonly what: 'split'; readonly shard: ShardId; readonly at: SplitPlace }
-  /** `shard` stops and goes into its left neighbour `into`. */
+  /** Freezes `shard` so that its left neighbour `into` can absorb it. */
   | { readonly what: 'prepare-merge'; readonly shard: ShardId; readonly into: ShardId }
   | { readonly what: 'commit-merge'; readonly shard: ShardId; readonly into: ShardId }
-  /** `shard` serves again; on the way back, or where nobody else is about the merge, and in vain when `into` has taken it in already. */
+  /** Unfreezes `shard` after a failed, cancelled or orphaned merge. Has no effect if the merge has committed. */
   | { readonly what: 'rollback-merge'; readonly shard: ShardId; readonly into: ShardId }
 
-/** Where a shard will be once the operator is done; counted from the moment it begins. */
+/** The placement of a shard after its operator completes. Schedulers assume it as soon as the operator starts. */
 export interface Influence {
   readonly shard: ShardId
   readonly replicas: readonly StoreId[]
@@ -64,31 +64,31 @@ export interface Influence {
 export interface PlannedOperator {
   readonly kind: OperatorKind
   readonly shard: ShardId
-  /** Void as soon as the shard has another one. */
+  /** The epoch for which the operator was planned. An unrelated epoch change invalidates the operator. */
   readonly epoch: Epoch
-  /** The second shard of a merge, bound in the same way. */
+  /** The second shard of a merge and its expected epoch. */
   readonly other?: { readonly shard: ShardId; readonly epoch: Epoch }
   readonly scheduler: SchedulerName | 'by-hand'
-  /** One sentence for people. */
+  /** A human-readable explanation. */
   readonly reason: string
   readonly numbers: Numbers
   readonly steps: readonly OperatorStep[]
-  /** What each new replica has to be sent. */
+  /** The estimated snapshot size for each new replica. */
   readonly bytesToSend: number
-  /** Shards that are taken while it runs, and where they will be. */
+  /** The shards that this operator reserves, and their resulting placement. */
   readonly influence: readonly Influence[]
 }
 
 export type Numbers = Readonly<Record<string, number>>
 
-/** Why a scheduler did something, or did not. */
+/** A scheduler's decision to act or not to act, with its reason. */
 export interface Decision {
   readonly scheduler: SchedulerName
   readonly shard?: ShardId
   readonly store?: StoreId
-  /** The operator in a few words, null when nothing is done. */
+  /** A summary of the operator, or null if none was planned. */
   readonly action: string | null
-  /** Why nothing is done, for programs. */
+  /** The machine-readable reason why no operator was planned. */
   readonly refusal?: PlanRefusalCode
   readonly reason: string
   readonly numbers: Numbers
@@ -124,10 +124,10 @@ export type PlanRefusalCode =
 export interface PlanRefusal {
   readonly ok: false
   readonly code: PlanRefusalCode
-  /** One sentence for people. */
+  /** A human-readable explanation. */
   readonly message: string
   readonly numbers: Numbers
-  /** Whose state is in the way, where that is a shard's: of two that are to merge it may be either. */
+  /** The shard that caused the rejection, if any. For a merge it can be either shard. */
   readonly shard?: ShardId
 }
 
@@ -142,7 +142,12 @@ export function refusePlan(
   return { ok: false, code, message, numbers, ...(shard === undefined ? {} : { shard }) }
 }
 
-/** A step in words, as `--dry-run` and `operator show` print it. */
+/**
+ * Describes a step, as printed by `--dry-run` and `operator show`.
+ *
+ * @example
+ * const lines = operator.steps.map(stepToText)
+ */
 export function stepToText(step: OperatorStep): string {
   switch (step.what) {
     case 'add-learner':
@@ -161,16 +166,16 @@ export function stepToText(step: OperatorStep): string {
     case 'remove-learner':
       return `remove the learner of shard ${step.shard} on ${step.store}`
     case 'transfer-leader':
-      return `let ${step.to} lead shard ${step.shard}`
+      return `transfer leadership of shard ${step.shard} to ${step.to}`
     case 'split':
       return 'keys' in step.at
         ? `split shard ${step.shard} at ${step.at.keys.length} ${step.at.keys.length === 1 ? 'key' : 'keys'}`
-        : `split shard ${step.shard} at its middle by ${step.at.policy}`
+        : `split shard ${step.shard} at its midpoint by ${step.at.policy}`
     case 'prepare-merge':
-      return `stop shard ${step.shard} for its merge into ${step.into}`
+      return `freeze shard ${step.shard} for its merge into ${step.into}`
     case 'commit-merge':
       return `merge shard ${step.shard} into ${step.into}`
     case 'rollback-merge':
-      return `let shard ${step.shard} serve again, unless it is a part of ${step.into} already`
+      return `unfreeze shard ${step.shard}, unless it was already merged into ${step.into}`
   }
 }

@@ -1,8 +1,7 @@
 /**
- * Everything that planners look at, kept up to date piece by piece, so that a round never visits all shards: per store what it leads and holds
- * and what it will hold once running operators are done, and the shards that some planner may want to do something about. Who feeds it calls
- * `setStore`, `setShard`, `begin` and `end`; each costs what the shard's replicas cost, except that a store's new labels are taken in shard by
- * shard. Nothing here decides.
+ * The schedulers' incrementally maintained view of the cluster, which lets a round avoid scanning all shards. It holds
+ * per-store totals, including the effect of running operators, and sets of shards that may need attention. Updates take
+ * time proportional to a shard's replica count, except that relabelling a store reclassifies all of its shards.
  */
 
 import type { Key, Shard, ShardId, StoreId } from '../types.ts'
@@ -61,7 +60,7 @@ export class PlacementIndex {
     return this.#shards.size
   }
 
-  /** Without the placement driver's own. */
+  /** The number of shards, excluding the placement shard. */
   get dataShardCount(): number {
     return this.#starts.size
   }
@@ -71,7 +70,7 @@ export class PlacementIndex {
     return this.#starts.size - this.#merging.size
   }
 
-  /** What the shards take where the whole map is written: for steps that would make it larger than others can take in. */
+  /** The encoded size of all shards, used to reject splits that would make the map too large to distribute. */
   get mapBytes(): number {
     return this.#mapBytes
   }
@@ -93,7 +92,7 @@ export class PlacementIndex {
     return this.#starts.get(key)
   }
 
-  /** Shards whose replicas share labels, in classes of equal sharing and number of replicas, the worst first. */
+  /** Shards that are not fully isolated, bucketed by sharing score and replica count, worst first. */
   sharingClasses(): readonly {
     readonly sharing: number
     readonly replicas: number
@@ -118,7 +117,7 @@ export class PlacementIndex {
     }
   }
 
-  /** Only when no shard has a replica there; otherwise the store stays, unheard of. */
+  /** Removes a store. If shards still refer to it, it is reset to a placeholder instead. */
   removeStore(id: StoreId): void {
     const store = this.#stores.get(id)
     if (store === undefined) return
@@ -126,7 +125,7 @@ export class PlacementIndex {
     else this.setStore(new StoreLoad(id).statistics)
   }
 
-  /** A new shard, or news of a known one. */
+  /** Adds or updates a shard. */
   setShard(shard: Shard, statistics: ShardStatistics): void {
     const known = this.#shards.get(shard.id)
     const entry = known ?? new ShardEntry(shard, statistics)
@@ -166,13 +165,13 @@ export class PlacementIndex {
     this.#shards.delete(id)
   }
 
-  /** From now on the operator's shards are taken, and count where it will bring them. */
+  /** Reserves the operator's shards and counts them at their resulting placement. */
   begin(operator: PlannedOperator): void {
     this.#engage(operator, 1)
     for (const { shard } of operator.influence) this.#setOperator(shard, operator)
   }
 
-  /** It is done, failed or cancelled; the shards count where they really are. */
+  /** Releases the shards of a finished, failed or cancelled operator and counts them at their actual placement. */
   end(operator: PlannedOperator): void {
     this.#engage(operator, -1)
     for (const { shard } of operator.influence) {
@@ -180,7 +179,7 @@ export class PlacementIndex {
     }
   }
 
-  /** A held shard is left alone by planners, for instance because an operator of it has just failed. */
+  /** Sets or clears a cooldown during which schedulers skip the shard, for example after a failed operator. */
   hold(id: ShardId, hold: Hold | undefined): void {
     const entry = this.#shards.get(id)
     if (entry !== undefined) entry.hold = hold
@@ -195,7 +194,7 @@ export class PlacementIndex {
     this.#count(entry, 1)
   }
 
-  /** Where the shard counts. */
+  /** Computes the stores and amounts charged for the shard. */
   #place(entry: ShardEntry): void {
     const influence = entry.operator?.influence.find(({ shard }) => shard === entry.shard.id)
     entry.plannedStores = influence?.replicas.map((id) => this.#storeOf(id)) ?? entry.stores
@@ -220,7 +219,7 @@ export class PlacementIndex {
     planned.ops += sign * entry.plannedOps
   }
 
-  /** What the operator asks of stores while it runs; the end takes back what the beginning gave. */
+  /** Adds the operator to the per-store concurrency counters, or subtracts it. */
   #engage(operator: PlannedOperator, sign: 1 | -1): void {
     const bytes = sign * operator.bytesToSend
     for (const step of operator.steps) {
@@ -276,7 +275,7 @@ export class PlacementIndex {
 
   #setStart(entry: ShardEntry, before: Key): void {
     if (!isDataShard(entry.shard.id)) return
-    // A neighbour may have taken the old place already.
+    // A neighbour may already own the old start key.
     if (this.#starts.get(before) === entry) this.#starts.delete(before)
     this.#starts.set(entry.shard.start, entry)
   }
@@ -313,10 +312,10 @@ export class PlacementIndex {
   }
 }
 
-/** Classes of sharing tell numbers of replicas apart up to this. */
+/** The radix that combines a sharing score and a replica count into a bucket key. */
 const REPLICAS_MAX = 32
 
-/** A multiple of 1/1024: sums and differences of such numbers are exact, so that no sum depends on its order. */
+/** Rounds to a multiple of 1/1024, so that floating-point sums are exact and independent of order. */
 function exact(rate: number): number {
   return Math.round(rate * 1024) / 1024
 }

@@ -1,6 +1,7 @@
 /**
- * One round of planning as it goes: what has been planned so far, with its influence already in the index, and every decision with its reason.
- * At the end the index is given back as it was found; who carries operators out begins them there. So a dry run and the real one are the same.
+ * The state of one planning round. Each planned operator is entered in the index, so that later decisions take it into
+ * account. `finish` restores the index, which makes a dry run identical to a real one; the executor enters the
+ * operators that it actually starts.
  */
 import type { ShardId, StoreId } from '../types.ts'
 import { Heat } from './heat.ts'
@@ -20,16 +21,16 @@ import type { PlacementIndex } from './placement-index.ts'
 import type { PlanSettings } from './statistics.ts'
 import { StoreOrder } from './store-order.ts'
 
-/** Shards that one scheduler looks at in one round, of each set it goes through. */
+/** Limit on the shards that a scheduler examines per set and round. */
 export const LOOKED_AT_MAX = 512
-/** Decisions not to act that one scheduler records in one round. */
+/** Limit on the rejections that a scheduler records per round. */
 const DECLINED_MAX = 32
 
 export interface PlanClock {
   readonly nowMs: number
-  /** Counts rounds. It decides where searches begin, so that in time every shard is looked at. */
+  /** The round number. It rotates the sampling windows, so that every shard is eventually examined. */
   readonly round: number
-  /** How long stores have been hot. Without it the statistics are taken to be steady. */
+  /** Debounces hot stores. If omitted, the statistics are assumed to be steady. */
   readonly hotSpells?: Pick<HotSpells, 'hasLasted'>
 }
 
@@ -68,18 +69,18 @@ export class Planning {
     return this.#shares
   }
 
-  /** The share of the load that each store should have, as of the first time that this round asks. */
+  /** The hot thresholds, computed on first use in this round. */
   get heat(): Heat {
     this.#heat ??= new Heat(this.index)
     return this.#heat
   }
 
-  /** Whether a store that is hot has been so for long enough to act on it. */
+  /** Whether the store has been hot long enough to justify action. */
   hasHeatLasted(store: IndexedStore): boolean {
     return this.#hotSpells?.hasLasted(store.id) ?? true
   }
 
-  /** Stores that accept, the emptiest first by replicas and bytes together. */
+  /** Stores that accept replicas, emptiest first by replica count and bytes combined. */
   get targets(): readonly IndexedStore[] {
     if (this.#targets === undefined) {
       const replicas = replicaIdeals(this.shares, 'replicas')
@@ -96,21 +97,21 @@ export class Planning {
     return this.#targets.ascending
   }
 
-  /** Stores by a number that is kept right while this round plans. */
+  /** Creates a ranking of stores that is updated as this round plans operators. */
   order(stores: Iterable<IndexedStore>, rank: (store: IndexedStore) => number): StoreOrder {
     const order = new StoreOrder(stores, rank)
     this.#orders.push(order)
     return order
   }
 
-  /** Whether the scheduler may plan more in this round, and does not just fail again and again. */
+  /** Whether the scheduler is below this round's limits on operators and rejections. */
   mayGoOn(scheduler: SchedulerName): boolean {
     const planned = this.#planned.get(scheduler) ?? 0
     const declined = this.#declined.get(scheduler) ?? 0
     return planned < this.settings.limits.operatorsPerRound && declined < DECLINED_MAX
   }
 
-  /** Takes the plan in, or records why there is none. */
+  /** Records a planned operator or a rejection. Returns true for an operator. */
   conclude(
     scheduler: SchedulerName,
     subject: { readonly shard?: ShardId; readonly store?: StoreId },
@@ -136,7 +137,7 @@ export class Planning {
     this.#decisions.push({ scheduler, ...subject, action: null, ...why, reason, numbers })
   }
 
-  /** Leaves the index as it was before the round. */
+  /** Restores the index and returns the results of the round. */
   finish(): { readonly operators: readonly PlannedOperator[]; readonly decisions: readonly Decision[] } {
     for (const operator of this.#operators) this.index.end(operator)
     return { operators: this.#operators, decisions: this.#decisions }
@@ -159,7 +160,7 @@ export class Planning {
   }
 }
 
-/** A decision to act, in words. */
+/** Describes a planned operator as a decision. */
 export function decisionOf(scheduler: SchedulerName, operator: PlannedOperator): Decision {
   const { shard, kind, reason, numbers, steps } = operator
   return { scheduler, shard, action: `${kind}: ${steps.map(stepToText).join('; ')}`, reason, numbers }

@@ -1,6 +1,7 @@
 /**
- * Relief for stores whose disk is nearly full: their largest shards move to stores that have room. It begins well below the free space at which a store takes replicas again, so
- * that what goes away does not come back, and never brings replicas closer together. Where stores share one disk nobody has room, and nothing moves.
+ * Moves the largest shards and the leaders off stores whose disk is nearly full, without worsening isolation. It starts
+ * well below the free space at which a store accepts replicas, so the shards do not move back. If all stores share one
+ * disk, there is no target and nothing moves.
  */
 import { chooseHeir, chooseTarget } from './choose-target.ts'
 import { givingLimit, isCrowded } from './eligibility.ts'
@@ -11,13 +12,13 @@ import { sharingOf } from './isolation.ts'
 import { type Plan, refusePlan } from './operator.ts'
 import type { Planning } from './planning.ts'
 
-/** It weighs replicas by their bytes, and people who pause balance mean this, too. */
+/** Runs as part of replica balancing, so pausing that scheduler also pauses disk relief. */
 const SCHEDULER = 'balance-replicas'
-/** Shards of a store that are looked at for one move. */
+/** Candidate shards sampled per move. */
 const WEIGHED_MAX = 64
-/** For each of the largest a target is looked for. */
+/** A target is sought for this many of the largest candidates. */
 const TRIED_MAX = 8
-/** Below this a move costs more than the room that it makes. */
+/** Smaller shards free too little space to justify a move. */
 const WORTHWHILE_BYTES = 1 << 20
 
 export function planDiskRelief(planning: Planning): void {
@@ -31,20 +32,20 @@ export function planDiskRelief(planning: Planning): void {
   }
 }
 
-/** A leader without room takes no writes, however much room the others have. */
+/** A leader with a full disk rejects writes, even if its followers have space. */
 function giveLeaders(planning: Planning, store: IndexedStore): void {
   const { availableBytes, capacityBytes } = store.statistics
   for (const entry of [...store.led.some(WEIGHED_MAX, planning.round)]) {
     if (!planning.mayGoOn(SCHEDULER)) return
     const heir = isMovable(entry) ? chooseHeir(planning, entry) : undefined
     if (heir === undefined || isCrowded(heir, planning.settings)) continue
-    const reason = `the disk of store ${store.id} is nearly full, so others lead`
+    const reason = `the disk of store ${store.id} is nearly full, so its leaders are transferred`
     const motive = { scheduler: SCHEDULER, reason, numbers: { availableBytes, capacityBytes } } as const
     planning.conclude(SCHEDULER, { shard: entry.shard.id }, transferLeader(entry, heir, motive))
   }
 }
 
-/** The move that makes most room on the store, or why there is none. */
+/** Returns the move that frees the most space on the store, or the reason why there is none. */
 export function reliefPlan(planning: Planning, from: IndexedStore): Plan {
   const { settings } = planning
   const { availableBytes, capacityBytes } = from.statistics
@@ -59,18 +60,18 @@ export function reliefPlan(planning: Planning, from: IndexedStore): Plan {
     if (!target.ok || target.sharing > sharingOf(entry.stores)) continue
     if (!heat.allows(target.store, entry, { leader: entry.leader === from, replica: true })) continue
     const free = Math.floor((availableBytes / capacityBytes) * 100)
-    const reason = `the disk of store ${from.id} has ${free} % free, so it gives replicas to stores with more room`
+    const reason = `the disk of store ${from.id} has ${free} % free, so replicas move to stores with more space`
     const motive = { scheduler: SCHEDULER, reason, numbers: { ...numbers, bytes: entry.statistics.bytes } } as const
     return replaceVoter(entry, from, target.store, settings, motive)
   }
   const why =
     shards.length === 0
-      ? 'none of its shards is large enough to help and can move now'
-      : 'no other store has room for its shards and keeps their replicas apart'
+      ? 'none of its movable shards is large enough to help'
+      : 'no other store has room for its shards without worsening isolation'
   return refusePlan('no-target', `the disk of store ${from.id} is nearly full, and ${why}`, numbers)
 }
 
-/** The largest first; of equal ones those that the store does not lead, because they move without a change of leader. */
+/** Candidates by descending size. Ties prefer followers, which need no leadership transfer. */
 function movable({ index, round }: Planning, from: IndexedStore): readonly IndexedShard[] {
   const turn = round + index.shardCount + from.planned.replicas
   return [from.followed, from.led]

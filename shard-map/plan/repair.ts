@@ -1,8 +1,10 @@
 /**
- * Repair: shards that have lost replicas, or have too few, too many, or some left over from changes that nobody finished, or that wait for a merge that nobody finishes. Replicas are replaced
- * when their store is down (it has been silent long enough) or gone, or when they are damaged or silent although the store lives. Comes before every
- * other scheduler; never takes a voter away that is not replaced, unless there are too many, or it is lost beyond doubt and no other store has room: then
- * it goes first, and comes back on the same store.
+ * The repair scheduler, which has the highest priority. It restores the replication factor and cleans up abandoned
+ * membership changes and merges. A replica is replaced if its store is down or decommissioned, or if the replica is
+ * corrupt or unresponsive on a live store.
+ *
+ * The replacement is added before the old voter is removed. The exception is a replica that is confirmed lost when no
+ * other store can take it: that replica is removed first and then recreated on the same store.
  */
 import { isJoint } from './apply-step.ts'
 import { chooseTarget } from './choose-target.ts'
@@ -42,19 +44,19 @@ function visit(planning: Planning, shards: Iterable<IndexedShard>): void {
   }
 }
 
-/** The next thing that the shard needs; what comes after it is planned when it is done. */
+/** Plans the shard's next repair. Any further repair is planned after this one completes. */
 export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
   const { shard, stores, leader } = entry
   if (leader === undefined || isLost(leader)) {
-    return refusePlan('no-leader', `nobody leads shard ${shard.id}; its members can change only when a quorum is back`)
+    return refusePlan('no-leader', `shard ${shard.id} has no leader; its membership cannot change until it regains a quorum`)
   }
   const { stoppedFor } = entry.statistics
-  // Its members cannot change before it serves again.
+  // The membership of a frozen shard cannot change, so unfreeze it first.
   if (stoppedFor !== undefined) {
-    const reason = `it has stopped for its merge into shard ${stoppedFor}, with which nobody goes on`
+    const reason = `it is frozen for an abandoned merge into shard ${stoppedFor}`
     return releaseStopped(entry, planning.index.shard(stoppedFor), stoppedFor, because(reason))
   }
-  if (isJoint(shard)) return leaveJoint(entry, because('a membership change was begun and not finished'))
+  if (isJoint(shard)) return leaveJoint(entry, because('a membership change was left unfinished'))
   const leftOver = leftOverLearner(entry)
   const voters = stores.filter((_, i) => shard.replicas[i]?.role === 'voter')
   const failing = voters.filter((store) => isFailing(entry, store))
@@ -73,9 +75,9 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
       stores.filter((store) => store !== lost),
     )
     if (!target.ok) {
-      // Its store lives and could take another one, but not beside this one.
+      // The same store can host the replacement, but only after the lost replica is removed.
       if (!mayGoFirst(entry, lost) || failing.length > 1) return target
-      const reason = `the replica on store ${lost.id} is lost although the store lives; it goes, so that it can be made anew`
+      const reason = `the replica on live store ${lost.id} is lost and is removed so that it can be recreated`
       return dropDamaged(entry, lost, { scheduler: SCHEDULER, reason, numbers })
     }
     const motive = {
@@ -93,7 +95,7 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
   }
   const silent = voters.find((store) => store.statistics.liveness !== 'up')
   const but =
-    silent === undefined ? '' : `; that on store ${silent.id}, which is silent, is replaced when it counts as down`
+    silent === undefined ? '' : `; the one on unreachable store ${silent.id} will be replaced once that store is marked down`
   return refusePlan('nothing-to-do', `shard ${shard.id} has its ${replicas} voters${but}`, numbers)
 }
 
@@ -106,8 +108,8 @@ function isFailing({ statistics }: IndexedShard, store: IndexedStore): boolean {
 }
 
 /**
- * Without it the shard is one loss away from its last quorum, so silence is not enough: a store that is silent itself may come back with a sound replica,
- * perhaps the very one that is needed next.
+ * Removing a voter first leaves the shard one failure away from losing its quorum, so the loss must be confirmed. An
+ * unreachable store may return with an intact replica that the quorum then needs.
  */
 function mayGoFirst({ statistics }: IndexedShard, store: IndexedStore): boolean {
   return store.statistics.liveness === 'up' && !isLost(store) && statistics.lostReplicas.includes(store.id)
@@ -116,10 +118,10 @@ function mayGoFirst({ statistics }: IndexedShard, store: IndexedStore): boolean 
 function lossOf({ statistics }: IndexedShard, store: IndexedStore): string {
   if (isLost(store)) return `store ${store.id} is ${store.statistics.state === 'gone' ? 'gone' : 'down'}`
   const isCertain = statistics.lostReplicas.includes(store.id)
-  return `the replica on store ${store.id} ${isCertain ? 'is lost although the store lives' : 'does not answer its leader'}`
+  return `the replica on store ${store.id} ${isCertain ? 'is lost although the store is up' : 'does not respond to its leader'}`
 }
 
-/** A learner that nobody wants, or that is lost. */
+/** Finds a learner that has failed or was not requested manually. */
 function leftOverLearner(entry: IndexedShard): IndexedStore | undefined {
   const { shard, statistics, stores } = entry
   return stores.find(
@@ -130,7 +132,7 @@ function leftOverLearner(entry: IndexedShard): IndexedStore | undefined {
 }
 
 function learnerPlan(entry: IndexedShard, learner: IndexedStore, isNeeded: boolean): Plan {
-  const reason = `the learner on store ${learner.id} is left over from a change that nobody finished`
+  const reason = `the learner on store ${learner.id} is left over from an unfinished change`
   const { pendingReplicas } = entry.statistics
   if (isNeeded && !isFailing(entry, learner) && !pendingReplicas.includes(learner.id)) {
     return promoteLearner(entry, learner, because(`${reason}, and a voter is missing`))
@@ -138,7 +140,7 @@ function learnerPlan(entry: IndexedShard, learner: IndexedStore, isNeeded: boole
   return dropLearner(entry, learner, because(reason))
 }
 
-/** The first of `voters` that can go, the most dispensable first. A leader can go only when another can lead. */
+/** Removes the most dispensable of `voters`. The leader can be removed only if it has a successor. */
 function dropOne(planning: Planning, entry: IndexedShard, voters: readonly IndexedStore[], motive: Motive): Plan {
   const staying = entry.stores
   const rank = (store: IndexedStore): number => sharingOf(staying.filter((other) => other !== store))
@@ -155,5 +157,5 @@ function dropOne(planning: Planning, entry: IndexedShard, voters: readonly Index
     if (plan.ok) return plan
     refusal ??= plan
   }
-  return refusal ?? refusePlan('nothing-to-do', `shard ${entry.shard.id} has no voter that could go`)
+  return refusal ?? refusePlan('nothing-to-do', `shard ${entry.shard.id} has no removable voter`)
 }

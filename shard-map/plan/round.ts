@@ -1,8 +1,7 @@
 /**
- * A round of planning: every scheduler in turn, over one index. The order is a ranking. Each scheduler lowers its own trouble and never adds to
- * that of one before it: balance keeps isolation and hot lines as they are, load keeps isolation, a merge never leaves replicas closer together.
- * So with unchanging statistics no state of the cluster comes back, and planning comes to rest. Who calls it carries the operators out, or only
- * shows them; the index is the same afterwards.
+ * Runs all schedulers in priority order. A scheduler never worsens the goal of an earlier one: count balancing respects
+ * hot thresholds, and balancing and merges preserve isolation. With constant statistics, planning therefore converges
+ * without cycles. The caller executes or displays the resulting operators.
  */
 import { planLoadBalance } from './balance-load.ts'
 import { planReplicaBalance } from './balance-replicas.ts'
@@ -19,21 +18,27 @@ import { planLeaderBalance } from './spread-leaders.ts'
 
 export interface PlanRound {
   readonly operators: readonly PlannedOperator[]
-  /** Those to act, and a bounded number of those not to. */
+  /** All decisions to act, and a bounded number of decisions not to act. */
   readonly decisions: readonly Decision[]
 }
 
 export interface PlanOptions extends PlanClock {
-  /** Schedulers that somebody has paused. */
+  /** Schedulers to skip. */
   readonly paused?: ReadonlySet<SchedulerName>
-  /** For who measures. */
+  /** A profiling hook. */
   readonly watch?: PlanWatch
 }
 
-/** Hears of each scheduler when it has had its turn. */
+/** Called after each scheduler has run. */
 export type PlanWatch = (scheduler: SchedulerName) => void
 
-/** Pure but for the index, which it hands back as it was. Time depends on the stores and on what is to be done, not on the number of shards. */
+/**
+ * Plans one round and leaves the index unchanged. The cost depends on the number of stores and on the pending work, not
+ * on the number of shards.
+ *
+ * @example
+ * const { operators, decisions } = planRound(indexOfMap(map, PLAN_SETTINGS_DEFAULT), { nowMs, round: 0 })
+ */
 export function planRound(index: PlacementIndex, options: PlanOptions): PlanRound {
   const planning = new Planning(index, options)
   for (const scheduler of SCHEDULERS) {
@@ -63,15 +68,15 @@ const PLANNERS: Readonly<Record<SchedulerName, (planning: Planning) => void>> = 
   'balance-leaders': planLeaderBalance,
 }
 
-/** What is true when a scheduler found nothing to do. */
+/** The reason recorded when a scheduler has nothing to do. */
 function restOf(scheduler: SchedulerName): string {
   switch (scheduler) {
     case 'repair':
-      return 'every shard that was looked at has its replicas'
+      return 'no examined shard needs repair'
     case 'isolation':
-      return 'no replicas share a label that they could avoid sharing'
+      return 'replica isolation cannot be improved'
     case 'drain':
-      return 'no store is leaving, or what leaves is on its way'
+      return 'no store is draining or decommissioning, or all required moves have started'
     case 'split':
       return 'no shard is too large or too busy'
     case 'merge':

@@ -1,6 +1,6 @@
 /**
- * Splits: a shard that is too big is cut in its middle, one that is too busy where its requests divide, which sampled keys tell. A shard whose
- * requests go to one key cannot be helped by a split, and that is said.
+ * The split scheduler. A large shard is split at its midpoint by size, and a busy shard at the median of its sampled
+ * request keys. Load on a single key cannot be divided and is reported as `single-hot-key`.
  */
 import { shardCovers } from '../map.ts'
 import type { Key, Shard } from '../types.ts'
@@ -20,7 +20,7 @@ export function planSplits(planning: Planning): void {
       if (!planning.mayGoOn(SCHEDULER)) return
       if (!isIdle(entry)) continue
       const plan = splitPlan(planning, entry)
-      // The same would be true of every other shard.
+      // A full map blocks all other splits too.
       if (!plan.ok && plan.code === 'map-full') {
         planning.conclude(SCHEDULER, { shard: entry.shard.id }, plan)
         return
@@ -49,17 +49,17 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
     return refusePlan('too-soon', `shard ${shard.id} has just been split`, { ...numbers, sinceMs })
   }
   if (isLarge) {
-    const reason = `${statistics.bytes} bytes, and ${settings.split.bytes} are enough for a shard`
+    const reason = `${statistics.bytes} bytes reach the split threshold of ${settings.split.bytes}`
     return splitAt(index, entry, { policy: 'size' }, { scheduler: SCHEDULER, reason, numbers })
   }
   const middle = middleOfLoad(shard, statistics.keySamples, settings)
   if (!middle.ok) return { ...middle, numbers: { ...numbers, ...middle.numbers } }
   const share = sparedShare(planning, entry)
   if (share !== undefined) {
-    const message = `shard ${shard.id} is busy, but its store is not hot and it has only ${Math.round(share * 100)} % of a store's share of the requests: a split would spread nothing`
+    const message = `shard ${shard.id} is busy, but its store is not hot and it has only ${Math.round(share * 100)} % of a store's share of the requests, so a split would not improve balance`
     return refusePlan('nothing-to-do', message, { ...numbers, storeShare: share })
   }
-  const reason = `${ops} requests a second, and ${settings.split.opsPerSecond} are enough for a shard`
+  const reason = `${ops} requests per second reach the split threshold of ${settings.split.opsPerSecond}`
   return splitAt(
     index,
     entry,
@@ -68,7 +68,7 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
   )
 }
 
-/** The shard's part of what its leader's store should serve, where that spares it a split by load. */
+/** If the shard is exempt from a load split, returns its fraction of its leader store's ideal load. */
 function sparedShare(planning: Planning, { leader, ops }: IndexedShard): number | undefined {
   const { sparedStoreShare } = planning.settings.split
   if (sparedStoreShare === undefined || leader === undefined) return undefined
@@ -77,7 +77,7 @@ function sparedShare(planning: Planning, { leader, ops }: IndexedShard): number 
   return share <= sparedStoreShare && !isHot ? share : undefined
 }
 
-/** The operator that cuts a shard, refused when a key is not inside of it, or when the map is as large as stores can be told. */
+/** Builds a split operator. Rejects keys outside the shard, and any split once the map has reached its size limit. */
 export function splitAt(
   index: PlacementIndex,
   entry: IndexedShard,
@@ -89,7 +89,7 @@ export function splitAt(
   const problem = shardProblem(entry)
   if (problem !== undefined) return problem
   if (!hasOnlyVoters(shard) && shard.replicas.some(({ role }) => role !== 'voter' && role !== 'learner')) {
-    return refusePlan('in-joint', `shard ${shard.id} is between two memberships`)
+    return refusePlan('in-joint', `shard ${shard.id} is in a joint membership`)
   }
   if ('keys' in at) {
     const isBad = at.keys.some(
@@ -102,7 +102,7 @@ export function splitAt(
   }
   const { mapBytes, shardCount, settings } = index
   if (mapBytes >= settings.limits.mapBytesMax) {
-    const message = `the shard map is full: its ${shardCount} shards take ${mapBytes} bytes, and stores are told ${settings.limits.mapBytesMax} at most`
+    const message = `the shard map is full: its ${shardCount} shards take ${mapBytes} bytes, and the limit is ${settings.limits.mapBytesMax}`
     return refusePlan('map-full', message, { mapBytes, mapBytesMax: settings.limits.mapBytesMax, shards: shardCount })
   }
   const influence = [{ shard: shard.id, replicas: shard.replicas.map(({ store }) => store), leader: entry.leader?.id }]
@@ -116,13 +116,16 @@ export function splitAt(
 export type LoadMiddle = { readonly ok: true; readonly key: Key; readonly leftShare: number } | PlanRefusal
 
 /**
- * The sampled key that divides the requests best, as first key of the right half. Refused when even the best leaves one side less than
- * `sideShareMin`: then one key has the load to itself, or nearly.
+ * Returns the sampled key that divides the requests most evenly; it becomes the first key of the right shard. Rejects
+ * with `no-samples`, or with `single-hot-key` if one side would get less than `sideShareMin`.
+ *
+ * @example
+ * const midpoint = middleOfLoad(shard, statistics.keySamples, PLAN_SETTINGS_DEFAULT)
  */
 export function middleOfLoad(shard: Shard, samples: readonly KeySample[], settings: PlanSettings): LoadMiddle {
   const inside = samples.filter(({ key, hits }) => hits > 0 && shardCovers(shard, key))
   if (inside.length === 0) {
-    return refusePlan('no-samples', `no keys of shard ${shard.id} have been sampled yet, so where to cut is unknown`)
+    return refusePlan('no-samples', `cannot choose a split key: no keys of shard ${shard.id} have been sampled yet`)
   }
   const sorted = [...inside].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))
   const total = sorted.reduce((sum, { hits }) => sum + hits, 0)
@@ -142,7 +145,7 @@ export function middleOfLoad(shard: Shard, samples: readonly KeySample[], settin
   const share = hottestShare(sorted, total)
   return refusePlan(
     'single-hot-key',
-    `${Math.round(share * 100)} % of the requests to shard ${shard.id} are for one key, or for keys that transactions write together; no split divides them`,
+    `${Math.round(share * 100)} % of the requests to shard ${shard.id} are for one key, or for keys that transactions write together; a split cannot divide this load`,
     { hottestKeyShare: share, samples: total },
   )
 }

@@ -1,7 +1,8 @@
 /**
- * Balance of leaders: each store leads a share that fits its weight. Where one is off its share by more than the tolerance, a leader goes to the emptiest of
- * those that have a sound replica of the shard, if the giver stays above the taker afterwards, or level with it. Each transfer lowers the sum of
- * leaders²/weight, so they come to an end; none pushes a store over its hot line.
+ * The leader balancing scheduler, which distributes leaders in proportion to store weights. When a store is outside its
+ * tolerance, leadership moves to the least loaded store with a healthy replica, provided that the source remains at
+ * least as loaded as the target. Each transfer lowers the sum of leaders²/weight, so balancing converges. No transfer
+ * makes a store hot.
  */
 import { canTakeLeader, leaderWeight, wouldLeadWorse } from './eligibility.ts'
 import { transferLeader } from './expand.ts'
@@ -14,17 +15,17 @@ import type { Planning } from './planning.ts'
 import type { StoreOrder } from './store-order.ts'
 
 const SCHEDULER = 'balance-leaders'
-/** Shards of a store that are weighed for one transfer. */
+/** Candidate shards sampled per transfer. */
 const WEIGHED_MAX = 64
-/** Stores that had nothing to give before the round gives up. */
+/** A round stops after this many sources without a possible transfer. */
 const FRUITLESS_MAX = 8
-/** The same for ways over other stores, which take longer to look for; those that one round finds, and the stores to which one search goes. */
+/** Limits for the more expensive path search: failed searches per round, paths per round, and targets per search. */
 const PATHLESS_MAX = 1
 const WAYS_MAX = 12
 const TAKERS_MAX = 8
-/** Leaders come whole: half of one is as near to its ideal as a store can be asked to get. */
+/** Leader counts are integers, so a deviation of up to 0.5 from the ideal is unavoidable. */
 const HALF = 0.5
-/** A leader that balance has moved is as any other after so long. */
+/** For this long after a balancing transfer, other shards are preferred. */
 const MOVED_LATELY_MS = 24 * 3_600_000
 
 export function planLeaderBalance(planning: Planning): void {
@@ -45,7 +46,7 @@ export function planLeaderBalance(planning: Planning): void {
       break
     }
   }
-  // Paths are for when nothing simpler helps, and only after what is under way has arrived.
+  // Search for paths only if no direct transfer helps and none is in progress.
   if (planned === 0 && [...planning.index.stores()].every(({ transfers }) => transfers === 0))
     planPaths(planning, balance)
 }
@@ -78,7 +79,7 @@ export class LeaderBalance {
     this.#planning = planning
     this.#heat = new Heat(planning.index)
     this.#ideals = leaderIdeals(planning.index, 'leaders')
-    // Replicas on the move bring and take leaders; what they will leave behind is balanced when they are done.
+    // Replica moves also move leaders, so skip the affected stores until those moves complete.
     const stores = [...planning.index.stores()].filter(
       ({ statistics, replicaOperators }) =>
         statistics.state === 'up' && statistics.liveness === 'up' && replicaOperators === 0,
@@ -87,7 +88,7 @@ export class LeaderBalance {
     this.#order = planning.order(stores, (store) => fullness(store, store.planned.leaders))
   }
 
-  /** Stores that may have something to give, the fullest first; every other round begins elsewhere. */
+  /** Returns possible sources, fullest first. Odd rounds rotate the list to prevent starvation. */
   sources(): readonly IndexedStore[] {
     const isWorthwhile = this.#worth()
     const sources = [...this.#order.ascending].reverse().filter(isWorthwhile)
@@ -96,7 +97,7 @@ export class LeaderBalance {
     return [...sources.slice(start), ...sources.slice(0, start)]
   }
 
-  /** Whether the store has too many leaders, or enough to give to one that has too few. */
+  /** Whether the store has too many leaders, or can supply a store that has too few. */
   isWorthwhile(from: IndexedStore): boolean {
     return this.#worth()(from)
   }
@@ -107,19 +108,19 @@ export class LeaderBalance {
     return (from) => from !== emptiest && this.#helps(from, emptiest)
   }
 
-  /** Whether one of the two is beyond its tolerance, and the giver still leads no less for its weight than the taker when a leader has moved. */
+  /** Whether either store is outside its tolerance and a transfer between them improves the balance. */
   #helps(from: IndexedStore, to: IndexedStore): boolean {
     return (this.#isBeyond(from, 1) || this.#isBeyond(to, -1)) && this.#takerAfter(to) < this.#giverAfter(from)
   }
 
-  /** Beyond the tolerance on the side of too many (1) or too few (-1). */
+  /** Whether the store is above (1) or below (-1) its tolerance band. */
   #isBeyond(store: IndexedStore, side: 1 | -1): boolean {
     return side * (store.planned.leaders - this.#ideal(store)) > this.#tolerance(store) + HALF
   }
 
   /**
-   * The transfer that helps most and leaves neither of the two on the wrong side of its ideal, so that no leader has to be handed on; or why there
-   * is none.
+   * Returns the best single transfer that moves neither store past its ideal, so that no follow-up transfer is needed.
+   * Otherwise returns the reason why there is none.
    */
   direct(from: IndexedStore): Plan {
     const problem = this.#giverProblem(from)
@@ -134,7 +135,7 @@ export class LeaderBalance {
   #best(from: IndexedStore, isFirst: (entry: IndexedShard) => boolean): Transfer | undefined {
     let best: Transfer | undefined
     let bestAfter = this.#giverAfter(from)
-    // Most replicas stand where they help less than what was found already: that is looked at before anything that takes longer.
+    // Most candidates are worse than the best so far, so do this cheap comparison before the eligibility checks.
     const isBetter = (to: IndexedStore, entry: IndexedShard): boolean =>
       this.#takerAfter(to) < bestAfter &&
       to.planned.leaders + 1 <= this.#ideal(to) + HALF &&
@@ -147,19 +148,22 @@ export class LeaderBalance {
     return best
   }
 
-  /** While many replicas are on the move, leaders come and go with them; who was handed over once stays as long as another can go. */
+  /** Replica moves keep disturbing leader counts. Preferring other shards avoids transferring one leader repeatedly. */
   #isMovedLately({ statistics: { lastTransferMs } }: IndexedShard): boolean {
     return lastTransferMs !== undefined && this.#planning.nowMs - lastTransferMs < MOVED_LATELY_MS
   }
 
-  /** From a store with few leaders, or far too many; any other has some that stayed, and those weighed in one round only happen not to be them. */
+  /**
+   * A recently moved leader may move again if the store is far above its share or the sample covers all its leaders.
+   * Otherwise a later sample will find other candidates.
+   */
   #mayMoveAgain(from: IndexedStore): boolean {
     return from.led.size <= WEIGHED_MAX || from.planned.leaders > this.#ideal(from) + 2 * this.#tolerance(from) + HALF
   }
 
   /**
-   * Where replicas do not reach from those with too many to those with too few, each store on a way between them hands one leader to the next: only
-   * the two ends change, and no leader is moved twice. The shortest way; or why there is none.
+   * Plans the shortest chain of transfers to an underloaded store that shares no shard with the source. Only the leader
+   * counts at the two ends change, and no leader moves twice. Returns one rejection if there is no path.
    */
   path(from: IndexedStore): readonly Plan[] {
     const problem = this.#giverProblem(from)
@@ -171,11 +175,11 @@ export class LeaderBalance {
       into: (store, isWanted) => this.#lasting(this.#handedTo(store, isWanted)),
     })
     if (transfers === undefined) return [this.#noTarget(from)]
-    const way = transfers.length > 1 ? `; the way goes over ${transfers.slice(1).map(({ from }) => from.id)}` : ''
+    const way = transfers.length > 1 ? `; via ${transfers.slice(1).map(({ from }) => from.id)}` : ''
     return transfers.map((transfer) => this.#plan(transfer, way))
   }
 
-  /** The emptiest of those to which a leader of the store's would be worth its way. */
+  /** The least loaded stores for which a leader from this source would improve the balance. */
   #takers(from: IndexedStore): readonly IndexedStore[] {
     const takers: IndexedStore[] = []
     for (const store of this.#order.ascending) {
@@ -185,7 +189,7 @@ export class LeaderBalance {
     return takers
   }
 
-  /** Without those that would take a leader on that balance brought lately. */
+  /** Filters out transfers of recently moved leaders. */
   *#lasting(transfers: Iterable<Transfer>): Generator<Transfer> {
     for (const transfer of transfers) {
       if (!this.#isMovedLately(transfer.entry) || this.#mayMoveAgain(transfer.from)) yield transfer
@@ -205,7 +209,7 @@ export class LeaderBalance {
       )
     }
     return this.#heat.excess(from, 'ops') > 0
-      ? refusePlan('too-busy', `store ${from.id} is hot, so its leaders move by their load first`, numbers)
+      ? refusePlan('too-busy', `store ${from.id} is hot, so load balancing takes priority`, numbers)
       : undefined
   }
 
@@ -214,7 +218,7 @@ export class LeaderBalance {
     return refusePlan('no-target', reason, { leaders: from.planned.leaders, ideal: this.#ideal(from) })
   }
 
-  /** What the store could hand over, to whom that `isWanted`, which is asked as the search goes. */
+  /** Yields possible transfers from the store. `isWanted` is evaluated lazily and may change during iteration. */
   *#transfers(from: IndexedStore, isWanted: (to: IndexedStore, entry: IndexedShard) => boolean): Generator<Transfer> {
     const { nowMs, settings } = this.#planning
     for (const entry of this.#weighed(from)) {
@@ -229,7 +233,7 @@ export class LeaderBalance {
     }
   }
 
-  /** What those that `isWanted` could hand over to the store. */
+  /** Yields possible transfers to the store from sources that satisfy `isWanted`. */
   *#handedTo(to: IndexedStore, isWanted: (from: IndexedStore) => boolean): Generator<Transfer> {
     const { nowMs, round, settings } = this.#planning
     if (!this.#taking.has(to)) return
@@ -252,7 +256,7 @@ export class LeaderBalance {
     const reason =
       slowSyncMs === undefined
         ? `${from.planned.leaders} leaders on ${from.id}, ${to.planned.leaders} on ${to.id}: off balance${way}`
-        : `a write of the log takes ${Math.round(slowSyncMs)} ms on ${from.id}, far more than elsewhere, so others lead${way}`
+        : `log writes take ${Math.round(slowSyncMs)} ms on ${from.id}, far longer than on other stores${way}`
     return transferLeader(entry, to, {
       scheduler: SCHEDULER,
       reason,
@@ -273,7 +277,7 @@ export class LeaderBalance {
     return from.led.some(WEIGHED_MAX, this.#planning.round + from.planned.leaders)
   }
 
-  /** Half a leader on each side, so that the sum of squares falls with each transfer. */
+  /** Comparing scores halfway through a transfer guarantees that the sum of squares decreases. */
   #giverAfter(store: IndexedStore): number {
     if (leaderWeight(store) <= 0) return store.planned.leaders > 0 ? Number.POSITIVE_INFINITY : 0
     return fullness(store, store.planned.leaders - HALF)
@@ -285,13 +289,13 @@ export class LeaderBalance {
 
   #tolerance(store: IndexedStore): number {
     const { balance } = this.#planning.settings
-    // A store that should lead nothing is off its share with one.
+    // A store of weight 0 must lose even its last leader.
     if (leaderWeight(store) <= 0) return 0
     return Math.max(balance.leadersToleranceMin, this.#ideal(store) * balance.toleranceRatio)
   }
 }
 
-/** How full a store is when it has `leaders`. A store of weight 0 is full with anything. */
+/** Leaders per unit of weight. Infinite for a store of weight 0 that has any leader. */
 function fullness(store: IndexedStore, leaders: number): number {
   const weight = leaderWeight(store)
   if (weight > 0) return leaders / weight

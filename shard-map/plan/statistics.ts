@@ -1,65 +1,65 @@
 /**
- * What planners know of a cluster beyond its map: plain numbers about stores and shards, and the settings that say how much is too much. The
- * placement driver fills it from heartbeats, the command line from a file, a simulation from a formula. How many replicas, leaders and
- * operators a store has is not here: `placement-index.ts` counts them from the shards and operators themselves, so that they cannot disagree.
+ * The planners' inputs besides the map: store and shard statistics, and settings. They come from heartbeats, a file or
+ * a simulation. Per-store counts of replicas, leaders and operators are derived in `placement-index.ts`, so that they
+ * always agree with the shards.
  */
 import type { Key, ShardId, StoreId, StoreInfo } from '../types.ts'
 
 export interface StoreStatistics {
   readonly id: StoreId
   readonly labels: Readonly<Record<string, string>>
-  /** What people have decided about the store. */
+  /** The administrative state. */
   readonly state: StoreInfo['state']
-  /** What its silence says: `down` only after the time from which its replicas are to be replaced. */
+  /** Derived from heartbeats. A store becomes `down` when its replicas are due to be replaced. */
   readonly liveness: 'up' | 'suspect' | 'down'
-  /** Relative share of replicas and leaders, 1 for an ordinary store. 0 wants none. */
+  /** Relative share of replicas and leaders, normally 1. A store with weight 0 should have none. */
   readonly weight: number
-  /** 0 when unknown; then room is not looked at. */
+  /** 0 if unknown, which disables the free-space checks. */
   readonly capacityBytes: number
   readonly availableBytes: number
-  /** With less than this free the store takes no writes that grow data; 0 where it is left out. */
+  /** Below this free space the store rejects writes that add data. Defaults to 0. */
   readonly reserveBytes?: number
-  /** Snapshots being sent or received, as the store itself counts them. */
+  /** The number of Raft snapshots that the store reports to be sending or receiving. */
   readonly snapshots: number
-  /** What a write of its log takes, where that is so much more than elsewhere that others should lead. */
+  /** The log write latency. Set only if the disk is so much slower than the others that its leaders should move. */
   readonly slowSyncMs?: number | undefined
 }
 
-/** A key that was asked for, and how often among all the samples taken of its shard. */
+/** A requested key and its number of occurrences in the shard's sample. */
 export interface KeySample {
   readonly key: Key
   readonly hits: number
 }
 
 export interface ShardStatistics {
-  /** Undefined while nobody leads: then nothing can be planned. */
+  /** Undefined if the shard has no leader, in which case no operator can be planned for it. */
   readonly leader: StoreId | undefined
   readonly bytes: number
   readonly keys: number
   readonly readsPerSecond: number
   readonly writesPerSecond: number
-  /** Stores whose replica cannot run, or has not been heard by the leader for too long, though the store itself may live. */
+  /** Stores whose replica is corrupt or has not responded to the leader for too long. The store itself may be up. */
   readonly downReplicas: readonly StoreId[]
   /**
-   * Those of them whose replica is lost beyond doubt: the store says so, or was itself heard for long while the replica was not. Only these may go before
-   * they are replaced.
+   * The subset of `downReplicas` that is confirmed lost: the store reported it, or stayed reachable for a long time
+   * while the replica did not respond. Only these may be removed before they are replaced.
    */
   readonly lostReplicas: readonly StoreId[]
   /** Stores whose replica is far behind its leader. */
   readonly pendingReplicas: readonly StoreId[]
-  /** Learners that somebody asked for; any other is left over from something that failed. */
+  /** Stores with a manually requested learner. Other learners are leftovers of failed operators. */
   readonly wantedLearners: readonly StoreId[]
-  /** On the clock of `nowMs` of the planning round; undefined when it is not known to have happened. */
+  /** On the same clock as the round's `nowMs`. Undefined if no split is known. */
   readonly lastSplitMs: number | undefined
   readonly lastMergeMs: number | undefined
-  /** When a replica, and when the leader, was last moved for the sake of balance. */
+  /** The time of the last replica move, which starts a balancing cooldown. `lastTransferMs` is the same for leaders. */
   readonly lastMoveMs: number | undefined
   readonly lastTransferMs: number | undefined
-  /** In any order; empty for a shard that is not busy. */
+  /** Unordered. Empty unless the shard is busy. */
   readonly keySamples: readonly KeySample[]
-  /** It was stopped to go into this shard, long enough ago that only an operator that still runs can be about it. */
+  /** The merge target, set once the shard has been frozen for so long that, without an operator, it is orphaned. */
   readonly stoppedFor?: ShardId | undefined
-  /** Its leader is new or has not measured it yet, so it may be far larger or busier than these figures say. */
+  /** Set if the leader is new or has not measured the shard yet, so size and load may be greatly underestimated. */
   readonly isTentative?: boolean | undefined
 }
 
@@ -81,60 +81,61 @@ export const QUIET_SHARD: ShardStatistics = {
 }
 
 export interface PlanSettings {
-  /** Voters that each shard should have. */
+  /** The replication factor, in voters per shard. */
   readonly replicas: number
-  /** Labels that keep replicas apart, the most important first. */
+  /** Labels that define failure domains, most important first. */
   readonly isolationLabels: readonly string[]
   readonly split: {
     readonly bytes: number
     readonly opsPerSecond: number
     /**
-     * A busy shard stays whole while it has no more than this part of the requests that its leader's store should serve, and that store is not hot. Such
-     * shards are small enough to be spread evenly, and more of them would share fewer messages. Without it every busy shard is split.
+     * A busy shard is not split if its leader's store is not hot and the shard has at most this fraction of that
+     * store's ideal load. Such shards are already small enough to balance, and more shards would reduce batching. If
+     * omitted, every busy shard is split.
      */
     readonly sparedStoreShare?: number
-    /** A split by load is worth it only if the smaller side gets this share of the requests. */
+    /** The minimum fraction of requests that each side of a load split must receive. */
     readonly sideShareMin: number
-    /** After a split, rates and sizes are measured anew for so long. */
+    /** Cooldown after a split, during which size and load are measured again. */
     readonly pauseMs: number
   }
   readonly merge: {
-    /** Each of the two is at most so big; 0 never merges. */
+    /** The maximum size of each shard in a merge. 0 disables merging. */
     readonly bytes: number
     readonly opsPerSecond: number
-    /** Neither was split or merged within so long. */
+    /** The minimum time since either shard was last split or merged. */
     readonly afterSplitMs: number
-    /** A cluster keeps at least so many shards, so that a new, empty one does not shrink to a single group. */
+    /** The minimum number of data shards, which keeps a new, empty cluster from shrinking to one. */
     readonly shardsMin: number
   }
-  /** How far off its ideal a store may be, on either side, before anything moves: the larger of a share of the ideal and a fixed number. */
+  /** A store's tolerance around its ideal is the larger of `toleranceRatio` times the ideal and a fixed minimum. */
   readonly balance: {
     readonly toleranceRatio: number
-    /** At least 1, since no move is smaller. */
+    /** Must be at least 1, the size of the smallest move. */
     readonly replicasToleranceMin: number
     readonly leadersToleranceMin: number
     readonly bytesToleranceMin: number
-    /** A replica or leader that balance has moved stays where it is for so long; others do as well. */
+    /** Cooldown before balancing may move a shard's replica or leader again. */
     readonly restMs: number
   }
   readonly hot: {
-    /** A store is hot at this share above the average of all; it is a target only up to half of it. */
+    /** A store is hot if it exceeds its share by this fraction. Targets may exceed theirs by half as much. */
     readonly ratio: number
-    /** Below this no store is hot. */
+    /** A store below this rate is never hot. */
     readonly opsPerSecondMin: number
   }
   readonly limits: {
-    /** Operators that bring a replica to a store or take one away, at the same time. */
+    /** Concurrent operators that add or remove a replica on one store. */
     readonly operatorsPerStore: number
-    /** Leaders on their way to a store at the same time. A round of planning costs far more than a transfer, so it should start many. */
+    /** Concurrent leadership transfers to one store. High, because a transfer is much cheaper than a round. */
     readonly transfersPerStore: number
     readonly snapshotsPerStore: number
-    /** New ones in one round, of each scheduler: more would only wait for each other and make the round long. */
+    /** New operators per scheduler and round. More would only queue up and lengthen the round. */
     readonly operatorsPerRound: number
-    /** Stores and routers are told the whole map in one message; what does not fit there would cut them off from every later change. */
+    /** The full map is sent in one message. If it exceeded that size, stores and routers could not be updated. */
     readonly mapBytesMax: number
   }
-  /** A store takes no replica that would leave less than this share of its capacity free, and gives some away when half of it is left. */
+  /** The fraction of a disk that must stay free after adding a replica. Below half of it, replicas are moved away. */
   readonly freeRatioMin: number
 }
 
@@ -163,7 +164,12 @@ export const PLAN_SETTINGS_DEFAULT: PlanSettings = {
   freeRatioMin: 0.1,
 }
 
-/** The number that a load balancer weighs: requests of both kinds. */
+/**
+ * Returns reads plus writes per second, the rate used for load balancing.
+ *
+ * @example
+ * opsPerSecond({ readsPerSecond: 300, writesPerSecond: 100 }) // 400
+ */
 export function opsPerSecond(statistics: Pick<ShardStatistics, 'readsPerSecond' | 'writesPerSecond'>): number {
   return statistics.readsPerSecond + statistics.writesPerSecond
 }

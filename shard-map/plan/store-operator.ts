@@ -1,7 +1,7 @@
 /**
- * Operators that are about stores rather than about one shard's replicas. What happens to a store that is to leave, as an operator that people can follow:
- * the drain scheduler moves its leaders and replicas with operators of their own, and this one waits for them. Cancelling it takes the store back, and so does
- * an operator of its own.
+ * Operators that drain, decommission or recommission a store. A drain or decommission operator only tracks progress;
+ * the drain scheduler moves the leaders and replicas with separate shard operators. Cancelling it returns the store to
+ * service, as recommissioning does.
  */
 import { shardsOnStore, storeById } from '../map.ts'
 import type { ShardMap, StoreId, StoreInfo } from '../types.ts'
@@ -9,38 +9,49 @@ import { type PlannedOperator, type PlanRefusal, refusePlan } from './operator.t
 import { type UpkeepKind, type UpkeepOperator, type UpkeepStep, upkeepStepToText } from './upkeep.ts'
 
 type LeavingKind = 'drain' | 'decommission'
-/** `recommission` takes a store back that was to leave. */
+/** `recommission` returns a draining or decommissioning store to service. */
 type StayKind = LeavingKind | 'recommission'
 export type StoreOperatorKind = StayKind | UpkeepKind
 
 export type StoreStep =
   | UpkeepStep
-  /** Done when the store leads nothing. */
+  /** Completes when the store has no leaders. */
   | { readonly what: 'give-leaders'; readonly store: StoreId }
-  /** Done when no shard has a replica there. */
+  /** Completes when the store has no replicas. */
   | { readonly what: 'give-replicas'; readonly store: StoreId }
-  /** The map calls the store gone. */
+  /** Sets the store's state to `gone`. */
   | { readonly what: 'retire'; readonly store: StoreId }
-  /** The map calls the store up. */
+  /** Sets the store's state to `up`. */
   | { readonly what: 'take-back'; readonly store: StoreId }
 
 export interface LeavingOperator {
   readonly kind: StayKind
   readonly store: StoreId
-  /** One sentence for people. */
+  /** A human-readable explanation. */
   readonly reason: string
   readonly steps: readonly StoreStep[]
 }
 
 export type StoreOperator = LeavingOperator | UpkeepOperator
 
+/**
+ * Whether this is a store or maintenance operator rather than a shard operator.
+ *
+ * @example
+ * const storeOperators = operators.filter(isStoreOperator)
+ */
 export function isStoreOperator(operator: PlannedOperator | StoreOperator): operator is StoreOperator {
   return !('shard' in operator)
 }
 
 export type StorePlan = { readonly ok: true; readonly operator: LeavingOperator } | PlanRefusal
 
-/** `replicas`: voters that each shard should have; a store goes for good only when as many others remain. */
+/**
+ * Plans a drain or decommission. Decommissioning a store with data requires `replicas` other stores that are up.
+ *
+ * @example
+ * const plan = planStoreOperator(map, 'decommission', 's4', 3)
+ */
 export function planStoreOperator(map: ShardMap, kind: LeavingKind, store: StoreId, replicas: number): StorePlan {
   const info = storeById(map, store)
   if (info === undefined) return refusePlan('store-unknown', `there is no store ${store}`)
@@ -62,8 +73,11 @@ export function planStoreOperator(map: ShardMap, kind: LeavingKind, store: Store
 }
 
 /**
- * For the stores that are to leave for good without an operator that sees to it. First the map calls a store `decommissioning`, then the operator starts, and a driver may
- * end in between: without one the store would give everything away and never be called gone.
+ * Plans operators for decommissioning stores that lack one. The state change and the operator are separate log entries,
+ * so a driver can fail between them. The store would then be emptied but never marked as gone.
+ *
+ * @example
+ * const operators = planAbandoned(map, (store) => storesWithOperator.has(store))
  */
 export function planAbandoned(map: ShardMap, isSeenTo: (store: StoreId) => boolean): LeavingOperator[] {
   return map.stores
@@ -79,18 +93,23 @@ function leavingSteps(store: StoreId): LeavingOperator['steps'] {
   ]
 }
 
-/** A store that is draining or being decommissioned is to stay after all. */
+/**
+ * Plans the return of a draining or decommissioning store to service.
+ *
+ * @example
+ * const plan = planRecommission(map, 's4')
+ */
 export function planRecommission(map: ShardMap, store: StoreId): StorePlan {
   const info = storeById(map, store)
   if (info === undefined) return refusePlan('store-unknown', `there is no store ${store}`)
   if (info.state !== 'draining' && info.state !== 'decommissioning') {
-    return refusePlan('store-not-up', `store ${store} is ${info.state}, so there is nothing to take back`)
+    return refusePlan('store-not-up', `store ${store} must be draining or decommissioning to be recommissioned, but is ${info.state}`)
   }
   return planned({ kind: 'recommission', store, reason: BY_HAND, steps: [{ what: 'take-back', store }] })
 }
 
-const BY_HAND = 'somebody asked for it'
-const ABANDONED = 'somebody asked for it, and the placement driver changed before it began'
+const BY_HAND = 'requested manually'
+const ABANDONED = 'requested manually; resumed after a placement driver failover'
 
 function planned(operator: LeavingOperator): StorePlan {
   return { ok: true, operator }
@@ -101,26 +120,32 @@ function stateProblem(kind: LeavingKind, { id, state }: StoreInfo): string | und
     case 'up':
       return undefined
     case 'registered':
-      return `store ${id} is only registered and has nothing to give away; DELETE /admin/nodes/${id} forgets it`
+      return `store ${id} is only registered and has no replicas; remove it with DELETE /admin/nodes/${id}`
     case 'draining':
-      return kind === 'drain' ? `store ${id} is draining already` : undefined
+      return kind === 'drain' ? `store ${id} is already draining` : undefined
     case 'decommissioning':
-      return `store ${id} is being decommissioned already`
+      return `store ${id} is already being decommissioned`
     case 'gone':
-      return `store ${id} was decommissioned already`
+      return `store ${id} is already decommissioned`
   }
 }
 
+/**
+ * Describes a step of a store or maintenance operator.
+ *
+ * @example
+ * const lines = operator.steps.map(storeStepToText)
+ */
 export function storeStepToText(step: StoreStep): string {
   switch (step.what) {
     case 'give-leaders':
-      return `give away the leaders of store ${step.store}`
+      return `move all leaders off store ${step.store}`
     case 'give-replicas':
-      return `give away the replicas of store ${step.store}`
+      return `move all replicas off store ${step.store}`
     case 'retire':
-      return `call store ${step.store} gone`
+      return `mark store ${step.store} as gone`
     case 'take-back':
-      return `take store ${step.store} back`
+      return `return store ${step.store} to service`
     case 'flush-store':
     case 'compact-log':
       return upkeepStepToText(step)

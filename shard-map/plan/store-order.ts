@@ -1,13 +1,13 @@
 /**
- * Stores in the order of some number, kept while the number changes: a planner that gives one store a replica puts that one in its new place and
- * sorts nothing again. Ties go by id, so that the order is the same for everybody.
+ * A list of stores sorted by a score. When one score changes, that store is repositioned without sorting again. Ties
+ * are broken by id, so the order is deterministic.
  */
 import type { IndexedStore } from './index-entries.ts'
 
 export class StoreOrder {
   readonly #rank: (store: IndexedStore) => number
   readonly #rankOf = new Map<IndexedStore, number>()
-  /** In order. Invariant: `#ranks` has the rank of the store at the same place of `#stores`. */
+  /** Sorted ascending. `#ranks` is the parallel array of scores. */
   readonly #stores: IndexedStore[]
   readonly #ranks: number[]
 
@@ -25,7 +25,7 @@ export class StoreOrder {
     return this.#stores
   }
 
-  /** The store's number may have changed. Stores that are not in the order are passed over. */
+  /** Recomputes a store's score and position. Ignores stores that are not in the list. */
   update(store: IndexedStore): void {
     const before = this.#rankOf.get(store)
     if (before === undefined) return
@@ -40,7 +40,7 @@ export class StoreOrder {
     this.#rankOf.set(store, rank)
   }
 
-  /** Where the store stands with this rank, or belongs. */
+  /** Binary search for the store's position or insertion point. */
   #placeOf(store: IndexedStore, rank: number): number {
     let low = 0
     let high = this.#stores.length
@@ -56,7 +56,7 @@ export class StoreOrder {
 
 function compare(rank: number, store: IndexedStore, otherRank: number, other: IndexedStore): number {
   const difference = rank - otherRank
-  // Two infinite ranks are equal, and their difference is no number.
+  // The difference of two infinite scores is NaN. Treat them as equal.
   if (difference !== 0 && !Number.isNaN(difference)) return difference
   return store.id < other.id ? -1 : store.id > other.id ? 1 : 0
 }

@@ -1,19 +1,25 @@
 /**
- * The way back from an operator that failed or was cancelled. It begins wherever the operator stood, also when nobody knows whether the last step
- * happened: each step here may be asked for in vain. A joint membership is always left forwards, because that is the only way out (Raft §6); then
- * a replica that does not vote and came or was demoted with the operator goes. A merge that has begun to stop a shard has moved everybody before; there the
- * shard has to serve again, and nothing else matters.
+ * Rollback of a failed or cancelled operator. The outcome of its last step may be unknown, so every rollback step is
+ * idempotent. A joint configuration can only be completed, not reverted (Raft §6); afterwards, learners that the
+ * operator added or demoted are removed. A merge that reached `prepare-merge` has finished its replica moves, and only
+ * needs to unfreeze the shard.
  */
 import type { StoreId } from '../types.ts'
 import type { OperatorStep, PlannedOperator } from './operator.ts'
 
-/** `begun`: how many of its steps were begun. A `remove-learner` among the steps back is done when that replica votes. */
+/**
+ * Returns the rollback steps for an operator whose first `begun` steps were started. During rollback, `remove-learner`
+ * counts as complete if that replica is a voter.
+ *
+ * @example
+ * const rollback = undoSteps(operator, failedStepIndex + 1)
+ */
 export function undoSteps(operator: PlannedOperator, begun: number): readonly OperatorStep[] {
   const done = operator.steps.slice(0, begun)
   const stopped = done.find((step) => step.what === 'prepare-merge')
   if (stopped?.what === 'prepare-merge') return [{ ...stopped, what: 'rollback-merge' }]
   const steps: OperatorStep[] = []
-  // All changes of members are of one shard: of a merge's two, the one that moves.
+  // All membership steps affect one shard. In a merge, it is the shard that moves.
   const shard = done.find(({ what }) => what === 'add-learner' || what === 'enter-joint')?.shard ?? operator.shard
   const learners = new Set<StoreId>()
   let joint: 'not' | 'entered' | 'left' = 'not'

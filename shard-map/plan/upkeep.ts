@@ -1,6 +1,6 @@
 /**
- * Upkeep that people ask for: snapshots taken now and logs shortened now, store by store, as an operator that they can follow. Nothing moves and no
- * shard changes, so it needs no epoch and is in nobody's way. To cancel it takes nothing back.
+ * Maintenance operators for manual snapshots and log compaction, executed one store at a time. They change no shard, so
+ * they need no epoch, conflict with no other operator, and have nothing to roll back.
  */
 import { shardById, storeById } from '../map.ts'
 import type { ShardId, ShardMap, StoreId } from '../types.ts'
@@ -9,23 +9,28 @@ import { type PlanRefusal, refusePlan } from './operator.ts'
 export type UpkeepKind = 'snapshot' | 'compact'
 
 export type UpkeepStep =
-  /** Everything that the store has applied is durable in its engine: what a restart begins with, and what a follower would be sent. */
+  /** Flushes all applied writes to the storage engine, whose state is the base for restarts and Raft snapshots. */
   | { readonly what: 'flush-store'; readonly store: StoreId }
-  /** Then the store's log of the group holds nothing that is durable in the engine and that no live follower needs. */
+  /** Discards the group's log entries that are flushed and that no live follower needs. */
   | { readonly what: 'compact-log'; readonly store: StoreId; readonly group: ShardId }
 
 export interface UpkeepOperator {
   readonly kind: UpkeepKind
-  /** Undefined: the whole cluster. */
+  /** Undefined for the whole cluster. */
   readonly group: ShardId | undefined
-  /** One sentence for people. */
+  /** A human-readable explanation. */
   readonly reason: string
   readonly steps: readonly UpkeepStep[]
 }
 
 export type UpkeepPlan = { readonly ok: true; readonly operator: UpkeepOperator } | PlanRefusal
 
-/** Stores that do not live are left out, and named in the reason. */
+/**
+ * Plans a snapshot or log compaction. Unreachable stores are skipped and listed in the reason.
+ *
+ * @example
+ * const plan = planUpkeep(map, 'compact', 2, (store) => liveStores.has(store))
+ */
 export function planUpkeep(
   map: ShardMap,
   kind: UpkeepKind,
@@ -36,16 +41,16 @@ export function planUpkeep(
   if (on === undefined) return refusePlan('shard-unknown', `there is no shard ${group}`)
   const members = on.filter((id) => isMember(map, id))
   const living = members.filter(lives)
-  if (living.length === 0) return refusePlan('no-target', 'no store that could do it is up')
+  if (living.length === 0) return refusePlan('no-target', 'none of the affected stores is up')
   const away = members.filter((id) => !living.includes(id))
-  const left = away.length === 0 ? '' : `; left out, because they do not answer: ${away.join(', ')}`
+  const left = away.length === 0 ? '' : `; skipped unreachable stores: ${away.join(', ')}`
   const steps = living.map(
     (store): UpkeepStep =>
       kind === 'compact' && group !== undefined
         ? { what: 'compact-log', store, group }
         : { what: 'flush-store', store },
   )
-  return { ok: true, operator: { kind, group, reason: `somebody asked for it${left}`, steps } }
+  return { ok: true, operator: { kind, group, reason: `requested manually${left}`, steps } }
 }
 
 function storesOf(map: ShardMap, group: ShardId): readonly StoreId[] | undefined {
@@ -60,6 +65,6 @@ function isMember(map: ShardMap, id: StoreId): boolean {
 
 export function upkeepStepToText(step: UpkeepStep): string {
   return step.what === 'flush-store'
-    ? `make durable what store ${step.store} has applied`
-    : `shorten the log of shard ${step.group} on store ${step.store}`
+    ? `flush the applied writes of store ${step.store}`
+    : `compact the log of shard ${step.group} on store ${step.store}`
 }

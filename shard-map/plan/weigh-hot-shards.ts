@@ -1,18 +1,18 @@
 /**
- * Which shards of a hot store are worth a search for another place. One pass that keeps the few best and sorts nothing, because a round does it for many
- * stores, and a store may have thousands of shards. Moves nothing; who balances load calls it.
+ * Selects the shards of a hot store that load balancing should try to move. It uses a single top-k pass instead of
+ * sorting, because a round handles many stores with up to thousands of shards each.
  */
 import type { HeatDimension } from './heat.ts'
 import { type IndexedShard, type IndexedStore, isMovable } from './index-entries.ts'
 
-/** Shards of one store that are looked at in one round; the next rounds go on with others. */
+/** Shards sampled per store and round. Later rounds sample the others. */
 const LOOKED_AT_MAX = 1024
-/** Of these, those for which a new place is searched. */
+/** The number of candidates returned. */
 const SEARCHED_MAX = 16
 
 /**
- * The best first: those that alone take the excess away from the smallest up, then the others from the largest down. Those that cure alone may all be
- * too big for every other store, so some of the others are always among them.
+ * Returns candidates in order of preference: shards that remove the whole excess, smallest first, then the others,
+ * largest first. Some of the others are always included, because the first kind may be too busy for every target.
  */
 export function weighHotShards(
   store: IndexedStore,
@@ -27,13 +27,13 @@ export function weighHotShards(
     if (load > 0) (load >= excess ? curing : others).offer(entry)
   }
   const sets = dimension === 'writes' ? [store.followed, store.led] : [store.led]
-  // As many of each set as it has part in both: were more of the led ones seen, the store would lose its leaders for what its followers write.
+  // Sample both sets proportionally. Oversampling leaders would move them away for write load that followers cause.
   const part = LOOKED_AT_MAX / sets.reduce((sum, { size }) => sum + size, 1)
   for (const set of sets) set.visitSome(Math.ceil(set.size * Math.min(1, part)), round, offer)
   return inOrder(curing.found, others.found)
 }
 
-/** The same of shards that were weighed a move ago, when there was more to take away. */
+/** Reorders the candidates after a move has reduced the excess. */
 export function weighAgain(
   shards: readonly IndexedShard[],
   dimension: HeatDimension,
@@ -49,7 +49,7 @@ function inOrder(curing: readonly IndexedShard[], others: readonly IndexedShard[
   return [...cures, ...others.slice(0, SEARCHED_MAX - cures.length)]
 }
 
-/** The best movable shards of those that were offered, the best first. */
+/** Keeps the best `SEARCHED_MAX` movable shards, best first. */
 class Best {
   readonly found: IndexedShard[] = []
   readonly #compare: (a: IndexedShard, b: IndexedShard) => number
@@ -61,7 +61,7 @@ class Best {
   offer(entry: IndexedShard): void {
     const { found } = this
     const last = found[SEARCHED_MAX - 1]
-    // Most are worse than those found already, which is sooner seen than whether they may move.
+    // The comparison is cheaper than `isMovable` and rejects most shards.
     if ((last !== undefined && this.#compare(entry, last) >= 0) || !isMovable(entry)) return
     if (last !== undefined) found.pop()
     let place = found.length
