@@ -4,21 +4,21 @@ import type { Reply, ShardDescription } from '../protocol/index.ts'
 import type { LeaderCalls } from './leader-calls.ts'
 
 /**
- * Asks a shard's own group who leads it and what it is now. Heartbeats are up to a second old, which schedulers can live with; a person who is told that
- * something is so, or cannot be, must be told by those who decide it. Every member is asked at once, so that a dead store, or one that has yet to hear of an
- * election, costs nothing while the leader answers. It does not repeat itself.
+ * Queries a shard's Raft group for its current leader and descriptor. Heartbeat data can be a second old, which is
+ * acceptable for schedulers but not for responses to administrators. All members are queried in parallel, so a dead or
+ * outdated member adds no delay. Queries are not retried.
  */
 export type GroupAnswer =
-  /** Confirmed by a quorum after the question was asked. */
+  /** A quorum confirmed this leader after the query started. */
   | { readonly kind: 'led'; readonly leader: StoreId; readonly description: ShardDescription }
   | { readonly kind: 'merged'; readonly into: ShardId }
-  /** `reason`: a sentence. `isLost`: no election is under way that would be worth waiting for. */
+  /** `isLost` is true if the quorum is lost, so that waiting for an election is pointless. */
   | { readonly kind: 'leaderless'; readonly reason: string; readonly isLost: boolean }
 
-/** For a store that was found silent: its return is noticed within this. */
+/** The shorter timeout for a store that is already known to be unreachable. */
 const ABSENT_TIMEOUT_MS = 250
 
-/** `done` is called once. No question waits longer than `timeoutMs`; there are two, one after the other. */
+/** Calls `done` once. `timeoutMs` applies separately to the leadership check and to the describe request after it. */
 export function askGroup(
   { id, replicas }: Shard,
   calls: Pick<LeaderCalls, 'askStore' | 'isAbsent'>,
@@ -57,7 +57,7 @@ export function askGroup(
     else if (reply.kind === 'error') {
       const { code, message, leader, shards = [] } = reply.error
       if (code === 'QUORUM_LOST') lost = message
-      // The map may be behind the group: those who are no members any more know where it is.
+      // The map may be stale. Follow the leader and member hints, which former members also provide.
       if (leader !== undefined) ask(leader)
       for (const shard of shards) if (shard.id === id) for (const member of shard.replicas) ask(member.store)
     }
@@ -71,17 +71,17 @@ export function askGroup(
     calls.askStore(store, { kind: 'read-shard', shard: id }, patienceMs, (reply) => heard(store, reply))
   }
 
-  // Held open until all have been asked: the store of this process may answer at once.
+  // The local store can respond synchronously, so hold the count above zero until all requests are sent.
   open++
   for (const { store } of replicas) ask(store)
   ended()
 }
 
-/** A new shard begins with a campaign; one that cannot be won at once is waited for like any election, and no longer. */
+/** The time to wait for the first election of a new shard. */
 const FIRST_LEADER_MS_MAX = 3_000
 const FIRST_LEADER_LOOK_MS = 20
 
-/** Calls `done` when each of the shards has a leader, or has found none for long. */
+/** Calls `done` when every shard has a leader or the wait has timed out. */
 export function whenLed(
   shards: readonly Shard[],
   { calls, clock }: { readonly calls: Pick<LeaderCalls, 'askStore' | 'isAbsent'>; readonly clock: Clock },
@@ -106,6 +106,6 @@ function leaderless(
 ): GroupAnswer {
   const names = `${silent.length === 1 ? 'store' : 'stores'} ${silent.join(', ')}`
   const reason =
-    silent.length === 0 ? (lost ?? `nobody leads shard ${id}`) : `nobody leads shard ${id}: no answer from ${names}`
+    silent.length === 0 ? (lost ?? `shard ${id} has no leader`) : `shard ${id} has no leader: no response from ${names}`
   return { kind: 'leaderless', reason, isLost: lost !== undefined || silent.length === asked.size }
 }

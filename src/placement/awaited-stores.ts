@@ -2,17 +2,17 @@ import type { OperatorStep, PlannedOperator, StoreId } from '../../shard-map/ind
 import { SUSPECT_AFTER_MS } from './liveness.ts'
 
 /**
- * The stores that a step can do nothing without, and for how long they may be silent before nobody waits for them any more. Pure: the executor asks
- * before each attempt, and ends the operator early instead of repeating for minutes what a dead store will not answer.
+ * Defines the stores on which each step depends, and how long they may be unreachable. The executor checks this before
+ * each attempt, so that an operator fails early instead of retrying against a dead store for minutes.
  */
 
-/** A new leader must answer at once, and choosing another costs nothing. */
+/** Short, because choosing another transfer target is cheap. */
 const LEADER_SILENT_MS_MAX = SUSPECT_AFTER_MS
-/** A copy under way is worth a restart of the store that receives it, also on a busy machine. */
+/** Long enough for the receiver of a snapshot to restart, even on a busy machine. */
 const RECEIVER_SILENT_MS_MAX = 15_000
 /**
- * The same for a single replica whose store lives, as the shard's leader sees it: leaders look every few seconds and tell after ten, so short silences
- * are not to be told from old ones.
+ * The limit for an unresponsive replica on a live store. Leaders check every few seconds and report after ten, so a
+ * shorter limit could not distinguish a current failure from a stale report.
  */
 export const REPLICA_SILENT_MS_MAX = 30_000
 
@@ -21,7 +21,7 @@ export interface Awaited {
   readonly silentMsMax: number
 }
 
-/** Undefined when the step is the shard's leader's affair alone. */
+/** Returns undefined if the step depends only on the shard's leader. */
 export function awaitedBy(step: OperatorStep): Awaited | undefined {
   switch (step.what) {
     case 'transfer-leader':
@@ -41,7 +41,7 @@ export function awaitedBy(step: OperatorStep): Awaited | undefined {
   }
 }
 
-/** Every store that some step of the operator waits for. */
+/** The stores on which any step of the operator depends. */
 export function awaitedOf({ steps }: PlannedOperator): readonly StoreId[] {
   return steps.flatMap((step) => awaitedBy(step)?.stores ?? [])
 }

@@ -4,15 +4,15 @@ import { type ErrorValue, errorValue, type OperateRequest, timeout } from '../pr
 import { timeText } from './documents.ts'
 
 /**
- * The settings of the cluster as people ask for them: shown, changed, and who changed them. Whether a value is sane was judged by the gateway that
- * knows the schema; here only names are refused that nobody could go by while the cluster runs.
+ * Handles requests to read and change the dynamic cluster settings, and to list their history. The gateway has
+ * validated the values against the schema. This module only rejects changes that cannot be applied at runtime.
  */
 export interface ConfigureContext {
   readonly machine: { readonly config: ClusterConfig; readonly configHistory: readonly ConfigChange[] }
   readonly wallMs: number
   readonly acceptsSetting: (name: string, value: JsonValue) => boolean
   readonly propose: (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
-  /** Hands the settings to every store that lives; told who did not confirm. */
+  /** Pushes the settings to all live stores and reports those that did not acknowledge. */
   readonly spread: (done: (unreached: readonly StoreId[]) => void) => void
 }
 
@@ -21,7 +21,7 @@ export function settingsDocument({ machine }: ConfigureContext): object {
   return { version, settings: Object.fromEntries(settings) }
 }
 
-/** The newest first. */
+/** The change history, newest first. */
 export function historyDocument({ machine }: ConfigureContext): object {
   const changes = machine.configHistory.map(({ version, atMs, by, settings }) => ({
     version,
@@ -40,8 +40,8 @@ export function configure(
   const { settings, expectedVersion, by } = request
   const strange = settings.find(([name, value]) => !context.acceptsSetting(name, value))
   if (strange !== undefined) {
-    const message = `${strange[0]} cannot be changed so while the cluster runs`
-    const hint = 'flotilla config show says which settings can, and which version each store runs may matter'
+    const message = `${strange[0]} cannot be set to this value while the cluster is running`
+    const hint = 'flotilla config show lists the dynamic settings; stores on an older release may support fewer'
     done(undefined, errorValue('INVALID_ARGUMENT', message, { hint }))
     return
   }
@@ -50,12 +50,12 @@ export function configure(
     if (result?.kind === 'refused') {
       done(
         undefined,
-        errorValue('OPERATOR_CONFLICT', result.message, { hint: 'read the settings again, then change them' }),
+        errorValue('OPERATOR_CONFLICT', result.message, { hint: 'read the settings again, then retry the change' }),
       )
     } else if (result?.kind !== 'configured') {
       done(
         undefined,
-        timeout('the placement driver lost its leader meanwhile: the settings may have been changed', 'unknown'),
+        timeout('the placement driver lost leadership: the settings may have been changed', 'unknown'),
       )
     } else context.spread((unreached) => done({ ...settingsDocument(context), unreached }, undefined))
   })

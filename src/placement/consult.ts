@@ -4,20 +4,20 @@ import { askGroup, type GroupAnswer } from './ask-group.ts'
 import type { LeaderCalls } from './leader-calls.ts'
 
 /**
- * Before an operator by hand is planned, or a dry run of one: the groups that it is about are asked who leads them and what they are, so that neither
- * "done already" nor "that cannot be" is said of how things were before the last heartbeats. A shard without a leader is named here, whichever of two it is.
+ * Refreshes the leaders and descriptors of the affected shards before a manual operator or its dry run is planned. A
+ * request is therefore never rejected, or reported as already satisfied, because of stale heartbeat data.
  */
 export type LedGroup = GroupAnswer & { readonly kind: 'led' }
 
 export type Consulted =
   | { readonly kind: 'led'; readonly groups: readonly LedGroup[] }
   | { readonly kind: 'refused'; readonly error: ErrorValue }
-  /** An election is under way: a question in a moment brings more. */
+  /** An election is in progress, and the caller should retry. */
   | { readonly kind: 'not-yet'; readonly error: ErrorValue }
 
 const ANSWER_MS_MAX = 1_000
 
-/** `done` is called once, also when the map has no such shard: that is for the planner to say. */
+/** Calls `done` once. An unknown shard is not an error here; the planner reports it. */
 export function consult(
   request: HandRequest,
   map: ShardMap,
@@ -53,7 +53,7 @@ function conclude(answers: ReadonlyMap<Shard, GroupAnswer>): Consulted {
       return refused(errorValue('SHARD_NOT_FOUND', message, { shard, hint: 'flotilla shard ls', retryable: false }))
     } else if (answer.isLost) return refused(errorValue('QUORUM_LOST', answer.reason, { shard }))
     else {
-      const hint = `ask again after a moment, or see its replicas: flotilla shard show ${shard}`
+      const hint = `retry shortly, or inspect its replicas: flotilla shard show ${shard}`
       return { kind: 'not-yet', error: errorValue('NOT_READY', answer.reason, { shard, hint }) }
     }
   }

@@ -12,9 +12,9 @@ import {
 import type { OperatorRecord, StepRecord } from '../machine/index.ts'
 import type { DatedDecision } from './scheduling.ts'
 
-/** What people are shown of operators and decisions: the shapes of the public contract. Pure. */
+/** Builds the admin API's response bodies for operators and scheduler decisions. */
 
-/** As a dry run shows it: what the operator would be. */
+/** The response to a dry run: an operator without an id, with all steps waiting. */
 export function previewDocument(plan: PlannedOperator | StoreOperator, atMs: number): object {
   return {
     id: null,
@@ -27,7 +27,7 @@ export function previewDocument(plan: PlannedOperator | StoreOperator, atMs: num
   }
 }
 
-/** What was asked for is so already: it needed no operator. */
+/** The response to a request that is already satisfied and needs no operator. */
 export function settledDocument(kind: HandRequest['kind'], shard: ShardId, reason: string, atMs: number): object {
   const at = timeText(atMs)
   const scheduler = 'by-hand'
@@ -45,7 +45,7 @@ export function settledDocument(kind: HandRequest['kind'], shard: ShardId, reaso
   }
 }
 
-/** `hindrance`: why the present step is not done yet. */
+/** `waitReason` explains why the current step has not completed. */
 export function operatorDocument(operator: OperatorRecord, hindrance: string | undefined): object {
   const { id, plan, state, steps, createdMs, endedMs, error, unwinding } = operator
   return {
@@ -61,7 +61,7 @@ export function operatorDocument(operator: OperatorRecord, hindrance: string | u
   }
 }
 
-/** Operators about stores change no single shard: it is 0, unless upkeep was asked for one. */
+/** Store operators report shard 0, except for maintenance of a single shard. */
 function planDocument(plan: PlannedOperator | StoreOperator): object {
   if (isStoreOperator(plan) && 'group' in plan) {
     return { kind: plan.kind, shard: plan.group ?? 0, reason: plan.reason, scheduler: 'by-hand' }
@@ -73,7 +73,7 @@ function planDocument(plan: PlannedOperator | StoreOperator): object {
   return { kind, shard, ...(other === undefined ? {} : { with: other.shard }), reason, scheduler, numbers }
 }
 
-/** What events about an operator name beside it. */
+/** The shard or store to which an operator's events refer. */
 export function operatorSubject(plan: PlannedOperator | StoreOperator): {
   readonly group?: ShardId
   readonly peer?: string

@@ -14,14 +14,17 @@ import { type PlacementMachine, rangesMadeBy, shardsOf } from '../machine/index.
 import type { Liveness } from './liveness.ts'
 
 /**
- * Keeps the planners' index up to date with what the placement driver's leader knows: the map, heartbeats, and running operators. Only what has changed
- * is taken in, so that a large cluster costs no more than what happens in it. It decides nothing.
+ * Synchronises the schedulers' `PlacementIndex` with the map, heartbeats and running operators. Updates are
+ * incremental, so their cost depends on the rate of change rather than on the size of the cluster.
  */
 
-/** A shard whose operator failed is left alone for so long, so that nobody tries the same again at once. */
+/** Cooldown after a failed operator, which prevents an immediate retry of the same plan. */
 const HOLD_MS = 30_000
 
-/** What balance and people moved lately. A new leader learns it from the last operators only; to move something a little early costs no more than that. */
+/**
+ * The times of a shard's last balancing or manual moves. A new leader rebuilds them from the bounded operator history;
+ * a missing entry only ends a cooldown early.
+ */
 interface Past {
   lastMoveMs: number | undefined
   lastTransferMs: number | undefined
@@ -29,7 +32,7 @@ interface Past {
 
 const NO_PAST: Past = { lastMoveMs: undefined, lastTransferMs: undefined }
 
-/** What one look needs; times on two clocks: `nowMs` measures, `wallMs` is what operators were noted with. */
+/** The inputs of one refresh. `nowMs` is monotonic time, whereas operator records use wall-clock time. */
 export interface Picture {
   readonly map: ShardMap
   readonly operators: PlacementMachine['operators']
@@ -37,9 +40,9 @@ export interface Picture {
   readonly settings: PlanSettings
   readonly downAfterMs: number
   readonly nowMs: number
-  /** The placement shard is led here. */
+  /** The local store, which leads the placement shard. */
   readonly self: string
-  /** Is told of shards that were merged away. */
+  /** Called for each shard that a merge has removed from the map. */
   readonly ended: (shard: ShardId) => void
 }
 
@@ -54,7 +57,7 @@ export class DriverIndex {
   readonly #held = new Map<ShardId, { readonly hold: Hold; readonly untilMs: number }>()
   #learners: PlacementMachine['operators']['wantedLearners'] = []
 
-  /** Everything is taken in anew at the next look. */
+  /** Discards all state. The next refresh rebuilds the index. */
   forgetAll(): void {
     this.#index = undefined
     this.#map = undefined
@@ -67,7 +70,7 @@ export class DriverIndex {
     this.#learners = []
   }
 
-  /** The index as of now. */
+  /** Brings the index up to date and returns it. */
   look(picture: Picture): PlacementIndex {
     if (this.#index?.settings !== picture.settings) this.#forgetAllButHeld()
     this.#index ??= new PlacementIndex(picture.settings)
@@ -85,12 +88,12 @@ export class DriverIndex {
     return index
   }
 
-  /** An operator of the shards ended badly. */
+  /** Starts a cooldown for the shards of a failed operator. */
   hold(shards: readonly ShardId[], hold: Hold, nowMs: number): void {
     for (const shard of shards) this.#held.set(shard, { hold, untilMs: nowMs + HOLD_MS })
   }
 
-  /** The settings have changed. */
+  /** A settings change requires a new index, but cooldowns must survive it. */
   #forgetAllButHeld(): void {
     const kept = [...this.#held]
     this.forgetAll()
@@ -141,7 +144,7 @@ export class DriverIndex {
       this.#learners = picture.operators.wantedLearners
     }
     for (const id of liveness.troubled) changed.add(id)
-    // Its leader sends no heartbeats about it, because that is this store.
+    // Heartbeats do not report the placement shard, so always refresh it.
     if (map.placement !== undefined) changed.add(map.placement.id)
     for (const id of changed) {
       const shard = this.#shards.get(id)
@@ -202,8 +205,8 @@ export class DriverIndex {
 }
 
 /**
- * What balance has moved rests for a while, and so does what somebody has moved by hand: it would be undone before they see it. What was moved for another reason may be
- * balanced at once.
+ * Starts the cooldown after a balancing or manual move; without it, balancing could immediately undo a manual move.
+ * Shards that moved for other reasons can be balanced at once.
  */
 function after(past: Past, plan: PlannedOperator, endedMs: number | undefined): Past {
   const rests = plan.scheduler === 'by-hand' || plan.scheduler.startsWith('balance-')
@@ -223,7 +226,7 @@ function after(past: Past, plan: PlannedOperator, endedMs: number | undefined): 
   }
 }
 
-/** A store's share of replicas and leaders compared with others, by its label `weight`; 1 where it has none. */
+/** Parses the store's `weight` label. A missing or invalid label means 1. */
 function weightOf({ labels }: StoreInfo): number {
   const weight = Number(labels.weight ?? 1)
   return Number.isFinite(weight) && weight >= 0 ? weight : 1

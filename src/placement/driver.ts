@@ -40,8 +40,9 @@ import { type DriverSettings, driverSettings, isDriverSetting, PLACEMENT_DEFAULT
 import { spreadSettings } from './spread-settings.ts'
 
 /**
- * The acting half of the placement driver: lets schedulers plan, has operators carried out, and answers people. The service calls it while this
- * store leads group 1, and tells it when that changes; it keeps nothing that would matter to the next leader.
+ * The control loop of the placement driver: runs the schedulers and the operator executor, and serves admin requests.
+ * `PlacementService` calls it while this store leads group 1. It holds only soft state that the next leader can
+ * rebuild.
  */
 export interface DriverContext {
   readonly options: PlacementOptions
@@ -49,14 +50,14 @@ export interface DriverContext {
   /** Undefined while this store does not lead group 1. */
   readonly machine: () => PlacementMachine | undefined
   readonly propose: (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
-  /** Shards as their leaders say they are now. `done` is called when the map has them, as far as it can. */
+  /** Submits descriptors received from shard leaders to the map. Calls `done` once the attempt has finished. */
   readonly learned: (shards: readonly Shard[], done?: () => void) => void
 }
 
-/** A new picture of the cluster settles for so long before anything is moved because of it. */
+/** A new leader collects heartbeats for this long before it schedules anything. */
 const SETTLE_MS = 3_000
 const ROUND_MS = 1_000
-/** A leader is handed over within milliseconds, and thousands of shards may have theirs on the wrong stores. */
+/** The interval between batches of leadership transfers. Each takes milliseconds, and thousands may be needed. */
 const TRANSFERS_EVERY_MS = 50
 const SEEK_INTERVAL_MS = 1_000
 
@@ -72,11 +73,11 @@ export class Driver {
   #settings: { readonly version: number; readonly value: DriverSettings } | undefined
   #store: RequestContext | undefined
   #roundAtMs = 0
-  /** To the next round, where there is more to hand over. */
+  /** Triggers an early round after a batch of leadership transfers. */
   #again: Timer | undefined
   #seekAtMs = 0
   #starting = false
-  /** Stores that were to leave in the last round and had no operator. */
+  /** Decommissioning stores that had no operator in the previous round. */
   #abandoned: ReadonlySet<StoreId> = new Set()
 
   constructor(context: DriverContext) {
@@ -100,7 +101,7 @@ export class Driver {
         const map = machine()?.map
         return map === undefined ? undefined : locate(map, key)
       },
-      // The leader of group 1 sends no heartbeat about it.
+      // Heartbeats do not report the leadership of group 1.
       leadersOn: (id) => liveness.leadersOn(id) + (this.#self === id ? 1 : 0),
       maybeLedOn: (id) => {
         const map = machine()?.map
@@ -112,7 +113,7 @@ export class Driver {
         const map = machine()?.map
         if (map === undefined) return false
         const nowMs = clock.nowMs()
-        // This store lives, but its replica may be lost like any other.
+        // The local store is always reachable, but its replica can still fail.
         if (id !== this.#self && liveness.silentMs(id, nowMs) >= silentMsMax) return true
         const mapped = shardById(map, shard)
         return mapped !== undefined && liveness.downReplicas(mapped, nowMs, REPLICA_SILENT_MS_MAX).includes(id)
@@ -150,7 +151,7 @@ export class Driver {
     this.#executor.reset()
   }
 
-  /** This store begins or ceases to lead group 1. */
+  /** Discards soft state when this store gains or loses leadership of group 1. */
   reset(): void {
     this.#calls.forgetAll()
     this.#executor.reset()
@@ -174,7 +175,7 @@ export class Driver {
     return this.#settings.value
   }
 
-  /** Goes on with what runs, and lets the schedulers plan when it is time to. */
+  /** Advances the running operators and runs a scheduling round if one is due. */
   act(machine: PlacementMachine): void {
     this.#executor.tick()
     const nowMs = this.#context.options.clock.nowMs()
@@ -199,7 +200,7 @@ export class Driver {
     })
   }
 
-  /** Once the leaders of a round have all been handed over, the next ones follow. */
+  /** Starts the next round as soon as the current batch of leadership transfers has completed. */
   #goOn(): void {
     if (this.#again !== undefined) return
     this.#again = this.#context.options.clock.after(TRANSFERS_EVERY_MS, () => {
@@ -211,7 +212,7 @@ export class Driver {
     })
   }
 
-  /** For stores that nobody sees to. One that somebody calls leaving at this moment gets until the next round to have its operator. */
+  /** Resumes decommissions that have no operator. Waits one round, in case a request is about to create it. */
   #takeOver({ map, operators }: PlacementMachine): StoreOperator[] {
     const running = [...operators.running.values()]
     const isSeenTo = (store: StoreId): boolean => running.some(({ plan }) => 'store' in plan && plan.store === store)
@@ -221,14 +222,14 @@ export class Driver {
     return planned.filter(({ store }) => before.has(store))
   }
 
-  /** This store is a member of group 1 and does not lead it. */
+  /** Called periodically while this store is a follower in group 1. */
   follow(leader: StoreId): void {
     this.#heatCopy.follow(leader)
   }
 
   operate(call: Call, request: OperateRequest, machine: PlacementMachine): void {
     if (machine.map.shards.length === 0) {
-      answerError(call, errorValue('NOT_READY', 'the cluster is not founded yet'))
+      answerError(call, errorValue('NOT_READY', 'the cluster is not bootstrapped yet'))
       return
     }
     if (request.what !== 'start') {
@@ -244,7 +245,7 @@ export class Driver {
     })
   }
 
-  /** What the groups have just said of themselves, so that the next answer tells no older state. */
+  /** Records the groups' current state, so that the response is not based on older data. */
   #learn(groups: readonly LedGroup[], done: () => void): void {
     const { liveness, learned, options } = this.#context
     for (const { leader, description } of groups) liveness.described(leader, description, options.clock.nowMs())
@@ -275,7 +276,7 @@ export class Driver {
     operate(request, context, (answer) => call.answer({ kind: 'operate', answer }))
   }
 
-  /** Hands the settings of the cluster to every store that lives; `done` is told who did not confirm. */
+  /** Pushes the cluster settings to all live stores and reports those that did not acknowledge. */
   spread({ map, config }: PlacementMachine, done: (unreached: readonly StoreId[]) => void): void {
     const store = this.#store
     if (store === undefined) {
@@ -288,8 +289,8 @@ export class Driver {
   }
 
   /**
-   * Lets stores that are silent hear who leads. One that restarts knows only the founders, and group 1 may have moved away from all of them: then it
-   * cannot find the leader, and only the leader knows of it.
+   * Announces this leader to stores that send no heartbeats. A restarted store knows only the bootstrap members, so it
+   * cannot find the leader by itself if group 1 has moved off all of them.
    */
   #seek({ map, config }: PlacementMachine, nowMs: number): void {
     const store = this.#store
@@ -297,21 +298,21 @@ export class Driver {
     this.#seekAtMs = nowMs + SEEK_INTERVAL_MS
     const silent = map.stores.map(({ id }) => id).filter((id) => id !== store.id && !this.#lives(id))
     if (silent.length === 0) return
-    // Stores that hear it answer with their next heartbeat.
+    // A store that receives this sends its next heartbeat here.
     spreadSettings({ transport: this.#context.options.transport, store }, silent, config, () => {})
   }
 
-  /** It is heard, however long a store may be silent before it counts as down. */
+  /** Whether the store has sent a recent heartbeat, independent of `placement.downAfter`. */
   #lives(id: StoreId): boolean {
     const { liveness, options } = this.#context
     return liveness.state(id, options.clock.nowMs(), Number.POSITIVE_INFINITY) === 'up'
   }
 
-  /** An operator ended badly: its shard is left alone for a while. */
+  /** Starts the cooldown after a failed operator. */
   #hold(operator: OperatorRecord): void {
     const { plan } = operator
     if (isStoreOperator(plan)) return
-    // Where a store fell silent the next plan has another one in its place.
+    // Delay repair only if it would repeat the same plan. If a target became unreachable, it will choose another.
     const wouldRepeat =
       plan.scheduler === 'repair' && awaitedOf(plan).every((id) => id === this.#self || this.#lives(id))
     this.#index.hold(shardsOf(plan), wouldRepeat ? 'all' : 'all-but-repair', this.#context.options.clock.nowMs())
@@ -352,7 +353,7 @@ export class Driver {
   }
 }
 
-/** Balancing and draining go by counts, which are right as soon as a transfer has ended. Transfers for load have to wait for new measurements. */
+/** Leader counts are accurate as soon as a transfer ends. Load-based transfers must wait for new measurements. */
 function isOneOfManyTransfers({ plan }: OperatorRecord): boolean {
   return plan.kind === 'transfer-leader' && (plan.scheduler === 'balance-leaders' || plan.scheduler === 'drain')
 }

@@ -22,37 +22,40 @@ import { caughtUp, newerEpoch, requestOf, timeoutMs } from './step-requests.ts'
 import { type StoreStepContext, storeStepLimitMs, tryStoreStep } from './store-steps.ts'
 
 /**
- * Carries operators out, on the store that leads group 1 and nowhere else. Each step is a request to the shard's leader that may be repeated: what is
- * done already is answered as done. A step counts as done when group 1 has noted it, and only then the next begins; so a new leader goes on
- * where the old one stopped, and an old one that does not know yet that it was deposed cannot get ahead by more than the request under way.
+ * Executes operators on the leader of group 1. Each step is an idempotent request to the shard's leader, and its
+ * completion is committed to group 1 before the next step starts. A new placement leader therefore resumes where the
+ * old one stopped, and a deposed leader cannot get beyond its current step.
  */
 export interface ExecutorContext extends StoreStepContext {
   readonly clock: Clock
   readonly events: EventSink
   readonly calls: LeaderCalls
   readonly running: () => ReadonlyMap<number, OperatorRecord>
-  /** As the map has it. */
+  /** Looks up a shard in the map. */
   readonly shard: (id: ShardId) => Shard | undefined
-  /** The shard that has the key. */
+  /** Finds the shard that contains the key. */
   readonly owner: (key: string) => Shard | undefined
-  /** Whether nothing was heard of the store for so long, or the shard's leader has heard nothing of the replica there for long enough. */
+  /** Whether the store has been unreachable for `silentMsMax`, or its replica is down according to the leader. */
   readonly isSilent: (store: StoreId, shard: ShardId, silentMsMax: number) => boolean
-  /** Whether the replica there is silent because it cannot run. */
+  /** Whether the store has reported its replica as corrupt. */
   readonly isDamaged: (store: StoreId, shard: ShardId) => boolean
   readonly downAfterMs: () => number
-  /** Voters that each shard should have. */
+  /** The replication factor. */
   readonly replicas: () => number
-  /** Shards as their leaders say they are now. */
+  /** Submits descriptors received from shard leaders to the map. */
   readonly learned: (shards: readonly Shard[]) => void
-  /** The store leads the shard from now on, which heartbeats will tell later. */
+  /** Records a completed leadership transfer ahead of the next heartbeat. */
   readonly tookOver: (shard: ShardId, store: StoreId) => void
   readonly ended: (operator: OperatorRecord) => void
 }
 
 const REQUEST_TIMEOUT_MS = 5_000
-/** While shards merge one of them serves nobody, so a lost answer is not waited for as long. */
+/** Shorter than the normal timeout, because a frozen shard is unavailable during a merge. */
 const MERGE_REQUEST_TIMEOUT_MS = 2_000
-/** A question that is answered from memory. The driver that begins it may have got its place because the store it asks has just died. Doubled each time. */
+/**
+ * The initial timeout of a describe request during a merge, doubled after each failure. It is short because the request
+ * is served from memory, and the target may be the store whose failure made this store the placement leader.
+ */
 const QUESTION_TIMEOUT_MS = 300
 const RETRY_MS = 200
 
@@ -65,26 +68,26 @@ export class OperatorExecutor {
     this.#context = context
   }
 
-  /** Leadership of group 1 has changed: whatever is under way is nobody's any more. */
+  /** Abandons all attempts in progress after a leadership change in group 1. */
   reset(): void {
     this.#runs.clear()
     this.#timer?.cancel()
     this.#timer = undefined
   }
 
-  /** What hinders the present step, in words; undefined when nothing is known. */
+  /** The reason why the operator's current step has not completed, if known. */
   hindrance(id: number): string | undefined {
     return this.#runs.get(id)?.hindrance
   }
 
-  /** Looks at every running operator. Called when something may have changed, and now and then. */
+  /** Advances every running operator. Called periodically and after relevant changes. */
   tick(): void {
     const running = this.#context.running()
     for (const id of [...this.#runs.keys()]) if (!running.has(id)) this.#runs.delete(id)
     for (const operator of [...running.values()]) this.#drive(operator)
   }
 
-  /** Operators that group 1 has just taken in. */
+  /** Starts operators that group 1 has just committed. */
   begin(operators: readonly OperatorRecord[]): void {
     for (const { id, plan } of operators) {
       const { kind, reason } = plan
@@ -94,14 +97,14 @@ export class OperatorExecutor {
     this.tick()
   }
 
-  /** Ends the operator before it has finished: from now on it only takes back what it did. */
+  /** Aborts an operator and replaces its remaining steps with their rollback. */
   unwind(operator: OperatorRecord, outcome: OperatorEnd, reason: string, done?: Done): void {
     const { id, plan } = operator
     const begun = stepsBegun(operator)
     const steps = operator.unwinding === undefined && !isStoreOperator(plan) ? undoSteps(plan, begun) : []
     const command = { kind: 'unwind-operator', id, outcome, reason, steps, atMs: this.#wallMs(), begun } as const
     this.#context.propose(command, (result) => {
-      // The log had its next step already: an earlier driver noted it, or we did a moment ago.
+      // This or an earlier driver advanced the operator concurrently. Recompute the rollback from its new position.
       const now = result?.kind === 'refused' ? this.#context.running().get(id) : undefined
       if (now !== undefined && now.unwinding === undefined && stepsBegun(now) !== begun) {
         this.unwind(now, outcome, reason, done)
@@ -113,10 +116,10 @@ export class OperatorExecutor {
   }
 
   #drive(operator: OperatorRecord): void {
-    // Another store leads group 1 now. Then the map is not known here either, and what is missing in it means nothing.
+    // After losing leadership the map is unavailable, and a failed lookup must not be taken for a missing shard.
     if (!this.#context.running().has(operator.id)) return
     const place = operator.steps.findIndex(({ state }) => state === 'running')
-    assert(place >= 0, `operator ${operator.id} runs without a step`)
+    assert(place >= 0, `operator ${operator.id} has no running step`)
     const { step } = present(operator.steps[place], 'the running step')
     const nowMs = this.#context.clock.nowMs()
     let run = this.#runs.get(operator.id)
@@ -133,7 +136,7 @@ export class OperatorExecutor {
     if (nowMs - run.startedMs > limitMs) {
       const why = run.hindrance === undefined ? '' : `: ${run.hindrance}`
       run.isBusy = true
-      this.unwind(operator, 'failed', `it took longer than ${limitMs / 1000} s${why}`, () => this.#later(operator, run))
+      this.unwind(operator, 'failed', `the step timed out after ${limitMs / 1000} s${why}`, () => this.#later(operator, run))
       return
     }
     if (!('shard' in step)) {
@@ -146,29 +149,29 @@ export class OperatorExecutor {
     else this.#shardStep(operator, run, step)
   }
 
-  /** Who does not answer any more without whom the step cannot be done, in words. */
+  /** Returns a failure reason if a store or replica on which the step depends is unavailable. */
   #lostStore(step: OperatorStep): string | undefined {
     const awaited = awaitedBy(step)
     if (awaited === undefined) return undefined
     const silentMsMax = Math.min(awaited.silentMsMax, this.#context.downAfterMs())
     const lost = awaited.stores.find((store) => this.#context.isSilent(store, step.shard, silentMsMax))
     if (lost === undefined) return undefined
-    if (this.#context.isDamaged(lost, step.shard)) return `the replica on store ${lost} is damaged`
-    return `store ${lost} has been silent for ${silentMsMax / 1000} s`
+    if (this.#context.isDamaged(lost, step.shard)) return `the replica on store ${lost} is corrupt`
+    return `store ${lost} has been unreachable for ${silentMsMax / 1000} s`
   }
 
   #shardStep(operator: OperatorRecord, run: Run, step: Exclude<OperatorStep, MergeStep>): void {
     const { calls } = this.#context
     const shard = this.#newest(run, step.shard)
     if (shard === undefined) {
-      this.#fail(operator, run, `there is no shard ${step.shard} any more`)
+      this.#fail(operator, run, `shard ${step.shard} no longer exists`)
       return
     }
     const epoch = askedEpoch(operator, step, shard.epoch)
     const asked = requestOf(step, {
       shard,
       epoch,
-      // Repair takes a damaged replica away before another can be added in its place.
+      // Repair may go below the replication factor to remove a corrupt replica before recreating it.
       replicas: isRepair(operator) ? 1 : this.#context.replicas(),
       freshIds: operator.freshIds,
       middle: run.middle,
@@ -189,7 +192,7 @@ export class OperatorExecutor {
 
   #answered(operator: OperatorRecord, run: Run, step: OperatorStep, request: Request, reply: Reply | undefined): void {
     if (reply === undefined) {
-      this.#again(operator, run, `the leader of shard ${step.shard} does not answer`)
+      this.#again(operator, run, `the leader of shard ${step.shard} did not respond`)
       return
     }
     switch (reply.kind) {
@@ -209,7 +212,7 @@ export class OperatorExecutor {
         return
       }
       case 'middle':
-        if (reply.key === undefined) this.#fail(operator, run, `shard ${step.shard} has no key to be cut at`)
+        if (reply.key === undefined) this.#fail(operator, run, `shard ${step.shard} has no suitable split key`)
         else {
           run.middle = reply.key
           this.#drive(operator)
@@ -220,7 +223,7 @@ export class OperatorExecutor {
         const shard = reply.shards.find(({ id }) => id === step.shard)
         run.shard = shard ?? run.shard
         run.isBusy = true
-        // A client that hears that a split has ended asks its parts next.
+        // Wait for the child shards to elect leaders, so that they are usable when the split is reported as finished.
         whenLed(step.what === 'split' ? reply.shards : [], this.#context, () => {
           if (this.#runs.get(operator.id) === run) this.#advance(operator, run, shard?.epoch)
         })
@@ -229,8 +232,8 @@ export class OperatorExecutor {
       default:
         break
     }
-    // A store that answers something else is of another version; a person decides what to do about that.
-    this.#fail(operator, run, `${request.kind} was answered with ${reply.kind}`)
+    // An unexpected reply indicates a version mismatch, which a retry cannot fix.
+    this.#fail(operator, run, `unexpected reply ${reply.kind} to ${request.kind}`)
   }
 
   #refused(operator: OperatorRecord, run: Run, step: OperatorStep, error: ErrorValue): void {
@@ -255,7 +258,7 @@ export class OperatorExecutor {
   #mergeStep(operator: OperatorRecord, run: Run, step: MergeStep): void {
     const { shard, owner, calls } = this.#context
     const { plan } = operator
-    assert(!isStoreOperator(plan), 'an operator of a store merges nothing')
+    assert(!isStoreOperator(plan), 'a store operator must not have merge steps')
     const reached = (id: ShardId) => reachedOf(operator, id)
     run.merge ??= new MergeAttempt(step, plan, { shard, owner, reached })
     const attempt = run.merge
@@ -265,7 +268,7 @@ export class OperatorExecutor {
       return
     }
     run.isBusy = true
-    // The right shard may be gone from the map while its last replicas are not; they are where the left one is.
+    // The right shard can leave the map before its replicas are destroyed. They are on the left shard's stores.
     const { replicas } = shard(move.shard) ?? shard(step.into) ?? { replicas: [] }
     const stores = replicas.map(({ store }) => store)
     const patienceMs = move.request.kind === 'describe' ? QUESTION_TIMEOUT_MS * 2 ** run.unanswered : Infinity
@@ -295,7 +298,7 @@ export class OperatorExecutor {
       case 'merged':
         this.#context.learned(move.shards)
         run.isBusy = true
-        this.unwind(operator, 'finished', 'the shards had been merged already', () => this.#later(operator, run))
+        this.unwind(operator, 'finished', 'the shards were already merged', () => this.#later(operator, run))
         return
       default:
         unreachable(move)
@@ -320,12 +323,12 @@ export class OperatorExecutor {
     this.#context.propose(command, (result) => {
       if (result?.kind === 'operator') this.#noted(result.operator)
       if (this.#runs.get(id) !== run) return
-      // Also when somebody has cancelled it meanwhile: the next look sees what is to be done now.
+      // If the proposal failed or the operator was cancelled meanwhile, the next tick acts on its current state.
       this.#later(operator, run)
     })
   }
 
-  /** Group 1 has noted that the operator has gone on. */
+  /** Continues or finishes an operator after group 1 has committed its new state. */
   #noted(operator: OperatorRecord): void {
     const { id, plan, state, error } = operator
     if (state === 'running') {
@@ -369,7 +372,7 @@ export class OperatorExecutor {
     })
   }
 
-  /** What the leader said last, unless the map knows better. Undefined: somebody has merged the shard away, so that nobody will ever answer for it. */
+  /** The newer of the map's descriptor and the leader's last reply. Undefined if the shard was merged away. */
   #newest(run: Run, id: ShardId): Shard | undefined {
     const mapped = this.#context.shard(id)
     const heard = run.shard?.id === id ? run.shard : undefined

@@ -7,14 +7,16 @@ import { SUSPECT_AFTER_MS } from './liveness.ts'
 import type { PlacementOptions } from './options.ts'
 
 /**
- * Raises the format in use when somebody needs a newer one, and never before every store can live with it. A store whose release does not know a format would take for damage what it
- * finds in its log, so no such release may come to see any:
+ * Upgrades the cluster format version on first use of a feature that needs it. An older release would treat log entries
+ * in a newer format as corruption, so it must never receive one:
  *
- * 1. A store says with its heartbeat what it wants. Where every store that may hold replicas is heard and reads that format, all are asked to mark their directories with it.
- * 2. From then on an older release refuses those directories, and a store is registered only when it has marked its own.
- * 3. When all have confirmed their marks, the format is raised through the log of group 1, and the stores hear it as they hear of other settings.
+ * 1. A store requests a format in its heartbeat. If every store that may hold replicas is reachable and supports it,
+ *    all stores are instructed to mark their data directories with it.
+ * 2. Older releases now reject those directories, and a new store must mark its directory before it is registered.
+ * 3. When all stores have confirmed their marks, the new version is committed to group 1 and distributed like a
+ *    setting.
  *
- * Until the first step nothing has changed anywhere, and an older release can be started again. One instance serves all terms of this store; what it knows is one term's.
+ * Until step 1 nothing is written, and a downgrade remains possible. The state here is reset on each leadership change.
  */
 interface Heard {
   readonly ms: number
@@ -24,11 +26,11 @@ interface Heard {
 
 interface Obstacle {
   readonly text: string
-  /** It goes away by itself once all stores are asked to mark their directories. */
+  /** True if only a directory mark is missing, which resolves itself once marking is requested. */
   readonly isMark: boolean
 }
 
-/** What releases say that know nothing of formats. */
+/** Assumed for releases whose heartbeats have no format information. */
 const SILENT: StoreFormats = { reads: FORMAT_FIRST, marked: FORMAT_FIRST, wanted: undefined }
 
 type Propose = (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
@@ -37,12 +39,12 @@ export class FormatRaise {
   readonly #options: Pick<PlacementOptions, 'clock' | 'logger' | 'events'>
   readonly #propose: Propose
   readonly #heard = new Map<StoreId, Heard>()
-  /** Stores that want a newer format. */
+  /** Stores that have requested a newer format. */
   readonly #wanting = new Set<StoreId>()
   readonly #refused = new Set<StoreId>()
-  /** What directories have to be marked with now. */
+  /** The format with which directories must currently be marked. */
   #asked = FORMAT_FIRST
-  /** It may come into use at any time from now on, also where no answer told so. */
+  /** The highest format proposed. It may commit at any time, even if the proposal timed out. */
   #proposed = FORMAT_FIRST
   #isProposing = false
   #sinceMs = 0
@@ -63,8 +65,8 @@ export class FormatRaise {
   }
 
   /**
-   * Takes in what a store says, and goes on. `mayRaise`: this leader has applied all that is in its log, and no store is just being registered. `raised` is called when
-   * all stores should hear of it.
+   * Processes a heartbeat and advances the upgrade. `mayRaise` must be true only if this leader has applied its whole
+   * log and no registration is in progress. `raised` is called when a new version has committed.
    */
   heard(
     { info, formats = SILENT }: StoreHeartbeat,
@@ -88,7 +90,7 @@ export class FormatRaise {
     return { mark: this.#needed, obstacle }
   }
 
-  /** Whether the store may be registered: its directory is marked with all that its replicas may get to see. */
+  /** Whether the store may register: its directory must be marked with every format that it could receive. */
   admits(id: StoreId): boolean {
     const { formats, info } = this.#heard.get(id) ?? {}
     if (formats === undefined || info === undefined) return false
@@ -115,7 +117,7 @@ export class FormatRaise {
     return wanted
   }
 
-  /** Why `format` cannot be used yet, in words for the caller that needs it. */
+  /** Returns the reason why `format` cannot be enabled yet. It is included in the requesting client's error. */
   #obstacle(map: ShardMap, format: number, nowMs: number): Obstacle | undefined {
     let unmarked: Obstacle | undefined
     for (const store of map.stores) {
@@ -124,19 +126,19 @@ export class FormatRaise {
       const heard = this.#heard.get(id)
       const isHeard = heard !== undefined && nowMs - heard.ms < SUSPECT_AFTER_MS
       if (!isHeard || (store.incarnation !== '' && heard.info.incarnation !== store.incarnation)) {
-        // A new leader has to hear of everybody first.
+        // A new leader may not have received every store's first heartbeat yet.
         const isEarly = nowMs - this.#sinceMs < SUSPECT_AFTER_MS
-        const cure = 'it may run a release that does not know it: start it, or decommission it'
+        const cure = 'its release may not support this format, so start or decommission it'
         return {
-          text: isEarly ? `store ${id} has yet to be heard` : `store ${id} does not answer; ${cure}`,
+          text: isEarly ? `store ${id} has not sent a heartbeat yet` : `store ${id} is unreachable; ${cure}`,
           isMark: false,
         }
       }
       if (heard.formats.reads < format) {
-        const text = `store ${id} runs release ${heard.info.version}, which does not know it; upgrade that store`
+        const text = `store ${id} runs release ${heard.info.version}, which does not support this format; upgrade that store`
         return { text, isMark: false }
       }
-      if (heard.formats.marked < format) unmarked ??= { text: `store ${id} is preparing for it`, isMark: true }
+      if (heard.formats.marked < format) unmarked ??= { text: `store ${id} is preparing for the format upgrade`, isMark: true }
     }
     return unmarked
   }
@@ -148,7 +150,7 @@ export class FormatRaise {
     const { clock, events } = this.#options
     this.#propose(raiseFormat(machine.config, format, Math.max(0, Math.floor(clock.wallMs()))), (result) => {
       this.#isProposing = false
-      // Where the settings were changed meanwhile, the next heartbeat begins again.
+      // After a concurrent settings change, the next heartbeat retries.
       if (result?.kind !== 'configured') return
       events.emit({ type: 'formats_raised', data: { format } })
       raised()
@@ -156,7 +158,7 @@ export class FormatRaise {
   }
 }
 
-/** A founder has replicas before it is registered. */
+/** A bootstrap member holds replicas before it has registered. */
 function mayHoldReplicas({ id, state, incarnation }: StoreInfo, map: ShardMap): boolean {
   return state !== 'gone' && (incarnation !== '' || shardsOnStore(map, id).length > 0)
 }

@@ -4,16 +4,16 @@ import { HEAT_STEP_MS, type HeatHistory, type HeatStep } from './heat-history.ts
 import type { LeaderCalls } from './leader-calls.ts'
 
 /**
- * Keeps the heat map of a member of group 1 that does not lead it up to date with the leader's, step by step, so that an election does not wipe it. It is for
- * people: not replicated, not durable, and nothing is done about an answer that does not come but to ask again.
+ * Copies the heat map history from the leader of group 1 to its followers, so that it survives a failover. The data is
+ * only diagnostic: followers poll for it on a best-effort basis and keep it in memory.
  */
 const ASK_EVERY_MS = 5_000
 const ANSWER_MS_MAX = 2_000
-/** Of one answer: a newcomer asks again for the rest. */
+/** Limits per response. A follower that is far behind requests the rest separately. */
 const STEPS_MAX = 60
 const KEY_CHARS_MAX = 256 * 1024
 
-/** A step on its way: its number, and start, reads and writes of each of its columns. */
+/** The wire form of an interval: its number, and the start key, read rate and write rate of each column. */
 type StepDocument = readonly [number: number, columns: readonly (readonly [string, number, number])[]]
 
 export class HeatCopy {
@@ -28,7 +28,7 @@ export class HeatCopy {
     this.#clock = clock
   }
 
-  /** Called often while this store does not lead group 1. */
+  /** Called periodically on a follower of group 1. Polls the leader if a new interval should be complete. */
   follow(leader: StoreId): void {
     const nowMs = this.#clock.nowMs()
     const { last } = this.#heat
@@ -37,7 +37,7 @@ export class HeatCopy {
     this.#askedMs = nowMs
     const request = { kind: 'operate', request: { what: 'heat-steps', after: last } } as const
     this.#calls.askStore(leader, request, ANSWER_MS_MAX, (reply) => {
-      // An older release does not know the question, and a leader that was deposed does not answer it.
+      // Older releases and deposed leaders reject this request.
       if (reply?.kind !== 'operate' || !reply.answer.ok) return
       const steps = readSteps(reply.answer.document)
       this.#heat.learn(steps)
@@ -58,7 +58,7 @@ export function stepsDocument(heat: HeatHistory, after: number): object {
   }
 }
 
-/** Those that are whole; what else may be there is from a release that knows more. */
+/** Skips intervals with an unknown shape, which may come from a newer release. */
 function readSteps(document: unknown): readonly HeatStep[] {
   const { steps } = (document ?? {}) as { readonly steps?: unknown }
   if (!Array.isArray(steps)) return []

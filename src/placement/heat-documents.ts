@@ -3,7 +3,7 @@ import { timeText } from './documents.ts'
 import { HEAT_STEP_MS, type HeatMap } from './heat-history.ts'
 import type { LedPicture } from './liveness.ts'
 
-/** What is hot, now and over time, as the placement driver answers it. Keys are latin-1 text here; the gateway spells them for people. Pure. */
+/** Builds the responses for hot shards, hot keys and the heat map. Keys stay Latin-1; the gateway encodes them. */
 
 const HOT_SHARDS_MAX = 20
 const HOT_KEYS_MAX = 50

@@ -3,19 +3,19 @@ import type { Load } from '../protocol/index.ts'
 import type { LedPicture } from './liveness.ts'
 
 /**
- * Which keys were busy when: the last hour, in steps of 15 seconds of the clock on the wall, as the placement driver's leader heard it. Within a busy shard the
- * samples of its keys say where the load was. Bounded in memory whatever the cluster. The other members of group 1 copy each step that is over
- * (`heat-copy.ts`), so the next leader goes on with it.
+ * The history behind the key heat map: request rates by key range for the last hour, in 15-second wall-clock intervals
+ * called steps. Key samples locate the load within a busy shard. The history has a fixed memory bound regardless of
+ * cluster size. Followers of group 1 copy completed steps (`heat-copy.ts`).
  */
 export const HEAT_STEP_MS = 15_000
 const STEPS_MAX = 240
-/** Per step; neighbours that are not busy become one. */
+/** Key ranges per step. Adjacent ranges with little load are combined. */
 const COLUMNS_MAX = 64
 const BUCKETS_MAX = 128
-/** Leaders of shards tell a new leader of group 1 what they have within a second or two. What it saw of a step for less than this is not all. */
+/** A step observed for less than this is dropped, because a new leader needs a second or two to collect all reports. */
 const WATCHED_MS_MIN = 5_000
 
-/** A part of the key space, from `start` up to the next one's. */
+/** The load on the key range from `start` to the start of the next column. */
 interface Column {
   readonly start: Key
   reads: number
@@ -23,19 +23,22 @@ interface Column {
 }
 
 export interface HeatStep {
-  /** How many steps there were before it since 1970. */
+  /** The number of steps since the Unix epoch. */
   readonly number: number
   readonly columns: readonly Readonly<Column>[]
 }
 
-/** The most that was heard of a shard during a step. A shard without requests has none. */
+/** The highest load reported for a shard during a step. Idle shards have no entry. */
 interface Peak {
   readonly range: number
   readonly load: Load
   readonly samples: LedPicture['samples']
 }
 
-/** Steps in order of time, each a row, without numbers where nobody looked; buckets are named by their first keys. Times are on the wall clock, rates per second. */
+/**
+ * Requests per second, with one row per step and one column per bucket. Unobserved steps contain null. Buckets are
+ * identified by their start keys, and times are wall-clock.
+ */
 export interface HeatMap {
   readonly fromMs: number
   readonly toMs: number
@@ -47,7 +50,7 @@ export interface HeatMap {
 export class HeatHistory {
   #steps: HeatStep[] = []
   readonly #peaks = new Map<ShardId, Peak>()
-  /** As they were when somebody looked last. */
+  /** The inputs of the last sample. */
   #shards: readonly Shard[] = []
   #led: ReadonlyMap<ShardId, LedPicture> | undefined
   #revision: number | undefined
@@ -55,16 +58,16 @@ export class HeatHistory {
   #watchedSinceMs = 0
   #watchedMs = 0
 
-  /** This store begins or ceases to lead group 1, and has seen nothing of the running step. */
+  /** Discards the incomplete step after a leadership change in group 1. */
   restart(): void {
     this.#peaks.clear()
     this.#step = undefined
   }
 
   /**
-   * Called often. Of each shard the most that was heard in a step counts: a shard whose leader moves is led by nobody for a moment, and its next leader counts
-   * requests from the beginning. `led` is without shards whose leaders are silent. `nowMs` measures, `wallMs` is for people. `revision`: see `Liveness.ledRevision`; there may be thousands of shards
-   * of which nothing is heard.
+   * Samples the current load. Each shard's peak is kept per step, because a leadership transfer briefly resets its
+   * reported rate. `led` must exclude unreachable leaders. `nowMs` is monotonic, and `wallMs` selects the step. An
+   * unchanged `revision` (`Liveness.ledRevision`) skips the scan of all shards.
    */
   note(
     shards: readonly Shard[],
@@ -91,7 +94,7 @@ export class HeatHistory {
       const picture = led.get(id)
       if (picture === undefined) continue
       const peak = this.#peaks.get(id)
-      // What a shard did before it was split is not what its left part did.
+      // A peak recorded before a split or merge belongs to a different range.
       if (peak?.range === epoch.range && total(peak.load) >= total(picture.load)) continue
       if (total(picture.load) === 0) this.#peaks.delete(id)
       else this.#peaks.set(id, { range: epoch.range, load: picture.load, samples: picture.samples })
@@ -99,19 +102,19 @@ export class HeatHistory {
   }
 
   #keep(step: HeatStep): void {
-    // Somebody has set the clock back.
+    // Drop later steps if the wall clock was set back.
     this.#steps = this.#steps.filter(({ number }) => number <= step.number)
     if (this.#steps.at(-1)?.number === step.number) return
     this.#steps.push(step)
     while ((this.#steps[0]?.number ?? step.number) <= step.number - STEPS_MAX) this.#steps.shift()
   }
 
-  /** The number of the last step that is known. */
+  /** The number of the newest step, or 0. */
   get last(): number {
     return this.#steps.at(-1)?.number ?? 0
   }
 
-  /** The oldest of the steps after that number, at most so many and so large together, but one at least if there is one. */
+  /** Returns the oldest steps after `number`, within the count and size limits. The first may exceed the size limit. */
   after(number: number, stepsMax: number, keyCharsMax: number): readonly HeatStep[] {
     const wanted = this.#steps.filter((step) => step.number > number).slice(0, stepsMax)
     let chars = 0
@@ -122,7 +125,7 @@ export class HeatHistory {
     return fits < 0 ? wanted : wanted.slice(0, fits)
   }
 
-  /** From another member of group 1. */
+  /** Appends steps copied from the leader. */
   learn(steps: readonly HeatStep[]): void {
     for (const step of steps) if (step.number > this.last) this.#keep(step)
   }
@@ -143,7 +146,7 @@ export class HeatHistory {
     }
   }
 
-  /** Every step from the first to the last. One that ended while a leader of group 1 was elected is like the one before it; of longer gaps nothing is known. */
+  /** Fills gaps. A single missing step, typical of a failover, repeats its predecessor. Longer gaps stay unknown. */
   #withoutHoles(): readonly { readonly number: number; readonly columns: HeatStep['columns'] | undefined }[] {
     return this.#steps.flatMap((step, place) => {
       const before = this.#steps[place - 1]
@@ -159,7 +162,7 @@ function total({ readsPerSecond, writesPerSecond }: Load): number {
   return readsPerSecond + writesPerSecond
 }
 
-/** The whole key space, in order. Shards that are sampled are cut at their samples. */
+/** Builds columns that cover the key space in order. Sampled shards are subdivided at their sampled keys. */
 function columnsOf(shards: readonly Shard[], peaks: ReadonlyMap<ShardId, Peak>): Column[] {
   const columns: Column[] = []
   for (const { id, start } of shards) {
@@ -185,8 +188,8 @@ function columnsOf(shards: readonly Shard[], peaks: ReadonlyMap<ShardId, Peak>):
 }
 
 /**
- * At most `columnsMax` columns of the same total. Two neighbours that stay apart have together more than twice the average share, which bounds how many
- * there can be.
+ * Combines columns into at most `columnsMax`, preserving the total. Any two adjacent results together exceed twice the
+ * average share, which bounds their number.
  */
 function joined(columns: readonly Readonly<Column>[], columnsMax: number): Column[] {
   if (columns.length <= columnsMax) return [...columns]
@@ -204,7 +207,7 @@ function joined(columns: readonly Readonly<Column>[], columnsMax: number): Colum
   return parts
 }
 
-/** Bounds that suit all steps together. */
+/** Chooses common bucket boundaries for all steps. */
 function bucketsOf(steps: readonly HeatStep[]): Key[] {
   const weights = new Map<Key, number>([['', 0]])
   for (const { columns } of steps) {
@@ -217,7 +220,7 @@ function bucketsOf(steps: readonly HeatStep[]): Key[] {
   ).map(({ start }) => start)
 }
 
-/** One step's columns over the buckets; a column that reaches over several is spread evenly. */
+/** Resamples a step's columns into the buckets. A column that spans several buckets is divided evenly. */
 function rowOf(columns: readonly Readonly<Column>[], buckets: readonly Key[]): { reads: number[]; writes: number[] } {
   const reads = new Array<number>(buckets.length).fill(0)
   const writes = new Array<number>(buckets.length).fill(0)

@@ -1,7 +1,9 @@
 import type { Decision, ShardId } from '../../shard-map/index.ts'
 import type { EventSink } from '../base/index.ts'
 
-/** Tells, now and then, of shards that are busy because of a single key: no operator follows from that, so that people would not notice. */
+/**
+ * Emits rate-limited `hot_key_found` events. A single hot key produces no operator and would otherwise go unnoticed.
+ */
 const REPEAT_MS = 600_000
 
 export class HotKeyEvents {

@@ -1,4 +1,4 @@
-/** The placement driver: acts while this store leads group 1. */
+/** The placement driver service, active on the leader of group 1. See docs/internals/placement.md. */
 export type { PlacementOptions } from './options.ts'
 export { PlacementService } from './service.ts'
 export { PLACEMENT_DEFAULTS, type PlacementDefaults } from './settings.ts'

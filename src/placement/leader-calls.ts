@@ -4,13 +4,12 @@ import type { RequestContext } from '../store/index.ts'
 import type { Transport } from '../transport/index.ts'
 
 /**
- * Requests of the placement driver to the leader of a shard. Whom to ask comes from heartbeats, from the refusals of those who did not lead, and, for a
- * driver that has heard of nobody yet, from the shard's replica beside it; when nobody is known, the shard's stores are asked one after the other. It does
- * not repeat a request: the caller decides.
+ * Routes the placement driver's requests to shard leaders. The target comes from NOT_LEADER hints, heartbeats or the
+ * local replica, in that order. If no leader is known, the shard's stores are tried in rotation. The caller retries.
  */
 export interface LeaderCallsOptions {
   readonly transport: Transport
-  /** As heartbeats say. */
+  /** The leader according to heartbeats. */
   readonly leaderOf: (shard: ShardId) => StoreId | undefined
 }
 
@@ -36,7 +35,9 @@ export class LeaderCalls {
     this.#hints.delete(shard)
   }
 
-  /** `stores` hold replicas of the shard, as far as known. `done` is called once, with undefined when there was no answer. */
+  /**
+   * Sends a request to the shard's leader. `stores` are its known members. `done` gets undefined if there is no reply.
+   */
   ask(
     shard: ShardId,
     stores: readonly StoreId[],
@@ -53,19 +54,19 @@ export class LeaderCalls {
     const answered = (reply: Reply | undefined): void => {
       if (reply === undefined || reply.kind === 'error')
         this.#learn(shard, target, reply?.error.code, reply?.error.leader)
-      // A store describes the shards that it leads, and says nothing of others.
+      // A store describes only the shards that it leads, so an empty reply invalidates the hint.
       if (reply?.kind === 'describe' && reply.shards.length === 0) this.#hints.delete(shard)
       done(reply)
     }
     this.askStore(target, request, timeoutMs, answered)
   }
 
-  /** Whether the store was found silent, or said that it stops. */
+  /** Whether the store is unreachable or has announced its shutdown. */
   isAbsent(store: StoreId): boolean {
     return store !== this.#store?.id && this.#options.transport.isAbsent(store)
   }
 
-  /** Asks one store, whatever it leads. `done` is called once, with undefined when there was no answer. */
+  /** Sends a request to a specific store. `done` is called once, with undefined if there is no reply. */
   askStore(target: StoreId, request: Request, timeoutMs: number, done: (reply: Reply | undefined) => void): void {
     const store = this.#store
     if (store === undefined) {
@@ -86,7 +87,7 @@ export class LeaderCalls {
     const { transport, leaderOf } = this.#options
     const known = this.#hints.get(shard) ?? leaderOf(shard) ?? this.#store?.replicas.get(shard)?.leaderStore
     if (known !== undefined && !transport.isAbsent(known)) return known
-    // A store that answers says who leads now; only where all are absent there is nothing better than to ask one of them.
+    // Prefer reachable members, which can redirect to the leader.
     const present = stores.filter((store) => !transport.isAbsent(store))
     const choice = present.length > 0 ? present : stores
     return choice[this.#turn++ % choice.length] ?? known

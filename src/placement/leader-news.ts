@@ -1,18 +1,19 @@
 /**
- * What each store is told of leaders with the answers to its heartbeats: all of them at first, then those that have changed. An answer may be lost, so every ten seconds some are
- * told again. A store that goes by an old leader is only redirected, so that may take its time where there are thousands.
+ * Selects the leader updates for each store's heartbeat response: first the full table, then only changes. Responses
+ * can be lost, so a batch of entries is also resent every ten seconds. A full cycle can be slow in a large cluster, but
+ * a stale entry only costs a redirect.
  */
 import type { ShardId, StoreId } from '../../shard-map/index.ts'
 
 const TELL_AGAIN_MS = 10_000
-/** So many are told again at a time; a store with more changes than this waiting hears of all leaders instead. */
+/** The resend batch size. A store with more pending changes than this receives the full table instead. */
 const SHARDS_MAX = 1_000
 
 type Led = ReadonlyMap<ShardId, { readonly leader: StoreId }>
 
 interface Listener {
   readonly changed: Set<ShardId>
-  /** Those that it is told again next. An iterator of a Map goes on through changes of the Map. */
+  /** The resend cursor. A Map iterator remains valid when the Map changes. */
   again: Iterator<ShardId>
   againAtMs: number
 }
@@ -21,12 +22,12 @@ export class LeaderNews {
   readonly #led: Led
   readonly #listeners = new Map<StoreId, Listener>()
 
-  /** `led` is kept up to date by its owner. */
+  /** `led` is a live view that the caller maintains. */
   constructor(led: Led) {
     this.#led = led
   }
 
-  /** The shard has another leader. */
+  /** Records that the shard has a new leader. */
   changed(shard: ShardId): void {
     for (const [store, { changed }] of this.#listeners)
       if (changed.add(shard).size > SHARDS_MAX) this.#listeners.delete(store)
@@ -36,7 +37,7 @@ export class LeaderNews {
     this.#listeners.clear()
   }
 
-  /** `isNew`: the store may know nothing. */
+  /** Returns the updates for a store, or the full table if `isNew` is set. */
   take(store: StoreId, isNew: boolean, nowMs: number): Record<ShardId, StoreId> {
     const listener = isNew ? undefined : this.#listeners.get(store)
     if (listener === undefined) {

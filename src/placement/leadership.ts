@@ -3,18 +3,18 @@ import { answerError, type Call, LocalCall, notLeader, type Replica, type Reques
 import { driverLost } from './refusals.ts'
 
 /**
- * Whether this store may speak as the placement driver, and whom to ask where it may not. A leader that was deposed does not know it yet, and a new one has not
- * applied all that the last one was told; neither must answer people.
+ * Leadership checks for requests to the placement driver. Admin reads are linearizable, because a deposed leader may
+ * not know that it was replaced, and a new leader may not have applied all earlier entries.
  */
 
-/** Only what was true a moment ago counts, so that two who are behind do not send somebody to and fro. */
+/** The maximum age of a leader hint. Older hints could make two stores redirect a client to each other. */
 const HEARD_OF_MS_MAX = 3_000
-/** An election takes much less. */
+/** Far longer than an election, so a group without a leader for this long has lost its quorum. */
 const LEADERLESS_MS_MAX = 3_000
 
 /**
- * Goes on when a quorum has confirmed that this store leads group 1, and all that was committed until then is applied here: a client that was told that something
- * is done, by this driver or an earlier one, finds it done.
+ * Continues after a linearizable read of group 1, so that the response reflects every change that this or an earlier
+ * driver has acknowledged.
  */
 export function whenConfirmed(store: RequestContext, call: Call, goOn: (replica: Replica) => void): void {
   const nowMs = store.options.clock.nowMs()
@@ -22,14 +22,14 @@ export function whenConfirmed(store: RequestContext, call: Call, goOn: (replica:
   const read = new LocalCall(request, nowMs, Math.max(1, call.deadlineMs - nowMs), (reply) => {
     const replica = store.replicas.get(PLACEMENT_SHARD)
     if (reply.kind === 'error') answerError(call, reply.error)
-    // What was confirmed before the leadership went stays true, but nobody here could act on it.
+    // The read is still valid after losing leadership, but this store can no longer act on the request.
     else if (replica?.isLeader !== true) refuseToDrive(store, call)
     else goOn(replica)
   })
   store.submit(read)
 }
 
-/** This store does not lead group 1. Who asks for people hears soon that nobody does, instead of trying until its time is over. */
+/** Rejects a request on a non-leader. After quorum loss, admin requests fail fast instead of being redirected. */
 export function refuseToDrive(store: RequestContext | undefined, call: Call): void {
   const replica = store?.replicas.get(PLACEMENT_SHARD)
   const sinceMs = replica?.leaderlessSinceMs
@@ -38,7 +38,7 @@ export function refuseToDrive(store: RequestContext | undefined, call: Call): vo
     answerError(call, notLeader(PLACEMENT_SHARD, replica.leaderStore))
     return
   }
-  // A replica that was removed unheard hears of no leader, and yet the driver answers this store's heartbeats.
+  // A replica that missed its own removal sees no leader, but its store may know one from heartbeat responses.
   const leader = store === undefined ? undefined : elsewhere(store)
   const isFromStore = call.request.kind === 'store-heartbeat' || call.request.kind === 'allocate-ids'
   if (leader !== undefined || replica === undefined || isFromStore)
@@ -46,7 +46,7 @@ export function refuseToDrive(store: RequestContext | undefined, call: Call): vo
   else answerError(call, driverLost(leaderlessMs))
 }
 
-/** Who leads group 1, as far as this store's heartbeats tell. */
+/** The remote leader of group 1 according to recent heartbeat responses. */
 function elsewhere(store: RequestContext): StoreId | undefined {
   const leader = store.unansweredMs > HEARD_OF_MS_MAX ? undefined : store.map.leaders[PLACEMENT_SHARD]
   return leader === store.id ? undefined : leader

@@ -1,4 +1,4 @@
-/** Tells when stores fall silent and are heard again, as the acting placement driver sees it. A store that was never heard is no news. */
+/** Emits events when a store's liveness changes. Events start only after this leader has seen the store as up. */
 import type { EventSink } from '../base/index.ts'
 
 type Liveness = 'up' | 'suspect' | 'down'
@@ -11,7 +11,7 @@ export class LivenessEvents {
     this.#events = events
   }
 
-  /** Another store's driver knew what this one has yet to learn. */
+  /** Discards the observed states after a leadership change. */
   forgetAll(): void {
     this.#known.clear()
   }

@@ -5,23 +5,26 @@ import { LeaderNews } from './leader-news.ts'
 import { SlowDisks } from './slow-disks.ts'
 
 /**
- * What the placement driver's leader knows from heartbeats: which stores live, who leads what, how big and how busy shards are. All of it
- * can be rebuilt from the next heartbeats, so none of it is replicated; a new leader begins with an empty picture and asks for full ones.
+ * The placement leader's soft state, built from store heartbeats: store liveness, shard leaders, sizes and load. It is
+ * not replicated. A new leader starts empty and requests full heartbeats.
  */
 export const SUSPECT_AFTER_MS = 3_000
-/** A replica that goes before it is replaced costs its shard a voter, so that needs more proof than a copy that may turn out to be needless. */
+/** Removing a replica before replacing it reduces redundancy, so it requires a longer outage than adding a copy. */
 const LOST_AFTER_MS_MIN = 30_000
-/** A shard serves nobody while it is stopped for a merge; an operator that ended a moment ago may have released it, and its leader not have said so yet. */
+/**
+ * The grace period before a frozen shard counts as orphaned. It is short because the shard is unavailable, but allows
+ * its leader to report a rollback that has just completed.
+ */
 const STOPPED_MS_MAX = 10_000
-/** A driver that looks after the stores twice a second and has not for so long stood still; one that is only slow must still see that others are gone. */
+/** A gap this long between ticks means that the driver was paused. A merely slow driver must still detect failures. */
 const MISSED_MS_MIN = 5_000
 
 export interface StorePicture {
   readonly id: StoreId
   readonly heardMs: number
-  /** Since when it has been heard without being suspect in between. */
+  /** The start of the current period in which the store has not been suspect. */
   readonly sinceMs: number
-  /** Until when what it said is known to hold: an answered heartbeat says that nothing else has changed, one after a gap says nothing. */
+  /** The time up to which the store's reports are known to be current. A heartbeat after a gap does not advance it. */
   readonly toldMs: number
   readonly sequence: number
   readonly replicas: number
@@ -29,16 +32,16 @@ export interface StorePicture {
   readonly uptimeSeconds: number
   readonly load: Load
   readonly snapshots: number
-  /** Undefined where the store does not know. */
+  /** Undefined if the store cannot measure its disk. */
   readonly disk: DiskFigures | undefined
-  /** Shards whose replica there cannot run. */
+  /** Shards whose replica on this store is corrupt. */
   readonly damaged: readonly ShardId[]
 }
 
 export interface LedPicture extends ShardFigures {
   readonly leader: StoreId
   readonly term: number
-  /** When this was heard, on the driver's clock. */
+  /** The time of receipt, on the driver's monotonic clock. */
   readonly heardMs: number
 }
 
@@ -49,16 +52,16 @@ export class Liveness {
   #changed = new Set<ShardId>()
   readonly #troubled = new Set<ShardId>()
   readonly #stopped = new Map<ShardId, { readonly into: ShardId; readonly sinceMs: number }>()
-  /** Grows with whatever is heard of a shard. */
+  /** Incremented whenever a shard's report is stored. */
   #ledRevision = 0
   readonly #news = new LeaderNews(this.#led)
-  /** Nobody can have been silent for longer than somebody listened. */
+  /** The start of observation. A store that has never reported counts as unreachable only since then. */
   #sinceMs = 0
   #listenedMs = 0
 
   /**
-   * To be called twice a second. A driver that stood still, for instance because its machine did, finds that everybody was silent for as long; that was
-   * its own silence and nobody else's, and is taken out of all that it measures.
+   * Must be called twice a second. If the driver or its machine was paused, all stores would appear unreachable, so
+   * this shifts the recorded times forward by the length of the pause.
    */
   listen(nowMs: number): void {
     const missedMs = nowMs - this.#listenedMs
@@ -74,15 +77,15 @@ export class Liveness {
   }
 
   /**
-   * Takes a heartbeat in. False when an earlier one is missing, so that the sender must send everything again. Nobody leads what `isMergedAway`: a store that
-   * says so and dies would keep that leadership for ever, and could never be drained.
+   * Processes a heartbeat. Returns false after a sequence gap, in which case the store must send a full one. Reports of
+   * merged shards are ignored: if the sender then died, it would remain their leader and could never be drained.
    */
   heard(heartbeat: StoreHeartbeat, nowMs: number, isMergedAway: (shard: Shard) => boolean = () => false): boolean {
     const { id } = heartbeat.info
     const before = this.#stores.get(id)
     const sinceMs = before === undefined || nowMs - before.heardMs >= SUSPECT_AFTER_MS ? nowMs : before.sinceMs
     if (!heartbeat.full && (before === undefined || before.sequence + 1 !== heartbeat.sequence)) {
-      // The store lives, whatever was missed.
+      // The heartbeat still proves that the store is alive.
       if (before !== undefined) {
         this.#stores.set(id, { ...before, heardMs: nowMs, sinceMs, sequence: heartbeat.sequence })
       }
@@ -98,7 +101,7 @@ export class Liveness {
       const { term } = figures
       if (isMergedAway(shard)) continue
       const known = this.#led.get(shard.id)
-      // Two stores may both report a shard around an election: the newer term is right.
+      // Around an election two stores can report the same shard. The higher term wins.
       if (known !== undefined && known.term > term) continue
       this.#put(shard.id, { leader: id, heardMs: nowMs, ...figures })
       this.#changed.add(shard.id)
@@ -126,7 +129,7 @@ export class Liveness {
     return true
   }
 
-  /** Added up only when the store has told of its shards: there may be thousands. */
+  /** Summing over thousands of shards is expensive, so reuse the total if the heartbeat reports no shard. */
   #loadOf({ info, full, led, noLongerLed }: StoreHeartbeat, before: StorePicture | undefined): Load {
     if (before !== undefined && !full && led.length + noLongerLed.length === 0) return before.load
     return sumLoads([...this.#led.values()].filter(({ leader }) => leader === info.id).map(({ load }) => load))
@@ -137,19 +140,19 @@ export class Liveness {
     else if (this.#stopped.get(shard)?.into !== into) this.#stopped.set(shard, { into, sinceMs: nowMs })
   }
 
-  /** The shard that this one was stopped to go into, when that is so long ago that it is left over unless an operator is about it. */
+  /** Returns the merge target of a shard that has been frozen for at least `STOPPED_MS_MAX`. */
   stoppedFor(shard: ShardId, nowMs: number): ShardId | undefined {
     const stopped = this.#stopped.get(shard)
     return stopped === undefined || nowMs - stopped.sinceMs < STOPPED_MS_MAX ? undefined : stopped.into
   }
 
-  /** A shard's own leader has just said so, which heartbeats will tell later. */
+  /** Records a description obtained directly from a shard's leader, ahead of its next heartbeat. */
   described(leader: StoreId, description: ShardDescription, nowMs: number): void {
     const { shard, term, bytes, keys, load } = description
     const known = this.#led.get(shard.id)
     if (known !== undefined && known.term > term) return
     const { samples = [], hotKeys = [] } = known ?? {}
-    // Leaders look only every few seconds who has caught up.
+    // Leaders refresh their list of lagging replicas only every few seconds, so check it against the description.
     const behind = (known?.behind ?? []).filter((store) => isBehind(description, store))
     this.#changed.add(shard.id)
     if (known?.term === term && known.leader === leader) {
@@ -161,7 +164,7 @@ export class Liveness {
     this.#troubled.delete(shard.id)
   }
 
-  /** The store has taken over the leadership of the shard: its term is a later one, which it has yet to tell. */
+  /** Records a completed leadership transfer. The new term is not yet reported, but is at least one higher. */
   tookOver(shard: ShardId, leader: StoreId, nowMs: number): void {
     const known = this.#led.get(shard)
     if (known === undefined || known.leader === leader) return
@@ -182,38 +185,38 @@ export class Liveness {
     this.#listenedMs = nowMs
   }
 
-  /** Shards about which something was heard since this was asked last. */
+  /** Returns and clears the set of shards with new information. */
   takeChanged(): Set<ShardId> {
     const changed = this.#changed
     this.#changed = new Set()
     return changed
   }
 
-  /** Shards with silent members, or stopped for a merge: of these time alone makes news. */
+  /** Shards that are frozen or have unresponsive members. Their statistics change as time passes, without a report. */
   get troubled(): ReadonlySet<ShardId> {
     return this.#troubled
   }
 
-  /** Whether the store has said that its replica of the shard cannot run. */
+  /** Whether the store has reported its replica of the shard as corrupt. */
   isDamaged(store: StoreId, shard: ShardId): boolean {
     return this.#stores.get(store)?.damaged.includes(shard) === true
   }
 
-  /** Stores whose replica of the shard should be replaced: it cannot run, or its leader has not heard it for `downAfterMs` although the store lives. */
+  /** Stores whose replica needs replacing: it is corrupt, or was unresponsive for `downAfterMs` on a live store. */
   downReplicas(shard: Shard, nowMs: number, downAfterMs: number): readonly StoreId[] {
     const isDown = (store: StoreId): boolean =>
       this.isDamaged(store, shard.id) || this.#silentAliveMs(shard.id, store, nowMs) >= downAfterMs
     return shard.replicas.filter(({ store }) => isDown(store)).map(({ store }) => store)
   }
 
-  /** Those of `downReplicas` of which this is so certain that they may go before they are replaced. */
+  /** The subset of `downReplicas` that is confirmed lost and may be removed before it is replaced. */
   lostReplicas(shard: Shard, nowMs: number, downAfterMs: number): readonly StoreId[] {
     return this.downReplicas(shard, nowMs, Math.max(downAfterMs, LOST_AFTER_MS_MIN))
   }
 
   /**
-   * For how long the shard's leader has not heard the replica while the driver heard its store. What the leader said grows older only as long as it says
-   * nothing else; and the silence of a store that is itself away, or has just come back, says nothing about its replica.
+   * The time for which the replica was unresponsive to its leader while its store was reachable. The leader's report is
+   * extrapolated only as far as its heartbeats confirm it, and outages of the replica's store do not count.
    */
   #silentAliveMs(shard: ShardId, store: StoreId, nowMs: number): number {
     const led = this.#led.get(shard)
@@ -230,7 +233,7 @@ export class Liveness {
     return this.silentMs(id, nowMs) >= SUSPECT_AFTER_MS
   }
 
-  /** Shards that a store leads, as far as heard. */
+  /** The number of shards that the store is reported to lead. */
   leadersOn(id: StoreId): number {
     let count = 0
     for (const { leader } of this.#led.values()) if (leader === id) count++
@@ -249,7 +252,7 @@ export class Liveness {
     this.#changed.add(shard)
   }
 
-  /** The shard is on no map any more; a leader that died with it will never say so. */
+  /** Drops a shard that has left the map. If its leader has died, no heartbeat would ever remove it. */
   ended(shard: ShardId): void {
     this.#led.delete(shard)
     this.#troubled.delete(shard)
@@ -260,7 +263,7 @@ export class Liveness {
     return this.#stores.get(id)
   }
 
-  /** What a write of its log takes, where others should lead for that reason. */
+  /** The store's log write latency, if its disk is classified as slow. */
   slowSyncMs(id: StoreId): number | undefined {
     return this.#disks.slowSyncMs(id)
   }
@@ -269,30 +272,30 @@ export class Liveness {
     return this.#led
   }
 
-  /** The same number as before says that nothing was heard of any shard since. */
+  /** An unchanged value means that no shard report has been stored in between. */
   get ledRevision(): number {
     return this.#ledRevision
   }
 
-  /** `led` without the shards of leaders that have fallen silent: what those said last does not go on. */
+  /** Like `led`, but without the stale reports of unreachable leaders. */
   ledNow(nowMs: number): ReadonlyMap<ShardId, LedPicture> {
     const silent = new Set([...this.#stores.keys()].filter((id) => this.#isSuspect(id, nowMs)))
     return silent.size === 0 ? this.#led : new Map([...this.#led].filter(([, { leader }]) => !silent.has(leader)))
   }
 
-  /** For how long nothing has been heard of the store. */
+  /** The time since the store's last heartbeat. */
   silentMs(id: StoreId, nowMs: number): number {
     return nowMs - (this.#stores.get(id)?.heardMs ?? this.#sinceMs)
   }
 
-  /** `down` after `downAfterMs` of silence. */
+  /** A store is `suspect` after `SUSPECT_AFTER_MS` without a heartbeat, and `down` after `downAfterMs`. */
   state(id: StoreId, nowMs: number, downAfterMs: number): 'up' | 'suspect' | 'down' {
     const silentMs = this.silentMs(id, nowMs)
     if (silentMs >= downAfterMs) return 'down'
     return silentMs >= SUSPECT_AFTER_MS ? 'suspect' : 'up'
   }
 
-  /** What a store is told of leaders with the answer to its heartbeat. */
+  /** The leader updates for the response to this heartbeat. */
   leadersFor({ info, full }: StoreHeartbeat, nowMs: number): Record<ShardId, StoreId> {
     return this.#news.take(info.id, full, nowMs)
   }
@@ -309,7 +312,7 @@ function diskOf(heartbeat: StoreHeartbeat): DiskFigures | undefined {
   return capacityBytes === 0 ? undefined : { capacityBytes, availableBytes, reserveBytes, state }
 }
 
-/** Whether the replica there could not lead at once. */
+/** Whether the replica lags too far for an immediate leadership transfer. */
 function isBehind({ replicas, commitIndex }: ShardDescription, store: StoreId): boolean {
   const replica = replicas.find((each) => each.store === store)
   if (replica === undefined) return false

@@ -11,37 +11,38 @@ import { assert, present } from '../base/index.ts'
 import type { Reply, Request, ShardDescription } from '../protocol/index.ts'
 
 /**
- * The steps of a merge as the placement driver takes them: what to ask next, and what an answer means. Each attempt begins with what the leaders of both
- * shards say now and remembers nothing of attempts before it, so that it does not matter who made those, which of them are still under way, and which
- * answers were lost. Pure; `executor.ts` sends the requests. Why this is safe is told in `src/store/requests/merge-requests.ts`; in short:
+ * The coordinator side of a shard merge, as a pure state machine; `executor.ts` sends its requests. Each attempt starts
+ * by reading the shards' current state from their leaders, so lost replies, delayed requests and driver failovers do
+ * not matter. The safety argument is in `src/store/requests/merge-requests.ts`.
  *
- * 1. `prepare-merge` stops the right shard and binds it to the left one's present epoch.
- * 2. `commit-merge` asks the left shard first whether it has the right one already: then nothing is left to do, whichever driver did it.
- * 3. `rollback-merge` asks the same first. Then it makes sure that the left shard never will (the fence), and only then does the right one serve again.
- *    A right shard that is not stopped may still be stopped by a request under way; it is given another range epoch, for which that request is void.
+ * 1. `prepare-merge` freezes the right shard and binds it to the left shard's current epoch.
+ * 2. `commit-merge` makes the left shard absorb the right one, unless an earlier attempt already did.
+ * 3. `rollback-merge` also checks first whether the merge has committed. If not, it fences the left shard by increasing
+ *    its epoch, and only then unfreezes the right one. A right shard that is not frozen is fenced itself, to invalidate
+ *    a delayed `prepare-merge`.
  */
 export type MergeStep = OperatorStep & { readonly what: 'prepare-merge' | 'commit-merge' | 'rollback-merge' }
 
 export type MergeMove =
-  /** To the leader of `shard`. */
+  /** Send a request to the leader of `shard`. */
   { readonly kind: 'ask'; readonly shard: ShardId; readonly request: Request } | MergeOutcome
 
-/** How an attempt ended. */
+/** The result of one attempt. */
 export type MergeOutcome =
-  /** `shards` as their leaders have them now; `reached` is the epoch of the step's shard, where it still has one. */
+  /** `shards` are the current descriptors. `reached` is the epoch of the step's shard, if it still exists. */
   | { readonly kind: 'done'; readonly shards: readonly Shard[]; readonly reached: Epoch | undefined }
-  /** The way back is void: the left shard has taken in the right one. */
+  /** Rollback is impossible because the merge has committed. */
   | { readonly kind: 'merged'; readonly shards: readonly Shard[] }
-  /** From the beginning, after a while. */
+  /** Start a new attempt after a delay. */
   | { readonly kind: 'again'; readonly reason: string }
   | { readonly kind: 'fail'; readonly reason: string }
 
-/** What the placement driver knows. */
+/** The placement driver's view of the map and the operator. */
 export interface MergeView {
   readonly shard: (id: ShardId) => Shard | undefined
-  /** The shard that has the key. */
+  /** Finds the shard that contains the key. */
   readonly owner: (key: string) => Shard | undefined
-  /** As earlier steps left it; a leader that has not applied as much does not know it yet. */
+  /** The epoch reached by earlier steps. A leader that reports an older one has not caught up yet. */
   readonly reached: (id: ShardId) => Epoch | undefined
 }
 
@@ -53,10 +54,10 @@ export class MergeAttempt {
   readonly #step: MergeStep
   readonly #plan: PlannedOperator
   readonly #view: MergeView
-  /** As their leaders describe them, once they have been asked. */
+  /** The descriptions received from the two leaders during this attempt. */
   #left: ShardDescription | undefined
   #right: ShardDescription | undefined
-  /** The shard that has the left shard's keys now, after the epoch for which the right one was stopped has ended. */
+  /** The owner of the left shard's keys, set once the fence has invalidated the epoch of the prepared merge. */
   #fenced: Shard | undefined
 
   constructor(step: MergeStep, plan: PlannedOperator, view: MergeView) {
@@ -76,14 +77,14 @@ export class MergeAttempt {
     }
   }
 
-  /** Undefined: go on with `next`. */
+  /** Processes a reply. If it returns undefined, the caller continues with `next`. */
   heard(request: Request, reply: Reply | undefined): MergeOutcome | undefined {
-    if (reply === undefined) return again('a leader that was asked does not answer')
+    if (reply === undefined) return again('a shard leader did not respond')
     if (reply.kind === 'error') return this.#refused(request, reply)
     if (request.kind === 'describe') {
       const [id] = request.shards
       const description = reply.kind === 'describe' ? reply.shards.find(({ shard }) => shard.id === id) : undefined
-      if (description === undefined) return again(`nobody leads shard ${id} where its leader was`)
+      if (description === undefined) return again(`the leader of shard ${id} has changed`)
       const { epoch } = description.shard
       const reached = this.#view.reached(description.shard.id) ?? this.#planned(description.shard.id)
       if (epoch.range < reached.range || epoch.membership < reached.membership)
@@ -92,10 +93,10 @@ export class MergeAttempt {
       else this.#right = description
       return undefined
     }
-    assert(reply.kind === 'shards', `${request.kind} was answered with ${reply.kind}`)
+    assert(reply.kind === 'shards', `unexpected reply ${reply.kind} to ${request.kind}`)
     const { shards } = reply
     if (request.kind === 'fence-merge') {
-      if (request.shard === this.#step.shard) return again(`shard ${request.shard} has got another range epoch`)
+      if (request.shard === this.#step.shard) return again(`shard ${request.shard} was fenced with a new range epoch`)
       this.#fenced = shards[0]
       return undefined
     }
@@ -112,7 +113,7 @@ export class MergeAttempt {
   #prepare(): MergeMove {
     const { shard: id, into } = this.#step
     const right = this.#right
-    // A shard that somebody else has merged away has nobody who could answer, so there is nothing to wait for.
+    // A shard removed by another merge has no leader to wait for.
     if (right === undefined) return this.#view.shard(id) === undefined ? gone(id) : describe(id)
     if (right.merging?.id === into) return { kind: 'done', shards: [right.shard], reached: right.shard.epoch }
     if (right.merging !== undefined) return fail(`shard ${id} is being merged into shard ${right.merging.id}`)
@@ -133,9 +134,9 @@ export class MergeAttempt {
     if (left.absorbed.includes(id)) return { kind: 'done', shards: [left.shard], reached: undefined }
     const right = this.#right
     if (right === undefined) return describe(id)
-    if (right.merging?.id !== into) return fail(`shard ${id} serves again`)
+    if (right.merging?.id !== into) return fail(`shard ${id} is no longer frozen`)
     if (compareEpochs(right.merging.epoch, left.shard.epoch) !== 'same')
-      return fail(`shard ${into} has changed since shard ${id} was stopped for it`)
+      return fail(`shard ${into} has changed since shard ${id} was frozen for the merge`)
     return ask(into, { kind: 'commit-merge', shard: into, epoch: left.shard.epoch, source: right.shard })
   }
 
@@ -145,20 +146,21 @@ export class MergeAttempt {
     if (left === undefined && this.#view.shard(into) !== undefined) return describe(into)
     if (left?.absorbed.includes(id) === true) return { kind: 'merged', shards: [left.shard] }
     const right = this.#right
-    // Somebody else has its keys at a higher epoch: there is nothing that could serve again.
+    // Another shard owns the keys at a higher epoch, so there is nothing to unfreeze.
     if (right === undefined && this.#view.shard(id) === undefined)
       return { kind: 'done', shards: [], reached: undefined }
     if (right === undefined) return describe(id)
     const { shard, merging } = right
     if (merging?.id !== into) {
-      // The driver that stopped it for another shard has given it another range epoch by that, and must release it.
+      // A newer range epoch already invalidates this merge. If another merge froze the shard, that merge must release
+      // it.
       if (merging !== undefined || shard.epoch.range > this.#planned(id).range)
         return { kind: 'done', shards: [shard], reached: shard.epoch }
       return ask(id, { kind: 'fence-merge', shard: id, epoch: shard.epoch, source: id })
     }
     if (this.#fenced === undefined) {
       const heir = left === undefined ? this.#view.owner(merging.start) : merging
-      if (heir === undefined) return again(`nobody is known who has the keys of shard ${into}`)
+      if (heir === undefined) return again(`the current owner of the keys of shard ${into} is unknown`)
       return ask(heir.id, { kind: 'fence-merge', shard: heir.id, epoch: heir.epoch, source: id })
     }
     return ask(id, { kind: 'rollback-merge', shard: id, epoch: shard.epoch, target: this.#fenced })
@@ -187,5 +189,5 @@ function fail(reason: string): MergeOutcome {
 }
 
 function gone(shard: ShardId): MergeOutcome {
-  return fail(`there is no shard ${shard} any more`)
+  return fail(`shard ${shard} no longer exists`)
 }

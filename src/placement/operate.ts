@@ -27,8 +27,8 @@ import { planRefused } from './refusals.ts'
 import type { Scheduling } from './scheduling.ts'
 
 /**
- * Answers what people ask of the placement driver: operators by hand, stores that come and go, schedulers, explanations, settings. A dry run plans with
- * the very functions of the real one and stops there. The service has made sure that this store leads group 1.
+ * Handlers for admin requests: manual operators, the store lifecycle, schedulers, explanations and settings. A dry run
+ * uses the same planning functions but proposes nothing. `PlacementService` has already checked leadership.
  */
 export interface OperateContext extends ConfigureContext {
   readonly machine: PlacementMachine
@@ -37,11 +37,11 @@ export interface OperateContext extends ConfigureContext {
   readonly scheduling: Scheduling
   readonly executor: OperatorExecutor
   readonly heat: HeatHistory
-  /** What is heard now of the shards, by those who lead them. */
+  /** The latest shard reports from reachable leaders. */
   readonly ledNow: () => ReadonlyMap<ShardId, LedPicture>
-  /** Whether the store is heard. */
+  /** Whether the store has sent a recent heartbeat. */
   readonly lives: (store: StoreId) => boolean
-  /** Voters that each shard should have. */
+  /** The replication factor. */
   readonly replicas: number
   readonly paused: ReadonlySet<SchedulerName>
 }
@@ -104,7 +104,7 @@ function startByHand(
 ): void {
   const plan = planByHand(context.index, request)
   const { kind, shard } = request
-  // Somebody who asks again after an answer that got lost has what they wanted.
+  // A transfer to the current leader succeeds, so that it can be retried after a lost response.
   if (!plan.ok && plan.code === 'nothing-to-do' && kind === 'transfer-leader')
     answer(shown(settledDocument(kind, shard, plan.message, context.wallMs)))
   else if (!plan.ok) answer(refused(planRefused(plan, shard)))
@@ -121,7 +121,7 @@ function start(context: OperateContext, operator: PlannedOperator | StoreOperato
     }
     const [started] = result.started
     if (started?.ok !== true) {
-      answer(refused(errorValue('OPERATOR_CONFLICT', started?.message ?? 'nothing was started')))
+      answer(refused(errorValue('OPERATOR_CONFLICT', started?.message ?? 'the operator was not started')))
       return
     }
     answer(shown(operatorDocument(started.operator, undefined)))
@@ -135,17 +135,17 @@ function cancel(context: OperateContext, operator: OperatorRecord, answer: Answe
     const how = state === 'cancelled' ? 'been cancelled' : state
     answer(
       refused(
-        errorValue('OPERATOR_CONFLICT', `operator ${id} has ${how} already`, { hint: 'nothing is left to cancel' }),
+        errorValue('OPERATOR_CONFLICT', `operator ${id} has already ${how}`, { hint: 'only a running operator can be cancelled' }),
       ),
     )
     return
   }
   if (unwinding !== undefined) {
-    answer(refused(errorValue('OPERATOR_CONFLICT', `operator ${id} takes back what it did already`)))
+    answer(refused(errorValue('OPERATOR_CONFLICT', `operator ${id} is already rolling back`)))
     return
   }
   const unwind = (): void => {
-    context.executor.unwind(operator, 'cancelled', 'somebody cancelled it', (result) => {
+    context.executor.unwind(operator, 'cancelled', 'cancelled manually', (result) => {
       if (result?.kind === 'operator') answer(shown(operatorDocument(result.operator, undefined)))
       else if (result?.kind === 'refused') answer(refused(errorValue('OPERATOR_CONFLICT', result.message)))
       else answer(refused(unanswered('the operator may have been cancelled')))
@@ -158,11 +158,11 @@ function cancel(context: OperateContext, operator: OperatorRecord, answer: Answe
   const back = { kind: 'set-store-state', store: plan.store, state: 'up' } as const
   context.propose({ kind: 'change', change: back }, (result) => {
     if (result?.kind === 'applied') unwind()
-    else answer(refused(unanswered(`store ${plan.store} may have been taken back`)))
+    else answer(refused(unanswered(`store ${plan.store} may have been returned to service`)))
   })
 }
 
-/** A store that is to leave: first an operator that people can follow, then the state that the drain scheduler goes by. */
+/** Starts a drain or decommission: sets the state that the drain scheduler acts on, then starts a tracking operator. */
 function leave(
   context: OperateContext,
   { what: kind, store, dryRun }: OperateRequest & { readonly what: 'drain' | 'decommission' },
@@ -188,8 +188,8 @@ function leave(
   }
   const running = storeOperator(context, store)
   if (running === undefined) begin()
-  // A drain that goes on to be a decommission.
-  else context.executor.unwind(running, 'cancelled', `store ${store} is to leave for good`, begin)
+  // A decommission supersedes a running drain.
+  else context.executor.unwind(running, 'cancelled', `superseded by the decommission of store ${store}`, begin)
 }
 
 function recommission(context: OperateContext, store: StoreId, dryRun: boolean, answer: Answer): void {
@@ -205,7 +205,7 @@ function recommission(context: OperateContext, store: StoreId, dryRun: boolean, 
   const running = storeOperator(context, store)
   const begin = (): void => start(context, plan.operator, answer)
   if (running === undefined) begin()
-  else context.executor.unwind(running, 'cancelled', `store ${store} is to stay`, begin)
+  else context.executor.unwind(running, 'cancelled', `store ${store} was recommissioned`, begin)
 }
 
 function upkeep(
@@ -289,7 +289,7 @@ function change(context: OperateContext, mapChange: MapChange & { readonly store
   context.propose({ kind: 'change', change: mapChange }, (result) => {
     if (result?.kind === 'applied') answer(shown({ store: id }))
     else if (result?.kind === 'refused') answer(refused(storeConflict(id, result.message)))
-    else answer(refused(unanswered('it may have been done')))
+    else answer(refused(unanswered('the change may have been applied')))
   })
 }
 
@@ -312,7 +312,7 @@ function withOperator(
   const operator = machine.operators.running.get(id) ?? machine.operators.ended.get(id)
   if (operator !== undefined) use(operator)
   else {
-    const hint = 'flotilla operator ls lists those that run and the last that ended'
+    const hint = 'flotilla operator ls lists running and recently finished operators'
     answer(refused(errorValue('OPERATOR_NOT_FOUND', `there is no operator ${text.slice(0, 40)}`, { hint })))
   }
 }
@@ -336,13 +336,13 @@ function storeUnknown(id: StoreId): ErrorValue {
   return errorValue('STORE_NOT_FOUND', `there is no store ${id}`, { hint: 'flotilla store ls' })
 }
 
-/** The store is not in the state that this needs. */
+/** The error for a request that the store's current state does not allow. */
 function storeConflict(id: StoreId, message: string): ErrorValue {
   return errorValue('OPERATOR_CONFLICT', message, { hint: `flotilla store show ${id}` })
 }
 
 function unanswered(what: string): ErrorValue {
-  return timeout(`the placement driver lost its leader meanwhile: ${what}`, 'unknown')
+  return timeout(`the placement driver lost leadership: ${what}`, 'unknown')
 }
 
 function shown(document: object): OperateAnswer {

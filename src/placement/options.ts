@@ -1,4 +1,4 @@
-/** What the placement driver is given, the same on each store. */
+/** The dependencies and startup options of the placement driver. */
 import type { SchedulerName } from '../../shard-map/index.ts'
 import type { Clock, EventSink, Logger } from '../base/index.ts'
 import type { JsonValue } from '../machine/index.ts'
@@ -11,10 +11,10 @@ export interface PlacementOptions {
   readonly logger: Logger
   readonly events: EventSink
   readonly transport: Transport
-  /** What the cluster's own settings go over. */
+  /** Values from the process configuration. Dynamic cluster settings override them. */
   readonly defaults?: PlacementDefaults
-  /** Which settings of the cluster may be changed, to which values; those that the driver itself goes by, when absent. */
+  /** Validates a change of a dynamic setting. By default, only the driver's own settings are accepted. */
   readonly acceptsSetting?: (name: string, value: JsonValue) => boolean
-  /** The schedulers that run when this store leads group 1; all of them when absent. */
+  /** The enabled schedulers. Defaults to all. */
   readonly schedulers?: readonly SchedulerName[]
 }

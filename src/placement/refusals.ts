@@ -1,14 +1,14 @@
 import { PLACEMENT_SHARD, type PlanRefusal } from '../../shard-map/index.ts'
 import { type ErrorValue, errorValue } from '../protocol/index.ts'
 
-/** Nobody acts as the placement driver, and nobody will before more of its stores are back. */
+/** The error for a placement driver that has lost its quorum. */
 export function driverLost(leaderlessMs: number): ErrorValue {
   const seconds = Math.round(leaderlessMs / 100) / 10
-  const message = `the placement driver (shard ${PLACEMENT_SHARD}) has had no leader for ${seconds} s: most of its replicas do not answer`
+  const message = `the placement driver (shard ${PLACEMENT_SHARD}) has had no leader for ${seconds} s: a majority of its replicas is unreachable`
   return errorValue('QUORUM_LOST', message, { shard: PLACEMENT_SHARD })
 }
 
-/** What the placement driver says when it does not do what it was asked: the planners' reasons as errors with their cures. */
+/** Converts a planner's rejection into an API error with a hint. */
 export function planRefused({ code, message, shard: inTheWay }: PlanRefusal, asked?: number): ErrorValue {
   const shard = inTheWay ?? asked
   const subject = shard === undefined ? {} : { shard }
@@ -27,7 +27,7 @@ export function planRefused({ code, message, shard: inTheWay }: PlanRefusal, ask
       return errorValue('OPERATOR_CONFLICT', message, { ...subject, hint: 'flotilla store ls' })
     case 'store-limit':
     case 'too-soon':
-      return errorValue('OPERATOR_CONFLICT', message, { ...subject, hint: 'ask again when other operators have ended' })
+      return errorValue('OPERATOR_CONFLICT', message, { ...subject, hint: 'retry when other operators have finished' })
     case 'no-leader':
       return errorValue('NO_LEADER', message, subject)
     case 'no-room':
@@ -35,19 +35,19 @@ export function planRefused({ code, message, shard: inTheWay }: PlanRefusal, ask
     case 'below-replication-factor':
       return errorValue('INVALID_ARGUMENT', message, {
         ...subject,
-        hint: 'there must be somewhere else for the replicas: flotilla store ls',
+        hint: 'another store must be available for the replicas: flotilla store ls',
       })
     case 'no-neighbour':
-      return errorValue('INVALID_ARGUMENT', message, { ...subject, hint: 'only neighbours merge: flotilla shard map' })
+      return errorValue('INVALID_ARGUMENT', message, { ...subject, hint: 'only adjacent shards can merge: flotilla shard map' })
     case 'bad-split-key':
       return errorValue('INVALID_ARGUMENT', message, {
         ...subject,
-        hint: 'name a key inside of the shard, as flotilla shard show says it is',
+        hint: 'choose a key inside the range that flotilla shard show prints',
       })
     case 'map-full':
       return errorValue('INVALID_ARGUMENT', message, {
         ...subject,
-        hint: 'let small neighbours merge (placement.merge.bytes), and let shards grow larger before they are split (placement.split.bytes)',
+        hint: 'reduce the number of shards by increasing placement.merge.bytes and placement.split.bytes',
       })
     case 'already-there':
     case 'not-there':

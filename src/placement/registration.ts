@@ -2,14 +2,14 @@ import type { MapChange, ShardMap, StoreId, StoreInfo } from '../../shard-map/in
 import type { PlacementCommand, PlacementResult } from '../machine/index.ts'
 import type { PlacementOptions } from './options.ts'
 
-/** Notes in the map who the stores are that send heartbeats, where it does not know them or knows them differently. Who may be registered is for others to say. */
+/** Registers new stores in the map and updates their addresses and versions, based on their heartbeats. */
 
 type Propose = (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
 
 export class Registration {
   readonly #options: Pick<PlacementOptions, 'events' | 'logger'>
   readonly #propose: Propose
-  /** Proposals about a store that are under way, so that its next heartbeat does not repeat them. */
+  /** Stores with a proposal in progress, which their next heartbeat must not duplicate. */
   readonly #proposed = new Set<StoreId>()
 
   constructor(options: Pick<PlacementOptions, 'events' | 'logger'>, propose: Propose) {
@@ -21,7 +21,7 @@ export class Registration {
     return this.#proposed.size > 0
   }
 
-  /** `isAdmitted` is asked only for a store that is not registered yet. `done` is called after a proposal. */
+  /** Proposes a change if one is needed, and only then calls `done`. `isAdmitted` is checked for new stores. */
   note(info: StoreInfo, map: ShardMap, isAdmitted: () => boolean, done: () => void): void {
     const { id, incarnation, address, version } = info
     const known = map.stores.find((store) => store.id === id)

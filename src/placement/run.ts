@@ -1,23 +1,23 @@
 import type { Shard } from '../../shard-map/index.ts'
 import type { MergeAttempt } from './merge-steps.ts'
 
-/** One step of one operator, for as long as this leader drives it. Only the executor changes it. */
+/** The executor's in-memory state for the current step of an operator. It is discarded on a leadership change. */
 export interface Run {
   readonly place: number
   readonly startedMs: number
   isBusy: boolean
   notBeforeMs: number
-  /** What the leader of the shard said last. */
+  /** The descriptor from the shard leader's last reply. */
   shard: Shard | undefined
   middle: string | undefined
   merge: MergeAttempt | undefined
-  /** Questions of a merge that nobody answered. */
+  /** The number of merge requests that timed out, used for backoff. */
   unanswered: number
-  /** Why the last attempt did not do it. */
+  /** The reason why the last attempt did not complete the step. */
   hindrance: string | undefined
 }
 
-/** `shard`: as the step before left it. */
+/** `shard` is the descriptor after the previous step. */
 export function beginRun(place: number, startedMs: number, shard: Shard | undefined): Run {
   return {
     place,

@@ -14,11 +14,11 @@ import {
 } from '../../shard-map/index.ts'
 
 /**
- * When schedulers run, and what is remembered of their decisions, for `explain`. The planners themselves are pure and live in `shard-map`. Decisions
- * are not replicated: a new leader of group 1 explains itself from its own first round on, and the operators of the old one are in the history.
+ * Runs the planners of `shard-map` and keeps their recent decisions for `flotilla explain`. Decisions are not
+ * replicated: after a failover, only the operator history remains from the previous leader.
  */
 
-/** Decisions that are remembered; those to act only go when there are more than this, those not to act when they are made again. */
+/** History limits. A decision not to act also replaces the previous one for the same scheduler and subject. */
 const ACTS_MAX = 500
 const REFUSALS_MAX = 1_000
 
@@ -35,7 +35,7 @@ export class Scheduling {
   readonly #decided: (decisions: readonly Decision[]) => void
   #round = 0
 
-  /** `decided` hears of every round's decisions. */
+  /** `decided` is called with the decisions of each round. */
   constructor(decided: (decisions: readonly Decision[]) => void) {
     this.#decided = decided
   }
@@ -51,7 +51,7 @@ export class Scheduling {
     return this.#lastRunMs.get(scheduler)
   }
 
-  /** One round of all schedulers that are not paused. `wallMs` is the clock of everything that was noted. */
+  /** Runs one round of the unpaused schedulers. Uses wall-clock time, as the operator records do. */
   run(index: PlacementIndex, wallMs: number, paused: ReadonlySet<SchedulerName>): readonly PlannedOperator[] {
     this.#hotSpells.look(index, wallMs)
     const { operators, decisions } = planRound(index, this.#options(++this.#round, wallMs, paused))
@@ -61,12 +61,12 @@ export class Scheduling {
     return operators
   }
 
-  /** What `run` would plan now. */
+  /** A dry run of the next round. */
   preview(index: PlacementIndex, wallMs: number, paused: ReadonlySet<SchedulerName>): readonly PlannedOperator[] {
     return planRound(index, this.#options(this.#round + 1, wallMs, paused)).operators
   }
 
-  /** The newest first, then what would be decided now. Undefined when there is no such shard. */
+  /** Returns current and past decisions, newest first, or undefined if the shard does not exist. */
   explainShard(
     index: PlacementIndex,
     shard: ShardId,
@@ -98,7 +98,7 @@ export class Scheduling {
   ): readonly DatedDecision[] {
     const isSame = (a: Decision, b: Decision): boolean =>
       a.scheduler === b.scheduler && a.reason === b.reason && a.action === b.action
-    // What is said again now, word for word, has other numbers by now; what was done stands as it was.
+    // A repeated decision not to act is shown with its current numbers. Past actions keep their original numbers.
     const past = [...this.#acts, ...this.#refusals.values()]
       .filter(isAbout)
       .filter((decision) => decision.action !== null || !now.some((other) => isSame(decision, other)))

@@ -36,9 +36,9 @@ import { changesFor, isMergedAway, ShardReports } from './shard-reports.ts'
 import { TimeKeeper } from './time-keeper.ts'
 
 /**
- * The placement driver on one store. It acts only while this store leads group 1: it founds the cluster's first map, registers stores,
- * answers heartbeats with the map, and lets schedulers plan and operators be carried out. Facts go through the group's log; what can be rebuilt
- * from heartbeats does not. It is not on the data path: with it gone, existing shards go on.
+ * The placement driver's entry point on each store. On the leader of group 1 it bootstraps the map, registers stores,
+ * responds to heartbeats and runs the `Driver`. Durable state goes through the group's log; state that heartbeats can
+ * rebuild stays in memory. It is not on the data path, so existing shards keep serving without it.
  */
 const STEP_MS = 500
 const PROPOSAL_TIMEOUT_MS = 5_000
@@ -91,7 +91,7 @@ export class PlacementService implements PlacementHandler {
   leadershipChanged(replica: Replica): void {
     if (replica.isLeader === this.#leads) return
     this.#leads = replica.isLeader
-    // Whatever the last leader here knew is old.
+    // Soft state from an earlier term is stale.
     this.#liveness.forgetAll(this.#options.clock.nowMs())
     this.#reports.forgetAll()
     this.#formats.forgetAll()
@@ -129,12 +129,12 @@ export class PlacementService implements PlacementHandler {
       case 'map':
         whenConfirmed(store, call, (confirmed) => {
           const map = this.#map(confirmed)
-          // A store that knows a later one knew another cluster of this name, which is no more.
+          // Compare for equality: a caller with a higher version has the map of an earlier cluster with the same name.
           call.answer({ kind: 'map', map: map.version === request.since ? undefined : map, leaders: this.#leaders() })
         })
         return
       case 'operate':
-        // Who cancels is in a hurry, and the log confirms what it carries.
+        // Cancellation is urgent, and committing it confirms leadership anyway.
         if (isCancellable(request.request, this.#machine(replica)))
           this.#driver.operate(call, request.request, this.#machine(replica))
         else {
@@ -144,7 +144,7 @@ export class PlacementService implements PlacementHandler {
         }
         return
       default:
-        assert(false, `${request.kind} is not for the placement driver`)
+        assert(false, `${request.kind} is not a placement driver request`)
     }
   }
 
@@ -161,7 +161,7 @@ export class PlacementService implements PlacementHandler {
     const store = this.#store
     const replica = this.#replica()
     if (store === undefined || replica === undefined) return
-    // Every member of group 1 knows the map first hand, leader or not.
+    // Every member of group 1 can read the map from its own replica.
     const map = this.#map(replica)
     if (map.version > store.map.map.version) store.learnMap(map, {})
     store.settings.learn(this.#machine(replica).config)
@@ -181,18 +181,18 @@ export class PlacementService implements PlacementHandler {
     if (timeMs !== undefined) this.#propose({ kind: 'note-time', ms: timeMs }, () => {})
   }
 
-  /** What leaders answered about their shards is news to the map before their next heartbeat. */
+  /** Updates the map from shard leaders' replies without waiting for their heartbeats. */
   #learned(shards: readonly Shard[], done: () => void = () => {}): void {
     const replica = this.#replica()
     const map = replica?.isLeader === true ? this.#map(replica) : undefined
     const news = map === undefined ? [] : shards.filter((shard) => this.#reports.heard(shard, map))
-    // Proposed at once, so that the map has it before the operator's next step is noted.
+    // Propose immediately, so that the update precedes the operator's next step in the log.
     if (map === undefined || news.length === 0) done()
     else this.#update(news, map, done)
   }
 
   #update(shards: readonly Shard[], map: ShardMap, done: (result: PlacementResult | undefined) => void): void {
-    // The last of them is the update itself.
+    // The last change is the shard update. Any earlier ones register stores.
     const changes = changesFor(shards, map)
     for (const [place, change] of changes.entries()) {
       this.#propose({ kind: 'change', change }, place === changes.length - 1 ? done : () => {})
@@ -205,7 +205,7 @@ export class PlacementService implements PlacementHandler {
     for (const { id } of map.stores) this.#livenessEvents.note(id, this.#liveness.state(id, nowMs, downAfterMs))
   }
 
-  /** Brings the map up to what the groups say of themselves. */
+  /** Proposes the pending shard reports. */
   #takeReports(map: ShardMap): void {
     const shards = this.#reports.due(map)
     if (shards.length === 0 || this.#reporting) return
@@ -222,7 +222,7 @@ export class PlacementService implements PlacementHandler {
     if (this.#bootstrapping) return
     this.#bootstrapping = true
     const { bootstrap, events } = this.#options
-    // Labels and addresses arrive with the stores' own registration; the plan needs only who they are.
+    // Only store ids are known at this point. Labels and addresses are added when the stores register.
     const stores = bootstrap.stores.map((id): StoreInfo => {
       const self = this.#store?.options.info
       return self?.id === id ? self : { id, address: '', labels: {}, incarnation: '', version: '', state: 'registered' }
@@ -238,12 +238,12 @@ export class PlacementService implements PlacementHandler {
 
   #heartbeat(call: Call, heartbeat: StoreHeartbeat): void {
     const replica = this.#replica()
-    assert(replica !== undefined, 'a heartbeat at a store without group 1')
+    assert(replica !== undefined, 'a heartbeat reached a store without a replica of group 1')
     const machine = this.#machine(replica)
     const { map, config } = machine
-    // Raft §8: what the leaders before it committed, a leader knows when an entry of its own term is applied.
+    // Raft §8: a leader's state is current once it has applied an entry of its own term.
     const knowsAll = replica.appliedTerm === replica.raft.term
-    // Nobody is about to be registered, not even by a proposal whose answer got lost.
+    // With the whole log applied, no registration can be pending, not even from a proposal that timed out.
     const isSettled = replica.appliedIndex === replica.raft.lastIndex && !this.#registration.isBusy
     const formats = this.#formats.heard(heartbeat, machine, knowsAll && isSettled, () =>
       this.#driver.spread(machine, () => {}),
@@ -273,9 +273,10 @@ export class PlacementService implements PlacementHandler {
 
   #tellTime({ info, time }: StoreHeartbeat, replica: Replica): number | undefined {
     const store = this.#store
-    // Another leader may count it by now.
+    // Without a lease, another leader may already be serving cluster time.
     if (store?.loop.liveness.isSupported(replica) !== true) {
-      // The store that was to lead did not hear it, and might do so late: without another leader nobody would know the time again.
+      // A failed transfer voids the lease for the rest of the term. Force a new term, or cluster time would never
+      // resume.
       if (replica.raft.hasHandedOver) store?.shutdown.transferLeadership(replica)
       return undefined
     }
@@ -298,7 +299,7 @@ export class PlacementService implements PlacementHandler {
       leaders: this.#leaders(),
       stores: map.stores.map(({ id, state }) => {
         const picture = this.#liveness.store(id)
-        // What it said last is from while its replicas were being deleted.
+        // A decommissioned store's last report may predate the deletion of its replicas.
         const held = state === 'gone' ? undefined : picture
         return {
           id,
@@ -328,11 +329,11 @@ export class PlacementService implements PlacementHandler {
 
   #machine(replica: Replica): PlacementMachine {
     const { machine } = replica
-    assert(machine instanceof PlacementMachine, 'group 1 runs another machine than the placement driver')
+    assert(machine instanceof PlacementMachine, 'group 1 must run the placement state machine')
     return machine
   }
 
-  /** Sends a command through group 1; undefined when it did not come through, or nobody knows. */
+  /** Proposes a command to group 1. The result is undefined if it failed or its outcome is unknown. */
   #propose(command: PlacementCommand, done: (result: PlacementResult | undefined) => void): void {
     const replica = this.#replica()
     if (this.#store === undefined || replica === undefined) {
@@ -347,7 +348,7 @@ export class PlacementService implements PlacementHandler {
       command: encodePlacementCommand(command),
     } as const
     const call = new LocalCall(request, this.#options.clock.nowMs(), PROPOSAL_TIMEOUT_MS, (reply: Reply) => {
-      // Group 1's machine answers with its own results; a reply's type speaks of key-value shards, which are all others.
+      // The reply type describes key-value shards, but group 1 returns placement results.
       done(reply.kind === 'write' ? (reply.result as unknown as PlacementResult) : undefined)
     })
     this.#store.loop.submitWrite(replica, call)

@@ -3,20 +3,20 @@ import { DEFAULTS } from '../base/index.ts'
 import type { ClusterConfig } from '../machine/index.ts'
 
 /**
- * The settings that the placement driver goes by: those of the cluster, which anybody may change while it runs, over those that the processes were
- * started with. Sizes are bytes, durations milliseconds.
+ * The placement driver's effective settings: dynamic cluster settings override the process configuration. Sizes are in
+ * bytes and durations in milliseconds.
  */
 export interface PlacementDefaults {
   readonly splitBytes: number
   readonly splitOpsPerSecond: number
-  /** Somebody has set `splitOpsPerSecond`, be it to its default. */
+  /** True if `splitOpsPerSecond` was set explicitly, even to its default value. */
   readonly isSplitOpsSet?: boolean
   readonly mergeBytes: number
-  /** What was split or merged is left in peace by merges for so long. */
+  /** The merge cooldown after a split or merge. */
   readonly mergeAfterSplitMs: number
   readonly downAfterMs: number
   readonly operatorsPerStore: number
-  /** Of each store, in each direction. */
+  /** The Raft snapshot rate limit per store and direction. */
   readonly snapshotBytesPerSecond: number
 }
 
@@ -33,11 +33,11 @@ export const PLACEMENT_DEFAULTS: PlacementDefaults = {
 export interface DriverSettings {
   readonly plan: PlanSettings
   readonly downAfterMs: number
-  /** Stores hear it with the answers to their heartbeats. */
+  /** Distributed to stores in heartbeat responses. */
   readonly snapshotBytesPerSecond: number
 }
 
-/** Which setting of the cluster stands for which of the defaults. */
+/** Maps setting names to fields of `PlacementDefaults`. */
 const NAMES = {
   'placement.split.bytes': 'splitBytes',
   'placement.split.opsPerSecond': 'splitOpsPerSecond',
@@ -49,15 +49,15 @@ const NAMES = {
 } as const satisfies Readonly<Record<string, keyof PlacementDefaults>>
 
 const SNAPSHOT_BYTES_PER_SECOND_MIN = 64 * 1024
-/** See `PlanSettings`. The eight shards of a new cluster of three stores have 0.375 each. */
+/** See `PlanSettings`. With even load, each of the 8 initial shards on 3 stores has 0.375 of a store's share. */
 const SPARED_STORE_SHARE = 0.5
 
-/** Whether the driver itself goes by this setting: what it takes where nobody told it what else stores understand. */
+/** Whether the driver itself uses this setting. This is the default for `acceptsSetting`. */
 export function isDriverSetting(name: string): name is keyof typeof NAMES {
   return Object.hasOwn(NAMES, name)
 }
 
-/** `shardsMin`: a cluster is not merged below the number of shards that it was founded with, be it one. */
+/** `shardsMin` is the bootstrap shard count. Automatic merges never go below it. */
 export function driverSettings(
   config: ClusterConfig,
   defaults: PlacementDefaults,
@@ -70,7 +70,7 @@ export function driverSettings(
     if (typeof value === 'number' && Number.isFinite(value) && value >= 0) values[place] = value
   }
   const base = PLAN_SETTINGS_DEFAULT
-  // A rate that somebody has chosen holds for every shard.
+  // An explicitly configured rate applies to every shard, without the exemption.
   const isRateChosen =
     defaults.isSplitOpsSet === true ||
     config.settings.has('placement.split.opsPerSecond') ||
@@ -78,7 +78,7 @@ export function driverSettings(
   const sparing = isRateChosen ? {} : { sparedStoreShare: SPARED_STORE_SHARE }
   return {
     downAfterMs: values.downAfterMs,
-    // Whatever somebody sets, a snapshot comes to its end.
+    // The lower bound ensures that snapshots complete with any setting.
     snapshotBytesPerSecond: Math.max(SNAPSHOT_BYTES_PER_SECOND_MIN, values.snapshotBytesPerSecond),
     plan: {
       ...base,

@@ -11,14 +11,14 @@ import {
 } from '../../shard-map/index.ts'
 
 /**
- * What the groups say of their shards and the map does not hold yet: membership changes, splits and merges as their leaders report them. A report
- * is kept until the map has it or something newer, because it may have to wait for another: of the two halves of a split, one alone
- * would leave keys that nobody covers. The placement service proposes what `due` answers.
+ * Buffers descriptors that shard leaders have reported and that the map lacks. A report is kept until the map contains
+ * it or a newer one, because it can depend on another report: the left half of a split alone would leave a gap in the
+ * key space.
  */
 export class ShardReports {
   readonly #waiting = new Map<ShardId, Shard>()
 
-  /** Takes in a report. True when it is news to the map. */
+  /** Records a report. Returns true if it is newer than the map. */
   heard(shard: Shard, map: ShardMap): boolean {
     if (!isNews(shard, map)) return false
     const waiting = this.#waiting.get(shard.id)
@@ -27,7 +27,7 @@ export class ShardReports {
     return true
   }
 
-  /** Every report that the map still lacks. */
+  /** Returns the reports that still have to be proposed. */
   due(map: ShardMap): readonly Shard[] {
     for (const [id, shard] of this.#waiting) if (!isNews(shard, map)) this.#waiting.delete(id)
     return [...this.#waiting.values()]
@@ -38,17 +38,19 @@ export class ShardReports {
   }
 }
 
-/** Whether the shard was merged away, as far as the map knows: the store that reports it has not applied that yet, and may die before it does. */
+/**
+ * Whether the map shows that the shard was merged away. The reporting store lags, and may fail before it catches up.
+ */
 export function isMergedAway(shard: Shard, map: ShardMap): boolean {
   const owner = ownerOf(shard, map)
   return isOutdone(shard, owner) && known(shard, owner, map) === undefined
 }
 
 /**
- * What makes the map take these reports in. It refuses a shard on a store that it does not know, and with it the shard's range and epoch; but where its replicas
- * are is for the group to say, and what is wrong with that is for repair to mend. So a store that was forgotten, or never heard of, is named to the map first,
- * as one that is expected. Story: 1. somebody adds a learner on a store past the driver; 2. the driver, which has not heard of it, lets the store go, and it
- * is forgotten; 3. from then on no split of that shard would be known to routers.
+ * Returns the map changes for these reports, registering any unknown stores first. The group is authoritative for its
+ * membership, but the map rejects a descriptor that refers to an unknown store. This can happen if a learner is added
+ * without the driver and its store is then removed from the map. Without the registration, no later split of that shard
+ * could reach the routers. Repair removes the stray replica afterwards.
  */
 export function changesFor(shards: readonly Shard[], map: ShardMap): readonly MapChange[] {
   const strangers = new Set<string>()
@@ -68,17 +70,17 @@ function isNews(shard: Shard, map: ShardMap): boolean {
   return mapped === undefined ? !isOutdone(shard, owner) : compareEpochs(shard.epoch, mapped.epoch) === 'newer'
 }
 
-/** The shard that has this shard's first key. */
+/** The shard in the map that contains this shard's start key. */
 function ownerOf({ start }: Shard, map: ShardMap): Shard | undefined {
   return isBootstrapped(map) ? locate(map, start) : undefined
 }
 
-/** A store that says everything names thousands of shards: nearly all are where their keys are, and need no look at every shard. */
+/** A full heartbeat reports thousands of shards. The lookup by key usually avoids the linear search by id. */
 function known({ id }: Shard, owner: Shard | undefined, map: ShardMap): Shard | undefined {
   return owner?.id === id ? owner : shardById(map, id)
 }
 
-/** Of a shard that the map does not have: the owner of the keys of one that was merged away has a higher range epoch. */
+/** For a shard missing from the map: a higher range epoch on the owner of its keys means that it was merged away. */
 function isOutdone({ epoch }: Shard, owner: Shard | undefined): boolean {
   return owner !== undefined && owner.epoch.range > epoch.range
 }

@@ -1,27 +1,31 @@
 /**
- * Which stores have a log that takes much longer to write than those of others: a disk that wears out, or that somebody shares. As a follower such a store holds up nobody, because a majority is faster;
- * what it leads waits for it. So it should lead nothing. Said only where most of the others are fast: when all disks are busy, another leader would be no better off.
+ * Slow-disk detection, based on a moving average of each store's log write latency. A slow follower does not delay
+ * commits, but a slow leader does, so leaders are moved off such stores. A store is slow only relative to the median of
+ * the others: if all disks are busy, moving leaders would not help.
  */
 import type { StoreId } from '../../shard-map/index.ts'
 
-/** Of each new figure in what is remembered: a snapshot or a compaction that keeps a disk busy for two seconds changes nothing. */
+/** The weight of a new sample. It is low, so that a two-second burst from a snapshot or compaction has no effect. */
 const SHARE_OF_NEWS = 0.1
-/** No figure counts for more than this, or so many times what is remembered: a store that starts, or stands still for a moment, reports a second or more once. */
+/**
+ * Samples are capped at this value or a multiple of the average, whichever is larger. Startup or a brief stall can
+ * produce a single sample of a second or more.
+ */
 const NEWS_MS_MAX = 100
 const NEWS_TIMES_MAX = 3
 const SLOW_MS = 30
 const SLOW_TIMES_OTHERS = 5
-/** Below either of these it is as the others again. */
+/** Hysteresis: a slow store recovers when it falls below either of these thresholds. */
 const FAST_MS = 10
 const FAST_TIMES_OTHERS = 2
-/** Who has written nothing for so long says nothing about others. */
+/** Stores without a sample for this long are excluded from the median. */
 const NEWS_MS = 60_000
 
 export class SlowDisks {
   readonly #disks = new Map<StoreId, { readonly typicalMs: number; readonly heardMs: number }>()
   readonly #slow = new Set<StoreId>()
 
-  /** `syncMs`: what a write of the log has taken lately. */
+  /** Records a store's recent log write latency. */
   heard(store: StoreId, syncMs: number, nowMs: number): void {
     const before = this.#disks.get(store)?.typicalMs ?? Math.min(syncMs, FAST_MS)
     const newsMs = Math.min(syncMs, Math.max(NEWS_MS_MAX, NEWS_TIMES_MAX * before))
@@ -37,12 +41,12 @@ export class SlowDisks {
     this.#slow.clear()
   }
 
-  /** What a write takes there; undefined where that is nothing to speak of. */
+  /** The store's average latency if it is slow, otherwise undefined. */
   slowSyncMs(store: StoreId): number | undefined {
     return this.#slow.has(store) ? this.#disks.get(store)?.typicalMs : undefined
   }
 
-  /** What more than half of the others stay below; without any there is nothing to compare with. */
+  /** The upper median latency of the other stores, or Infinity if there are none. */
   #othersMs(store: StoreId, nowMs: number): number {
     const others = [...this.#disks].flatMap(([id, { typicalMs, heardMs }]) =>
       id === store || nowMs - heardMs > NEWS_MS ? [] : [typicalMs],

@@ -5,12 +5,13 @@ import type { RequestContext } from '../store/index.ts'
 import type { Transport } from '../transport/index.ts'
 
 /**
- * Tells stores of settings that were just changed, so that the operator who changed them may count on it. It does not repeat itself: a store that does not
- * hear it has them with its next heartbeat. A store that hears it knows by that, too, which store leads the placement driver's group.
+ * Pushes cluster settings to stores, so that a change is in effect when its request returns. There are no retries: a
+ * store that misses the push receives the settings with its next heartbeat response. The push also identifies the
+ * current placement leader to the store.
  */
 const TIMEOUT_MS = 1_000
 
-/** `done` is told which of the stores did not confirm, once all have answered or a moment has passed. */
+/** After all replies or timeouts, calls `done` with the stores that did not acknowledge. */
 export function spreadSettings(
   { transport, store }: { readonly transport: Transport; readonly store: RequestContext },
   stores: readonly StoreId[],

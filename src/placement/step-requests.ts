@@ -4,22 +4,23 @@ import type { MembershipStep, Reply, Request, ShardCut, ShardDescription } from 
 import type { MergeStep } from './merge-steps.ts'
 
 /**
- * What is asked of a shard's leader for one step of an operator, and what its answer means; merges have their own file. Pure; `executor.ts` sends it and remembers.
+ * Builds the request to a shard's leader for each operator step, and defines step timeouts. `executor.ts` sends the
+ * requests. Merge steps are in `merge-steps.ts`.
  */
 
-/** A learner may be voted in when it is no further behind than this: what a busy shard writes in a fraction of a second. */
+/** The maximum lag at which a learner is promoted: a fraction of a second of writes on a busy shard. */
 const LAG_ENTRIES_MAX = 1_000
 
 export interface StepContext {
-  /** The shard as far as known; its leader may know better, and says so. */
+  /** The newest known descriptor. If it is stale, the leader returns the current one. */
   readonly shard: Shard
-  /** No older than what earlier steps have reached. */
+  /** At least the epoch that earlier steps have reached. */
   readonly epoch: Epoch
-  /** Voters that a shard should have. */
+  /** The replication factor. */
   readonly replicas: number
-  /** Numbers for the shards and replicas of a split. */
+  /** Preallocated ids for the shards and replicas that a split creates. */
   readonly freshIds: readonly number[]
-  /** Where a split by size or load is to be, once it has been found. */
+  /** The key for a split by size or load, once the leader has found it. */
   readonly middle: string | undefined
 }
 
@@ -31,7 +32,7 @@ export function requestOf(step: Exclude<OperatorStep, MergeStep>, context: StepC
   const { shard, epoch } = context
   switch (step.what) {
     case 'add-learner':
-      assert(step.replicaId !== undefined, `the learner on ${step.store} was given no id`)
+      assert(step.replicaId !== undefined, `the learner on ${step.store} has no replica id`)
       return membership(context, { kind: 'add-learner', store: step.store, replica: step.replicaId })
     case 'wait-caught-up':
       return ask({ kind: 'describe', shards: [step.shard] })
@@ -53,7 +54,7 @@ export function requestOf(step: Exclude<OperatorStep, MergeStep>, context: StepC
         return ask({ kind: 'find-middle', shard: step.shard, by: 'policy' in step.at ? step.at.policy : 'size' })
       const cuts = cutsOf(keys, shard.replicas.length, context.freshIds)
       if (cuts === undefined)
-        return { kind: 'impossible', reason: `shard ${shard.id} has another number of replicas now` }
+        return { kind: 'impossible', reason: `the replica count of shard ${shard.id} has changed` }
       return ask({ kind: 'split', shard: step.shard, epoch, cuts })
     }
     default:
@@ -74,29 +75,28 @@ function cutsOf(keys: readonly string[], replicas: number, freshIds: readonly nu
   if (freshIds.length !== keys.length * width) return undefined
   return keys.map((key, place) => {
     const [shard, ...ids] = freshIds.slice(place * width, (place + 1) * width)
-    assert(shard !== undefined, 'a cut without an id')
+    assert(shard !== undefined, 'a split key has no shard id')
     return { key, shard, replicas: ids }
   })
 }
 
 export type CaughtUp =
   | { readonly kind: 'done' }
-  /** Not yet, or never any more, and why. */
   | { readonly kind: 'again' | 'fail'; readonly reason: string }
 
 /**
- * Whether the leader's description says that the replica on `store` has caught up. `since` is an epoch at which the shard had that replica: a leader that has
- * applied it and knows of none says that somebody has taken the replica away, and nobody will bring it back.
+ * Checks the leader's description for whether the replica on `store` has caught up. The replica existed at epoch
+ * `since`, so if it is missing at that epoch or later, it was removed and the step fails.
  */
 export function caughtUp(reply: Reply & { kind: 'describe' }, shard: number, store: string, since: Epoch): CaughtUp {
   const again = (reason: string): CaughtUp => ({ kind: 'again', reason })
   const description = reply.shards.find((each: ShardDescription) => each.shard.id === shard)
-  if (description === undefined) return again(`nobody leads shard ${shard} where its leader was`)
+  if (description === undefined) return again(`the leader of shard ${shard} has changed`)
   const replica = description.replicas.find((each) => each.store === store)
   if (replica === undefined) {
     return description.shard.epoch.membership < since.membership
-      ? again(`the leader of shard ${shard} does not know the replica on store ${store} yet`)
-      : { kind: 'fail', reason: `somebody has removed the replica of shard ${shard} on store ${store}` }
+      ? again(`the leader of shard ${shard} has not applied the addition of the replica on store ${store} yet`)
+      : { kind: 'fail', reason: `the replica of shard ${shard} on store ${store} was removed` }
   }
   const behind = description.commitIndex - (replica.matchIndex ?? 0)
   if (replica.state === 'snapshot') return again(`the replica on store ${store} is receiving its snapshot`)
@@ -112,11 +112,11 @@ export function newerEpoch(epoch: Epoch, other: Epoch | undefined): Epoch {
   return other.membership > epoch.membership ? other : epoch
 }
 
-/** How long a step may take on one leader of group 1 before the operator is given up. */
+/** The time limit for a step, after which the operator fails. It restarts after a placement driver failover. */
 export function timeoutMs(step: OperatorStep): number {
   switch (step.what) {
     case 'wait-caught-up':
-      // A snapshot of a large shard over a busy network.
+      // Allows for the snapshot of a large shard on a busy network.
       return 600_000
     case 'transfer-leader':
       return 20_000
@@ -128,10 +128,10 @@ export function timeoutMs(step: OperatorStep): number {
     case 'prepare-merge':
       return 60_000
     case 'commit-merge':
-      // Meanwhile the shard serves nobody.
+      // Short, because the frozen shard is unavailable meanwhile.
       return 10_000
     case 'rollback-merge':
-      // Nobody else would let the shard serve again.
+      // Never give up, or the shard would stay frozen.
       return Number.POSITIVE_INFINITY
   }
 }

@@ -5,36 +5,36 @@ import type { Reply, Request } from '../protocol/index.ts'
 import type { LeaderCalls } from './leader-calls.ts'
 
 /**
- * One attempt at a step that is about a store rather than about one shard's replicas. Steps of a store that leaves wait for what schedulers do; upkeep is
- * asked of the store itself. `executor.ts` repeats attempts and remembers.
+ * Performs one attempt at a step of a store operator; `executor.ts` handles retries. Drain and decommission steps wait
+ * for the schedulers' moves. Maintenance steps are requests to the store itself.
  */
 export interface StoreStepContext {
   readonly calls: Pick<LeaderCalls, 'askStore'>
-  /** As heartbeats say. */
+  /** The store's leader count according to heartbeats. */
   readonly leadersOn: (store: StoreId) => number
-  /** Shards with a replica there of which nobody knows that another store leads them. */
+  /** The number of shards on the store that are not known to have a leader elsewhere. */
   readonly maybeLedOn: (store: StoreId) => number
   readonly replicasOn: (store: StoreId) => number
-  /** As the map has it; undefined for a store that was forgotten. */
+  /** The store's state in the map, or undefined if it was removed. */
   readonly stateOf: (store: StoreId) => StoreInfo['state'] | undefined
-  /** Undefined when it did not come through, or nobody knows. */
+  /** The result is undefined if the proposal failed or its outcome is unknown. */
   readonly propose: (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
 }
 
 export type StoreStepVerdict =
   | { readonly kind: 'done' }
-  /** Not yet, and why. */
+  /** The step is incomplete and must be retried. */
   | { readonly kind: 'again'; readonly reason: string }
-  /** Never any more: somebody has decided otherwise, or the store is not there. */
+  /** The step cannot complete, because the store was recommissioned or removed. */
   | { readonly kind: 'cancelled' | 'failed'; readonly reason: string }
 
-/** No shard has this id: asks for the store alone. */
+/** An unused shard id, which makes a describe request return only the store's totals. */
 const NO_SHARD = 0
-/** What is answered from memory. */
+/** Describe requests are served from memory. */
 const QUESTION_TIMEOUT_MS = 1_000
-/** A flush of a full overlay onto a slow disk. */
+/** Allows for flushing a full overlay to a slow disk. */
 const UPKEEP_TIMEOUT_MS = 30_000
-/** Stores that do not do their upkeep in this time have other troubles. A store that leaves may take as long as it needs. */
+/** The overall limit for a maintenance step. Drain and decommission steps have no limit. */
 const UPKEEP_MS_MAX = 60_000
 
 export function storeStepLimitMs(step: StoreStep): number {
@@ -66,7 +66,7 @@ export function tryStoreStep(
       const state = step.what === 'retire' ? 'gone' : 'up'
       context.propose({ kind: 'change', change: { kind: 'set-store-state', store, state } }, (result) => {
         if (result?.kind === 'applied') verdict(DONE)
-        else verdict(again(result?.kind === 'refused' ? result.message : 'group 1 did not answer'))
+        else verdict(again(result?.kind === 'refused' ? result.message : 'the proposal to group 1 was not confirmed'))
       })
       return
     }
@@ -82,8 +82,9 @@ export function tryStoreStep(
 }
 
 /**
- * What has become of the step by what others did to its store. Schedulers move nothing away from a store that was taken back, so nobody may wait for that, nor
- * call the store gone because it happens to be empty. One that was forgotten had been gone, and holds nothing.
+ * Resolves a step whose store changed state concurrently. If the store was recommissioned, the operator is cancelled:
+ * its wait would never end, and the store must not be retired just because it is empty. A store that is missing from
+ * the map was already decommissioned and holds no replicas.
  */
 function settledByOthers(
   { what, store }: StoreStep,
@@ -94,20 +95,20 @@ function settledByOthers(
     case 'give-replicas':
     case 'retire':
       if (state === undefined || state === 'gone') return DONE
-      return state === 'up' ? { kind: 'cancelled', reason: `somebody has taken store ${store} back` } : undefined
+      return state === 'up' ? { kind: 'cancelled', reason: `store ${store} was returned to service` } : undefined
     case 'flush-store':
     case 'compact-log':
       return state === undefined || state === 'gone' ? DONE : undefined
     case 'take-back':
-      return state === undefined ? { kind: 'failed', reason: `there is no store ${store} any more` } : undefined
+      return state === undefined ? { kind: 'failed', reason: `store ${store} no longer exists` } : undefined
     default:
       return unreachable(what)
   }
 }
 
 /**
- * Heartbeats tell late what a store leads, and a driver that has just taken over has heard none; so the store itself has the last word. One that does not answer
- * leads nothing when others are known to lead all that it has.
+ * Heartbeat data can be stale, or missing after a failover, so the store itself must confirm that it has no leaders.
+ * For an unreachable store, all of its shards must be known to have leaders elsewhere.
  */
 function giveLeaders(
   store: StoreId,
@@ -123,7 +124,7 @@ function giveLeaders(
   }
   calls.askStore(store, { kind: 'describe', shards: [NO_SHARD] }, QUESTION_TIMEOUT_MS, (reply) => {
     if (reply?.kind === 'describe') verdict(leads(reply.store.leaders))
-    else verdict(maybeLedOn(store) === 0 ? DONE : again(`store ${store} does not answer, and may lead shards`))
+    else verdict(maybeLedOn(store) === 0 ? DONE : again(`store ${store} is unreachable and may still lead shards`))
   })
 }
 
@@ -135,7 +136,7 @@ function askUpkeep(
 ): void {
   calls.askStore(store, request, UPKEEP_TIMEOUT_MS, (reply: Reply | undefined) => {
     if (reply?.kind === 'done') verdict(DONE)
-    else verdict(again(reply?.kind === 'error' ? reply.error.message : `store ${store} does not answer`))
+    else verdict(again(reply?.kind === 'error' ? reply.error.message : `store ${store} did not respond`))
   })
 }
 

@@ -1,7 +1,4 @@
-/**
- * What the placement driver does to shards without being asked, on whole clusters in memory: cuts those that have grown, and brings small ones together again
- * when they have been left in peace for long enough.
- */
+/** Automatic splits and merges, on in-memory clusters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
@@ -19,7 +16,7 @@ async function operators(cluster: TestCluster, kind: string): Promise<readonly O
   return shown.operators.filter((operator) => operator.kind === kind)
 }
 
-test('a shard that grows is cut until no part is too big, and not further', async () => {
+test('a growing shard is split until all shards are below the size threshold, and no further', async () => {
   const defaults = { ...PLACEMENT_DEFAULTS, splitBytes: 128 * KiB }
   await TestCluster.with({ placement: { schedulers: ['split'], defaults } }, async (cluster) => {
     const load = cluster.load('grow', ['k0005', 'k0105', 'k0205'])
@@ -41,10 +38,10 @@ test('a shard that grows is cut until no part is too big, and not further', asyn
   })
 })
 
-test('small shards are merged after they were left in peace, down to the number that the cluster keeps', async () => {
+test('small shards are merged after the cooldown, down to the minimum shard count', async () => {
   const defaults = { ...PLACEMENT_DEFAULTS, mergeAfterSplitMs: 6_000 }
   await TestCluster.with({ shards: 8, placement: { schedulers: ['merge'], defaults } }, async (cluster) => {
-    // One client, so that no shard is too busy to be merged, however quick the machine is.
+    // A single client keeps the load below the merge limit on any machine.
     const load = cluster.load('shrink', ['1', '8', 'a', 'h', 'p', 'z'], 1)
     const [first, , third] = shardsOf(cluster)
     assert(first !== undefined && third !== undefined)
@@ -71,7 +68,7 @@ test('small shards are merged after they were left in peace, down to the number 
       early.every((merge) => whole.has(merge.shard) && whole.has(merge.with ?? 0)),
       `what was split a moment ago was merged: ${JSON.stringify(early)}`,
     )
-    // A cluster is not merged below what it was founded with.
+    // The bootstrap shard count is the minimum.
     await new Promise((resolve) => setTimeout(resolve, 3_000))
     assert.equal(shardsOf(cluster).length, 8)
   })
@@ -81,9 +78,9 @@ interface Schedulers {
   readonly schedulers: readonly { readonly name: string; readonly lastRunAt: string | null }[]
 }
 
-test('what was founded as one shard is merged back to one, once a setting says that it was left in peace for long enough', async () => {
+test('a cluster bootstrapped with one shard merges back to one after the cooldown is shortened', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: ['merge'] } }, async (cluster) => {
-    // So few requests that no shard is too busy to be merged, however quick the machine is.
+    // Keep the load below the merge limit on any machine.
     const load = cluster.load('one', ['1', 'a', 'p'], 2, 100)
     for (const key of ['p', 'a']) {
       const [first] = shardsOf(cluster)
@@ -92,7 +89,7 @@ test('what was founded as one shard is merged back to one, once a setting says t
       assert.equal((await ended(cluster, split.id)).state, 'finished')
     }
     await cluster.settle(3)
-    // Rounds of planning pass, but not an hour.
+    // Wait for several planning rounds, well within the one-hour cooldown.
     const lastRun = async (): Promise<number> => {
       const { schedulers } = await ask<Schedulers>(cluster, { what: 'list-schedulers' })
       return Date.parse(schedulers.find(({ name }) => name === 'merge')?.lastRunAt ?? '')

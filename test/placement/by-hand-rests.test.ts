@@ -1,4 +1,4 @@
-/** What somebody has moved by hand stays there for a while, even where balance would have it otherwise. */
+/** A manual move starts a cooldown, so that balancing does not immediately undo it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -11,18 +11,18 @@ interface Schedulers {
   readonly schedulers: readonly { readonly name: string; readonly lastRunAt: string | null }[]
 }
 
-test('a leader that was handed over by hand is not handed back by balance in its next rounds', async () => {
+test('balancing does not revert a manual leadership transfer during the cooldown', async () => {
   await TestCluster.with({ shards: 3, placement: { schedulers: ['balance-leaders'] } }, async (cluster) => {
     const groups = [1, ...cluster.store('s1').map.map.shards.map(({ id }) => id)]
     const leaders = async (): Promise<string[]> =>
       await Promise.all(groups.map(async (group) => (await cluster.leader(group)).leaderStore ?? ''))
     await poll('leaders on every store', WAIT_MS, async () => new Set(await leaders()).size === 3)
-    // Everything else goes to the store that drives, so that balance would have every reason to give this one back.
+    // Overload the placement leader's store, so that balancing would want to move this leader away again.
     const driver = await cluster.leaderStore(1)
     const handed: number[] = []
     for (const group of groups.slice(1)) {
       const { id } = await start(cluster, { kind: 'transfer-leader', shard: group, store: driver })
-      // It leads there already, and may be given away for the others.
+      // This leader is already there, so it has no cooldown and balancing may move it.
       if (id === null) continue
       assert.equal((await ended(cluster, id)).state, 'finished')
       handed.push(group)

@@ -1,4 +1,6 @@
-/** When a newer format of log and data comes into use: never before every store that may get to see it can read it, and has marked its directory so that older releases refuse it. */
+/**
+ * Cluster format upgrades. A format is enabled only after every store supports it and has marked its data directory.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -15,7 +17,7 @@ import { TestCluster } from '../store/cluster.ts'
 const WAIT_MS = 20_000
 const LATER_MS = 1_500
 
-/** Hears events of some type, from all stores. */
+/** Collects events of one type from all stores. */
 function hear(type: EventRecord['type'], take: () => void): EventSink {
   return {
     emit: (event) => {
@@ -25,7 +27,9 @@ function hear(type: EventRecord['type'], take: () => void): EventSink {
   }
 }
 
-/** Somebody needs lifetimes at this store, and repeats it until `whyNot` says what is expected; undefined: until they are in use. */
+/**
+ * Requests the TTL format on a store until the rejection matches `whyNot` or, if that is undefined, until it succeeds.
+ */
 async function insist(cluster: TestCluster, id: string, whyNot: RegExp | undefined): Promise<void> {
   let last: string | undefined
   await poll(`lifetimes at ${id}: ${whyNot}`, WAIT_MS, () => {
@@ -40,7 +44,7 @@ async function usedEverywhere(cluster: TestCluster): Promise<void> {
   )
 }
 
-test('a format comes into use when somebody needs it, after every directory is marked with it', async () => {
+test('a format is enabled on first use, after every directory is marked', async () => {
   const marks: number[][] = []
   const events = hear('formats_raised', () => marks.push(ids.map((id) => cluster.markOf(id))))
   const ids = ['s1', 's2', 's3']
@@ -61,7 +65,7 @@ test('a format comes into use when somebody needs it, after every directory is m
   })
 })
 
-test('a store that is away delays it, and is named', async () => {
+test('an unreachable store blocks the upgrade and is named in the reason', async () => {
   await TestCluster.with({}, async (cluster) => {
     const away = (await cluster.leaderStore(1)) === 's3' ? 's2' : 's3'
     cluster.crash(away)
@@ -74,7 +78,7 @@ test('a store that is away delays it, and is named', async () => {
   })
 })
 
-test('in a rolling upgrade it waits for the last store of the older release', async () => {
+test('during a rolling upgrade, the format waits for the last store on the older release', async () => {
   const upgraded = new Set<string>()
   const formatRead = (id: string): number => (upgraded.has(id) ? FORMAT_READ : FORMAT_FIRST)
   await TestCluster.with({ formatRead }, async (cluster) => {
@@ -96,7 +100,7 @@ test('in a rolling upgrade it waits for the last store of the older release', as
   })
 })
 
-test('what some store cannot read does not keep older formats from use', async () => {
+test('an unsupported format does not block the upgrade to a lower one', async () => {
   const formatRead = (id: string): number => (id === 's3' ? FORMAT_LIFETIMES : FORMAT_WATCH)
   await TestCluster.with({ formatRead }, async (cluster) => {
     const { formats } = cluster.store('s1')
@@ -107,7 +111,7 @@ test('what some store cannot read does not keep older formats from use', async (
   })
 })
 
-test('who joins later marks its directory first, and an older release does not get in', async () => {
+test('a joining store marks its directory first, and an older release cannot join', async () => {
   const marks: number[] = []
   const events = hear('store_registered', () => marks.push(cluster?.markOf('s4') ?? 0))
   let cluster: TestCluster | undefined

@@ -1,4 +1,4 @@
-/** What the placement driver's leader keeps of heartbeats about load, room and health: the heat map, hot keys, replicas that are as good as lost. */
+/** State derived from heartbeats: the heat map, hot-key events, and the detection of down and lost replicas. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Shard } from '../../shard-map/index.ts'
@@ -24,7 +24,7 @@ function picture(reads: number, writes: number, samples: LedShard['samples'] = [
   return { leader: 's1', term: 1, heardMs: 0, ...figures(reads, writes, samples) }
 }
 
-/** Lets the driver look twice a second for one step of the map. */
+/** Samples twice a second for one heat map step. */
 function watch(
   heat: HeatHistory,
   step: number,
@@ -36,7 +36,7 @@ function watch(
 
 const WHOLE = [shard(2, '', undefined)]
 
-test('where nothing was heard of any shard none is looked at, and what they did goes on all the same', () => {
+test('sampling skips the shard scan without new reports, and carries the last load forward', () => {
   const heat = new HeatHistory()
   let looks = 0
   const led = new Map([[2, picture(30, 3)]])
@@ -54,7 +54,7 @@ test('where nothing was heard of any shard none is looked at, and what they did 
   assert.deepEqual(heat.map(0).reads, [[30], [50]])
 })
 
-test('a store that was silent when a step began, and goes on as before, has no hole in the map', () => {
+test('a store that is briefly unreachable at the start of a step leaves no gap', () => {
   const heat = new HeatHistory()
   const led = new Map([[2, picture(30, 3)]])
   for (let ms = 0; ms < 2 * STEP_MS; ms += 500) {
@@ -65,7 +65,7 @@ test('a store that was silent when a step began, and goes on as before, has no h
   assert.deepEqual(heat.map(0).reads, [[30], [30]])
 })
 
-test('the heat map has a row for each step and a column for each busy range, and the sums are those of the shards', () => {
+test('the heat map has a row per step and a column per busy range, and preserves total load', () => {
   const heat = new HeatHistory()
   const shards = [shard(2, '', 'd'), shard(3, 'd', 'k'), shard(4, 'k', 'p'), shard(5, 'p', undefined)]
   const samples = [
@@ -96,7 +96,7 @@ test('the heat map has a row for each step and a column for each busy range, and
   assert.deepEqual([map.fromMs, map.toMs], [100 * STEP_MS, 102 * STEP_MS])
 })
 
-test('a shard whose leader moves makes no hole: for a moment nobody leads it, and the next leader counts from the beginning', () => {
+test('a leadership transfer leaves no gap in the heat map', () => {
   const heat = new HeatHistory()
   const rates = [80, 81, 79, 82, null, null, 0, 20, 36, 48, 55, 60, 64, 68, 70]
   watch(heat, 1, WHOLE, () => new Map([[2, picture(80, 0)]]))
@@ -109,7 +109,7 @@ test('a shard whose leader moves makes no hole: for a moment nobody leads it, an
   assert.deepEqual(heat.map(0).reads, [[80], [82], [80]])
 })
 
-test('a shard that was cut keeps its place in the picture: what it had is spread over the parts', () => {
+test('the history of a split shard is spread over its children', () => {
   const heat = new HeatHistory()
   watch(heat, 1, WHOLE, () => new Map([[2, picture(100, 10)]]))
   const parts = [shard(2, '', 'm', 2), shard(3, 'm', undefined, 2)]
@@ -125,7 +125,7 @@ test('a shard that was cut keeps its place in the picture: what it had is spread
   ])
 })
 
-test('a shard that was cut and is unused since shows nothing of what it did before', () => {
+test('a shard that is idle after a split does not keep its earlier peak', () => {
   const heat = new HeatHistory()
   heat.note(WHOLE, new Map([[2, picture(100, 0)]]), STEP_MS, STEP_MS)
   const parts = [shard(2, '', 'm', 2), shard(3, 'm', undefined, 2)]
@@ -138,7 +138,7 @@ test('a shard that was cut and is unused since shows nothing of what it did befo
   assert.deepEqual(heat.map(0).reads, [[0, 20]])
 })
 
-test('the next leader of group 1 goes on with what it has copied; a step that ended between the two is no hole, longer gaps are not known', () => {
+test('a new placement leader continues the copied history, filling one missing step but not longer gaps', () => {
   const led = new Map([[2, picture(10, 0)]])
   const [first, next] = [new HeatHistory(), new HeatHistory()]
   for (const step of [10, 11, 12]) watch(first, step, WHOLE, () => led)
@@ -147,7 +147,7 @@ test('the next leader of group 1 goes on with what it has copied; a step that en
   next.learn(first.after(next.last, 60, 1_000))
   assert.equal(next.last, 11)
   next.learn(first.after(0, 60, 1_000))
-  // It hears nobody at first, and only the end of this step.
+  // The new leader starts without reports and observes only the end of this step.
   next.restart()
   next.note(WHOLE, new Map(), 13 * STEP_MS - 4_000, 13 * STEP_MS - 4_000)
   next.note(WHOLE, new Map(), 13 * STEP_MS - 500, 13 * STEP_MS - 500)
@@ -158,7 +158,7 @@ test('the next leader of group 1 goes on with what it has copied; a step that en
   assert.deepEqual([fromMs, toMs], [10 * STEP_MS, 18 * STEP_MS])
 })
 
-test('a clock that was set back takes the steps with it that have yet to come', () => {
+test('setting the wall clock back drops steps that are now in the future', () => {
   const heat = new HeatHistory()
   const led = new Map([[2, picture(10, 0)]])
   for (const step of [50, 51, 20, 21]) watch(heat, step, WHOLE, () => led)
@@ -166,7 +166,7 @@ test('a clock that was set back takes the steps with it that have yet to come', 
   assert.deepEqual([heat.map(0).fromMs, heat.map(0).reads.length], [20 * STEP_MS, 2])
 })
 
-test('the heat map is bounded, and loses no load to that', () => {
+test('the heat map has a bounded size and preserves total load', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new SeededRandom(seed)
     const heat = new HeatHistory()
@@ -216,7 +216,9 @@ function heartbeat(id: string, sequence: number, change: Partial<StoreHeartbeat>
   }
 }
 
-/** Shard 2 led by s1, whose member on s3 was silent for 12 s when that was told at 20 s; both stores are heard each second from 0 on. */
+/**
+ * Store s1 leads shard 2 and reports at 20 s that s3 has not responded for 12 s. Both stores heartbeat every second.
+ */
 class SilentMember {
   readonly liveness = new Liveness()
   readonly shard = shard(2, '', undefined)
@@ -229,7 +231,7 @@ class SilentMember {
     this.hear('s1', { led: [{ ...this.#led, silent: [{ store: 's3', silentMs: 12_000 }] }] })
   }
 
-  /** Seconds pass, at the end of each of which these stores are heard. */
+  /** Advances time, with a heartbeat from each of these stores every second. */
   pass(seconds: number, ...stores: string[]): void {
     for (let i = 0; i < seconds; i++) {
       this.nowMs += 1_000
@@ -243,7 +245,7 @@ class SilentMember {
     return this.liveness.heard(heartbeat(store, sequence, change), this.nowMs)
   }
 
-  /** One of the store's heartbeats is lost. */
+  /** Drops one heartbeat of the store. */
   lose(store: string): void {
     this.#sequences.set(store, (this.#sequences.get(store) ?? 0) + 1)
   }
@@ -261,7 +263,7 @@ class SilentMember {
   }
 }
 
-test('a member is down when its leader has not heard it for long enough, though nothing new is said of it', () => {
+test('an unresponsive replica becomes down as time passes, without a new report', () => {
   const told = new SilentMember()
   assert.deepEqual([...told.liveness.troubled], [2])
   assert.deepEqual(told.down(13_000), [])
@@ -276,7 +278,7 @@ test('a member is down when its leader has not heard it for long enough, though 
   assert.deepEqual([...told.liveness.troubled], [])
 })
 
-test('a silent member is lost only after long, however short the time is after which it is replaced', () => {
+test('a replica counts as lost only after a minimum time, even with a short downAfter', () => {
   const told = new SilentMember()
   assert.deepEqual([told.down(4_000), told.lost(4_000)], [['s3'], []])
   told.pass(17, 's1', 's3')
@@ -287,7 +289,7 @@ test('a silent member is lost only after long, however short the time is after w
   assert.deepEqual(told.lost(40_000), ['s3'])
 })
 
-test('what a leader said of a silent member grows no older when the leader is not heard, or something that it said was missed', () => {
+test('a report of an unresponsive replica is not extrapolated past missing heartbeats of its leader', () => {
   const away = new SilentMember()
   away.pass(60, 's3')
   assert.deepEqual([away.down(4_000), away.lost(4_000)], [[], []])
@@ -303,13 +305,13 @@ test('what a leader said of a silent member grows no older when the leader is no
   assert.deepEqual([missed.down(12_000), missed.down(12_001)], [['s3'], []])
 })
 
-test('that a store is away, or has just come back, makes none of its replicas down', () => {
+test('an outage of a store does not count against its replicas', () => {
   const told = new SilentMember()
   told.pass(40, 's1')
   assert.deepEqual(told.down(4_000), [])
   told.pass(1, 's1', 's3')
   assert.deepEqual(told.down(4_000), [])
-  // Before its leader has looked again, the store has been here for a while.
+  // The store has been back for a while, but the leader has not refreshed its report.
   told.pass(4, 's1', 's3')
   assert.deepEqual([told.down(4_000), told.down(4_001)], [['s3'], []])
   told.pass(25, 's1', 's3')
@@ -318,7 +320,7 @@ test('that a store is away, or has just come back, makes none of its replicas do
   assert.deepEqual(told.lost(4_000), ['s3'])
 })
 
-test('a replica that cannot run is down at once, and the shard is news when that changes', () => {
+test('a corrupt replica is down immediately, and changes of that state mark the shard as changed', () => {
   const liveness = new Liveness()
   const one = shard(2, '', undefined)
   liveness.heard(heartbeat('s2', 1, { damaged: [2] }), 0)
@@ -330,7 +332,7 @@ test('a replica that cannot run is down at once, and the shard is news when that
   assert.deepEqual(liveness.downReplicas(one, 1_000, 30_000), [])
 })
 
-test('a hot key is told once in ten minutes for each shard', () => {
+test('hot_key_found is emitted at most once per shard in ten minutes', () => {
   const told: unknown[] = []
   const events = new HotKeyEvents({
     emit({ group, data }) {

@@ -1,4 +1,4 @@
-/** Load that is uneven, on whole clusters in memory: a busy range is cut where its requests divide, and a single hot key is told as such. */
+/** Load-based splits and hot-key reporting, on in-memory clusters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
@@ -24,17 +24,17 @@ interface Explained {
   readonly decisions: readonly { readonly scheduler: string; readonly action: string | null; readonly reason: string }[]
 }
 
-/** So few that any machine reaches it. */
+/** Low enough for any machine to reach. */
 const defaults = { ...PLACEMENT_DEFAULTS, splitOpsPerSecond: 60 }
 
-test('a hot range splits by itself where its requests divide, and its parts are led by different stores', async () => {
+test('a hot range splits at its load midpoint, and the children get different leaders', async () => {
   const schedulers = ['split', 'balance-load', 'balance-leaders'] as const
   await TestCluster.with({ placement: { schedulers, defaults } }, async (cluster) => {
     await onlyShard(cluster)
     const load = cluster.load('hot', KEYS)
     await poll('the range is cut', WAIT_MS, () => cluster.store('s1').map.map.shards.length >= 3)
     const cuts = cluster.store('s1').map.map.shards.slice(1)
-    // Both sides of the first cut have at least two of the eight keys, since each has a fifth of the requests or more.
+    // Each side of the first split has at least a fifth of the requests, and thus at least two of the eight keys.
     assert.ok(cuts.some(({ start: key }) => key > 'b' && key <= 'g'))
     await poll('different stores lead', WAIT_MS, async () => {
       const { shards } = cluster.store('s1').map.map
@@ -51,7 +51,7 @@ test('a hot range splits by itself where its requests divide, and its parts are 
   })
 })
 
-test('a shard whose requests go to one key is not cut: explain says why, and the key is told', async () => {
+test('a shard with a single hot key is not split, and the key is reported', async () => {
   await TestCluster.with({ placement: { schedulers: ['split'], defaults } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const load = cluster.load('one', ['celebrity'])
@@ -69,13 +69,13 @@ test('a shard whose requests go to one key is not cut: explain says why, and the
   })
 })
 
-test('a split by load by hand cuts where the requests divide, and is refused where there are none', async () => {
+test('a manual split by load uses the load midpoint and is rejected without load', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const quiet = await ended(cluster, (await start(cluster, { kind: 'split', shard, policy: 'load' })).id)
     assert.equal(quiet.state, 'failed')
     assert.match(quiet.error ?? '', /sampled/)
-    // Most of the data is elsewhere than most of the requests.
+    // The data and the requests are concentrated in different ranges.
     for (let i = 0; i < 50; i++) await cluster.client.put(`z${i}`, 'x'.repeat(5_000))
     const load = cluster.load('hand', KEYS)
     await poll('samples', WAIT_MS, () => {

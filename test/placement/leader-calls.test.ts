@@ -1,4 +1,4 @@
-/** Whom the placement driver asks for a shard: a driver that has just taken over from a dead one must not lose seconds on its predecessor. */
+/** Routing of the driver's requests. After a failover, the new driver must not wait for its dead predecessor. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LeaderCalls } from '../../src/placement/leader-calls.ts'
@@ -8,7 +8,7 @@ import type { Transport } from '../../src/transport/index.ts'
 const SHARD = 7
 const MEMBERS = ['s1', 's2', 's3']
 
-/** The stores that are asked in `times` attempts, none of which is answered. */
+/** The targets of `times` attempts that all go without a reply. */
 function asked(
   times: number,
   { heard, beside, absent = [] }: { heard?: string; beside?: string; absent?: readonly string[] },
@@ -23,7 +23,7 @@ function asked(
     flush() {},
   } as unknown as Transport
   const calls = new LeaderCalls({ transport, leaderOf: () => heard })
-  // A driver on a store outside the shard's own, but for the replica that knows a leader.
+  // The driver's store is not among the candidates, but has a local replica that knows a leader.
   calls.start({ id: 's9', replicas: new Map([[SHARD, { leaderStore: beside }]]) } as unknown as Store)
   for (let i = 0; i < times; i++) {
     calls.ask(SHARD, MEMBERS, { kind: 'describe', shards: [SHARD] }, 100, (reply) => assert.equal(reply, undefined))
@@ -31,15 +31,15 @@ function asked(
   return targets
 }
 
-test('who leads is known from heartbeats, and before the first of them from the replica beside the driver', () => {
+test('the leader comes from heartbeats, or from the local replica before the first heartbeat', () => {
   assert.deepEqual(asked(1, { heard: 's2', beside: 's3' }), ['s2'])
   assert.deepEqual(asked(1, { beside: 's3' }), ['s3'])
   assert.deepEqual([...asked(3, {})].sort(), MEMBERS)
 })
 
-test('a store that is gone is not asked while another member may know who leads now', () => {
+test('an unreachable store is skipped while another member is reachable', () => {
   assert.deepEqual(asked(4, { heard: 's2', absent: ['s2'] }).includes('s2'), false)
   assert.deepEqual(asked(4, { beside: 's1', absent: ['s1'] }).includes('s1'), false)
-  // Silence may have been ours: somebody must be asked.
+  // If all stores appear unreachable, the fault may be local, so still try one.
   assert.equal(asked(1, { heard: 's2', absent: MEMBERS }).length, 1)
 })

@@ -1,4 +1,4 @@
-/** Stores hear of leaders that have changed, and in time of all others again, however many there are. */
+/** Incremental leader updates in heartbeat responses, and their periodic resend. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LeaderNews } from '../../src/placement/leader-news.ts'
@@ -7,7 +7,7 @@ function ledBy(leader: string, count: number): Map<number, { leader: string }> {
   return new Map(Array.from({ length: count }, (_, i) => [i + 2, { leader }]))
 }
 
-test('each store hears of all leaders first, then once of each change, and of all again when it may have forgotten', () => {
+test('a store receives the full leader table, then each change once, and the full table after a reset', () => {
   const led = ledBy('s1', 3)
   const news = new LeaderNews(led)
   for (const store of ['s1', 's2']) assert.deepEqual(news.take(store, false, 0), { 2: 's1', 3: 's1', 4: 's1' })
@@ -21,7 +21,7 @@ test('each store hears of all leaders first, then once of each change, and of al
   for (const nowMs of [10_000, 20_000]) assert.deepEqual(news.take('s2', false, nowMs), { 2: 's1', 3: 's2' })
 })
 
-test('thousands are told again a part at a time, and at once after many changes', () => {
+test('a large table is resent in batches, or in full after many changes', () => {
   const led = ledBy('s1', 2_500)
   const news = new LeaderNews(led)
   news.take('s2', true, 0)

@@ -1,4 +1,4 @@
-/** What the placement driver makes of heartbeats: who leads what is what the newest term says, and a store that says less knows less. */
+/** Heartbeat processing: leader conflicts, sequence gaps, merged shards and driver pauses. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Shard } from '../../shard-map/index.ts'
@@ -32,7 +32,7 @@ function heartbeat(id: string, sequence: number, led: Readonly<Record<number, nu
   return some as unknown as StoreHeartbeat
 }
 
-test('of two stores that both say they lead, the one with the newer term does, whoever is heard first', () => {
+test('the leader report with the higher term wins in either arrival order', () => {
   for (const order of [
     ['s1', 's2'],
     ['s2', 's1'],
@@ -43,14 +43,14 @@ test('of two stores that both say they lead, the one with the newer term does, w
   }
 })
 
-test('a leader may say the same again, and more', () => {
+test('a leader can repeat and update its report', () => {
   const liveness = new Liveness()
   assert(liveness.heard(heartbeat('s1', 1, { 5: 3 }, true), 0))
   assert(liveness.heard(heartbeat('s1', 2, { 5: 3, 6: 1 }), 10))
   assert.deepEqual(liveness.leaders(), { 5: 's1', 6: 's1' })
 })
 
-test('after a gap a store has to say everything again, and lives all the same', () => {
+test('a heartbeat after a sequence gap proves liveness but requires a full resend', () => {
   const liveness = new Liveness()
   liveness.heard(heartbeat('s1', 1, { 5: 3 }, true), 0)
   assert.equal(liveness.heard(heartbeat('s1', 3, { 6: 1 }), 2_900), false)
@@ -60,7 +60,7 @@ test('after a gap a store has to say everything again, and lives all the same', 
   assert.deepEqual(liveness.leaders(), { 6: 's1' })
 })
 
-test('a shard that was merged away is nobody’s any more, also when its leader died with it', () => {
+test('a merged shard is dropped even if its leader has died', () => {
   const liveness = new Liveness()
   assert(liveness.heard(heartbeat('s1', 1, { 5: 3, 6: 1 }, true), 0))
   liveness.ended(5)
@@ -68,7 +68,7 @@ test('a shard that was merged away is nobody’s any more, also when its leader 
   assert.equal(liveness.leadersOn('s1'), 1)
 })
 
-test('a leader that has not applied yet that its shard was merged away is not taken for one, late as it may say so', () => {
+test('a late leader report for a merged shard is ignored', () => {
   const liveness = new Liveness()
   assert(liveness.heard(heartbeat('s1', 1, { 5: 3, 6: 1 }, true), 0))
   liveness.ended(5)
@@ -79,20 +79,20 @@ test('a leader that has not applied yet that its shard was merged away is not ta
   assert.equal(liveness.leadersOn('s1'), 1)
 })
 
-test('a driver that stood still takes that for its own silence, not for that of others', () => {
+test('a pause of the driver does not make stores appear unreachable', () => {
   const liveness = new Liveness()
   liveness.forgetAll(0)
   liveness.heard(heartbeat('s1', 1, { 5: 3 }, true), 100)
   liveness.listen(500)
   liveness.listen(1_000)
-  // The machine stands still for a minute and a half.
+  // The machine is paused for 90 seconds.
   liveness.listen(91_000)
   assert.deepEqual([liveness.silentMs('s1', 91_000), liveness.state('s1', 91_000, 15_000)], [900, 'up'])
   assert.equal(liveness.silentMs('s2', 91_000), 1_000, 'nobody was silent for longer than somebody listened')
-  // From here on it listens, and s1 is silent.
+  // The driver runs normally from here, and s1 sends nothing.
   for (let nowMs = 91_500; nowMs <= 106_000; nowMs += 500) liveness.listen(nowMs)
   assert.deepEqual([liveness.silentMs('s1', 106_000), liveness.state('s1', 106_000, 15_000)], [15_900, 'down'])
-  // What was heard in the gap is not from the future.
+  // Shifting must not move a heartbeat received during the gap into the future.
   liveness.heard(heartbeat('s1', 2, {}), 111_000)
   liveness.listen(112_000)
   assert.equal(liveness.silentMs('s1', 112_000), 0)
@@ -111,14 +111,14 @@ function description(term: number, matchIndex: number): ShardDescription {
   } as unknown as ShardDescription
 }
 
-test('what a shard says of itself counts from then on, and older heartbeats do not take it back', () => {
+test('a description from the leader takes effect immediately and is not overridden by older heartbeats', () => {
   const liveness = new Liveness()
   assert(liveness.heard(heartbeat('s1', 1, { 5: 3 }, true), 0))
   liveness.described('s2', description(4, 5_000), 10)
   assert.deepEqual(liveness.leaders(), { 5: 's2' })
   assert(liveness.heard(heartbeat('s1', 2, { 5: 3 }), 20))
   assert.deepEqual(liveness.leaders(), { 5: 's2' })
-  // It was under way for longer than the heartbeat of the next leader.
+  // This description arrives after the next leader's heartbeat.
   assert(liveness.heard(heartbeat('s3', 1, { 5: 5 }, true), 30))
   liveness.described('s2', description(4, 5_000), 40)
   assert.deepEqual(liveness.leaders(), { 5: 's3' })
@@ -129,7 +129,7 @@ test('what a shard says of itself counts from then on, and older heartbeats do n
   assert.deepEqual(liveness.leaders(), { 5: 's1' })
 })
 
-test('a replica that has caught up is not behind any more, though its leader will say so only later', () => {
+test('a description clears the lagging state of a replica before the next heartbeat', () => {
   const liveness = new Liveness()
   const said = heartbeat('s1', 1, { 5: 3 }, true)
   const led = said.led.map((each) => ({ ...each, behind: ['s3'] }))
@@ -140,7 +140,7 @@ test('a replica that has caught up is not behind any more, though its leader wil
   assert.deepEqual(liveness.led.get(5)?.behind, [])
 })
 
-test('leaders are told to a store when it is new, when one has changed, and again after a while', () => {
+test('leaders are sent to a store initially, on change and periodically', () => {
   const liveness = new Liveness()
   const first = heartbeat('s1', 1, { 5: 3 }, true)
   liveness.heard(first, 0)

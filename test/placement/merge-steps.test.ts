@@ -1,4 +1,4 @@
-/** One attempt of a step of a merge: whom it asks, in which order, and what it makes of answers that are old, lost or from after the fact. */
+/** `MergeAttempt`: the order of its requests, and its handling of stale, lost and late replies. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -53,7 +53,7 @@ interface Views {
   readonly reached?: Readonly<Record<number, Epoch>>
 }
 
-/** Plays the answers against the step; the way it went, and its end. */
+/** Runs a step against scripted replies and returns its requests and outcome. */
 function play(
   what: MergeStep['what'],
   answers: readonly (Reply | undefined)[],
@@ -81,49 +81,49 @@ const refused = (code: 'INVALID_ARGUMENT' | 'STALE_EPOCH' | 'NOT_READY'): Reply 
 const STOPPED = at(RIGHT, 2)
 const INTO_LEFT = { merging: LEFT } as const
 
-test('preparing asks both shards how they are, and binds the right one to the left one as it is now', () => {
+test('prepare describes both shards and binds the right one to the current epoch of the left', () => {
   const { asked, end } = play('prepare-merge', [described(RIGHT), described(at(LEFT, 1, 4)), shards(STOPPED)])
   assert.deepEqual(asked, [`describe ${RIGHT.id}`, `describe ${LEFT.id}`, `prepare-merge ${RIGHT.id}`])
   assert.deepEqual(end, { kind: 'done', shards: [STOPPED], reached: STOPPED.epoch })
 })
 
-test('what somebody has prepared before is done; for another neighbour, or after a split, it is not', () => {
+test('prepare succeeds if already done, and fails for another target or after a split', () => {
   assert.equal(play('prepare-merge', [described(STOPPED, INTO_LEFT)]).end.kind, 'done')
   assert.equal(play('prepare-merge', [described(STOPPED, { merging: at({ ...LEFT, id: 77 }, 1) })]).end.kind, 'fail')
   assert.equal(play('prepare-merge', [described(RIGHT), described(at(LEFT, 2))]).end.kind, 'fail')
   assert.equal(play('prepare-merge', [described(RIGHT), described(LEFT, { merging: RIGHT })]).end.kind, 'fail')
 })
 
-test('nothing is prepared once either shard is gone from the map: nobody is left to answer', () => {
+test('prepare fails if either shard has left the map', () => {
   const noRight = play('prepare-merge', [], { gone: [RIGHT.id] })
   assert.deepEqual(noRight, { asked: [], end: { kind: 'fail', reason: `there is no shard ${RIGHT.id} any more` } })
   const noLeft = play('prepare-merge', [described(RIGHT)], { gone: [LEFT.id] })
   assert.deepEqual(noLeft.asked, [`describe ${RIGHT.id}`])
   assert.deepEqual(noLeft.end, { kind: 'fail', reason: `there is no shard ${LEFT.id} any more` })
-  // What was stopped before is noted first, so that the way back finds it.
+  // An already frozen shard is recorded first, so that the rollback releases it.
   assert.equal(play('prepare-merge', [described(STOPPED, INTO_LEFT)], { gone: [LEFT.id] }).end.kind, 'done')
 })
 
-test('answers that are lost, late or of a leader that is behind begin the attempt anew', () => {
+test('a lost or stale reply restarts the attempt', () => {
   const reached = { [RIGHT.id]: STOPPED.epoch }
   for (const what of ['prepare-merge', 'commit-merge', 'rollback-merge'] as const) {
     assert.equal(play(what, [undefined]).end.kind, 'again')
     assert.equal(play(what, [{ kind: 'describe', store: {} as never, shards: [] }]).end.kind, 'again')
     assert.equal(play(what, [refused('NOT_READY')]).end.kind, 'again')
   }
-  // It has not applied what stopped the shard: taking its word for it would give the merge up.
+  // This leader has not applied the freeze yet. Trusting its reply would abort the merge.
   assert.equal(play('commit-merge', [described(LEFT), described(RIGHT)], { reached }).end.kind, 'again')
   assert.equal(play('rollback-merge', [described(LEFT), described(RIGHT)], { reached }).end.kind, 'again')
   const stale = [described(LEFT), described(STOPPED, INTO_LEFT), refused('STALE_EPOCH')]
   assert.equal(play('commit-merge', stale).end.kind, 'again')
 })
 
-test('a merge is committed for the epoch that it was prepared for, or has been', () => {
+test('commit requires the prepared epoch and is idempotent', () => {
   const merged = { ...at(LEFT, 3), end: RIGHT.end }
   const whole = play('commit-merge', [described(LEFT), described(STOPPED, INTO_LEFT), shards(merged)])
   assert.deepEqual(whole.asked, [`describe ${LEFT.id}`, `describe ${RIGHT.id}`, `commit-merge ${LEFT.id}`])
   assert.deepEqual(whole.end, { kind: 'done', shards: [merged], reached: undefined })
-  // The right shard is not asked any more: nobody may be left to answer.
+  // The right shard is not queried, because its replicas may be destroyed.
   const done = play('commit-merge', [described(merged, { absorbed: [9, RIGHT.id] })], { gone: [RIGHT.id] })
   assert.deepEqual([done.asked.length, done.end.kind], [1, 'done'])
   assert.equal(play('commit-merge', [described(at(LEFT, 2)), described(STOPPED, INTO_LEFT)]).end.kind, 'fail')
@@ -133,7 +133,7 @@ test('a merge is committed for the epoch that it was prepared for, or has been',
   assert.equal(play('commit-merge', [], { gone: [LEFT.id] }).end.kind, 'fail')
 })
 
-test('the way back fences first, and finds out when it comes too late', () => {
+test('rollback fences first and detects a merge that has already committed', () => {
   const fenced = at(LEFT, 2)
   const back = play('rollback-merge', [
     described(LEFT),
@@ -145,25 +145,25 @@ test('the way back fences first, and finds out when it comes too late', () => {
   assert.deepEqual(back.end, { kind: 'done', shards: [at(RIGHT, 3), fenced], reached: { membership: 1, range: 3 } })
   assert.equal(play('rollback-merge', [described(at(LEFT, 3), { absorbed: [RIGHT.id] })]).end.kind, 'merged')
   assert.equal(play('rollback-merge', [described(LEFT), described(at(RIGHT, 3))]).end.kind, 'done')
-  // Never given up: nobody else would let the shard serve again.
+  // Rollback never fails, or the shard would stay frozen.
   const refusal = [described(LEFT), described(STOPPED, INTO_LEFT), refused('INVALID_ARGUMENT')]
   assert.equal(play('rollback-merge', refusal).end.kind, 'again')
 })
 
-test('a shard that may yet be stopped by a late request gets another range epoch', () => {
+test('rollback fences an unfrozen shard against a delayed prepare', () => {
   const { asked, end } = play('rollback-merge', [described(LEFT), described(RIGHT), shards(at(RIGHT, 2))])
   assert.deepEqual(asked.at(-1), `fence-merge ${RIGHT.id}`)
   assert.equal(end.kind, 'again')
 })
 
-test('a shard that somebody stopped for another neighbour is theirs to release: the way back has nothing to do', () => {
+test('rollback does not release a shard that is frozen for another merge', () => {
   const elsewhere = { merging: at({ ...LEFT, id: 77 }, 1) }
   const { asked, end } = play('rollback-merge', [described(LEFT), described(RIGHT, elsewhere)])
   assert.deepEqual(asked, [`describe ${LEFT.id}`, `describe ${RIGHT.id}`])
   assert.deepEqual(end, { kind: 'done', shards: [RIGHT], reached: RIGHT.epoch })
 })
 
-test('where a shard is gone from the map, whoever has its keys decides', () => {
+test('if a shard has left the map, rollback uses the current owner of its keys', () => {
   const heir = play('rollback-merge', [described(STOPPED, INTO_LEFT)], { gone: [LEFT.id] })
   assert.deepEqual(heir.asked, [`describe ${RIGHT.id}`])
   assert.ok(heir.end.kind === 'ask' && heir.end.request.kind === 'fence-merge')

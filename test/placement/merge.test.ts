@@ -1,6 +1,6 @@
 /**
- * Merges as the placement driver carries them out, on whole clusters in memory: aligned first where that is needed, given up without a trace, gone on with by
- * the next leader of group 1, and whole with every store dying right after every step. What the steps promise by themselves is in `test/store/merge.test.ts`.
+ * Merge operators on in-memory clusters: replica alignment, rollback, driver failover, and a crash after each step.
+ * `test/store/merge.test.ts` covers the individual steps.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -16,7 +16,7 @@ const KEYS = ['1one', '5five', 'alpha', 'delta', 'kilo', 'november', 'tango', 'z
 const LONG_WAIT_MS = 60_000
 const BALLAST_BYTES = 64 * 1024
 
-/** Runs on a cluster with two shards, cut at "k", on the first three stores. */
+/** Runs a test on a cluster with two shards, split at "k", on the first three stores. */
 async function withTwo(
   options: TestClusterOptions,
   run: (cluster: TestCluster, left: number, right: number) => Promise<void>,
@@ -36,7 +36,7 @@ async function cut(cluster: TestCluster, shard: number): Promise<[Shard, Shard]>
   return [left, right]
 }
 
-/** The steps of a running operator, as the leader of group 1 has them; undefined when it has ended or nobody leads. */
+/** The steps of a running operator on the placement leader. Undefined if it has ended or there is no leader. */
 function stepsOf(
   cluster: TestCluster,
   id: string,
@@ -49,7 +49,7 @@ function stepsOf(
   return undefined
 }
 
-/** Waits until `what` is the running step, as soon as it is; false when the operator ended without. */
+/** Waits until `what` is the running step. Returns false if the operator ends first. */
 async function stepBegins(cluster: TestCluster, { id }: OperatorShown, what: string): Promise<boolean> {
   assert(id !== null)
   for (;;) {
@@ -67,7 +67,7 @@ async function gone(cluster: TestCluster, shard: number): Promise<void> {
   )
 }
 
-/** Nothing but the left shard is left, everywhere, and it has all keys. */
+/** Asserts that only the left shard remains on all stores, and that it has all keys. */
 async function isOne(cluster: TestCluster, left: number, right: number): Promise<void> {
   await gone(cluster, right)
   await cluster.settle(1)
@@ -75,14 +75,14 @@ async function isOne(cluster: TestCluster, left: number, right: number): Promise
   assert.deepEqual([shard.id, shard.start, shard.end], [left, '', undefined])
 }
 
-/** Both serve, and no part of a merge is left. */
+/** Asserts that both shards serve requests and that no merge state remains. */
 async function areTwo(cluster: TestCluster, right: number): Promise<void> {
   await cluster.settle(2)
   assert.equal((await cluster.leader(right)).merging, undefined)
   for (const key of KEYS) await cluster.client.put(key, 'after')
 }
 
-test('neighbours that stand together merge under load, asked for from either side, as the dry run says', async () => {
+test('co-located neighbours merge under load, requested from either side, with the steps of the dry run', async () => {
   await withTwo({}, async (cluster, left, right) => {
     const load = cluster.load('merge', KEYS)
     await load.succeed(100)
@@ -105,7 +105,7 @@ test('neighbours that stand together merge under load, asked for from either sid
       assert.ok(end.steps.every(({ state }) => state === 'done'))
       await isOne(cluster, left, source)
       await load.succeed(100)
-      // Cut again at the same key: to the map nothing looks changed, but the epoch does.
+      // Split again at the same key. The ranges are as before, but the epoch differs.
       const [, again] = await cut(cluster, left)
       assert.notEqual(again.id, source)
       source = again.id
@@ -116,9 +116,9 @@ test('neighbours that stand together merge under load, asked for from either sid
   })
 })
 
-test('neighbours on other stores with other leaders are brought together first', async () => {
+test('neighbours with different stores and leaders are aligned before merging', async () => {
   await TestCluster.with({ stores: 5, placement: { schedulers: [] } }, async (cluster) => {
-    // The smaller shard moves. Without this value the load would decide which one that is, and anew with each heartbeat.
+    // The smaller shard moves. This value keeps the workload from changing which shard that is.
     await cluster.client.put('ballast', new Uint8Array(BALLAST_BYTES))
     const [{ id: left }, { id: right }] = await cut(cluster, await onlyShard(cluster))
     const load = cluster.load('apart', KEYS)
@@ -149,7 +149,7 @@ test('neighbours on other stores with other leaders are brought together first',
   })
 })
 
-test('a member that was away finds that its shard was merged away, although nobody whom it knew took part in that', async () => {
+test('a returning replica discovers a merge that happened after all the members it knew were replaced', async () => {
   await withTwo({ stores: 6 }, async (cluster, left, right) => {
     const move = async (shard: number, from: string, to: string): Promise<void> => {
       const moved = await start(cluster, { kind: 'move', shard, from, to })
@@ -157,7 +157,7 @@ test('a member that was away finds that its shard was merged away, although nobo
     }
     await move(right, 's1', 's4')
     await move(right, 's2', 's5')
-    // What it will know of its group when it comes back is who the members are now.
+    // On its return, the replica will know only the current members.
     const members = (): string[] =>
       (cluster.replica('s4', right)?.shard.replicas ?? []).map(({ store }) => store).sort()
     await poll('s4 has applied it', WAIT_MS, () => members().join() === 's3,s4,s5')
@@ -179,7 +179,7 @@ test('a member that was away finds that its shard was merged away, although nobo
   })
 })
 
-test('cancelled at any step, the shard serves again, or the merge turns out to be done', async () => {
+test('cancelling at any step either restores both shards or finds the merge committed', async () => {
   await withTwo({}, async (cluster, left, right) => {
     const load = cluster.load('cancel', KEYS)
     let source = right
@@ -211,13 +211,13 @@ test('cancelled at any step, the shard serves again, or the merge turns out to b
   })
 })
 
-test('a left shard that changes meanwhile ends the merge, and late steps of it do nothing', async () => {
+test('an epoch change of the left shard aborts the merge and invalidates delayed steps', async () => {
   await withTwo({}, async (cluster, left, right) => {
     const load = cluster.load('void', KEYS)
     const before = (await cluster.leader(right)).shard
     const target = (await cluster.leader(left)).shard
     const prepared = await cluster.prepareMerge(left, right)
-    // Somebody else moves the left shard's epoch on: the shard that was stopped for the old one can never go in.
+    // Advance the left shard's epoch outside the operator, so that the prepared merge can never commit.
     await cluster.change({ kind: 'fence-merge', shard: left, epoch: target.epoch, source: right })
     const started = await start(cluster, { kind: 'merge', shard: left })
     const end = await ended(cluster, started.id, LONG_WAIT_MS)
@@ -236,11 +236,11 @@ test('a left shard that changes meanwhile ends the merge, and late steps of it d
   })
 })
 
-test('a merge that somebody else prepared is gone on with', async () => {
+test('an operator completes a merge that was already prepared', async () => {
   await withTwo({}, async (cluster, left, right) => {
     await cluster.client.put('november', 'before')
     await cluster.prepareMerge(left, right)
-    // The map hears of it from the shard's leader; a plan needs the picture of today.
+    // Planning needs the current epoch, so wait for the leader's report to reach the map.
     await cluster.mapped(right)
     const started = await start(cluster, { kind: 'merge', shard: left })
     assert.equal((await ended(cluster, started.id, LONG_WAIT_MS)).state, 'finished')
@@ -250,10 +250,10 @@ test('a merge that somebody else prepared is gone on with', async () => {
 })
 
 for (const what of ['is there', 'has itself gone into another'] as const) {
-  test(`a shard that nobody merges any more serves again, when the one it was stopped for ${what}`, async () => {
+  test(`an orphaned frozen shard is released when its merge target ${what}`, async () => {
     await withTwo({ placement: { schedulers: ['repair'] } }, async (cluster, left, right) => {
       for (const key of KEYS) await cluster.client.put(key, 'kept')
-      // As if the driver's own shard had forgotten that it had asked for this.
+      // Simulate a placement shard that has lost the operator.
       if (what === 'is there') await cluster.prepareMerge(left, right)
       else {
         const last = (await cluster.split(right, 't'))[1]?.id ?? assert.fail('no second part')
@@ -271,7 +271,7 @@ for (const what of ['is there', 'has itself gone into another'] as const) {
   })
 }
 
-test('a merge into a shard that is itself stopped, prepared by somebody else, comes to its end and the right shard serves again', async () => {
+test('a merge into a frozen shard fails and releases the right shard', async () => {
   await withTwo({}, async (cluster, left, middle) => {
     const cutOff = await start(cluster, { kind: 'split', shard: middle, key: 't' })
     assert.equal((await ended(cluster, cutOff.id)).state, 'finished')
@@ -279,7 +279,7 @@ test('a merge into a shard that is itself stopped, prepared by somebody else, co
     const right = cluster.store('s1').map.map.shards[2]?.id
     assert(right !== undefined)
     const { source: target } = await cluster.prepareMerge(left, middle)
-    // As asked of a leader on whose store the middle shard's replica is behind.
+    // Simulate a request to a leader whose local replica of the middle shard lags.
     const leader = await cluster.leader(right)
     const { epoch } = leader.shard
     const indexMin = leader.raft.commitIndex
@@ -298,7 +298,7 @@ test('a merge into a shard that is itself stopped, prepared by somebody else, co
     assert.match(end.error ?? '', /being merged itself/)
     assert.equal((await cluster.leader(right)).merging, undefined)
     await cluster.client.put('tango', 'again')
-    // The other merge is as it was.
+    // The other merge is unaffected.
     const finish = await start(cluster, { kind: 'merge', shard: left, with: middle })
     assert.equal((await ended(cluster, finish.id, LONG_WAIT_MS)).state, 'finished')
     await gone(cluster, middle)
@@ -313,12 +313,12 @@ for (const victim of [
   'a follower',
   'everybody',
 ] as const) {
-  test(`${victim} dies right after each step, and the merge is carried out or given up`, async () => {
+  test(`the merge commits or rolls back when ${victim} crashes after each step`, async () => {
     await withTwo({}, async (cluster, left, right) => {
       const load = cluster.load('crash', KEYS)
       let source = right
       for (const what of ['prepare-merge', 'commit-merge', 'finished'] as const) {
-        // Apart from each other, so that it is clear who dies.
+        // Put the roles on different stores, so that the crash affects only the intended one.
         const leaders = new Map<number, string>()
         for (const [place, shard] of [1, left, source].entries()) {
           const store = `s${place + 1}`
@@ -352,7 +352,7 @@ for (const victim of [
   })
 }
 
-test('a store that is cut off while its shard goes away finds its place again, by log or by snapshot', async () => {
+test('a store that is partitioned during a merge catches up by log or snapshot', async () => {
   for (const compactEntries of [10_000, 20]) {
     await withTwo({ raft: { compactEntries } }, async (cluster, left, right) => {
       const load = cluster.load(`away-${compactEntries}`, KEYS)

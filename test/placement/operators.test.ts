@@ -1,4 +1,4 @@
-/** Operators by hand, on whole clusters in memory: carried out, refused, cancelled, and gone on with by the next leader of group 1. */
+/** Manual operators on in-memory clusters: execution, rejection, cancellation and driver failover. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type HandRequest, PLACEMENT_SHARD } from '../../shard-map/index.ts'
@@ -15,7 +15,7 @@ const refusal = (code: string) => (error: unknown) => {
   return true
 }
 
-test('a move is a list of steps that are carried out under load, the leader among those who move', async () => {
+test('replicas, including the leader, can be moved under load', async () => {
   await TestCluster.with({ stores: 4 }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const load = cluster.load('move', ['a', 'b', 'c'])
@@ -43,12 +43,12 @@ test('a move is a list of steps that are carried out under load, the leader amon
   })
 })
 
-test('a learner that was asked for stays, becomes a voter, and a voter too many goes', async () => {
+test('a manually added learner is kept and can become a voter, and a surplus voter is removed', async () => {
   await TestCluster.with({ stores: 4, placement: { schedulers: ['repair'] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const added = await start(cluster, { kind: 'add-replica', shard, store: 's4', role: 'learner' })
     assert.equal((await endOf(cluster, added.id)).state, 'finished')
-    // Long enough for repair to have looked a few times.
+    // Wait for several repair rounds.
     await new Promise((resolve) => setTimeout(resolve, 5_000))
     assert.deepEqual(await voters(cluster, shard), ['s1', 's2', 's3', 's4 learner'])
     const removed = await start(cluster, { kind: 'remove-replica', shard, store: 's4' })
@@ -57,7 +57,7 @@ test('a learner that was asked for stays, becomes a voter, and a voter too many 
   })
 })
 
-test('what cannot be done is refused with the reason and what to do', async () => {
+test('an invalid request is rejected with a reason and a hint', async () => {
   await TestCluster.with({ stores: 4 }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const refused = (request: HandRequest, code: string) => assert.rejects(start(cluster, request), refusal(code))
@@ -67,7 +67,7 @@ test('what cannot be done is refused with the reason and what to do', async () =
     await refused({ kind: 'move', shard, from: 's1', to: 's2' }, 'INVALID_ARGUMENT')
     await refused({ kind: 'remove-replica', shard, store: 's1' }, 'INVALID_ARGUMENT')
     await refused({ kind: 'merge', shard }, 'INVALID_ARGUMENT')
-    // Whoever leads already has it: asking again after a lost answer is no mistake, and starts nothing.
+    // A transfer to the current leader succeeds without an operator, so that retries are safe.
     const settled = await start(cluster, { kind: 'transfer-leader', shard, store: await cluster.leaderStore(shard) })
     assert.deepEqual([settled.id, settled.state], [null, 'finished'])
     await assert.rejects(ask(cluster, { what: 'show-operator', operator: '77' }), refusal('OPERATOR_NOT_FOUND'))
@@ -78,10 +78,10 @@ test('what cannot be done is refused with the reason and what to do', async () =
   })
 })
 
-test('a cancelled operator leaves no learner behind, and the shard is free again', async () => {
+test('cancelling an operator removes its learner and releases the shard', async () => {
   await TestCluster.with({ stores: 5 }, async (cluster) => {
     const shard = await onlyShard(cluster)
-    // Nobody answers there, so the operator waits for it to catch up.
+    // The target is unreachable, so the operator waits for it to catch up.
     cluster.hub.partition(['s4'], ['s1', 's2', 's3', 's5'])
     const started = await start(cluster, { kind: 'add-replica', shard, store: 's4', role: 'voter' })
     await assert.rejects(
@@ -102,7 +102,7 @@ test('a cancelled operator leaves no learner behind, and the shard is free again
   })
 })
 
-test('an operator goes on when the leader of group 1 dies in the middle of any step', async () => {
+test('an operator resumes after the placement leader crashes during any step', async () => {
   await TestCluster.with({ stores: 4, placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const load = cluster.load('driver', ['a', 'b'])
@@ -126,12 +126,12 @@ test('an operator goes on when the leader of group 1 dies in the middle of any s
   })
 })
 
-test('a replica that is far behind is not made leader, and whoever asks hears at once how far', async () => {
+test('a transfer to a lagging replica fails immediately and reports the lag', async () => {
   await TestCluster.with({ placement: { schedulers: [] }, raft: { compactEntries: 100_000 } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const leader = await cluster.leaderStore(shard)
     const behind = ['s1', 's2', 's3'].find((store) => store !== leader && store !== 's1') ?? 's3'
-    // Group 1 goes on without the one that is cut off.
+    // Group 1 continues without the partitioned store.
     const driver = await start(cluster, { kind: 'transfer-leader', shard: 1, store: leader })
     if (driver.id !== null) await endOf(cluster, driver.id)
     await cluster.client.put('a', 'b')
@@ -156,7 +156,7 @@ test('a replica that is far behind is not made leader, and whoever asks hears at
   })
 })
 
-test('nobody waits for a new replica on a store that has fallen silent, and its learner is taken away', async () => {
+test('an operator fails and removes its learner when the target store becomes unreachable', async () => {
   for (const [downAfterMs, error] of [
     [4_000, 'store s4 has been silent for 4 s'],
     [3_600_000, 'store s4 has been silent for 15 s'],
@@ -175,7 +175,7 @@ test('nobody waits for a new replica on a store that has fallen silent, and its 
 })
 
 for (const driver of ['s4', 's2']) {
-  test(`nobody waits for a new replica that is damaged, on ${driver === 's4' ? 'the store of the placement driver' : 'another store'}`, async () => {
+  test(`an operator fails when its new replica is corrupt, on ${driver === 's4' ? 'the store of the placement driver' : 'another store'}`, async () => {
     await TestCluster.with({ stores: 4, placement: { schedulers: [] } }, async (cluster) => {
       const shard = await onlyShard(cluster)
       await cluster.move(PLACEMENT_SHARD, await followerOfDriver(cluster), 's4')
@@ -188,7 +188,7 @@ for (const driver of ['s4', 's2']) {
         cluster.store(store).loop.wake(leader)
         return false
       })
-      // As after a start that has found a note of damage: no replica of the shard begins there.
+      // Simulate a corruption marker found at startup, which blocks new replicas of the shard on this store.
       const damaged = cluster.store('s4').damaged as Map<number, string>
       damaged.set(shard, 'it was found damaged before this start')
       const started = await start(cluster, { kind: 'move', shard, from: 's1', to: 's4' })
@@ -200,12 +200,12 @@ for (const driver of ['s4', 's2']) {
   })
 }
 
-/** A founder other than `s2` that does not lead group 1. */
+/** A bootstrap member other than `s2` that does not lead group 1. */
 async function followerOfDriver(cluster: TestCluster): Promise<string> {
   return (await cluster.leaderStore(PLACEMENT_SHARD)) === 's1' ? 's3' : 's1'
 }
 
-test('nobody waits for a new leader on a store that has fallen silent', async () => {
+test('a leadership transfer fails when its target becomes unreachable', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const leaders = [await cluster.leaderStore(shard), await cluster.leaderStore(1)]

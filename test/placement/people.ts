@@ -1,4 +1,4 @@
-/** The placement driver as people use it, for tests. */
+/** Test helpers for the placement driver's admin API. */
 import assert from 'node:assert/strict'
 import type { HandRequest } from '../../shard-map/index.ts'
 import type { OperateRequest } from '../../src/protocol/index.ts'
@@ -7,7 +7,7 @@ import { type TestCluster, WAIT_MS } from '../store/cluster.ts'
 
 const TIMEOUT_MS = 8_000
 
-/** What the tests look at of an operator. */
+/** The operator fields that tests inspect. */
 export interface OperatorShown {
   readonly id: string | null
   readonly kind: string
@@ -21,7 +21,7 @@ export interface OperatorShown {
   readonly steps: readonly { readonly what: string; readonly state: string }[]
 }
 
-/** Rejects when the driver says no. */
+/** Sends an admin request. The promise rejects if the driver returns an error. */
 export function ask<Document = OperatorShown>(cluster: TestCluster, request: OperateRequest): Promise<Document> {
   return cluster.router.admin.operate(request, { timeoutMs: TIMEOUT_MS }) as Promise<Document>
 }
@@ -30,7 +30,7 @@ export function start(cluster: TestCluster, request: HandRequest): Promise<Opera
   return ask(cluster, { what: 'start', request, dryRun: false })
 }
 
-/** The operator once it has ended. */
+/** Waits for the operator to end and returns it. */
 export async function ended(cluster: TestCluster, id: string | null, waitMs = WAIT_MS): Promise<OperatorShown> {
   assert(id !== null, 'a dry run has no end')
   return await poll(`the end of operator ${id}`, waitMs, async () => {
@@ -47,7 +47,7 @@ export async function onlyShard(cluster: TestCluster): Promise<number> {
   return shard.id
 }
 
-/** Stores that vote, by name; others with their role. */
+/** The shard's stores in sorted order. Non-voters have their role appended. */
 export async function votersOf(cluster: TestCluster, shard: number): Promise<string[]> {
   const { shard: truth } = await cluster.leader(shard)
   return truth.replicas.map(({ store, role }) => (role === 'voter' ? store : `${store} ${role}`)).sort()

@@ -1,6 +1,6 @@
 /**
- * When shards were split or merged is known to whoever leads group 1, however many operators ended since: the machine remembers it, saves it, and the
- * planners of a new driver hear of it.
+ * The times of splits and merges are part of the replicated state, so the merge cooldown survives both a driver
+ * failover and the eviction of the operator from the history.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -51,13 +51,13 @@ class Driven {
       this.run({ kind: 'advance-operator', id, step, reached: undefined, atMs })
   }
 
-  /** The operator, and what the shard's group reports of it. */
+  /** Applies the operator and the shard report that results from it. */
   split(shard: number, atMs: number): number {
     const operator = this.begin('split', shard)
     const [right, ...replicas] = operator.freshIds
     const before = this.machine.map.shards.find(({ id }) => id === shard)
     assert(before !== undefined && right !== undefined)
-    // Each time further to the left.
+    // Each split key is lower than the previous one.
     const key = `${before.start}\0${String.fromCharCode(200 - this.#splits++)}`
     const split = splitShard(before, key, right, replicas)
     assert(split.ok)
@@ -66,7 +66,7 @@ class Driven {
     return right
   }
 
-  /** As a driver that has just begun sees it: when the shard was split, and merged. */
+  /** The shard's last split and merge times as seen by a new driver. */
   seen(shard: number, index = new DriverIndex()): readonly (number | undefined)[] {
     const { map, operators } = this.machine
     const looked = index.look({
@@ -98,7 +98,7 @@ function restored(saved: Uint8Array): PlacementMachine {
   return machine
 }
 
-test('a new driver knows when shards were split and merged, though the operators are long forgotten', () => {
+test('a new driver knows split and merge times after their operators have left the history', () => {
   const driven = new Driven()
   const right = driven.split(2, 500)
   const merge = driven.begin('merge', 3)
@@ -117,7 +117,7 @@ test('a new driver knows when shards were split and merged, though the operators
   }
 })
 
-test('a driver that looks on hears of each split when it ends', () => {
+test('a running driver sees each split when it completes', () => {
   const driven = new Driven()
   const index = new DriverIndex()
   assert.deepEqual(driven.seen(2, index), [undefined, undefined])
@@ -129,7 +129,7 @@ test('a driver that looks on hears of each split when it ends', () => {
   assert.deepEqual(driven.seen(right, index), [500, undefined])
 })
 
-test('what failed has split nothing, and what is older than any setting asks for is forgotten', () => {
+test('failed splits are not recorded, and records older than the maximum cooldown are dropped', () => {
   const driven = new Driven()
   const { id } = driven.begin('split', 2)
   driven.run({ kind: 'unwind-operator', id, outcome: 'failed', reason: 'no middle', steps: [], atMs: 30 })
@@ -141,7 +141,7 @@ test('what failed has split nothing, and what is older than any setting asks for
   assert.deepEqual(driven.seen(right), [undefined, undefined])
 })
 
-test('a state of before there were notes knows what its last operators say, and long ago is the rest; damaged notes are refused', () => {
+test('a state without range-change records derives them from its operators, and corrupt records are rejected', () => {
   const driven = new Driven()
   const right = driven.split(2, 500)
   const saved = unpack(driven.machine.save())
@@ -155,7 +155,7 @@ test('a state of before there were notes knows what its last operators say, and 
   assert.deepEqual(driven.seen(right), [500, undefined])
   driven.machine = restored(withNotes([]))
   assert.deepEqual(driven.seen(right), [undefined, undefined])
-  // A later release may add to it.
+  // A later release may append fields.
   restored(withNotes([2, 0, 500], 'more'))
   for (const wrong of ['x', [2], [2, 0, -1], [2, 7, 500], ['2', 0, 500], [2, null, 500]])
     assert.equal(
@@ -168,7 +168,7 @@ interface Schedulers {
   readonly schedulers: readonly { readonly name: string; readonly lastRunAt: string | null }[]
 }
 
-test('small parts of a split are left alone by the next driver too, after more operators than anybody remembers', async () => {
+test('the merge cooldown survives a failover and the overflow of the operator history', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: ['merge'] } }, async (cluster) => {
     const shardsOf = () => cluster.store('s1').map.map.shards
     const [whole] = shardsOf()

@@ -1,4 +1,4 @@
-/** Settings of the cluster on whole clusters in memory: every store goes by them when the change is answered, or hears of them later, and they outlive everybody. */
+/** Distribution and durability of dynamic cluster settings, on in-memory clusters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FlotillaError, type OperateRequest } from '../../src/protocol/index.ts'
@@ -25,7 +25,7 @@ const configure = (cluster: TestCluster, settings: Settings, expectedVersion?: n
 const heard = (cluster: TestCluster) =>
   cluster.runningStores().map((store) => [store.settings.config.version, ...store.settings.config.settings.values()])
 
-test('when a change is answered, every store that lives goes by it; the others hear of it later', async () => {
+test('an acknowledged change is in effect on all live stores and reaches the others later', async () => {
   await withCluster(5, async (cluster) => {
     const load = cluster.load('settings', ['a', 'b'])
     const told: number[] = []
@@ -36,7 +36,7 @@ test('when a change is answered, every store that lives goes by it; the others h
       heard(cluster),
       [1, 2, 3, 4, 5].map(() => [1, 60_000]),
     )
-    // s5 is no member of group 1 and is cut off: the change does not wait long for it.
+    // Store s5 is partitioned and not in group 1, so it delays the change only briefly.
     cluster.hub.partition(['s5'], ['s1', 's2', 's3', 's4', 'client'])
     const second = await configure(cluster, [['placement.downAfter', 50_000]], 1)
     assert.deepEqual(second.unreached, ['s5'])
@@ -48,7 +48,7 @@ test('when a change is answered, every store that lives goes by it; the others h
   })
 })
 
-test('a store that was away, and a cluster that was stopped, find the settings again', async () => {
+test('settings are restored after a store restart and a full cluster restart', async () => {
   await withCluster(4, async (cluster) => {
     await cluster.stop('s4')
     await configure(cluster, [['placement.split.bytes', 1_000_000]])
@@ -68,7 +68,7 @@ test('a store that was away, and a cluster that was stopped, find the settings a
   })
 })
 
-test('the placement driver goes by its settings at once, whoever leads it', async () => {
+test('the placement driver applies its settings immediately, on any leader', async () => {
   await withCluster(4, async (cluster) => {
     const states = async () =>
       new Map((await cluster.router.admin.placementStatus()).stores.map(({ id, liveness }) => [id, liveness]))
@@ -83,7 +83,7 @@ test('the placement driver goes by its settings at once, whoever leads it', asyn
   })
 })
 
-test('a change is refused when another came first, or when nobody could go by it; the history says who', async () => {
+test('concurrent and unsupported changes are rejected, and the history records the author', async () => {
   await withCluster(3, async (cluster) => {
     const refused = (code: string) => (error: unknown) => error instanceof FlotillaError && error.code === code
     await configure(cluster, [['placement.merge.bytes', 5]], 0)

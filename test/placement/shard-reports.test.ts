@@ -1,4 +1,4 @@
-/** What the driver proposes so that the map knows what groups say of themselves, also of stores that the map does not know. */
+/** The map changes that the driver proposes for shard reports, including reports that refer to unknown stores. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { applyChange, applyChanges, type Shard, violations } from '../../shard-map/index.ts'
@@ -14,7 +14,7 @@ function reported(...strangers: string[]): Shard {
   return { ...FIRST, epoch, replicas: [...FIRST.replicas, ...learners] }
 }
 
-test('a shard is merged away when it is gone and its keys have an owner that was changed after it', () => {
+test('a shard counts as merged if it is not in the map and the owner of its keys has a higher range epoch', () => {
   const [left, right] = MAP.shards
   assert(left !== undefined && right !== undefined)
   const merged = { ...left, end: right.end, epoch: { ...left.epoch, range: right.epoch.range + 1 } }
@@ -22,7 +22,7 @@ test('a shard is merged away when it is gone and its keys have an owner that was
   assert.equal(isMergedAway(right, after), true)
   assert.equal(isMergedAway(left, after), false, 'it is behind, and is there')
   assert.equal(isMergedAway(right, MAP), false)
-  // The right part of a split that the map has not heard of is younger than the whole.
+  // The right child of an unreported split has a higher epoch than its parent in the map.
   const part = { ...right, id: 77, start: `${right.start}x`, epoch: { ...right.epoch, range: right.epoch.range + 1 } }
   assert.equal(isMergedAway(part, MAP), false)
   assert.equal(new ShardReports().heard(part, MAP), true)
@@ -30,7 +30,7 @@ test('a shard is merged away when it is gone and its keys have an owner that was
   assert.equal(new ShardReports().heard(merged, MAP), true)
   assert(MAP.placement !== undefined)
   assert.equal(isMergedAway(MAP.placement, after), false)
-  // Moved aside: it is there, its first key is somebody else's.
+  // A trimmed shard is still in the map, although another shard owns its old start key.
   const aside = {
     ...MAP,
     shards: [
@@ -41,11 +41,11 @@ test('a shard is merged away when it is gone and its keys have an owner that was
   assert.equal(isMergedAway(right, aside), false)
 })
 
-test('a report of known stores is proposed as it is', () => {
+test('a report with only known stores is proposed unchanged', () => {
   assert.deepEqual(changesFor([reported()], MAP), [{ kind: 'update-shards', shards: [reported()] }])
 })
 
-test('stores that the map does not know are named to it first, once each; then it takes the report in and is sound', () => {
+test('unknown stores are registered once each before the report, and the map stays valid', () => {
   const report = reported('j1', 'j2')
   const alone = applyChange(MAP, { kind: 'update-shards', shards: [report] })
   assert.equal(alone.ok ? 'ok' : alone.reason, 'store-unknown')
@@ -62,7 +62,7 @@ test('stores that the map does not know are named to it first, once each; then i
     applied.map.stores.filter(({ state }) => state === 'registered').map(({ id }) => id),
     ['j1', 'j2'],
   )
-  // It comes after all, and is what it says it is.
+  // The store can still join and supply its details.
   const info = { id: 'j1', address: 'j1:7000', labels: {}, incarnation: 'disk', version: '1', state: 'up' } as const
   const joined = applyChange(applied.map, { kind: 'register-store', store: info })
   assert(joined.ok)
@@ -70,7 +70,7 @@ test('stores that the map does not know are named to it first, once each; then i
     joined.map.stores.find(({ id }) => id === 'j1'),
     info,
   )
-  // Or it is forgotten again, once repair has taken the replica away.
+  // Alternatively, it can be removed once repair has moved its replica.
   const forget = { kind: 'forget-store', store: 'j2' } as const
   assert.equal(applyChange(applied.map, forget).ok, false)
   const repaired = changesFor([{ ...FIRST, epoch: { ...report.epoch, membership: 9 } }], applied.map)

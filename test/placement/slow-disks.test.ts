@@ -1,16 +1,16 @@
-/** When the placement driver takes a disk for slow: for seconds on end, and beside others that are fast. */
+/** Slow-disk detection requires sustained high latency relative to the other stores. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SlowDisks } from '../../src/placement/slow-disks.ts'
 
-/** Heartbeats of so many seconds. */
+/** Feeds one latency sample per store and second. */
 function hear(disks: SlowDisks, seconds: number, syncMs: Readonly<Record<string, number>>, fromMs = 0): number {
   for (let second = 1; second <= seconds; second++)
     for (const [store, ms] of Object.entries(syncMs)) disks.heard(store, ms, fromMs + second * 1000)
   return fromMs + seconds * 1000
 }
 
-test('a disk that is much slower than others is, until it is as fast', () => {
+test('a disk is slow while its latency is far above the others', () => {
   const disks = new SlowDisks()
   let nowMs = hear(disks, 20, { s1: 1, s2: 1, s3: 1 })
   nowMs = hear(disks, 2, { s1: 1, s2: 1, s3: 100 }, nowMs)
@@ -24,7 +24,7 @@ test('a disk that is much slower than others is, until it is as fast', () => {
   assert.equal(disks.slowSyncMs('s3'), undefined)
 })
 
-test('where most disks are busy nobody is slow, and nobody is compared with a store that has gone', () => {
+test('no disk is slow when most are busy, and stale stores are excluded from the comparison', () => {
   const disks = new SlowDisks()
   let nowMs = hear(disks, 60, { s1: 1, s2: 100, s3: 120 })
   for (const store of ['s1', 's2', 's3']) assert.equal(disks.slowSyncMs(store), undefined, store)
@@ -36,7 +36,7 @@ test('where most disks are busy nobody is slow, and nobody is compared with a st
   assert.equal(alone.slowSyncMs('s1'), undefined)
 })
 
-test('a few very slow writes make no slow disk, be they the first that are heard of, and many do where all disks are slow', () => {
+test('isolated latency spikes are ignored, while sustained ones are detected even among slow disks', () => {
   for (const calmSeconds of [0, 20]) {
     const disks = new SlowDisks()
     const second = (ms: number, othersMs: number): void => {

@@ -1,4 +1,4 @@
-/** A rate for splits that somebody has set holds for every shard; only the default spares those that are spread evenly. */
+/** An explicit split rate applies to every shard. Only the default exempts evenly distributed load. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { driverSettings, PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
@@ -15,7 +15,7 @@ function spares(flags: Record<string, string>, live: Record<string, number> = {}
   return driverSettings(config, placement, 3, 8).plan.split.sparedStoreShare !== undefined
 }
 
-test('only a rate that nobody has set spares busy shards', () => {
+test('busy shards are exempt from splitting only with the default rate', () => {
   assert.equal(spares({}), true)
   assert.equal(spares({ 'placement.split.bytes': '1GiB' }, { 'placement.downAfter': 60_000 }), true)
   assert.equal(spares({ [RATE]: '2000' }), false)

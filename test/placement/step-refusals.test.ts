@@ -1,4 +1,4 @@
-/** At which epoch an operator adds its new replica, and that it never does so twice: a store lets no replica begin whose id it has buried. */
+/** Steps that consume ids are pinned to an epoch, because stores never recreate a replica that has a tombstone. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -59,9 +59,9 @@ function stale(shard: Shard) {
   return errorValue('STALE_EPOCH', 'the shard has changed', { shard: shard.id, shards: [shard] })
 }
 
-test('a learner that was added and taken away again is not added once more under its id', () => {
+test('a learner that was added and removed is not added again with the same id', () => {
   const running = operator()
-  // The map has heard of both changes, and the answer to the first one was lost.
+  // The map has both changes, but the reply to the first was lost.
   const now: Shard = { ...SHARD, epoch: later(2) }
   const epoch = askedEpoch(running, ADD, now.epoch)
   assert.deepEqual(epoch, PLANNED)
@@ -72,7 +72,7 @@ test('a learner that was added and taken away again is not added once more under
   assert.equal(judgeRefusal(running, ADD, stale(now)).kind, 'fail')
 })
 
-test('a learner whose answer was lost is found to be there by asking again', () => {
+test('add-learner can be retried after a lost reply', () => {
   const added = { id: 900, store: FREE, role: 'learner' } as const
   const now: Shard = { ...SHARD, epoch: later(1), replicas: [...SHARD.replicas, added] }
   const asked = requestOf(ADD, {
@@ -86,14 +86,14 @@ test('a learner whose answer was lost is found to be there by asking again', () 
   assert.equal(isStepDone(now, asked.request.step), true)
 })
 
-test('after other steps a learner is added where they led to, or not at all', () => {
+test('add-learner uses exactly the epoch reached by the preceding steps', () => {
   const running = operator({ reached: [{ shard: SHARD.id, epoch: later(4) }] })
   assert.deepEqual(askedEpoch(running, ADD, later(3)), later(4))
   assert.deepEqual(askedEpoch(running, ADD, later(6)), later(4))
   assert.equal(judgeRefusal(running, ADD, stale({ ...SHARD, epoch: later(6) })).kind, 'fail')
 })
 
-test('steps that name no new replica are asked for at the epoch that the shard has now', () => {
+test('steps that create no replica use the current epoch', () => {
   const running = operator({ reached: [{ shard: SHARD.id, epoch: later(4) }] })
   assert.deepEqual(askedEpoch(running, REMOVE, later(6)), later(6))
   assert.deepEqual(askedEpoch(running, REMOVE, later(3)), later(4))
@@ -102,10 +102,10 @@ test('steps that name no new replica are asked for at the epoch that the shard h
   assert.deepEqual(askedEpoch(back, REMOVE, later(6)), later(6))
 })
 
-test('a split is asked for at the range that it was planned for, whatever the members are now, and never at a later one', () => {
+test('a split uses the planned range epoch and the current membership epoch', () => {
   const split: OperatorStep = { what: 'split', shard: SHARD.id, at: { keys: ['m'] } }
   assert.deepEqual(askedEpoch(operator(), split, later(2)), later(2))
-  // It was done, its answer was lost, and the halves were merged again: under its ids it must not be done once more.
+  // The split succeeded, its reply was lost, and the halves were merged. Its ids must not be used again.
   const merged = { ...SHARD, epoch: { membership: PLANNED.membership, range: PLANNED.range + 2 } }
   assert.deepEqual(askedEpoch(operator(), split, merged.epoch), PLANNED)
   assert.equal(judgeRefusal(operator(), split, stale(merged)).kind, 'fail')

@@ -1,4 +1,4 @@
-/** Stores that come and go, under load: the placement driver spreads, drains, decommissions and repairs by itself. */
+/** The store lifecycle under load: rebalancing, drain, decommission and repair. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { shardsOnStore } from '../../shard-map/index.ts'
@@ -24,7 +24,7 @@ function state(cluster: TestCluster, store: string): string | undefined {
   return cluster.store('s1').map.map.stores.find(({ id }) => id === store)?.state
 }
 
-test('replicas spread to a store that has joined; it is drained, taken back, and decommissioned', async () => {
+test('a new store receives replicas and can be drained, recommissioned and decommissioned', async () => {
   await TestCluster.with({ stores: 4, shards: 4, placement: {} }, async (cluster) => {
     const load = cluster.load('spread', KEYS)
     await poll('s4 has its share', WAIT_MS, () => replicasOn(cluster, 's4') >= 2)
@@ -32,7 +32,7 @@ test('replicas spread to a store that has joined; it is drained, taken back, and
     const drain = await ask(cluster, { what: 'drain', store: 's4', dryRun: false })
     await assert.rejects(ask(cluster, { what: 'drain', store: 's4', dryRun: false }), FlotillaError)
     assert.equal((await ended(cluster, drain.id, WAIT_MS)).state, 'finished')
-    // An election of a busy machine may choose it once more; the driver then gives that away too.
+    // On a busy machine the store can win another election. The driver then moves that leader too.
     await poll('s4 leads nothing', WAIT_MS, () =>
       [...cluster.store('s4').replicas.values()].every((replica) => !replica.isLeader),
     )
@@ -52,7 +52,7 @@ test('replicas spread to a store that has joined; it is drained, taken back, and
   })
 })
 
-test('a store whose driver ended after it had called it leaving, and before it saw to that, leaves all the same', async () => {
+test('a decommission completes if the driver fails between the state change and the start of the operator', async () => {
   await TestCluster.with({ stores: 4, shards: 2, placement: {} }, async (cluster) => {
     const { replicas, loop } = cluster.store(await cluster.leaderStore(1))
     const group = replicas.get(1) ?? assert.fail('the driver has no replica of group 1')
@@ -74,7 +74,7 @@ test('a store whose driver ended after it had called it leaving, and before it s
   })
 })
 
-test('a founder can be decommissioned, the replica of group 1 and its leadership included', async () => {
+test('a bootstrap member can be decommissioned, including its replica and leadership of group 1', async () => {
   await TestCluster.with({ stores: 4, shards: 2, placement: {} }, async (cluster) => {
     const load = cluster.load('founder', KEYS)
     const driver = await cluster.leaderStore(1)
@@ -90,7 +90,7 @@ test('a founder can be decommissioned, the replica of group 1 and its leadership
   })
 })
 
-test('a store that is down for too long is replaced, and comes back to nothing', async () => {
+test('the replicas of a down store are replaced, and deleted when it returns', async () => {
   const defaults = { ...PLACEMENT_DEFAULTS, downAfterMs: 4_000 }
   await TestCluster.with({ stores: 4, shards: 3, placement: { defaults } }, async (cluster) => {
     const load = cluster.load('repair', KEYS)
@@ -122,9 +122,9 @@ test('a store that is down for too long is replaced, and comes back to nothing',
   })
 })
 
-test('a store without room gets no replica, neither by itself nor by hand, and the reason is told', async () => {
+test('a store without free space receives no replica, automatically or manually', async () => {
   const GiB = 1 << 30
-  // Less than the tenth that stays free is left on s4.
+  // Store s4 has less than the required 10% free.
   const diskSpace = (store: string) => ({ capacityBytes: 10 * GiB, availableBytes: store === 's4' ? GiB / 2 : 5 * GiB })
   await TestCluster.with({ stores: 4, shards: 3, placement: {}, diskSpace }, async (cluster) => {
     const [shard] = cluster.store('s1').map.map.shards
@@ -140,13 +140,13 @@ test('a store without room gets no replica, neither by itself nor by hand, and t
       assert.match(error.message, /store s4 has no room for the [0-9]+ bytes of shard/)
       return true
     })
-    // Long enough for every scheduler to have looked.
+    // Wait until every scheduler has run.
     await new Promise((resolve) => setTimeout(resolve, 5_000))
     assert.equal(replicasOn(cluster, 's4'), 0)
   })
 })
 
-test('a paused scheduler plans nothing, and says so', async () => {
+test('a paused scheduler plans nothing and is reported as paused', async () => {
   await TestCluster.with({ stores: 4, shards: 4, placement: { schedulers: [] } }, async (cluster) => {
     const shown = await ask<{ paused: boolean; pausedUntil: string | null }>(cluster, {
       what: 'pause-scheduler',

@@ -1,4 +1,4 @@
-/** What people are told of operators is so: the shard's own leader decides, and whoever heard of an end sees it through every gateway. */
+/** Admin responses reflect the current state of the shard, and a finished operator is visible through every gateway. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { HandRequest } from '../../shard-map/index.ts'
@@ -11,7 +11,7 @@ import { ask, ended, onlyShard, start } from './people.ts'
 
 const STORES = ['s1', 's2', 's3'] as const
 
-test('a store that is said to lead a shard does, however fast its leadership moves', async () => {
+test('a transfer reported as finished has taken effect, even during rapid leadership changes', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     let wrong = 0
@@ -29,7 +29,7 @@ test('a store that is said to lead a shard does, however fast its leadership mov
   })
 })
 
-/** As the gateway of that store asks. */
+/** Uses the router of that store's gateway. */
 function gatewayOf(cluster: TestCluster, id: string): Router {
   const store = cluster.store(id)
   const { transport, clock } = store.options
@@ -44,7 +44,7 @@ function gatewayOf(cluster: TestCluster, id: string): Router {
   })
 }
 
-test('whoever was told that a split or a merge has finished finds it done through every gateway', async () => {
+test('a finished split or merge is visible through every gateway', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const left = await onlyShard(cluster)
     const gateways = [...STORES.map((id) => gatewayOf(cluster, id)), cluster.router]
@@ -71,7 +71,7 @@ test('whoever was told that a split or a merge has finished finds it done throug
   })
 })
 
-test('the shard that lacks a leader is named, whatever is asked for, and also when it is the neighbour of the one that was named', async () => {
+test('errors identify the leaderless shard for every request, including the neighbour in a merge', async () => {
   await TestCluster.with({ stores: 5, placement: { schedulers: [] } }, async (cluster) => {
     const left = await onlyShard(cluster)
     const split = await start(cluster, { kind: 'split', shard: left, key: 'm' })

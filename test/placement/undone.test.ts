@@ -1,4 +1,4 @@
-/** No step of an operator waits for what somebody else has undone: the operator ends at once, says why, and its shard is free for others. */
+/** If a concurrent change invalidates an operator, it ends promptly with a reason and releases its shard. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isStoreOperator, type Shard, type StoreInfo, type StoreStep, shardById } from '../../shard-map/index.ts'
@@ -15,10 +15,10 @@ import { TestCluster, WAIT_MS } from '../store/cluster.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 import { ended, onlyShard, start, votersOf } from './people.ts'
 
-test('a move whose learner somebody removes ends at once, and the next one finds the shard free', async () => {
+test('a move fails promptly and releases its shard when its learner is removed', async () => {
   await TestCluster.with({ stores: 5, placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
-    // Nobody answers there, so the move waits for its learner.
+    // The target is unreachable, so the move waits for its learner.
     cluster.hub.partition(['s4'], ['s1', 's2', 's3', 's5'])
     const started = await start(cluster, { kind: 'move', shard, from: 's1', to: 's4' })
     await poll('the learner is there', WAIT_MS, async () => (await votersOf(cluster, shard)).includes('s4 learner'))
@@ -35,7 +35,7 @@ test('a move whose learner somebody removes ends at once, and the next one finds
   })
 })
 
-test('a leader that has not applied the arrival of a learner yet does not make anybody give it up', () => {
+test('a leader that has not yet applied add-learner does not fail the operator', () => {
   const [shard] = bootstrapped(3, 1).shards as unknown as [Shard]
   const reply = { kind: 'describe', shards: [{ shard, replicas: [] } as unknown as ShardDescription] } as unknown
   const judge = (membership: number) =>
@@ -44,7 +44,7 @@ test('a leader that has not applied the arrival of a learner yet does not make a
   assert.equal(judge(shard.epoch.membership), 'fail')
 })
 
-test('an operator on a shard that somebody merges away asks nobody for it any more', () => {
+test('an operator stops when its shard is merged away', () => {
   const machine = PlacementMachine.restore(machineWithOperators([]))
   assert.ok(machine instanceof PlacementMachine)
   const run = (command: PlacementCommand) => machine.apply(encodePlacementCommand(command))
@@ -82,7 +82,7 @@ test('an operator on a shard that somebody merges away asks nobody for it any mo
   assert.deepEqual(asked, ['change-membership'])
 })
 
-test('a store that was taken back is not waited for, and one that was forgotten has given everything away', () => {
+test('drain steps are cancelled for a recommissioned store and complete for a removed one', () => {
   const judge = (what: 'give-leaders' | 'give-replicas' | 'retire' | 'take-back', state?: StoreInfo['state']) => {
     const verdicts: StoreStepVerdict[] = []
     const step: StoreStep = { what, store: 's4' }

@@ -1,4 +1,4 @@
-/** The way back from an operator whose next step was in the log already, noted by an earlier driver, when somebody cancelled it. */
+/** Cancellation that races with a step committed by an earlier driver. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { shardById } from '../../shard-map/index.ts'
@@ -7,7 +7,7 @@ import { type ExecutorContext, OperatorExecutor } from '../../src/placement/exec
 import { machineWithOperators, operatorSamples } from '../machine/operator-samples.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 
-test('a merge is taken back although its shard was stopped by a step that the driver did not know of', () => {
+test('cancelling a merge rolls back a prepare step that the driver had not yet applied', () => {
   const machine = PlacementMachine.restore(machineWithOperators([]))
   assert.ok(machine instanceof PlacementMachine)
   const run = (command: PlacementCommand) => machine.apply(encodePlacementCommand(command))

@@ -1,4 +1,4 @@
-/** Snapshots and compaction that people ask for, on whole clusters in memory: what they leave behind, on which stores, and what is refused. */
+/** Manual snapshot and compaction operators, on in-memory clusters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planUpkeep } from '../../shard-map/index.ts'
@@ -10,7 +10,7 @@ import { ask, ended, onlyShard } from './people.ts'
 
 type Upkeep = Extract<OperateRequest, { readonly what: 'snapshot' | 'compact' }>
 
-/** Starts it and waits for its end. */
+/** Starts an operator and waits for it to end. */
 async function finish(cluster: TestCluster, request: Upkeep): Promise<void> {
   const tried = await ask(cluster, { ...request, dryRun: true })
   const started = await ask(cluster, request)
@@ -23,14 +23,14 @@ async function put(cluster: TestCluster, count: number): Promise<void> {
   for (let i = 0; i < count; i++) await cluster.client.put(`key-${i % 7}`, `value ${i}`)
 }
 
-/** Writes are answered without the last follower, and a store acts on what it has when it is asked. */
+/** A write is acknowledged before the last follower has it, and maintenance covers only the writes that a store has. */
 function appliedByAll(cluster: TestCluster, shard: number, index: number): Promise<unknown> {
   return poll('all have applied it', WAIT_MS, () =>
     ['s1', 's2', 's3'].every((id) => (cluster.replica(id, shard)?.appliedIndex ?? 0) >= index),
   )
 }
 
-test('compaction leaves the log of each replica empty behind what followers have, and nobody loses anything', async () => {
+test('compaction truncates each log up to the replicated index without losing data', async () => {
   await TestCluster.with({ stores: 3, placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const load = cluster.load('compact', ['a', 'b', 'c'])
@@ -43,17 +43,17 @@ test('compaction leaves the log of each replica empty behind what followers have
       const replica = cluster.replica(id, shard)
       assert.ok(replica !== undefined && replica.log.firstIndex() > commitIndex, `${id}: ${replica?.log.firstIndex()}`)
     }
-    // A store that comes back finds everything in its engine.
+    // A restarted store finds all data in its engine.
     for (const id of ['s1', 's2', 's3']) await cluster.restart(id)
     await load.verify()
     await cluster.agree(shard)
-    // The driver's own log too.
+    // The log of group 1 can be compacted too.
     await finish(cluster, { what: 'compact', shard: 1, dryRun: false })
     await put(cluster, 5)
   })
 })
 
-test('a snapshot makes durable what is applied, on the stores of one shard or on all', async () => {
+test('a snapshot flushes applied writes on the stores of one shard or of the cluster', async () => {
   await TestCluster.with({ stores: 4, placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     await put(cluster, 20)
@@ -74,7 +74,7 @@ test('a snapshot makes durable what is applied, on the stores of one shard or on
   })
 })
 
-test('a store that does not answer is left out and named, and one that falls silent meanwhile holds only this up', async () => {
+test('an unreachable store is skipped and named, and one that fails later blocks only this operator', async () => {
   const map = bootstrapped(4, 4)
   const first = map.shards[0]
   assert.ok(first !== undefined)
@@ -91,7 +91,7 @@ test('a store that does not answer is left out and named, and one that falls sil
   await TestCluster.with({ stores: 3, placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const driver = await cluster.leaderStore(1)
-    // A write under way to a leader that falls silent has no known outcome.
+    // A write in flight to the failed leader has an unknown outcome.
     const leader = await cluster.leaderStore(shard)
     const silent = ['s1', 's2', 's3'].find((id) => id !== driver && id !== leader) ?? ''
     cluster.hub.partition(

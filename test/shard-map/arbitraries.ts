@@ -1,6 +1,4 @@
-/**
- * Random maps for property tests: sound ones, made the way real ones are made, by a bootstrap and a history of changes.
- */
+/** Generates valid maps for property tests, from a bootstrap and a random history of changes. */
 import fc from 'fast-check'
 import {
   applyChange,
@@ -28,7 +26,7 @@ export function bootstrapped(stores: number, shards: number, replicas = 3): Shar
   return applied.map
 }
 
-/** One step of a map's life, without ids that would not fit. */
+/** An abstract change, whose ids are resolved against the map when it is applied. */
 export type Step =
   | { readonly kind: 'split'; readonly at: Key }
   | { readonly kind: 'merge'; readonly at: Key }
@@ -44,7 +42,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
 
 export const steps = fc.array(step, { maxLength: 30 })
 
-/** The map after a step; the same map when the step is not possible there. `fresh` gives ids. */
+/** Applies a step, or returns the same map if the step is not applicable. `fresh` allocates ids. */
 export function take(map: ShardMap, { kind, ...step }: Step, fresh: () => number): ShardMap {
   const at = (wanted: Key): { shard: Shard; place: number } => {
     const place = map.shards.findLastIndex((shard) => shard.start <= wanted)
@@ -87,7 +85,7 @@ export function counter(from = 1000): () => number {
   return () => ++last
 }
 
-/** Maps with a history; the second is the first some steps later. */
+/** Pairs of maps, in which the second is a later version of the first. */
 export const history: fc.Arbitrary<readonly ShardMap[]> = fc
   .record({ stores: fc.integer({ min: 1, max: 5 }), shards: fc.integer({ min: 1, max: 12 }), steps })
   .map(({ stores, shards, steps }) => {

@@ -1,6 +1,4 @@
-/**
- * Plain forms and deltas: nothing is lost on the way, nothing broken gets in.
- */
+/** Round trips and input validation for the plain encodings and deltas. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -29,7 +27,7 @@ import { bootstrapped, history, key, store } from './arbitraries.ts'
 
 const json = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
 
-test('maps survive their plain form, through JSON too', () => {
+test('maps round-trip through the plain encoding and JSON', () => {
   fc.assert(
     fc.property(history, (maps) => {
       const map = maps.at(-1) as ShardMap
@@ -39,7 +37,7 @@ test('maps survive their plain form, through JSON too', () => {
   )
 })
 
-test('a delta leads from one version to the other and to no third one', () => {
+test('a delta produces the target map and applies only to its base version', () => {
   fc.assert(
     fc.property(history, fc.nat(), (maps, from) => {
       const to = maps.at(-1) as ShardMap
@@ -48,14 +46,14 @@ test('a delta leads from one version to the other and to no third one', () => {
       assert.ok(!isUnreadable(delta))
       assert.deepEqual(applyDelta(before, delta), to)
       assert.equal(applyDelta({ ...before, version: before.version + 1000 }, delta), undefined)
-      // Only what changed is in it.
+      // The delta contains only changes.
       const unchanged = to.shards.filter((shard) => before.shards.includes(shard))
       assert.equal(delta.shards.length, to.shards.length - unchanged.length)
     }),
   )
 })
 
-test('the plain form does not change by accident', () => {
+test('the plain encoding matches its golden value', () => {
   assert.deepEqual(mapToPlain(bootstrapped(2, 2, 2)), [
     1,
     1,
@@ -71,7 +69,7 @@ test('the plain form does not change by accident', () => {
   ])
 })
 
-test('20,000 damaged plain maps and deltas give a reason or a sound map, never an exception', () => {
+test('decoding 20,000 corrupted maps and deltas returns an error or a valid value, and never throws', () => {
   const original = mapToPlain(bootstrapped(3, 3))
   const delta = deltaToPlain(deltaBetween(bootstrapped(3, 2), bootstrapped(3, 3)))
   fc.assert(
@@ -92,7 +90,7 @@ test('20,000 damaged plain maps and deltas give a reason or a sound map, never a
   )
 })
 
-test('every kind of change survives its plain form; damage gives a reason', () => {
+test('every kind of change round-trips, and corrupt input returns an error', () => {
   const map = bootstrapped(3, 2)
   assert.ok(map.placement)
   const epoch = { membership: 3, range: 4 }
@@ -119,13 +117,13 @@ test('every kind of change survives its plain form; damage gives a reason', () =
     }),
     { numRuns: 5000 },
   )
-  // A value that cannot even be turned into text.
+  // `String` throws for this value.
   const unspeakable = { toString: '' }
   for (const nonsense of [null, 7, {}, [], [99], 'x', [unspeakable], [0, unspeakable], [8, -0, 1, 1, 3, 1, 1]])
     assert.ok(isUnreadable(changeFromPlain(nonsense) as object))
 })
 
-test('keys go to bytes, text and paths and come back', () => {
+test('keys round-trip through bytes, text and percent-encoding', () => {
   fc.assert(
     fc.property(key, (original) => {
       assert.equal(keyFromBytes(keyToBytes(original)), original)

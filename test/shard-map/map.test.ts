@@ -1,6 +1,4 @@
-/**
- * Lookup, cover and the life of a map: whatever happens to it, it covers every key exactly once.
- */
+/** Map lookups and changes. After any sequence of changes, the map must cover every key exactly once. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -25,7 +23,7 @@ import { bootstrapped, history, key, store } from './arbitraries.ts'
 const reasonOf = (result: ReturnType<typeof applyChange>) => (result.ok ? 'ok' : result.reason)
 const last = (maps: readonly ShardMap[]) => maps.at(-1) as ShardMap
 
-test('a map with any history is sound, and its version grows exactly when it changes', () => {
+test('a map stays valid through any history, and its version increases exactly when it changes', () => {
   fc.assert(
     fc.property(history, (maps) => {
       for (const [i, map] of maps.entries()) {
@@ -37,7 +35,7 @@ test('a map with any history is sound, and its version grows exactly when it cha
   )
 })
 
-test('epochs of a shard never fall', () => {
+test('shard epochs never decrease', () => {
   fc.assert(
     fc.property(history, (maps) => {
       for (const [i, map] of maps.entries()) {
@@ -53,7 +51,7 @@ test('epochs of a shard never fall', () => {
   )
 })
 
-test('locate finds the one shard that a search through all of them finds', () => {
+test('locate agrees with a linear search', () => {
   fc.assert(
     fc.property(history, key, (maps, wanted) => {
       const map = last(maps)
@@ -65,7 +63,7 @@ test('locate finds the one shard that a search through all of them finds', () =>
   assert.equal(locate(EMPTY_MAP, 'a'), undefined)
 })
 
-test('covering gives the overlapping shards in order, and none for an empty range', () => {
+test('covering returns the overlapping shards in order, and none for an empty range', () => {
   fc.assert(
     fc.property(history, key, fc.option(key, { nil: undefined }), (maps, start, end) => {
       const map = last(maps)
@@ -90,7 +88,7 @@ test('shards and stores are found by id', () => {
   assert.equal(storeById(map, 's2')?.address, 's2:8080')
 })
 
-test('a split and a merge undo each other but for the epoch', () => {
+test('a merge reverses a split except for the epoch', () => {
   fc.assert(
     fc.property(history, key, (maps, at) => {
       const shard = locate(last(maps), at) as Shard
@@ -115,7 +113,7 @@ test('a split and a merge undo each other but for the epoch', () => {
   )
 })
 
-test('split, merge and change of replicas refuse outdated epochs and impossible requests', () => {
+test('split, merge and change-replicas reject stale epochs and invalid requests', () => {
   const map = bootstrapped(4, 2)
   const [left, right] = map.shards as [Shard, Shard]
   const split = {
@@ -139,7 +137,7 @@ test('split, merge and change of replicas refuse outdated epochs and impossible 
     right: right.id,
     rightEpoch: right.epoch,
   } as const
-  // Four stores, three replicas: the two shards do not live on the same stores.
+  // With four stores and three replicas, the two shards are on different stores.
   assert.equal(reasonOf(applyChange(map, merge)), 'invalid')
   const replicas = [{ id: 60, store: 's1', role: 'learner' }] as const
   assert.equal(
@@ -148,7 +146,7 @@ test('split, merge and change of replicas refuse outdated epochs and impossible 
   )
 })
 
-test('a second bootstrap is refused, and so is a broken first one', () => {
+test('a second or invalid bootstrap is rejected', () => {
   const map = bootstrapped(3, 2)
   assert.ok(map.placement)
   const again = { kind: 'bootstrap', placement: map.placement, shards: map.shards, stores: map.stores } as const
@@ -157,7 +155,7 @@ test('a second bootstrap is refused, and so is a broken first one', () => {
   assert.equal(reasonOf(applyChange(EMPTY_MAP, { ...again, shards: [] })), 'invalid')
 })
 
-test('each way of breaking a map is named', () => {
+test('violations reports each kind of invalid map', () => {
   const map = bootstrapped(3, 3)
   const [a, b, c] = map.shards as [Shard, Shard, Shard]
   const broken: [string, ShardMap][] = [

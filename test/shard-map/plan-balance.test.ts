@@ -1,18 +1,18 @@
-/** Balance among many stores and shards: what is moved fits both amounts, stays where it was brought, and finds its way over other stores. */
+/** Balancing in larger clusters: counts and bytes together, avoiding repeated moves, and indirect leader transfers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLAN_SETTINGS_DEFAULT, type PlannedOperator, planRound, SCHEDULERS } from '../../shard-map/index.ts'
 import { cluster, MiB, planned, round, type ShardWords, settle, stores } from './plan-clusters.ts'
 
 const NOW_MS = 10_000_000
-/** Longer ago than balance rests, and yet lately. */
+/** Past the cooldown, but still recent enough for other shards to be preferred. */
 const LATELY_MS = NOW_MS - 1_000_000
 
 function many(count: number, words: (i: number) => ShardWords): readonly ShardWords[] {
   return Array.from({ length: count }, (_, i) => words(i))
 }
 
-test('a new store is full by bytes when it is full by number, whatever the sizes, and nothing is moved twice', () => {
+test('a new store reaches its share of bytes and replicas together, without repeated moves', () => {
   const sizes = [20, 26, 32, 38, 44]
   const shards = many(1200, (i) => ({
     on: ['s1', 's2', 's3'].map((_, r, three) => three[(i + r) % 3]).join(' '),
@@ -26,11 +26,11 @@ test('a new store is full by bytes when it is full by number, whatever the sizes
     assert.ok(Math.abs(held.bytes - 28_800 * MiB) <= 576 * MiB, `${held.bytes / MiB} MiB on ${id}`)
   }
   assert.deepEqual(model.movedAgain, [])
-  // 882 bring the new store within its tolerance; the others end within theirs.
+  // After 882 moves the new store is within its tolerance, and so are the others.
   assert.ok(moves >= 882 && moves <= 900, `${moves} moves`)
 })
 
-test('of many leaders those that balance brought lately stay, and in time others are found', () => {
+test('leader balancing skips recently moved leaders and finds others in later rounds', () => {
   const old = new Set([2 + 7, 2 + 90, 2 + 91, 2 + 140])
   const shards = (led: number): readonly ShardWords[] => [
     ...many(led, (i) => ({
@@ -48,12 +48,12 @@ test('of many leaders those that balance brought lately stay, and in time others
   }
   assert.ok(moved.size > 0)
   for (const shard of moved) assert.ok(old.has(shard) || shard >= 152 + 2, `shard ${shard}`)
-  // A store that leads far too many hands on whatever it has.
+  // A store far above its share may transfer any leader.
   const far = planned(cluster(stores(3), shards(190)), 'balance-leaders')
   assert.ok(far.some(({ shard }) => shard < 190 + 2 && !old.has(shard)))
 })
 
-test('of many replicas those that balance brought lately stay for bytes, unless their store has far too much', () => {
+test('byte balancing skips recently moved replicas unless their store is far above its share', () => {
   const shards = (more: number): readonly ShardWords[] =>
     many(120, (i) => ({
       on: ['s1', 's2', 's3'][i % 3] as string,
@@ -61,17 +61,17 @@ test('of many replicas those that balance brought lately stay for bytes, unless 
     }))
   const plans = (more: number): readonly PlannedOperator[] =>
     planned(cluster(stores(3), shards(more), { replicas: 1 }), 'balance-replicas')
-  // The third is short by more than twice the tolerance; the first is not, and then it is beyond that itself.
+  // The third store is short by over twice the tolerance. The first exceeds that margin only in the second case.
   assert.deepEqual(plans(0), [])
   assert.ok(plans(6).length > 0)
 })
 
-test('a leader finds its way over two other stores among many', () => {
+test('leader balancing finds a path through two intermediate stores', () => {
   const between = 80
   const middle = (i: number): string => `s${3 + (i % between)}`
   const last = middle(between - 1)
   const model = cluster(stores(2 + between), [
-    // s1 leads twenty, beside which every second store stands. s2 leads none, and only the last of all could hand it one.
+    // Store s1 leads twenty shards, shared with every second store. Only the last store can transfer a leader to s2.
     ...many(20, (i) => ({ on: `s1 ${middle(4 * i)} ${middle(4 * i + 2)}` })),
     ...many(between * 18, (i) => {
       const turn = Math.floor(i / between)
@@ -95,7 +95,7 @@ test('a leader finds its way over two other stores among many', () => {
   assert.match(operators[0]?.reason ?? '', /the way goes over s\d+,s82$/)
 })
 
-test('who measures a round hears of each scheduler when it is done', () => {
+test('the watch hook is called after each scheduler', () => {
   const { index } = cluster(
     stores(3),
     many(3, () => ({ on: 's1 s2 s3' })),
@@ -105,7 +105,7 @@ test('who measures a round hears of each scheduler when it is done', () => {
   assert.deepEqual(heard, [...SCHEDULERS])
 })
 
-test('a hot store with more shards than one round looks at is looked through in the next rounds', () => {
+test('successive rounds cover all shards of a hot store that exceeds the sample size', () => {
   const busy = [400, 1_400, 2_400]
   const model = cluster(
     stores(3),

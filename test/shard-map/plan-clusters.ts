@@ -1,6 +1,4 @@
-/**
- * Small clusters for tests of the planners, made from a few words: which stores, which shards on them. The first store of a shard leads it.
- */
+/** Builds small model clusters from short descriptions for planner tests. A shard's first store is its leader. */
 import assert from 'node:assert/strict'
 import {
   healthyStore,
@@ -22,7 +20,7 @@ import { ModelCluster } from '../../tools/dev/sim-placement/model.ts'
 export const MiB = 1 << 20
 
 export interface ShardWords {
-  /** `s1 s2 s3`, with `:learner` and the like behind those that are not voters. */
+  /** For example `s1 s2 s3:learner`. Replicas without a role are voters. */
   readonly on: string
   readonly statistics?: Partial<ShardStatistics>
 }
@@ -32,7 +30,7 @@ export function cluster(
   shards: readonly ShardWords[],
   settings: Partial<PlanSettings> = {},
 ): ModelCluster {
-  // Without rest after moves, so that a model settles in a few rounds; the rest has a test of its own.
+  // Disable the move cooldown so that models converge quickly. It is tested separately.
   const balance = { ...PLAN_SETTINGS_DEFAULT.balance, restMs: 0 }
   const index = new PlacementIndex({ ...PLAN_SETTINGS_DEFAULT, balance, ...settings })
   const model = new ModelCluster(index, 10_000, () => 1)
@@ -72,7 +70,7 @@ export function operatorOf(plan: Plan): PlannedOperator {
   return plan.operator
 }
 
-/** Steps in short: `add-learner s4`. */
+/** Abbreviates steps, for example as `add-learner s4`. */
 export function short(steps: readonly OperatorStep[]): readonly string[] {
   return steps.map((step) => {
     switch (step.what) {
@@ -93,7 +91,7 @@ export function short(steps: readonly OperatorStep[]): readonly string[] {
   })
 }
 
-/** Rounds until nothing is planned for a while; the operators in the order in which they began. Fails when there is no end. */
+/** Runs rounds until planning converges, and returns the operators in start order. Fails if it does not converge. */
 export function settle(
   model: ModelCluster,
   roundsMax = 1500,

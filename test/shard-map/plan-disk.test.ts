@@ -1,6 +1,4 @@
-/**
- * Stores whose disks fill up: they take no more replicas, then give some away, and nothing comes back to where it just left.
- */
+/** As a disk fills up, its store first stops receiving replicas and then sheds them, without oscillating. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { explainStore, type PlannedOperator, planRound } from '../../shard-map/index.ts'
@@ -14,7 +12,7 @@ function free(model: ModelCluster, id: string): number {
   return model.index.store(id)?.statistics.availableBytes ?? 0
 }
 
-/** What is free follows what shards take; `others` fills the rest of each disk. */
+/** Recomputes free space from shard sizes. `others` is the space used by other data on each disk. */
 function measure(model: ModelCluster, others: Readonly<Record<string, number>>): void {
   for (const { id, statistics } of [...model.index.stores()]) {
     let bytes = others[id] ?? 0
@@ -25,7 +23,7 @@ function measure(model: ModelCluster, others: Readonly<Record<string, number>>):
   }
 }
 
-test('a nearly full store gives its largest shards away until it has room, and gets none back', () => {
+test('a nearly full store sheds its largest shards until it has room, and receives none back', () => {
   const capacityBytes = 10 * GiB
   const others = { s1: 9.2 * GiB }
   const model = cluster(
@@ -50,7 +48,7 @@ test('a nearly full store gives its largest shards away until it has room, and g
   assert.deepEqual(arrivals, [])
 })
 
-test('a store with a little room keeps what it has and takes nothing', () => {
+test('a store between the two free-space thresholds neither sheds nor receives replicas', () => {
   const model = cluster(
     stores(4, (i) => ({ capacityBytes: 100 * GiB, availableBytes: (i === 0 ? 7 : 60) * GiB })),
     Array.from({ length: 9 }, (_, i) => ({ on: i % 2 === 0 ? 's1 s2 s3' : 's2 s3 s4' })),
@@ -66,7 +64,7 @@ test('a store with a little room keeps what it has and takes nothing', () => {
   )
 })
 
-test('stores that share one full disk move nothing, and say why', () => {
+test('stores that share a full disk move nothing, and explain reports the reason', () => {
   const model = cluster(
     stores(5, () => ({ capacityBytes: 100 * GiB, availableBytes: 2 * GiB })),
     Array.from({ length: 9 }, () => ({ on: 's1 s2 s3' })),
@@ -76,7 +74,7 @@ test('stores that share one full disk move nothing, and say why', () => {
   assert.match(decision?.reason ?? '', /^the disk of store s1 is nearly full, and no other store has room/)
 })
 
-test('relief begins before the store refuses writes, however large its reserve is', () => {
+test('disk relief starts before the store rejects writes, for any reserve size', () => {
   const reserveBytes = 20 * GiB
   const model = cluster(
     stores(4, (i) => ({ capacityBytes: 100 * GiB, availableBytes: (i === 0 ? 29 : 60) * GiB, reserveBytes })),
@@ -86,7 +84,7 @@ test('relief begins before the store refuses writes, however large its reserve i
   assert.deepEqual(move?.influence[0]?.replicas.includes('s1'), false)
 })
 
-test('replicas that must stay apart are not brought together for the sake of a disk', () => {
+test('disk relief does not worsen isolation', () => {
   const zone = (i: number) => ['a', 'b', 'c', 'b'][i] ?? 'a'
   const model = cluster(
     stores(4, (i) => ({
@@ -100,7 +98,7 @@ test('replicas that must stay apart are not brought together for the sake of a d
   assert.deepEqual(leaving, [])
 })
 
-test('a nearly full store leads nothing that another one with room can lead', () => {
+test('a nearly full store transfers its leaders to stores with free space', () => {
   const model = cluster(
     stores(3, (i) => ({ capacityBytes: 100 * GiB, availableBytes: (i === 0 ? 2 : 60) * GiB })),
     Array.from({ length: 6 }, () => ({ on: 's1 s2 s3' })),
@@ -110,7 +108,7 @@ test('a nearly full store leads nothing that another one with room can lead', ()
   assert.equal(model.index.store('s1')?.planned.replicas, 6)
 })
 
-test('a store that is drained gives its leaders away although all share one full disk', () => {
+test('a draining store transfers its leaders even if all disks are full', () => {
   const model = cluster(
     stores(3, (i) => ({ capacityBytes: 100 * GiB, availableBytes: 2 * GiB, state: i === 0 ? 'draining' : 'up' })),
     Array.from({ length: 6 }, () => ({ on: 's1 s2 s3' })),

@@ -1,6 +1,4 @@
-/**
- * What the planners say of one shard or one store when somebody asks why nothing is done about it.
- */
+/** `explainShard` and `explainStore`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Decision, explainShard, explainStore, isAccepting, planByHand } from '../../shard-map/index.ts'
@@ -8,7 +6,7 @@ import { cluster, stores } from './plan-clusters.ts'
 
 type Statistics = ReturnType<typeof stores>[number]
 
-test('explain tells for a shard and for a store what each scheduler thinks', () => {
+test('explain returns the decision of each scheduler for a shard and for a store', () => {
   const model = cluster(stores(3), [{ on: 's1 s2 s3' }, { on: 's1 s2 s3' }])
   const clock = { nowMs: 10_000_000, round: 0 }
   assert.equal(explainShard(model.index, 99, clock), undefined)
@@ -33,7 +31,7 @@ test('explain tells for a shard and for a store what each scheduler thinks', () 
   assert.ok([...model.index.stores()].every(isAccepting))
 })
 
-test('explain says which schedulers are paused, and what they would do otherwise', () => {
+test('explain identifies paused schedulers and the action that they would take', () => {
   const model = cluster(stores(3), [{ on: 's1 s2 s3' }, { on: 's1 s2 s3' }])
   const options = { nowMs: 10_000_000, round: 0, paused: new Set(['merge', 'balance-leaders'] as const) }
   const merge = explainShard(model.index, 2, options)?.find(({ scheduler }) => scheduler === 'merge')
@@ -45,7 +43,7 @@ test('explain says which schedulers are paused, and what they would do otherwise
   assert.match(leaders?.reason ?? '', would)
 })
 
-test('explain tells stores that lack something, are silent or leave, and what that means for their shards', () => {
+test('explain covers underfull, unreachable and draining stores, and their shards', () => {
   const shards = Array.from({ length: 12 }, () => ({ on: 's1 s2 s3' }))
   const model = cluster(stores(4), shards)
   const clock = { nowMs: 10_000_000, round: 0 }
@@ -67,7 +65,7 @@ test('explain tells stores that lack something, are silent or leave, and what th
     reason(shard, 'repair'),
     /^shard 2 has its 3 voters; that on store s3, which is silent, is replaced when/,
   )
-  // Who asks by hand hears at once what would hold the merge up.
+  // A manual merge is rejected immediately, with the store that would block it.
   const plan = planByHand(model.index, { kind: 'merge', shard: 2 })
   assert.ok(!plan.ok)
   assert.deepEqual([plan.code, plan.message], ['store-not-up', 'store s3, which has a replica of shard 2, is suspect'])

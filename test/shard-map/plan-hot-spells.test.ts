@@ -1,4 +1,4 @@
-/** What planners make of rates that are smoothed, and reported by one store earlier than by the others. */
+/** Debouncing of hot stores, whose smoothed rates are reported at different times. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { explainStore, HotSpells, PLAN_SETTINGS_DEFAULT, planRound } from '../../shard-map/index.ts'
@@ -6,10 +6,10 @@ import type { ModelCluster } from '../../tools/dev/sim-placement/model.ts'
 import { cluster, stores } from './plan-clusters.ts'
 
 const SECONDS = 120
-/** Requests a second that come to each shard of a store. */
+/** Requests per second to each shard of a store. */
 type Demand = (store: string, second: number) => number
 
-/** As a new cluster is: s1 and s2 lead three shards, s3 two. */
+/** The layout of a new cluster: s1 and s2 lead three shards each, and s3 leads two. */
 function newCluster(): ModelCluster {
   const ons = ['s1 s2 s3', 's2 s3 s1', 's3 s1 s2']
   const split = { ...PLAN_SETTINGS_DEFAULT.split, sparedStoreShare: 0.5 }
@@ -20,14 +20,14 @@ function newCluster(): ModelCluster {
   )
 }
 
-/** What a store's meter shows after `seconds`. */
+/** The smoothed rate that a store reports after `seconds`. */
 function smoothed(demand: Demand, store: string, seconds: number): number {
   let rate = 0
   for (let second = 0; second < seconds; second++) rate += (demand(store, second) - rate) / 5
   return Math.round(rate)
 }
 
-/** Puts the rates of this second into the model; the figures of `early` are a second ahead of the others'. */
+/** Updates the model's rates for this second. Store `early` reports one second ahead of the others. */
 function report(model: ModelCluster, demand: Demand, second: number, early: string): void {
   for (const { shard, statistics } of [...model.shards.values()]) {
     const leader = statistics.leader ?? ''
@@ -37,7 +37,7 @@ function report(model: ModelCluster, demand: Demand, second: number, early: stri
   }
 }
 
-/** The second in which each scheduler first wants to act. */
+/** The second in which each scheduler first plans an operator. */
 function firstPlans(demand: Demand, early: string, hotSpells?: HotSpells): Record<string, number> {
   const model = newCluster()
   const first: Record<string, number> = {}
@@ -53,31 +53,31 @@ function firstPlans(demand: Demand, early: string, hotSpells?: HotSpells): Recor
 
 const bursts: Demand = (_, second) => (second % 40 >= 10 && second % 40 < 25 ? 6_000 : 0)
 
-test('even load that comes and goes moves no leader, whichever store reports first', () => {
+test('uniform load that rises and falls moves no leader, whichever store reports first', () => {
   assert.ok('balance-load' in firstPlans(bursts, 's1'), 'each moment by itself shows a hot store')
   for (const early of ['s1', 's2', 's3']) {
     assert.equal(firstPlans(bursts, early, new HotSpells())['balance-load'], undefined, early)
   }
 })
 
-test('a store that stays hot hands a leader on five seconds later', () => {
+test('a store that stays hot transfers a leader after five seconds', () => {
   const onOne: Demand = (store, second) => (store === 's1' && second >= 10 ? 1_000 : 0)
   assert.equal(firstPlans(onOne, 's2')['balance-load'], 11)
   assert.equal(firstPlans(onOne, 's2', new HotSpells())['balance-load'], 16)
 })
 
-test('a store that was hot for a moment is left alone while its rates fade', () => {
+test('a briefly hot store is not rebalanced while its rates decay', () => {
   const moment: Demand = (store, second) => (store === 's1' && second === 10 ? 9_000 : 0)
   assert.deepEqual(firstPlans(moment, 's2', new HotSpells()), {})
 })
 
-test('a busy shard is not split because its store is hot for a moment', () => {
+test('a briefly hot store does not cause a split', () => {
   const moment: Demand = (store, second) => (store === 's1' && second === 60 ? 7_500 : 3_000)
   assert.equal(firstPlans(moment, 'none').split, 61)
   assert.deepEqual(firstPlans(moment, 'none', new HotSpells()), {})
 })
 
-test('time in which nobody looked does not count, and explain says why a hot store waits', () => {
+test('gaps between samples do not count as hot time, and explain reports the wait', () => {
   const model = newCluster()
   report(model, (store) => (store === 's1' ? 1_000 : 0), 60, 'none')
   const hotSpells = new HotSpells()

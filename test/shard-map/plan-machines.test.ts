@@ -1,4 +1,4 @@
-/** Several stores on each machine: with the label `host`, no machine ever has two replicas of a shard while there are machines enough. */
+/** With several stores per machine, the `host` label keeps the replicas of a shard on different machines. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { healthyStore, planBootstrap, QUIET_SHARD, type Shard, type StoreInfo } from '../../shard-map/index.ts'
@@ -33,15 +33,15 @@ function founded(stores: readonly StoreInfo[]): ModelCluster {
   return model
 }
 
-test('three machines with four stores each have one replica of every shard each', () => {
+test('with three machines of four stores, each machine holds one replica of every shard', () => {
   const model = founded(machines('a', 'b', 'c'))
-  // The placement driver's own group is founded on the stores with the lowest ids, before anybody knows a label.
+  // Group 1 is bootstrapped on the stores with the lowest ids, before labels are known.
   assert.deepEqual(shardsTogether(model), [1])
   settle(model)
   assert.deepEqual(shardsTogether(model), [])
 })
 
-test('machines that join and leave bring no two replicas together', () => {
+test('adding and removing machines preserves host isolation', () => {
   const model = founded(machines('a', 'b', 'c'))
   settle(model)
   for (const store of machines('d')) model.setStore(healthyStore(store))

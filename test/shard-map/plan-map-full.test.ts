@@ -1,4 +1,4 @@
-/** A map that is as large as stores can be told: nothing is split any more, by nobody, and that is said; merges make room again. */
+/** At the map size limit, all splits are rejected until merges make room. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLAN_SETTINGS_DEFAULT, planByHand } from '../../shard-map/index.ts'
@@ -13,7 +13,7 @@ function withRoomFor(mapBytesMax: number) {
   return cluster(stores(3), [LARGE, SMALL, SMALL, LARGE], { limits, merge })
 }
 
-test('a full map refuses splits, by planners once a round and by hand, with its size', () => {
+test('a full map rejects manual splits, and records one rejection per round for automatic ones', () => {
   const { mapBytes } = withRoomFor(0).index
   assert.ok(mapBytes > 100, `${mapBytes} bytes`)
   const roomy = withRoomFor(mapBytes + 1)
@@ -35,7 +35,7 @@ test('a full map refuses splits, by planners once a round and by hand, with its 
     const plan = planByHand(full.index, { kind: 'split', shard: 2, ...request })
     assert.equal(!plan.ok && plan.code, 'map-full', JSON.stringify(request))
   }
-  // What is wrong with the request is said first.
+  // An invalid request takes precedence over the full map.
   const outside = planByHand(full.index, { kind: 'split', shard: 2, key: 'zzz' })
   assert.equal(!outside.ok && outside.code, 'bad-split-key')
 

@@ -1,6 +1,4 @@
-/**
- * From requests to steps: what each operator does, in which order, and what is refused with which reason.
- */
+/** Expansion of manual requests into operator steps, and their rejection codes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -22,7 +20,7 @@ function refusal(model: ReturnType<typeof cluster>, request: HandRequest): strin
   return plan.code
 }
 
-test('a move adds a learner, waits, changes voters jointly and only then removes', () => {
+test('a move adds a learner, waits, swaps voters by joint consensus and then removes the old replica', () => {
   const model = cluster(FIVE, [{ on: 's1 s2 s3' }])
   const operator = operatorOf(planByHand(model.index, { kind: 'move', shard: 2, from: 's2', to: 's4' }))
   assert.deepEqual(short(operator.steps), [
@@ -38,7 +36,7 @@ test('a move adds a learner, waits, changes voters jointly and only then removes
   for (const step of operator.steps) assert.ok(stepToText(step).includes('shard 2'))
 })
 
-test('a leader that moves hands over inside of the joint membership', () => {
+test('moving a leader transfers leadership during the joint configuration', () => {
   const model = cluster(FIVE, [{ on: 's1 s2 s3' }])
   const operator = operatorOf(planByHand(model.index, { kind: 'move', shard: 2, from: 's1', to: 's5' }))
   assert.deepEqual(short(operator.steps).slice(2, 5), ['enter-joint +s5 -s1', 'transfer-leader s5', 'leave-joint'])
@@ -51,7 +49,7 @@ test('a leader that moves hands over inside of the joint membership', () => {
   )
 })
 
-test('while an operator runs its stores count as if it were done, and afterwards as they are', () => {
+test('the index counts the influence of an operator only while it runs', () => {
   const model = cluster(FIVE, [{ on: 's1 s2 s3' }])
   const operator = operatorOf(planByHand(model.index, { kind: 'move', shard: 2, from: 's1', to: 's5' }))
   const amounts = (id: string) => {
@@ -93,7 +91,7 @@ test('replicas are added as voters or learners, and removed only above the repli
   assert.deepEqual(remove(4, 's4'), ['remove-learner s4'])
 })
 
-test('what cannot be is refused with its reason', () => {
+test('invalid requests are rejected with a specific code', () => {
   const model = cluster(
     [
       ...FIVE,
@@ -125,7 +123,7 @@ test('what cannot be is refused with its reason', () => {
   assert.equal(refusal(model, transfer(4, 'down')), 'store-not-up')
 })
 
-test('a split by hand takes keys inside of the shard only', () => {
+test('a manual split accepts only keys inside the shard', () => {
   const keySamples = [{ key: 'k0000a', hits: 10 }]
   const model = cluster(FIVE, [{ on: 's1 s2 s3', statistics: { keySamples } }, { on: 's1 s2 s3' }])
   const split = (shard: number, more: { key?: string; policy?: 'size' | 'load' } = {}): HandRequest => ({
@@ -142,7 +140,7 @@ test('a split by hand takes keys inside of the shard only', () => {
   assert.equal(refusal(model, split(3, { key: 'k0001' })), 'bad-split-key')
 })
 
-test('a merge aligns the smaller shard with its neighbour, leader too, before it prepares', () => {
+test('a merge aligns the replicas and leader of the smaller shard before prepare-merge', () => {
   const model = cluster(FIVE, [
     { on: 's1 s2 s3' },
     { on: 's4 s2 s5', statistics: { bytes: MiB } },
@@ -173,7 +171,7 @@ test('a merge aligns the smaller shard with its neighbour, leader too, before it
   assert.equal(model.shards.get(2)?.shard.end, model.shards.get(4)?.shard.start)
 })
 
-test('the way back of a merge takes back what moved, and once a shard may have stopped, lets it serve again', () => {
+test('merge rollback cleans up replica moves before prepare-merge and unfreezes the shard after it', () => {
   const model = cluster(FIVE, [
     { on: 's1 s2 s3', statistics: { bytes: MiB } },
     { on: 's4 s2 s5', statistics: { bytes: 2 * MiB } },
@@ -201,12 +199,12 @@ test('the way back of a merge takes back what moved, and once a shard may have s
   assert.deepEqual(undoSteps(operator, 0), [])
 })
 
-/** Stores that get learners, in their order. */
+/** The stores that receive learners, in step order. */
 function storesOf({ steps }: PlannedOperator): string[] {
   return steps.flatMap((step) => (step.what === 'add-learner' ? [step.store] : []))
 }
 
-test('steps out of order are refused by the algebra that carries them out', () => {
+test('applyStep rejects steps that are out of order', () => {
   const shard = shardOn(2, 0, 1, 's1 s2 s3')
   const fresh = () => 9000
   const step = (what: 'wait-caught-up' | 'remove-learner', store: string) =>

@@ -1,6 +1,6 @@
 /**
- * What holds of the planners for any cluster: planning comes to rest, no step on the way leaves a shard with too few voters (the model refuses),
- * isolation never gets worse by balance, a round does not change the index, and an index that was kept up to date equals one made anew.
+ * Planner properties for arbitrary clusters: planning converges, no step leaves too few voters, balancing preserves
+ * isolation, a round leaves the index unchanged, and an incrementally updated index equals a rebuilt one.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -72,7 +72,7 @@ function make(words: Words): ModelCluster {
   return cluster(infos, shards, { replicas: words.replicas, merge })
 }
 
-/** Pairs that share a zone, then pairs that share a host: counted without the planners' help. */
+/** Counts the replica pairs that share a zone and a host, independently of the planners. */
 function sharing(model: ModelCluster, ids: readonly string[]): number {
   let pairs = 0
   for (const [i, a] of ids.entries()) {
@@ -89,7 +89,7 @@ function sharing(model: ModelCluster, ids: readonly string[]): number {
   return pairs
 }
 
-/** Judges an operator as it begins, before the model has it. */
+/** Checks an operator before the model starts it. */
 function judge(model: ModelCluster, operator: PlannedOperator): void {
   const { shard, kind, scheduler, influence, reason, steps, epoch } = operator
   const before = model.shards.get(shard)
@@ -108,7 +108,7 @@ function judge(model: ModelCluster, operator: PlannedOperator): void {
   }
 }
 
-test('planning comes to rest, keeps every rule on the way, and leaves nothing undone that could be done', () => {
+test('planning converges, preserves all invariants and completes all feasible work', () => {
   fc.assert(
     fc.property(anyCluster, (words) => {
       const model = make(words)
@@ -130,7 +130,7 @@ test('planning comes to rest, keeps every rule on the way, and leaves nothing un
   )
 })
 
-test('the same cluster gives the same plans, and a round changes nothing', () => {
+test('planning is deterministic and leaves the index unchanged', () => {
   fc.assert(
     fc.property(anyCluster, fc.nat(50), (words, round) => {
       const [a, b] = [make(words), make(words)]
@@ -143,7 +143,7 @@ test('the same cluster gives the same plans, and a round changes nothing', () =>
   )
 })
 
-test('an index kept through a history equals one made anew from its end', () => {
+test('an incrementally updated index equals a rebuilt one', () => {
   fc.assert(
     fc.property(anyCluster, (words) => {
       const model = make(words)
@@ -171,7 +171,7 @@ test('an index kept through a history equals one made anew from its end', () => 
   )
 })
 
-test('with all stores alike, replicas and leaders end within the tolerance, and hardly anything moves twice', () => {
+test('identical stores end within the tolerance for replicas and leaders, with few repeated moves', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 4, max: 9 }),
@@ -190,7 +190,7 @@ test('with all stores alike, replicas and leaders end within the tolerance, and 
         for (const number of held)
           assert.ok(Math.abs(number - ideal) <= Math.max(1, 0.02 * ideal), `${held} for ${ideal}`)
         assert.ok(Math.max(...led) - Math.min(...led) <= 2, `leaders ${led}`)
-        // Where a store fills up with shards that the emptiest has already, one of them has to be handed on: once in thousands of clusters.
+        // Rarely, a store receives only shards that the emptiest store already has, and a second move is needed.
         const again = model.movedAgain.filter((name) => name.includes('replica'))
         assert.ok(again.length <= 1, again.join())
       },

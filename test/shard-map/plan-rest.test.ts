@@ -1,4 +1,4 @@
-/** That planners leave a cluster in peace whose loads only waver: what one of them does for load another must not undo for numbers, not even slowly. */
+/** Convergence under fluctuating load: count balancing must not undo load balancing, even slowly. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
@@ -6,11 +6,13 @@ import type { ModelCluster } from '../../tools/dev/sim-placement/model.ts'
 import { cluster, planned, round, stores } from './plan-clusters.ts'
 
 const ROUNDS = 600
-/** Of the rounds, those in which nothing may be planned any more. */
+/** The final rounds, in which no operator may be planned. */
 const QUIET_ROUNDS = 300
 const WAVERING = 0.05
 
-/** s1 leads ten busy shards; s2 and s3 lead `count` each, which serve 1,200 requests a second together. */
+/**
+ * Store s1 leads ten busy shards. Stores s2 and s3 each lead `count` shards with 1,200 requests per second in total.
+ */
 function fewBusy(busyOps: number, count: number): ModelCluster {
   const led = (on: string, count: number, readsPerSecond: number) =>
     Array.from({ length: count }, () => ({ on, statistics: { readsPerSecond } }))
@@ -21,15 +23,15 @@ function fewBusy(busyOps: number, count: number): ModelCluster {
   ])
 }
 
-test('a store that serves much more than its share, and is not hot yet, is given no leaders for their number', () => {
-  // Of 4,100 requests a second 1,367 are its share; at 1,777 it is hot.
+test('leader balancing adds no leaders to a store near its hot threshold', () => {
+  // Its share of 4,100 requests per second is 1,367, and its hot threshold is 1,777.
   assert.deepEqual(planned(fewBusy(170, 30), 'balance-leaders'), [])
-  // At its share it is.
+  // At its fair share of the load, it does receive leaders.
   const given = planned(fewBusy(120, 30), 'balance-leaders').map(({ influence }) => influence[0]?.leader)
   assert.ok(given.length > 0 && given.every((leader) => leader === 's1'), given.join(' '))
 })
 
-test('planning comes to rest where loads waver and a hot store leads few shards', () => {
+test('planning converges when load fluctuates and a hot store leads few shards', () => {
   for (let seed = 1; seed <= 3; seed++) {
     const random = new SeededRandom(seed)
     const model = fewBusy(200, 300)

@@ -1,6 +1,4 @@
-/**
- * Each scheduler on clusters of a few stores: what it does, what it leaves, and what it says.
- */
+/** The operators and decisions of each scheduler on small clusters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { explainShard, PLAN_SETTINGS_DEFAULT, planRound } from '../../shard-map/index.ts'
@@ -22,14 +20,14 @@ test('repair replaces replicas of a store that is down or gone, not of one that 
   }
 })
 
-test('a replica goes before it is replaced only when it is lost beyond doubt and its store lives', () => {
+test('a replica is removed before its replacement only if it is confirmed lost on a live store', () => {
   const down = ['s3']
   for (const [count, statistics, liveness, expected] of [
     [3, { downReplicas: down }, 'up', []],
     [3, { downReplicas: down, lostReplicas: down }, 'suspect', []],
     [3, { downReplicas: down, lostReplicas: down }, 'down', []],
     [3, { downReplicas: down, lostReplicas: down }, 'up', ['remove-replica 2: s1 s2']],
-    // Where there is another store, the replica is replaced; that costs nothing but a copy.
+    // If another store is available, the replacement is added first.
     [4, { downReplicas: down }, 'up', ['move 2: s1 s2 s4']],
     [4, { downReplicas: down }, 'suspect', ['move 2: s1 s2 s4']],
   ] as const) {
@@ -39,11 +37,11 @@ test('a replica goes before it is replaced only when it is lost beyond doubt and
   }
 })
 
-test('a replica on a store that is only expected and never spoke is repaired like any other on a store that is down', () => {
+test('a replica on a registered store that never joined is repaired once that store is down', () => {
   const silent = { state: 'registered', liveness: 'down' } as const
   for (const [count, on, expected] of [
     [4, 's1 s2 s3 s4:learner', ['remove-learner 2: s1 s2 s3']],
-    // With another store it is replaced; without one the voter stays, rather than that fewer than asked for are left.
+    // Without a replacement store the voter stays, so that the replication factor is kept.
     [5, 's1 s2 s4', ['move 2: s1 s2 s3']],
     [3, 's1 s2 s4', ['move 2: s1 s2 s3']],
     [2, 's1 s2 s4', []],
@@ -53,7 +51,7 @@ test('a replica on a store that is only expected and never spoke is repaired lik
   }
 })
 
-test('repair does not wait for a shard that rests because something else failed, only after it failed itself', () => {
+test('repair ignores the cooldown after the failure of another scheduler, but not after its own', () => {
   const all = stores(4).map((store) => (store.id === 's3' ? { ...store, liveness: 'down' as const } : store))
   const model = cluster(all, [{ on: 's1 s2 s3' }])
   model.index.hold(2, 'all-but-repair')
@@ -64,7 +62,7 @@ test('repair does not wait for a shard that rests because something else failed,
   assert.deepEqual(summary(model, 'repair'), ['move 2: s1 s2 s4'])
 })
 
-test('repair adds what is missing, drops what is too much, and ends what nobody finished', () => {
+test('repair adds missing replicas, removes surplus ones and completes abandoned changes', () => {
   const model = cluster(stores(5), [
     { on: 's1 s2' },
     { on: 's1 s2 s3 s4 s5' },
@@ -89,7 +87,7 @@ test('repair adds what is missing, drops what is too much, and ends what nobody 
   }
 })
 
-test('a shard without a leader is left alone, with the reason', () => {
+test('a leaderless shard is skipped with no-leader', () => {
   const all = stores(4).map((store) => ({ ...store, liveness: store.id < 's3' ? ('down' as const) : ('up' as const) }))
   const model = cluster(all, [{ on: 's1 s2 s3', statistics: { leader: undefined } }])
   const { operators, decisions } = round(model)
@@ -97,14 +95,14 @@ test('a shard without a leader is left alone, with the reason', () => {
   assert.match(decisions.find(({ shard }) => shard === 2)?.reason ?? '', /nobody leads shard 2/)
 })
 
-test('isolation brings replicas into different zones, then onto different hosts', () => {
+test('isolation spreads replicas over zones, then over hosts', () => {
   const labelled = ['a', 'a', 'b', 'b', 'c', 'c'].map((zone, i) => ({
     id: `s${i + 1}`,
     labels: { zone, host: `h${i % 3}` },
   }))
   const model = cluster(labelled, [{ on: 's1 s2 s3' }, { on: 's1 s4 s5' }, { on: 's1 s3 s5' }])
   const operators = planned(model, 'isolation')
-  // s1 and s4 share the host h0; s5 stands on h1.
+  // Stores s1 and s4 share host h0, and s5 is on h1.
   assert.deepEqual(
     operators.map(({ shard }) => shard),
     [2, 3],
@@ -115,13 +113,13 @@ test('isolation brings replicas into different zones, then onto different hosts'
   assert.deepEqual(planned(model, 'isolation'), [])
 })
 
-test('what cannot be kept apart is not moved about', () => {
+test('replicas do not move if isolation cannot improve', () => {
   const labelled = ['a', 'a', 'b', 'b'].map((zone, i) => ({ id: `s${i + 1}`, labels: { zone } }))
   const model = cluster(labelled, [{ on: 's1 s2 s3' }, { on: 's1 s3 s4' }])
   assert.deepEqual(planned(model, 'isolation'), [])
 })
 
-test('a draining store gives its leaders away and keeps its replicas', () => {
+test('a draining store loses its leaders and keeps its replicas', () => {
   const all = stores(4).map((store) => (store.id === 's1' ? { ...store, state: 'draining' as const } : store))
   const model = cluster(all, [{ on: 's1 s2 s3' }, { on: 's1 s2 s3' }, { on: 's2 s1 s3' }])
   const operators = planned(model, 'drain')
@@ -137,7 +135,7 @@ test('a draining store gives its leaders away and keeps its replicas', () => {
   assert.equal(model.index.store('s1')?.planned.replicas, 3)
 })
 
-test('a decommissioned store gives its replicas too, the placement driver’s among them', () => {
+test('a decommissioning store loses all replicas, including that of the placement shard', () => {
   const all = stores(4).map((store) => (store.id === 's1' ? { ...store, state: 'decommissioning' as const } : store))
   const model = cluster(all, [{ on: 's1 s2 s3' }, { on: 's2 s1 s3' }])
   const two = model.shards.get(2)
@@ -148,7 +146,7 @@ test('a decommissioned store gives its replicas too, the placement driver’s am
   for (const { shard } of model.shards.values()) assert.equal(shard.replicas.length, 3)
 })
 
-test('without a fourth store a decommission waits and says so', () => {
+test('a decommission without a target store waits with no-target', () => {
   const all = stores(3).map((store) => (store.id === 's1' ? { ...store, state: 'decommissioning' as const } : store))
   const model = cluster(all, [{ on: 's2 s1 s3' }])
   const { operators, decisions } = round(model)
@@ -159,7 +157,7 @@ test('without a fourth store a decommission waits and says so', () => {
   )
 })
 
-test('splits are by size, then by load at the sampled middle; a single hot key is told', () => {
+test('shards split by size, then by load at the sampled midpoint, and a single hot key is reported', () => {
   const hot = { readsPerSecond: 3000 }
   const model = cluster(stores(3), [
     { on: 's1 s2 s3', statistics: { bytes: 200 * MiB } },
@@ -192,7 +190,7 @@ test('splits are by size, then by load at the sampled middle; a single hot key i
   assert.match(reason(6), /just been split/)
 })
 
-test('busy shards that are spread evenly can be spared, but not one of a hot store or one that is much of a store’s share', () => {
+test('the exemption from load splits excludes hot stores and shards with a large share of the load', () => {
   const split = { ...PLAN_SETTINGS_DEFAULT.split, sparedStoreShare: 0.5 }
   const busy = (leaders: string, rates: Readonly<Record<number, number>> = {}) =>
     [...leaders].map((leader, i) => ({
@@ -216,7 +214,7 @@ test('busy shards that are spread evenly can be spared, but not one of a hot sto
   assert.equal(cut(cluster(stores(6), busy('11122233'), { split })).length, 8, 'new stores want smaller parts')
 })
 
-test('a shard whose leader does not know its size and load yet is not merged, on either side', () => {
+test('a shard with tentative statistics is not merged with either neighbour', () => {
   const merge = { bytes: 20 * MiB, opsPerSecond: 100, afterSplitMs: 0, shardsMin: 1 }
   const merges = (...tentative: boolean[]): number => {
     const words = tentative.map((isTentative) => ({ on: 's1 s2 s3', statistics: { bytes: MiB, isTentative } }))
@@ -225,7 +223,7 @@ test('a shard whose leader does not know its size and load yet is not merged, on
   assert.deepEqual([merges(false, false), merges(true, false), merges(false, true)], [1, 0, 0])
 })
 
-test('merges take small cold neighbours that are old enough, and stop at the least number of shards', () => {
+test('merges select small, cold neighbours after the cooldown and stop at the minimum shard count', () => {
   const small = { bytes: MiB }
   const merge = { bytes: 20 * MiB, opsPerSecond: 100, afterSplitMs: 3_600_000, shardsMin: 1 }
   const words = [
@@ -247,7 +245,7 @@ test('merges take small cold neighbours that are old enough, and stop at the lea
   assert.equal(model.shards.size, 5)
 })
 
-test('what has been merged is not split again, nor the reverse', () => {
+test('splits and merges do not undo each other', () => {
   const merge = { bytes: 1000 * MiB, opsPerSecond: 1e6, afterSplitMs: 0, shardsMin: 1 }
   const words = Array.from({ length: 9 }, (_, i) => ({
     on: 's1 s2 s3',
@@ -261,7 +259,7 @@ test('what has been merged is not split again, nor the reverse', () => {
   for (const { kind, shard } of operators) if (kind === 'split') assert.ok(!merged.has(shard), `shard ${shard}`)
 })
 
-test('a hot store hands leaders to cool ones; only without such a replica a whole one moves', () => {
+test('a hot store transfers leaders, and moves replicas only if no transfer helps', () => {
   const busy = (on: string) => ({ on, statistics: { readsPerSecond: 600 } })
   const calm = (on: string) => ({ on, statistics: { readsPerSecond: 10 } })
   const model = cluster(stores(4), [
@@ -273,7 +271,7 @@ test('a hot store hands leaders to cool ones; only without such a replica a whol
   ])
   const first = planned(model, 'balance-load')
   assert.ok(first.length > 0 && first.every(({ kind }) => kind === 'transfer-leader'))
-  // All three replicas of each shard stand on hot stores: the fourth and fifth store get whole replicas.
+  // All replicas are on hot stores, so the fourth and fifth stores must receive new ones.
   const crowded = cluster(stores(5), ['s1 s2 s3', 's2 s3 s1', 's3 s1 s2', 's1 s2 s3', 's2 s3 s1', 's3 s1 s2'].map(busy))
   const moves = planned(crowded, 'balance-load')
   assert.ok(
@@ -282,7 +280,7 @@ test('a hot store hands leaders to cool ones; only without such a replica a whol
   )
 })
 
-test('a store that is hot by a single key says that nothing helps', () => {
+test('a store that is hot because of one key is reported with single-hot-key', () => {
   const keySamples = [{ key: 'k0000', hits: 100 }]
   const statistics = { readsPerSecond: 1900, keySamples }
   const model = cluster(stores(3), [{ on: 's1 s2 s3', statistics }, { on: 's2 s1 s3' }])
@@ -296,11 +294,11 @@ test('a store that is hot by a single key says that nothing helps', () => {
   assert.equal(decision?.numbers.opsPerSecond, 1900)
 })
 
-test('replicas follow weights, by number and by bytes', () => {
+test('replica counts and bytes are balanced in proportion to weights', () => {
   const all = stores(4).map((store, i) => ({ ...store, weight: i === 3 ? 2 : 1 }))
   const words = Array.from({ length: 30 }, () => ({ on: 's1 s2 s3' }))
   const model = cluster(all, words, { replicas: 2 })
-  // Two of three replicas are too many first of all; then they spread.
+  // The two surplus replicas of each shard are removed first, then the rest are balanced.
   settle(model)
   const held = all.map(({ id }) => model.index.store(id)?.planned.replicas ?? 0)
   for (const [i, ideal] of [12, 12, 12, 24].entries()) {
@@ -308,7 +306,7 @@ test('replicas follow weights, by number and by bytes', () => {
   }
 })
 
-test('a planning round leaves the index as it was, so that a dry run and the real one are the same', () => {
+test('a round restores the index, so a dry run matches the real run', () => {
   const model = cluster(
     stores(6),
     Array.from({ length: 40 }, (_, i) => ({ on: i % 2 === 0 ? 's1 s2 s3' : 's2 s3 s1' })),
@@ -324,7 +322,7 @@ test('a planning round leaves the index as it was, so that a dry run and the rea
   }
 })
 
-test('limits hold: operators per store, snapshots, and schedulers that are paused', () => {
+test('planning respects operator limits, snapshot limits and paused schedulers', () => {
   const words = Array.from({ length: 60 }, () => ({ on: 's1 s2 s3' }))
   const all = stores(6).map((store) => (store.id === 's6' ? { ...store, snapshots: 4 } : store))
   const model = cluster(all, words)
@@ -345,7 +343,7 @@ test('limits hold: operators per store, snapshots, and schedulers that are pause
   assert.ok(paused.decisions.some(({ reason }) => reason === 'scheduler balance-replicas is paused'))
 })
 
-test('what balance has just moved rests, and others move instead', () => {
+test('balancing skips shards in cooldown and moves others', () => {
   const words = (lastMoveMs: number | undefined) =>
     Array.from({ length: 12 }, (_, i) => ({
       on: 's1 s2 s3',
@@ -361,7 +359,7 @@ test('what balance has just moved rests, and others move instead', () => {
   assert.ok(moved(10_000_000 - 601_000).some((shard) => shard < 11))
 })
 
-test('what balance has moved lately goes again for bytes only when a store is off by twice the tolerance', () => {
+test('byte balancing moves a recently moved shard only at twice the tolerance', () => {
   const lately = 10_000_000 - 1_000_000
   const longAgo = 10_000_000 - 3_600_001
   const moves = (mebibytes: number, lastMoveMs: (i: number) => number | undefined): readonly number[] => {
@@ -371,7 +369,7 @@ test('what balance has moved lately goes again for bytes only when a store is of
     }))
     return planned(cluster(stores(2), shards, { replicas: 1 }), 'balance-replicas').map(({ shard }) => shard)
   }
-  // 80 MiB above the ideal, where 64 are the tolerance.
+  // The store is 80 MiB above its ideal, with a tolerance of 64 MiB.
   assert.equal(moves(50, () => undefined).length, 1)
   assert.deepEqual(
     moves(50, () => lately),
@@ -383,17 +381,17 @@ test('what balance has moved lately goes again for bytes only when a store is of
     [6],
     'the one that was not moved',
   )
-  // 155 MiB above it.
+  // The store is now 155 MiB above its ideal.
   assert.ok(moves(65, () => lately).length > 0)
 })
 
-test('of a hot store with many shards those are moved that cure it alone, else the largest', () => {
+test('load balancing prefers a shard that removes the whole excess, otherwise the busiest', () => {
   const hot = (loads: readonly number[]): readonly number[] => {
     const shards = loads.map((readsPerSecond) => ({ on: 's1 s2 s3', statistics: { readsPerSecond } }))
     return planned(cluster(stores(3), shards), 'balance-load').map(({ shard }) => shard)
   }
   const small = Array.from({ length: 40 }, () => 10)
-  // Hot is a store with more than 500 a second, or 1.3 times its share.
+  // The hot threshold is the larger of 500 requests per second and 1.3 times the store's share.
   assert.deepEqual(hot([...small, 60]), [], '460 are not')
   assert.equal(hot([...small, 90, 200, 150, 60])[0], 43, '400 too many: the largest, because none is enough')
   assert.equal(hot([...small, 60, 40, 50])[0], 44, '50 too many: the smallest that is enough')

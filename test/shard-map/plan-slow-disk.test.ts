@@ -1,4 +1,4 @@
-/** A store whose log takes far longer to write than those of others follows, and leads nothing. */
+/** A store with a slow disk keeps its replicas but has no leaders. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ModelCluster } from '../../tools/dev/sim-placement/model.ts'
@@ -14,7 +14,7 @@ function slow(model: ModelCluster, store: string, slowSyncMs: number | undefined
   model.setStore({ ...statistics, slowSyncMs })
 }
 
-test('a slow store hands over everything that it leads, keeps its replicas, and leads again when it is fast', () => {
+test('a slow store loses its leaders, keeps its replicas, and regains leaders after recovering', () => {
   const model = cluster(
     stores(3),
     ['s1 s2 s3', 's2 s3 s1', 's3 s1 s2'].flatMap((on) => [{ on }, { on }, { on }]),
@@ -33,7 +33,7 @@ test('a slow store hands over everything that it leads, keeps its replicas, and 
   assert.deepEqual(leaders(model), [3, 3, 3])
 })
 
-test('not one leader stays on a slow store, however few there are', () => {
+test('a slow store loses even its last leader', () => {
   const model = cluster(
     stores(3),
     ['s1 s2 s3', 's2 s3 s1', 's3 s1 s2', 's1 s2 s3', 's2 s3 s1', 's1 s2 s3', 's2 s3 s1', 's1 s2 s3', 's2 s3 s1'].map(
@@ -45,7 +45,7 @@ test('not one leader stays on a slow store, however few there are', () => {
   assert.deepEqual(leaders(model), [5, 4, 0])
 })
 
-test('where a hot store has to give load away, a slow one does not get it', () => {
+test('load balancing does not transfer leaders to a slow store', () => {
   const model = cluster(stores(3), [
     ...Array.from({ length: 4 }, () => ({ on: 's1 s2 s3', statistics: { writesPerSecond: 900 } })),
     { on: 's2 s1 s3' },

@@ -1,6 +1,4 @@
-/**
- * The planners: what they promise, they keep, and what they plan settles.
- */
+/** Bootstrap planning and the standalone leader balancer. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -17,7 +15,7 @@ import {
 } from '../../shard-map/index.ts'
 import { bootstrapped, counter, store } from './arbitraries.ts'
 
-test('boundaries ascend for every number of shards, and few shards get short ones', () => {
+test('boundaries ascend for any shard count and are short for small counts', () => {
   for (let count = 1; count <= 600; count++) {
     const boundaries = planBoundaries(count)
     assert.equal(boundaries.length, count - 1)
@@ -26,7 +24,7 @@ test('boundaries ascend for every number of shards, and few shards get short one
   }
 })
 
-test('usual keys meet many of the eight shards', () => {
+test('typical keys spread over most of the eight initial shards', () => {
   const map = bootstrapped(3, 8)
   const shardsMet = (alphabet: string) => new Set([...alphabet].map((first) => locate(map, `${first}5k`)?.id)).size
   assert.equal(shardsMet('0123456789abcdef'), 6)
@@ -34,7 +32,7 @@ test('usual keys meet many of the eight shards', () => {
   assert.equal(shardsMet('0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'), 8)
 })
 
-test('a bootstrap is sound, even over the stores and independent of their order', () => {
+test('a bootstrap plan is valid, balanced and independent of store order', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 7 }),
@@ -107,7 +105,7 @@ const world = fc
     return { stores: stores.map((s, i) => ({ ...s, id: ids[i] as string })), shards: led, tolerance }
   })
 
-test('a leader plan settles: carried out in any portions, it is followed by an empty one and never goes back', () => {
+test('a leader plan converges without reversals, whatever the batch size', () => {
   fc.assert(
     fc.property(world, fc.integer({ min: 1, max: 5 }), (input, transfersMax) => {
       let shards: readonly LedShard[] = input.shards
@@ -130,7 +128,7 @@ test('a leader plan settles: carried out in any portions, it is followed by an e
         assert.ok(!seen.has(picture), 'it has been here before')
         seen.add(picture)
       }
-      // A store that should lead nothing leads only what nobody else can.
+      // An evicted store keeps only leaders that have no other candidate.
       const able = new Set(input.stores.filter((s) => s.accepts && !s.evict && s.weight > 0).map((s) => s.id))
       for (const store of input.stores.filter((s) => s.evict)) {
         for (const shard of shards.filter((s) => s.leader === store.id)) {
@@ -142,7 +140,7 @@ test('a leader plan settles: carried out in any portions, it is followed by an e
   )
 })
 
-test('with all stores alike and able, leaders end within one of each other plus the tolerance on both sides', () => {
+test('leader counts of identical stores end within one plus twice the tolerance of each other', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 5 }),
@@ -164,7 +162,7 @@ test('with all stores alike and able, leaders end within one of each other plus 
   )
 })
 
-test('transfers under way count as done, and their shards are left alone', () => {
+test('transfers in progress count as complete, and their shards are skipped', () => {
   const stores = ['s1', 's2'].map((id) => ({ id, weight: 1, accepts: true, evict: false }))
   const shards = [2, 3, 4, 5].map((shard) => ({ shard, leader: 's1', candidates: ['s1', 's2'] }))
   const input = { stores, shards, tolerance: 0.5, transfersMax: 10 }

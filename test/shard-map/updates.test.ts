@@ -1,6 +1,4 @@
-/**
- * What stores report reaches the map late, twice, in any order and one by one, and the map is sound all the time and right in the end.
- */
+/** With delayed, duplicated and reordered shard reports, the map stays valid and converges to the true state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -9,12 +7,12 @@ import { bootstrapped, history, store } from './arbitraries.ts'
 
 const last = (maps: readonly ShardMap[]) => maps.at(-1) as ShardMap
 
-test('reports of all shards bring an old map to the present, in any order, if they come until nothing is rejected', () => {
+test('retried reports in any order bring a stale map up to date', () => {
   fc.assert(
     fc.property(history, fc.infiniteStream(fc.nat()), (maps, random) => {
       const [old] = maps as [ShardMap]
       const now = last(maps)
-      // Old pictures of every shard are mixed in: leaders that do not know yet that they were deposed.
+      // Mix in stale descriptors, as deposed leaders would send them.
       const reports = [...now.shards, ...maps.flatMap((map) => map.shards)]
         .map((shard) => ({ shard, order: random.next().value ?? 0 }))
         .sort((a, b) => a.order - b.order)
@@ -44,10 +42,10 @@ const split = splitShard(parent, 'm', 50, [51, 52, 53])
 assert.ok(split.ok)
 const { left, right } = split
 
-test('the right half of an unknown split cuts the parent; the left half alone is rejected', () => {
+test('the right child of an unreported split trims its parent, and the left child alone is rejected', () => {
   const first = updateShards(map, [right])
   assert.ok(first.ok)
-  // Range epoch 0 is nobody's: no store founds a replica by what is left of a shard.
+  // No real shard has range epoch 0, so no store bootstraps a replica from the remainder.
   assert.deepEqual(first.map.shards, [{ ...parent, end: 'm', epoch: { membership: 1, range: 0 } }, right])
   const second = updateShards(first.map, [left])
   assert.ok(second.ok)
@@ -60,7 +58,7 @@ test('the right half of an unknown split cuts the parent; the left half alone is
   assert.equal(together.map.version, map.version + 1)
 })
 
-test('one bad report does not keep out the good ones beside it', () => {
+test('an invalid report does not block valid reports in the same batch', () => {
   const after = updateShards(map, [left, right])
   assert.ok(after.ok)
   const stranger: Shard = { ...right, id: 60, replicas: [{ id: 61, store: 'nowhere', role: 'voter' }] }
@@ -73,12 +71,12 @@ test('one bad report does not keep out the good ones beside it', () => {
     updated.rejected.map(({ shard, refusal }) => `${shard} ${refusal.reason}`),
     ['60 store-unknown', '70 overlap'],
   )
-  // Whoever reads the refusal is to see how far the shard is that stands in the way, also when it is no further.
+  // The rejection includes the conflicting shard's range epoch, even if the epochs are equal.
   assert.equal(overlapping.epoch.range, right.epoch.range)
   assert.ok(updated.rejected[1]?.refusal.message.endsWith(`which is at range epoch ${right.epoch.range}`))
 })
 
-test('a shard that says nothing new is a rival all the same', () => {
+test('an unchanged shard in the batch still conflicts with an overlapping report', () => {
   const after = updateShards(map, [left, right])
   assert.ok(after.ok)
   const inside: Shard = { ...left, id: 70, start: 'c' }
@@ -88,7 +86,7 @@ test('a shard that says nothing new is a rival all the same', () => {
   }
 })
 
-test('a shard that was merged away does not come back', () => {
+test('a stale report cannot restore a merged shard', () => {
   const after = updateShards(map, [left, right])
   assert.ok(after.ok)
   const merged = applyChange(after.map, {
@@ -106,7 +104,7 @@ test('a shard that was merged away does not come back', () => {
   assert.equal(known.map, merged.map)
 })
 
-test('two reports of one epoch that differ are refused', () => {
+test('conflicting reports for the same epoch are rejected', () => {
   const other: Shard = { ...parent, replicas: parent.replicas.slice(1) }
   const updated = updateShards(map, [other])
   assert.equal(updated.ok ? 'ok' : updated.reason, 'stale-epoch')
@@ -127,7 +125,7 @@ test('the placement shard is updated by epoch too', () => {
   assert.equal(stale.map, updated.map)
 })
 
-test('a store keeps its id as long as it keeps its data', () => {
+test('a store id is bound to its incarnation', () => {
   const change = (map: ShardMap, ...[change]: [Parameters<typeof applyChange>[1]]) => {
     const applied = applyChange(map, change)
     return applied.ok ? applied.map : applied.reason

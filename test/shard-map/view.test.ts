@@ -1,13 +1,11 @@
-/**
- * A router's view: whatever stores tell it, in whatever order, it covers every key once and never goes back.
- */
+/** A router's view covers every key exactly once and never regresses, for any order of updates. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { EMPTY_MAP, locate, type Shard, type ShardMap, withShard } from '../../shard-map/index.ts'
 import { bootstrapped, history, key } from './arbitraries.ts'
 
-test('a view covers every key, knows what it was told, and epochs only rise under a key', () => {
+test('a view covers every key, includes its updates, and never lowers the epoch for a key', () => {
   fc.assert(
     fc.property(
       history,
@@ -40,7 +38,7 @@ test('a view covers every key, knows what it was told, and epochs only rise unde
   )
 })
 
-test('the same again, and anything told to an empty view, changes nothing', () => {
+test('a repeated update, or an update to an empty view, has no effect', () => {
   const map = bootstrapped(3, 4)
   for (const shard of map.shards) assert.equal(withShard(map, shard), map)
   assert.equal(withShard(EMPTY_MAP, map.shards[0] as Shard), EMPTY_MAP)

@@ -1,14 +1,14 @@
 /**
- * The fewest moves of replicas that could bring a cluster within the tolerance, whatever the planner: what must leave stores that are lost or
- * leaving, and what stores with too much must give, store by store; or, if that is more, what stores with too little must get. It looks at numbers
- * and bytes, not at isolation, load or the grain of shards, so the true minimum may be higher. It shares no code with the planners.
+ * A lower bound on the replica moves needed to balance a cluster, computed independently of the planners. It is the
+ * larger of the moves off lost, decommissioning and overfull stores, and the moves onto underfull stores. It ignores
+ * isolation, load and shard granularity, so the true minimum may be higher.
  */
 import type { IndexedStore, PlacementIndex } from '../../../shard-map/index.ts'
 
 export interface Bound {
-  /** Replicas that cannot stay. */
+  /** Replicas on lost or decommissioning stores. */
   readonly forced: number
-  /** All moves, the forced among them. */
+  /** All moves, including the forced ones. */
   readonly moves: number
 }
 
@@ -31,7 +31,7 @@ export function lowerBound(index: PlacementIndex): Bound {
     balance.toleranceRatio,
   )
   const sizes = staying.map(sizesOf)
-  // Bytes of stores that are left behind raise what the others may hold.
+  // Data from departing stores increases the ideal share of the others.
   const bytes = limitsOf(sizes.map(sum), forcedBytes, balance.bytesToleranceMin, balance.toleranceRatio)
   let out = forced
   let into = 0

@@ -1,7 +1,7 @@
 /**
- * `npm run sim:placement`: the planners on synthetic clusters, until
- * they rest. Prints what they did, against the least that could have been done, and how long a round of planning took. Exit code 1 when something
- * was moved a second time for the same reason, or planning did not come to rest; 2 for bad arguments.
+ * `npm run sim:placement` runs the planners on synthetic clusters until they converge, and reports their moves against
+ * a lower bound and the time per round. Exits with 1 if planning does not converge or repeats a move for the same
+ * reason, and with 2 for invalid arguments.
  */
 import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
 import { setImmediate } from 'node:timers/promises'
@@ -29,21 +29,21 @@ const OPTIONS = {
 
 const USAGE = `Usage: npm run sim:placement -- [options]
 
-  --stores N                at least 15 (50)
-  --shards N                1,000,000 take some minutes and 3 GiB (5000)
-  --scenario NAME           may be repeated; all when absent: ${SCENARIO_NAMES.join(', ')}
-  --seed N                  of everything drawn (1)
-  --rounds N                of planning at most (20000)
-  --operators-per-store N   at the same time (${OPERATORS_PER_STORE})
-  --json                    a line of JSON for each scenario
+  --stores N                number of stores, at least 15 (50)
+  --shards N                number of shards; 1,000,000 need several minutes and 3 GiB (5000)
+  --scenario NAME           repeatable; defaults to all: ${SCENARIO_NAMES.join(', ')}
+  --seed N                  random seed (1)
+  --rounds N                maximum number of planning rounds (20000)
+  --operators-per-store N   concurrent operators per store (${OPERATORS_PER_STORE})
+  --json                    print one line of JSON per scenario
 
-Exit codes: 0 all well, 1 something moved twice for one reason or did not come to rest, 2 usage.`
+Exit codes: 0 success, 1 repeated move or no convergence, 2 invalid arguments.`
 
 function readFlags(): ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'] | string {
   try {
     return parseArgs({ options: OPTIONS }).values
   } catch (error) {
-    // Words that are no flags, or flags without their values: its message says which.
+    // The parser's message identifies the unknown flag or missing value.
     return error instanceof TypeError ? error.message : String(error)
   }
 }
@@ -73,7 +73,7 @@ async function main(): Promise<number> {
     numbers.stores < 15 ||
     numbers.shards < 1
   ) {
-    console.error(`arguments are whole numbers, at least 15 stores; scenarios are ${SCENARIO_NAMES.join(', ')}`)
+    console.error(`numeric options must be integers, with at least 15 stores and 1 shard; scenarios must be among ${SCENARIO_NAMES.join(', ')}`)
     return 2
   }
   let isGood = true
@@ -86,7 +86,7 @@ async function main(): Promise<number> {
     const observer = new PerformanceObserver((list) => note(list.getEntries()))
     observer.observe({ entryTypes: ['gc'] })
     const { report, times } = runScenario(SCENARIOS[name], { ...numbers, ...stopwatches })
-    // What was collected during the run is told only when it gives way.
+    // Garbage collection entries are delivered only after yielding to the event loop.
     await setImmediate()
     await setImmediate()
     observer.disconnect()
@@ -99,11 +99,11 @@ async function main(): Promise<number> {
 }
 
 function print(report: RunReport, rounds: RoundSummary, says: string): void {
-  const ratio = report.movesMin > 0 ? `${(report.moves / report.movesMin).toFixed(2)} times the least` : 'none needed'
+  const ratio = report.movesMin > 0 ? `${(report.moves / report.movesMin).toFixed(2)} times the bound` : 'none needed'
   const schedulers = Object.entries(report.byScheduler).map(([name, count]) => `${name} ${count}`)
   console.log(`\n${report.scenario}: ${says}`)
   console.log(
-    `  ${report.isQuiet ? 'at rest' : 'NOT at rest'} after ${report.rounds} rounds; operators: ${schedulers.join(', ') || 'none'}`,
+    `  ${report.isQuiet ? 'converged' : 'NOT converged'} after ${report.rounds} rounds; operators: ${schedulers.join(', ') || 'none'}`,
   )
   console.log(
     `  replica moves ${report.moves}, lower bound ${report.movesMin} (${ratio}); transfers ${report.transfers}, splits ${report.splits}, merges ${report.merges}`,
@@ -121,16 +121,16 @@ function print(report: RunReport, rounds: RoundSummary, says: string): void {
   console.log(
     `  stores beyond the tolerance: ${outside.replicas} by replicas, ${outside.bytes} by bytes, ${outside.leaders} by leaders; hot: ${report.hot}`,
   )
-  console.log(`  planning thread in a round, processor time without pauses: ${ms(rounds.planningMs)}`)
+  console.log(`  planning thread CPU time per round, without GC pauses: ${ms(rounds.planningMs)}`)
   console.log(`    with pauses: ${ms(rounds.threadMs)}; pauses: ${ms(rounds.pauseMs)}`)
-  console.log(`    all threads of the process: ${ms(rounds.cpuMs)}; by the clock: ${ms(rounds.wallMs)}`)
+  console.log(`    all threads of the process: ${ms(rounds.cpuMs)}; wall clock: ${ms(rounds.wallMs)}`)
   for (const { round, cpuMs, threadMs, pauseMs, bySchedulerMs } of rounds.longest) {
     const most = Object.entries(bySchedulerMs)
       .sort(([, a], [, b]) => b - a)
       .slice(0, 3)
       .map(([name, taken]) => `${name} ${taken.toFixed(1)}`)
     console.log(
-      `    round ${round}: ${threadMs.toFixed(1)} ms, pauses ${pauseMs.toFixed(1)}, all threads ${cpuMs.toFixed(1)}, the most by ${most.join(', ')}`,
+      `    round ${round}: ${threadMs.toFixed(1)} ms, pauses ${pauseMs.toFixed(1)}, all threads ${cpuMs.toFixed(1)}, slowest schedulers: ${most.join(', ')}`,
     )
   }
   console.log(`  built in ${Math.round(report.buildMs)} ms; memory ${Math.round(process.memoryUsage().rss / MiB)} MiB`)

@@ -1,9 +1,7 @@
-/**
- * A key about halfway between two bounds, for a model that has no data to find the middle of. Nothing real splits by this.
- */
+/** Computes a split key from a shard's bounds, for the model cluster, which has no data. */
 const DIGITS = 12
 
-/** Keys are digits in base 256; the middle is the mean of the two numbers, to twelve digits. */
+/** Averages the two keys as base-256 fractions with twelve digits. */
 export function middleKey(start: string, end: string | undefined): string {
   const sum: number[] = []
   let carry = 0

@@ -1,7 +1,6 @@
 /**
- * A cluster without stores: shards, statistics, and operators that take some rounds and then have happened. Each step is carried out by the
- * algebra of `shard-map` and checked: no step may leave fewer voters than the shard had or should have. Used by the simulation and by tests of
- * the planners.
+ * A model cluster for the placement simulation and planner tests. Operators complete after a number of rounds. Their
+ * steps are applied with the `shard-map` functions, and no step may reduce the voters below the replication factor.
  */
 import {
   applyStep,
@@ -29,9 +28,9 @@ export interface ModelShard {
   readonly statistics: ShardStatistics
 }
 
-/** What a round stands for. */
+/** Simulated time per round. */
 export const ROUND_MS = 1_000
-/** Long after whatever happened before. */
+/** The start time, late enough that all initial cooldowns have expired. */
 const START_MS = 10_000_000
 
 export class ModelCluster {
@@ -48,7 +47,7 @@ export class ModelCluster {
   readonly #arrivals = new Map<string, { readonly at: string; readonly round: number }>()
   readonly #again: string[] = []
 
-  /** `durationOf` says for how many rounds an operator runs; ids from `nextId` on are free. */
+  /** `durationOf` returns an operator's duration in rounds. `nextId` is the first unused id. */
   constructor(index: PlacementIndex, nextId: number, durationOf: (operator: PlannedOperator) => number) {
     this.index = index
     this.#nextId = nextId
@@ -83,7 +82,7 @@ export class ModelCluster {
     return this.#merges
   }
 
-  /** Replicas and leaders that a scheduler moved on, after the same scheduler had brought them where they were. */
+  /** Replicas and leaders that the same scheduler moved twice in a row. */
   get movedAgain(): readonly string[] {
     return this.#again
   }
@@ -97,7 +96,7 @@ export class ModelCluster {
     this.index.setStore(statistics)
   }
 
-  /** Shards whose leader was on a store that is lost get another one, if a quorum of them lives. */
+  /** Elects a new leader for each shard whose leader is unavailable, if it has a live quorum. */
   elect(): void {
     for (const { shard, statistics } of [...this.shards.values()]) {
       const isLive = (id: StoreId): boolean => this.index.store(id)?.statistics.liveness === 'up'
@@ -115,7 +114,7 @@ export class ModelCluster {
     this.#remember(operator)
   }
 
-  /** One round later: operators whose time has come have happened. */
+  /** Advances by one round and completes the operators that are due. */
   advance(): void {
     this.#round++
     let kept = 0
@@ -198,7 +197,7 @@ export class ModelCluster {
     const left = this.#known(leftId)
     const right = this.#known(rightId)
     if (left.statistics.leader !== right.statistics.leader)
-      throw new Error(`shards ${leftId} and ${rightId} have two leaders`)
+      throw new Error(`shards ${leftId} and ${rightId} have different leaders`)
     const merged = mergeShards(left.shard, right.shard)
     if (!merged.ok) throw new Error(merged.message)
     this.#merges++
@@ -216,13 +215,13 @@ export class ModelCluster {
 
   #known(id: ShardId): ModelShard {
     const known = this.shards.get(id)
-    if (known === undefined) throw new Error(`an operator speaks of shard ${id}, which does not exist`)
+    if (known === undefined) throw new Error(`an operator refers to unknown shard ${id}`)
     return known
   }
 
   #remember(operator: PlannedOperator): void {
     const { kind, shard, steps } = operator
-    // Balance by number and balance by bytes are two reasons.
+    // Balancing by count and by bytes are tracked as separate reasons.
     const scheduler = 'bytesFrom' in operator.numbers ? `${operator.scheduler} by bytes` : operator.scheduler
     if (kind === 'transfer-leader') {
       this.#transfers++
@@ -236,11 +235,11 @@ export class ModelCluster {
       this.#note(`${scheduler}/replica/${shard}/${from}`, to, from, `${scheduler}/replica/${shard}/${to}`)
   }
 
-  /** Keeps where a scheduler brought something; it has moved again if it leaves from there by the same scheduler's wish. */
+  /** Records a move, and flags it if it starts where the same scheduler's previous move ended. */
   #note(name: string, to: string, from: string | undefined, next = name): void {
     const arrival = this.#arrivals.get(name)
     if (from !== undefined && arrival?.at === from) {
-      this.#again.push(`${name}: ${from} to ${to} in round ${this.#round}, where it came in round ${arrival.round}`)
+      this.#again.push(`${name}: ${from} to ${to} in round ${this.#round}, after arriving in round ${arrival.round}`)
     }
     this.#arrivals.delete(name)
     this.#arrivals.set(next, { at: to, round: this.#round })
@@ -251,7 +250,7 @@ export class ModelCluster {
   }
 }
 
-/** Voters that count in the weaker half of a membership. */
+/** The number of voters; in a joint configuration, of the smaller voter set. */
 function votersOf(shard: Shard): number {
   const count = (...roles: readonly string[]): number =>
     shard.replicas.filter(({ role }) => roles.includes(role)).length

@@ -1,7 +1,7 @@
-/** Stopwatches that other programs do not lengthen: of the whole process, and of its main thread alone where the system tells. */
+/** CPU-time clocks for the process and its main thread. Unlike wall time, they exclude other processes' load. */
 import { openSync, readSync } from 'node:fs'
 
-/** Milliseconds of the processor's work for all threads of this process. */
+/** The CPU time of all threads of this process, in milliseconds. */
 export function cpuMs(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1000
@@ -9,14 +9,14 @@ export function cpuMs(): number {
 
 const SPACE = 0x20
 
-/** The same of the thread that calls, to some milliseconds; undefined where the system does not tell: elsewhere than on Linux, and on some of its kernels. */
+/** Returns a CPU-time clock for this thread, accurate to a few milliseconds. Requires Linux with schedstat support. */
 export function threadStopwatch(): (() => number) | undefined {
   let file: number
   try {
-    // Not by this process's id: inside a container /proc may count differently.
+    // Avoid /proc/PID: in a container, /proc may belong to another PID namespace.
     file = openSync('/proc/thread-self/schedstat', 'r')
   } catch {
-    // Another system, or one without these statistics.
+    // Scheduler statistics are not available on this system.
     return undefined
   }
   const line = Buffer.alloc(64)
@@ -24,6 +24,6 @@ export function threadStopwatch(): (() => number) | undefined {
     readSync(file, line, 0, line.length, 0)
     return Number(line.toString('latin1', 0, line.indexOf(SPACE))) / 1e6
   }
-  // A kernel that does not count says 0 for ever.
+  // A kernel with accounting disabled always reports 0.
   return threadMs() > 0 ? threadMs : undefined
 }

@@ -1,6 +1,6 @@
 /**
- * Runs one scenario to its end: rounds of planning, operators that take their time, loads that drift a little, until nothing has been planned for
- * a while. What it measures goes into the report; whether it may be called a success is judged there too.
+ * Runs one scenario with slightly drifting load until planning converges or the round limit is reached, and builds its
+ * report.
  */
 import type { IndexedStore, PlanSettings, SchedulerName } from '../../../shard-map/index.ts'
 import { planRound } from '../../../shard-map/index.ts'
@@ -16,7 +16,7 @@ export interface RunOptions extends Stopwatches {
   readonly shards: number
   readonly seed: number
   readonly roundsMax: number
-  /** Of each store at a time; snapshots as many. */
+  /** The limit on both concurrent operators and concurrent snapshots per store. */
   readonly operatorsPerStore?: number
 }
 
@@ -41,16 +41,16 @@ export interface RunReport {
   readonly bytes: Spread
   readonly leaders: Spread
   readonly ops: Spread
-  /** Stores at rest beyond the tolerance of the mean. */
+  /** The number of stores that end outside the tolerance around the mean. */
   readonly outside: Readonly<Record<'replicas' | 'bytes' | 'leaders', number>>
-  /** Stores at rest that serve, or keep, more than makes a store hot. */
+  /** The number of stores that end above a hot threshold. */
   readonly hot: number
   readonly buildMs: number
 }
 
-/** Nothing planned for so many rounds is rest; longer than a shard rests after a move, so that none only waits. */
+/** Idle rounds that count as convergence. This exceeds the move cooldown, so no move can still be waiting. */
 const QUIET_ROUNDS = SIM_SETTINGS.balance.restMs / ROUND_MS + 20
-/** Shards whose load changes in a round, one in so many, and by how much at most. */
+/** In each round, the load of one in `DRIFTING_OF` shards changes by up to `DRIFT`. */
 const DRIFTING_OF = 2000
 const DRIFT = 0.05
 
@@ -107,7 +107,7 @@ export function runScenario(
       outside: {
         replicas: outside(stores, balance.toleranceRatio, 'replicas', balance.replicasToleranceMin),
         bytes: outside(stores, balance.toleranceRatio, 'bytes', balance.bytesToleranceMin),
-        // Leaders come whole, so half of one more is as near as can be.
+        // Leader counts are integers, so allow an extra deviation of 0.5.
         leaders: outside(stores, balance.toleranceRatio, 'leaders', balance.leadersToleranceMin, 0.5),
       },
       buildMs,
@@ -115,7 +115,7 @@ export function runScenario(
   }
 }
 
-/** Loads wander within a few per cent of what they were. */
+/** Varies the read rate of random shards around its initial value. */
 function drift(
   cluster: ModelCluster,
   ids: readonly number[],
@@ -125,7 +125,7 @@ function drift(
   for (let i = 0; i < ids.length / DRIFTING_OF; i++) {
     const id = ids[random.below(ids.length)] as number
     const known = cluster.shards.get(id)
-    // A shard that was split or merged has another load than it had.
+    // The initial rate no longer applies after a split or merge.
     if (known === undefined || known.statistics.lastSplitMs !== undefined || known.statistics.lastMergeMs !== undefined)
       continue
     const readsPerSecond = (base.get(id) ?? 0) * (1 - DRIFT + 2 * DRIFT * random.unit())
@@ -143,7 +143,7 @@ function spreadOf(stores: readonly IndexedStore[], dimension: keyof IndexedStore
   }
 }
 
-/** Stores that are off the mean by more than the tolerance. */
+/** Counts the stores that deviate from the mean by more than the tolerance. */
 function outside(
   stores: readonly IndexedStore[],
   toleranceRatio: number,

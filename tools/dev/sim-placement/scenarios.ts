@@ -1,6 +1,4 @@
-/**
- * What goes wrong in the simulated clusters: each scenario takes a cluster that is at rest and disturbs it, or makes one that never was even.
- */
+/** The simulation scenarios. Each introduces a failure or an imbalance into a synthetic cluster. */
 import { PLACEMENT_SHARD, type StoreStatistics } from '../../../shard-map/index.ts'
 import type { SeededRandom } from '../../../src/base/index.ts'
 import type { ModelCluster } from './model.ts'
@@ -32,7 +30,7 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
   },
   'skewed-load': {
     name: 'skewed-load',
-    says: 'what one store in fifty leads gets eight times the requests',
+    says: 'the shards led by one store in fifty receive eight times the requests',
     sizes: 'even',
     disturb: heat,
   },
@@ -49,7 +47,7 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
   },
   'stores-added': {
     name: 'stores-added',
-    says: 'ten stores join, empty (one for each fifty in small clusters)',
+    says: 'one empty store per fifty joins, up to ten',
     sizes: 'even',
     disturb: (cluster, { stores }) => {
       const added = Math.max(1, Math.min(10, Math.round(stores / 50)))
@@ -68,7 +66,7 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
   },
   emptied: {
     name: 'emptied',
-    says: 'one shard in a hundred has lost nearly all its data, with its neighbours',
+    says: 'one shard in a hundred is almost empty, in runs of adjacent shards',
     sizes: 'even',
     disturb: (cluster) => {
       for (const { shard, statistics } of [...cluster.shards.values()]) {
@@ -83,11 +81,11 @@ function storesOf(cluster: ModelCluster): StoreStatistics[] {
   return [...cluster.index.stores()].map(({ statistics }) => statistics)
 }
 
-/** One store in `every` gets a replica of its zone's neighbour for each second one of its own: twice the share, isolation as before. */
+/** Overloads one store in `every` with half the replicas of another store in its zone, which preserves isolation. */
 function crowd(cluster: ModelCluster, stores: number, every: number): void {
   const ids = storesOf(cluster).map(({ id }) => id)
   const crowded = new Map<string, string>()
-  // Five zones go round, so the store five places on is in the same zone.
+  // Five zones are assigned round-robin, so stores five positions apart share a zone.
   for (let place = 0; place + 5 < stores; place += every) crowded.set(ids[place + 5] as string, ids[place] as string)
   for (const { shard, statistics } of [...cluster.shards.values()]) {
     if (shard.id === PLACEMENT_SHARD || shard.id % 2 === 0) continue

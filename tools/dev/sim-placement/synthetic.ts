@@ -1,6 +1,6 @@
 /**
- * Clusters made by formula: stores in zones and racks, shards of even or skewed size and load, placed so that replicas are in different zones and
- * numbers are even. What is wrong with a cluster is added by the scenarios.
+ * Generates clusters with zones and racks, and shards of even or skewed size. Replicas start fully isolated and
+ * balanced by count; the scenarios then add faults.
  */
 import {
   healthyStore,
@@ -28,14 +28,14 @@ export interface Shape {
   readonly sizes: 'even' | 'skewed'
 }
 
-/** Those of production, but for what the made-up clusters have otherwise: racks, and shards of which few may be merged. */
+/** The production settings, plus rack isolation and a low merge threshold so that few shards qualify. */
 export const SIM_SETTINGS: PlanSettings = {
   ...PLAN_SETTINGS_DEFAULT,
   isolationLabels: ['zone', 'rack', 'host'],
   merge: { ...PLAN_SETTINGS_DEFAULT.merge, bytes: MiB / 4 },
 }
 
-/** Stores of one rack, at least two so that losing one is more than losing a store. */
+/** Stores per rack. At least two, so that losing a rack differs from losing a store. */
 function rackSize(stores: number): number {
   return Math.max(2, Math.round(stores / 50))
 }
@@ -69,7 +69,7 @@ export function syntheticCluster(
   const take = (zone: number): string => {
     const members = zones[zone] as StoreStatistics[]
     const turn = (next[zone] as number) % members.length
-    // A new order for each pass, so that every store comes to share shards with every other.
+    // Shuffle on each pass, so that each store shares shards with many others.
     if (turn === 0) shuffle(members, random)
     next[zone] = turn + 1
     return (members[turn] as StoreStatistics).id
@@ -79,7 +79,7 @@ export function syntheticCluster(
   for (let i = 0; i < shape.shards; i++) {
     const replicas: Replica[] = []
     for (let r = 0; r < SIM_SETTINGS.replicas; r++) {
-      // Steps of 1 or 2 through the zones, so that zones meet each other in all pairs.
+      // Alternate strides of 1 and 2, so that every pair of zones occurs.
       const zone = (i + r * (1 + (Math.floor(i / ZONES) % 2))) % ZONES
       replicas.push({ id: replicaId++, store: take(zone), role: 'voter' })
     }
@@ -104,7 +104,7 @@ function shuffle<T>(members: T[], random: SeededRandom): void {
   }
 }
 
-/** The replica's store that leads least so far, which now leads one more. */
+/** Assigns leadership to the replica whose store has the fewest leaders so far. */
 function leastLeading(replicas: readonly Replica[], led: Map<string, number>): string {
   const leaders = (store: string): number => led.get(store) ?? 0
   const { store } = replicas.reduce((best, replica) => (leaders(replica.store) < leaders(best.store) ? replica : best))
@@ -112,7 +112,7 @@ function leastLeading(replicas: readonly Replica[], led: Map<string, number>): s
   return store
 }
 
-/** Requests that an average store serves in a second. */
+/** Requests per second on an average store. */
 const OPS_OF_STORE = 2000
 
 function syntheticStatistics(shape: Shape, random: SeededRandom, leader: string): ShardStatistics {
@@ -129,17 +129,17 @@ function syntheticStatistics(shape: Shape, random: SeededRandom, leader: string)
   }
 }
 
-/** Keys of equal length in order of their number; text, so that they can be read. */
+/** Readable fixed-width keys that sort in numeric order. */
 function keyAt(i: number): string {
   return `k${String(i).padStart(9, '0')}`
 }
 
-/** A transfer is quick; data takes a round per 32 MiB. */
+/** A leadership transfer takes one round. Other operators take two, plus one per 32 MiB copied. */
 function durationOf({ kind, bytesToSend }: PlannedOperator): number {
   return kind === 'transfer-leader' ? 1 : 2 + Math.ceil(bytesToSend / (32 * MiB))
 }
 
-/** About normal, mean 0 and deviation 1: a sum of uniform draws. */
+/** Approximates a standard normal variate by summing twelve uniform samples. */
 function bell(random: SeededRandom): number {
   let sum = -6
   for (let i = 0; i < 12; i++) sum += random.unit()

@@ -1,31 +1,30 @@
 /**
- * How long rounds of planning take, and what of that is the planners': the processor's work of each round, scheduler by scheduler, and beside it the
- * pauses in which the process collected garbage meanwhile. The simulated cluster and all that is remembered of it lie in the same heap, so a
- * pause is mostly not the planners' doing; it is told, and not hidden. Measures with the stopwatches that it is given.
+ * Measures the CPU time of each planning round and scheduler. Garbage collection pauses are reported separately,
+ * because the model cluster shares the heap and causes most of them.
  */
 import type { PlanWatch, SchedulerName } from '../../../shard-map/index.ts'
 
 export interface Stopwatches {
-  /** Milliseconds on some clock. */
+  /** Elapsed time in milliseconds. */
   readonly stopwatch: () => number
-  /** Milliseconds of the processor's work for this process, on all its threads: compiling and collecting go on beside the planning. */
+  /** CPU milliseconds of all threads, including background compilation and garbage collection. */
   readonly cpuMs: () => number
-  /** The same of the thread that plans alone. */
+  /** CPU milliseconds of the planning thread. */
   readonly threadMs: () => number
 }
 
 export interface RoundTime {
   readonly round: number
-  /** On the stopwatch. */
+  /** The start time on `stopwatch`. */
   readonly fromMs: number
   readonly ms: number
   readonly cpuMs: number
   readonly threadMs: number
-  /** Of the planning thread's. */
+  /** The planning thread's CPU time per scheduler. */
   readonly bySchedulerMs: Readonly<Partial<Record<SchedulerName, number>>>
 }
 
-/** A collection, on the same stopwatch. */
+/** A garbage collection pause, timed on `stopwatch`. */
 export interface Pause {
   readonly fromMs: number
   readonly ms: number
@@ -41,11 +40,11 @@ export interface RoundSummary {
   readonly wallMs: Distribution
   readonly cpuMs: Distribution
   readonly threadMs: Distribution
-  /** What of a round was a pause. */
+  /** Garbage collection time per round. */
   readonly pauseMs: Distribution
-  /** The planning thread's work less the pauses. */
+  /** The planning thread's CPU time minus garbage collection. */
   readonly planningMs: Distribution
-  /** The longest by planning, the longest first. */
+  /** The rounds with the highest planning time, in descending order. */
   readonly longest: readonly (RoundTime & { readonly pauseMs: number })[]
 }
 
@@ -77,7 +76,7 @@ export class RoundTimer {
   }
 }
 
-/** Both in the order of time. */
+/** Both lists must be in chronological order. */
 export function summarize(times: readonly RoundTime[], pauses: readonly Pause[]): RoundSummary {
   let next = 0
   const rounds = times.map((time) => {
