@@ -34,7 +34,8 @@ export function applyChange(map: ShardMap, change: MapChange): Applied {
     case 'split': {
       const shard = expected(map, change.shard, change.epoch)
       if ('ok' in shard) return shard
-      if (shardById(map, change.rightId) !== undefined) return refuse('invalid', `shard ${change.rightId} already exists`)
+      if (shardById(map, change.rightId) !== undefined)
+        return refuse('invalid', `shard ${change.rightId} already exists`)
       const split = splitShard(shard, change.key, change.rightId, change.rightReplicas)
       return split.ok ? replace(map, [shard], [split.left, split.right]) : split
     }
@@ -72,7 +73,10 @@ function bootstrap(map: ShardMap, change: MapChange & { kind: 'bootstrap' }): Ap
     shards: [...change.shards].sort((a, b) => (a.start < b.start ? -1 : 1)),
     stores: stores.sort((a, b) => (a.id < b.id ? -1 : 1)),
   }
-  const [problem] = [...violations(next), ...(next.shards.length === 0 ? ['a bootstrap must contain at least one shard'] : [])]
+  const [problem] = [
+    ...violations(next),
+    ...(next.shards.length === 0 ? ['a bootstrap must contain at least one shard'] : []),
+  ]
   return problem === undefined ? { ok: true, map: next } : refuse('invalid', problem)
 }
 

@@ -106,8 +106,10 @@ export function deltaFromPlain(plain: unknown): MapDelta | Unreadable {
   if (isUnreadable(shards)) return shards
   const stores = list(storesPlain, storeFromPlain)
   if (isUnreadable(stores)) return stores
-  if (!Array.isArray(removedShards) || !removedShards.every(isCount)) return unreadable('removed shards must be an array of ids')
-  if (!Array.isArray(removedStores) || !removedStores.every(isText)) return unreadable('removed stores must be an array of ids')
+  if (!Array.isArray(removedShards) || !removedShards.every(isCount))
+    return unreadable('removed shards must be an array of ids')
+  if (!Array.isArray(removedStores) || !removedStores.every(isText))
+    return unreadable('removed stores must be an array of ids')
   return { from, to, placement, shards, removedShards, stores, removedStores }
 }
 
@@ -134,7 +136,8 @@ export function shardFromPlain(plain: unknown): Shard | Unreadable {
   const [id, start, endPlain, membership, range, replicasPlain] = plain
   const end = endPlain === null ? undefined : endPlain
   if (!isCount(id) || id < 1) return unreadable('a shard id must be a positive integer')
-  if (!isKey(start) || !(end === undefined || isKey(end))) return unreadable(`the bounds of shard ${id} must be Latin-1 strings`)
+  if (!isKey(start) || !(end === undefined || isKey(end)))
+    return unreadable(`the bounds of shard ${id} must be Latin-1 strings`)
   if (!isCount(membership) || !isCount(range)) return unreadable(`shard ${id} has an invalid epoch`)
   const replicas = replicasFromPlain(replicasPlain)
   if (isUnreadable(replicas)) return unreadable(`shard ${id}: ${replicas.unreadable}`)
@@ -146,12 +149,14 @@ export function replicasToPlain(replicas: readonly Replica[]): Plain {
 }
 
 export function replicasFromPlain(plain: unknown): readonly Replica[] | Unreadable {
-  if (!Array.isArray(plain) || plain.length % 3 !== 0) return unreadable('replicas must be an array with 3 elements per replica')
+  if (!Array.isArray(plain) || plain.length % 3 !== 0)
+    return unreadable('replicas must be an array with 3 elements per replica')
   const replicas: Replica[] = []
   for (let i = 0; i < plain.length; i += 3) {
     const [id, store, code] = plain.slice(i, i + 3) as unknown[]
     const role = isCount(code) ? ROLES[code] : undefined
-    if (!isCount(id) || !isText(store) || role === undefined) return unreadable(`the replica at position ${i / 3} is invalid`)
+    if (!isCount(id) || !isText(store) || role === undefined)
+      return unreadable(`the replica at position ${i / 3} is invalid`)
     replicas.push({ id, store, role })
   }
   return replicas
@@ -178,7 +183,8 @@ export function storeFromPlain(plain: unknown): StoreInfo | Unreadable {
   if (!isList(plain, 6)) return unreadable('a store must be an array of 6 elements')
   const [id, address, labelsPlain, incarnation, version, code] = plain
   const state = isCount(code) ? STATES[code] : undefined
-  if (!isText(id) || !isText(address) || !isText(incarnation) || !isText(version)) return unreadable('the id, address, incarnation and version of a store must be strings')
+  if (!isText(id) || !isText(address) || !isText(incarnation) || !isText(version))
+    return unreadable('the id, address, incarnation and version of a store must be strings')
   if (state === undefined) return unreadable(`store ${id} has an unknown state`)
   if (!Array.isArray(labelsPlain) || !labelsPlain.every(isText) || labelsPlain.length % 2 !== 0) {
     return unreadable(`the labels of store ${id} must be pairs of strings`)

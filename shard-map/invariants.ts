@@ -59,7 +59,8 @@ export function violations(map: ShardMap): readonly string[] {
   if (map.placement !== undefined && map.placement.id !== PLACEMENT_SHARD) {
     found.push(`shard ${map.placement.id} is listed as the placement shard`)
   }
-  if (map.shards.some((shard) => shard.id === PLACEMENT_SHARD)) found.push('the placement shard is listed among the data shards')
+  if (map.shards.some((shard) => shard.id === PLACEMENT_SHARD))
+    found.push('the placement shard is listed among the data shards')
   return [...found, ...coverProblems(map.shards)]
 }
 

@@ -28,7 +28,8 @@ export function applyStoreChange(map: ShardMap, change: StoreChange): Applied {
       return withStore(map, { ...store, labels })
     }
     case 'set-store-state': {
-      if (change.state === 'registered') return refuse('invalid', `store ${store.id} cannot return to the registered state`)
+      if (change.state === 'registered')
+        return refuse('invalid', `store ${store.id} cannot return to the registered state`)
       const replicas = shardsOnStore(map, store.id).length
       if (change.state === 'gone' && replicas > 0) {
         return refuse('store-in-use', `store ${store.id} still holds ${replicas} replicas`)

@@ -86,7 +86,10 @@ function judge(map: ShardMap, report: Shard, ids: ReadonlySet<ShardId>): 'news' 
     if (order === 'same' && sameShard({ ...report, start: known.start, end: known.end }, known)) return 'known'
     if (order !== 'newer') {
       const text = `${report.epoch.membership}.${report.epoch.range}`
-      return refuse('stale-epoch', `the report of shard ${report.id} at epoch ${text} conflicts with its known descriptor`)
+      return refuse(
+        'stale-epoch',
+        `the report of shard ${report.id} at epoch ${text} conflicts with its known descriptor`,
+      )
     }
   }
   if (report.id === PLACEMENT_SHARD) return 'news'

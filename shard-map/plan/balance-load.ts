@@ -214,11 +214,7 @@ function moveAway({ planning, heat, entry, from, dimension, room, numbers }: Coo
   const limit = givingLimit(from, settings)
   if (limit !== undefined) return limit
   if (isResting(entry, 'replica', planning.nowMs, settings)) {
-    return refusePlan(
-      'too-soon',
-      `shard ${entry.shard.id} is in cooldown after a recent replica move`,
-      numbers,
-    )
+    return refusePlan('too-soon', `shard ${entry.shard.id} is in cooldown after a recent replica move`, numbers)
   }
   const isLeader = entry.leader === from
   const staying = entry.stores.filter((store) => store !== from)

@@ -15,7 +15,10 @@ export function replicaProblem(
 ): PlanRefusal | undefined {
   const { state, liveness } = store.statistics
   if (state !== 'up' || liveness !== 'up') {
-    return refusePlan('store-not-up', `store ${store.id} is ${state === 'up' ? liveness : state} and cannot receive replicas`)
+    return refusePlan(
+      'store-not-up',
+      `store ${store.id} is ${state === 'up' ? liveness : state} and cannot receive replicas`,
+    )
   }
   if (shard.stores.includes(store)) {
     return refusePlan('already-there', `store ${store.id} already has a replica of shard ${shard.shard.id}`)
@@ -72,7 +75,10 @@ export function leaderProblem(store: IndexedStore, shard: IndexedShard): PlanRef
   }
   const { state, liveness } = store.statistics
   if (state !== 'up' || liveness !== 'up') {
-    return refusePlan('store-not-up', `store ${store.id} is ${state === 'up' ? liveness : state} and cannot receive leaders`)
+    return refusePlan(
+      'store-not-up',
+      `store ${store.id} is ${state === 'up' ? liveness : state} and cannot receive leaders`,
+    )
   }
   const { downReplicas, pendingReplicas } = shard.statistics
   if (downReplicas.includes(store.id) || pendingReplicas.includes(store.id)) {

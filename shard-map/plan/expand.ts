@@ -127,10 +127,7 @@ export function dropDamaged(entry: IndexedShard, from: IndexedStore, motive: Mot
   const { shard } = entry
   const voters = shard.replicas.filter(({ role }) => role === 'voter').length
   if (voters < 3 || entry.leader === from) {
-    return refusePlan(
-      'no-target',
-      `shard ${shard.id} has too few healthy replicas to remove the one on ${from.id}`,
-    )
+    return refusePlan('no-target', `shard ${shard.id} has too few healthy replicas to remove the one on ${from.id}`)
   }
   const steps: OperatorStep[] = [
     { what: 'enter-joint', shard: shard.id, promote: [], demote: [from.id] },

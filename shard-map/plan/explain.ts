@@ -93,12 +93,13 @@ export function explainStore(
 function unlessPaused(decision: Decision, { paused }: PlanOptions): Decision {
   const { scheduler, action, reason } = decision
   if (paused?.has(scheduler) !== true) return decision
-  const besides = action === null ? `besides, ${reason}` : `otherwise it would act (${action}), because: ${reason}`
+  const besides = action === null ? `in addition, ${reason}` : `otherwise it would act (${action}), because: ${reason}`
   return { ...decision, action: null, reason: `scheduler ${scheduler} is paused; ${besides}` }
 }
 
 function awayText({ statistics: { state, liveness } }: IndexedStore): string {
-  const silence = liveness === 'suspect' ? 'is unreachable (its replicas are replaced once it is marked down)' : 'is down'
+  const silence =
+    liveness === 'suspect' ? 'is unreachable (its replicas are replaced once it is marked down)' : 'is down'
   if (state === 'up') return silence
   return liveness === 'up' ? `is ${state}` : `is ${state} and ${silence}`
 }
@@ -139,7 +140,8 @@ function replicaBalanceOf(planning: Planning, { shard, stores }: IndexedShard): 
       if (state !== 'up' || liveness !== 'up' || !hasRoom(store, 0, planning.settings)) continue
       const plan = balance.plan(store, amount, 'trade')
       if (plan.ok && plan.operator.shard === shard.id) return plan
-      if (plan.ok) return refusePlan('nothing-to-do', `shard ${plan.operator.shard} will be moved off store ${store.id} first`)
+      if (plan.ok)
+        return refusePlan('nothing-to-do', `shard ${plan.operator.shard} will be moved off store ${store.id} first`)
       if (plan.code !== 'nothing-to-do') return plan
     }
   }

@@ -47,11 +47,9 @@ export function isolationPlan(planning: Planning, entry: IndexedShard): Plan {
     else if (isBetter(target, from, best)) best = { from, target }
   }
   if (best === undefined || best.target.sharing >= sharing) {
-    return refusePlan(
-      'no-target',
-      refusal?.message ?? `no store would improve the isolation of shard ${shard.id}`,
-      { sharing },
-    )
+    return refusePlan('no-target', refusal?.message ?? `no store would improve the isolation of shard ${shard.id}`, {
+      sharing,
+    })
   }
   const numbers = { sharing, sharingAfter: best.target.sharing }
   const reason = `its replica on ${best.from.id} shares a ${labels} with another; ${best.target.store.id} gives better isolation`

@@ -155,26 +155,18 @@ function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number
   if (!isIdle(entry)) return refusePlan('shard-busy', `shard ${shard.id} has a running operator or is in cooldown`)
   const bytesMax = Math.min(merge.bytes, (split.bytes * OF_SPLIT_MAX) / 2)
   if (merge.bytes === 0 || statistics.bytes > bytesMax) {
-    return refusePlan(
-      'too-big',
-      `shard ${shard.id} has ${statistics.bytes} bytes; the merge limit is ${bytesMax}`,
-      {
-        bytes: statistics.bytes,
-        bytesMax,
-      },
-    )
+    return refusePlan('too-big', `shard ${shard.id} has ${statistics.bytes} bytes; the merge limit is ${bytesMax}`, {
+      bytes: statistics.bytes,
+      bytesMax,
+    })
   }
   const ops = opsPerSecond(statistics)
   const opsMax = Math.min(merge.opsPerSecond, (split.opsPerSecond * OF_SPLIT_MAX) / 2)
   if (ops > opsMax) {
-    return refusePlan(
-      'too-busy',
-      `shard ${shard.id} serves ${ops} requests per second; the merge limit is ${opsMax}`,
-      {
-        opsPerSecond: ops,
-        opsPerSecondMax: opsMax,
-      },
-    )
+    return refusePlan('too-busy', `shard ${shard.id} serves ${ops} requests per second; the merge limit is ${opsMax}`, {
+      opsPerSecond: ops,
+      opsPerSecondMax: opsMax,
+    })
   }
   const lastMs = Math.max(statistics.lastSplitMs ?? -Infinity, statistics.lastMergeMs ?? -Infinity)
   if (nowMs - lastMs < merge.afterSplitMs) {

@@ -222,7 +222,9 @@ function storeOperatorFromPlain(kind: StoreOperatorKind, plain: readonly unknown
   const steps = readAll(stepsPlain, storeStepFromPlain)
   if (!isText(reason) || steps === undefined) return unreadable('the store operator has invalid fields')
   if (kind !== 'snapshot' && kind !== 'compact') {
-    return isText(subject) ? { kind, store: subject, reason, steps } : unreadable('a store operator must have a store id')
+    return isText(subject)
+      ? { kind, store: subject, reason, steps }
+      : unreadable('a store operator must have a store id')
   }
   const upkeep = steps.filter(isUpkeepStep)
   if (upkeep.length < steps.length || !(subject === null || isCount(subject))) {

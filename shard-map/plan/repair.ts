@@ -48,7 +48,10 @@ function visit(planning: Planning, shards: Iterable<IndexedShard>): void {
 export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
   const { shard, stores, leader } = entry
   if (leader === undefined || isLost(leader)) {
-    return refusePlan('no-leader', `shard ${shard.id} has no leader; its membership cannot change until it regains a quorum`)
+    return refusePlan(
+      'no-leader',
+      `shard ${shard.id} has no leader; its membership cannot change until it regains a quorum`,
+    )
   }
   const { stoppedFor } = entry.statistics
   // The membership of a frozen shard cannot change, so unfreeze it first.
@@ -95,7 +98,9 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
   }
   const silent = voters.find((store) => store.statistics.liveness !== 'up')
   const but =
-    silent === undefined ? '' : `; the one on unreachable store ${silent.id} will be replaced once that store is marked down`
+    silent === undefined
+      ? ''
+      : `; the one on unreachable store ${silent.id} will be replaced once that store is marked down`
   return refusePlan('nothing-to-do', `shard ${shard.id} has its ${replicas} voters${but}`, numbers)
 }
 

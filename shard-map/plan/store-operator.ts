@@ -103,7 +103,10 @@ export function planRecommission(map: ShardMap, store: StoreId): StorePlan {
   const info = storeById(map, store)
   if (info === undefined) return refusePlan('store-unknown', `there is no store ${store}`)
   if (info.state !== 'draining' && info.state !== 'decommissioning') {
-    return refusePlan('store-not-up', `store ${store} must be draining or decommissioning to be recommissioned, but is ${info.state}`)
+    return refusePlan(
+      'store-not-up',
+      `store ${store} must be draining or decommissioning to be recommissioned, but is ${info.state}`,
+    )
   }
   return planned({ kind: 'recommission', store, reason: BY_HAND, steps: [{ what: 'take-back', store }] })
 }

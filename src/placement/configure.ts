@@ -53,10 +53,7 @@ export function configure(
         errorValue('OPERATOR_CONFLICT', result.message, { hint: 'read the settings again, then retry the change' }),
       )
     } else if (result?.kind !== 'configured') {
-      done(
-        undefined,
-        timeout('the placement driver lost leadership: the settings may have been changed', 'unknown'),
-      )
+      done(undefined, timeout('the placement driver lost leadership: the settings may have been changed', 'unknown'))
     } else context.spread((unreached) => done({ ...settingsDocument(context), unreached }, undefined))
   })
 }

@@ -136,7 +136,9 @@ export class OperatorExecutor {
     if (nowMs - run.startedMs > limitMs) {
       const why = run.hindrance === undefined ? '' : `: ${run.hindrance}`
       run.isBusy = true
-      this.unwind(operator, 'failed', `the step timed out after ${limitMs / 1000} s${why}`, () => this.#later(operator, run))
+      this.unwind(operator, 'failed', `the step timed out after ${limitMs / 1000} s${why}`, () =>
+        this.#later(operator, run),
+      )
       return
     }
     if (!('shard' in step)) {

@@ -135,7 +135,9 @@ function cancel(context: OperateContext, operator: OperatorRecord, answer: Answe
     const how = state === 'cancelled' ? 'been cancelled' : state
     answer(
       refused(
-        errorValue('OPERATOR_CONFLICT', `operator ${id} has already ${how}`, { hint: 'only a running operator can be cancelled' }),
+        errorValue('OPERATOR_CONFLICT', `operator ${id} has already ${how}`, {
+          hint: 'only a running operator can be cancelled',
+        }),
       ),
     )
     return

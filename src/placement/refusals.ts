@@ -38,7 +38,10 @@ export function planRefused({ code, message, shard: inTheWay }: PlanRefusal, ask
         hint: 'another store must be available for the replicas: flotilla store ls',
       })
     case 'no-neighbour':
-      return errorValue('INVALID_ARGUMENT', message, { ...subject, hint: 'only adjacent shards can merge: flotilla shard map' })
+      return errorValue('INVALID_ARGUMENT', message, {
+        ...subject,
+        hint: 'only adjacent shards can merge: flotilla shard map',
+      })
     case 'bad-split-key':
       return errorValue('INVALID_ARGUMENT', message, {
         ...subject,

@@ -80,9 +80,7 @@ function cutsOf(keys: readonly string[], replicas: number, freshIds: readonly nu
   })
 }
 
-export type CaughtUp =
-  | { readonly kind: 'done' }
-  | { readonly kind: 'again' | 'fail'; readonly reason: string }
+export type CaughtUp = { readonly kind: 'done' } | { readonly kind: 'again' | 'fail'; readonly reason: string }
 
 /**
  * Checks the leader's description for whether the replica on `store` has caught up. The replica existed at epoch

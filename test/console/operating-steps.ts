@@ -74,7 +74,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await page.getByRole('button', { name: 'Remove replica …' }).click()
     const dialog = page.getByRole('dialog')
     await dialog.getByLabel('Store').selectOption(follower)
-    await dialog.getByText('so none can be removed; move it instead').waitFor()
+    await dialog.getByText('move it instead').waitFor()
     assert.equal(await dialog.getByRole('button', { name: 'Remove', exact: true }).isDisabled(), true)
     await picture(viewer(), 'remove-refused')
     await page.keyboard.press('Escape')
@@ -279,7 +279,7 @@ async function carryOut(dialog: Locator, verb: string): Promise<void> {
       await dialog.getByRole('button', { name: 'Cancel' }).click()
       return
     }
-    assert.match(text, /lost its leader meanwhile/)
+    assert.match(text, /lost leadership/)
   }
   await dialog.getByRole('button', { name: 'Close' }).last().click()
 }

@@ -22,7 +22,7 @@ test('a growing shard is split until all shards are below the size threshold, an
     const load = cluster.load('grow', ['k0005', 'k0105', 'k0205'])
     const keys = Array.from({ length: 240 }, (_, number) => `k${String(number).padStart(4, '0')}~`)
     for (const key of keys) await cluster.client.put(key, new Uint8Array(KiB))
-    await poll('parts that are small enough', LONG_WAIT_MS, () => shardsOf(cluster).length >= 2)
+    await poll('all shards are below the threshold', LONG_WAIT_MS, () => shardsOf(cluster).length >= 2)
     const splits = await operators(cluster, 'split')
     for (const { id, reason } of splits) {
       const end = await ended(cluster, id)
@@ -33,7 +33,7 @@ test('a growing shard is split until all shards are below the size threshold, an
     await load.succeed(50)
     await load.verify()
     const count = shardsOf(cluster).length
-    assert.ok(count <= 4, `${count} shards for 240 KiB, cut above 128 KiB`)
+    assert.ok(count <= 4, `${count} shards for 240 KiB with a threshold of 128 KiB`)
     await cluster.settle(count)
   })
 })
@@ -66,7 +66,7 @@ test('small shards are merged after the cooldown, down to the minimum shard coun
     const early = merges.filter(({ createdAt }) => Date.parse(createdAt) - cutAt < 6_000)
     assert.ok(
       early.every((merge) => whole.has(merge.shard) && whole.has(merge.with ?? 0)),
-      `what was split a moment ago was merged: ${JSON.stringify(early)}`,
+      `merged during the cooldown: ${JSON.stringify(early)}`,
     )
     // The bootstrap shard count is the minimum.
     await new Promise((resolve) => setTimeout(resolve, 3_000))

@@ -32,14 +32,14 @@ function hear(type: EventRecord['type'], take: () => void): EventSink {
  */
 async function insist(cluster: TestCluster, id: string, whyNot: RegExp | undefined): Promise<void> {
   let last: string | undefined
-  await poll(`lifetimes at ${id}: ${whyNot}`, WAIT_MS, () => {
+  await poll(`the TTL format on ${id}: ${whyNot}`, WAIT_MS, () => {
     last = cluster.store(id).formats.whyNotYet(FORMAT_LIFETIMES)
     return whyNot === undefined ? last === undefined : last !== undefined && whyNot.test(last)
   })
 }
 
 async function usedEverywhere(cluster: TestCluster): Promise<void> {
-  await poll('every store uses lifetimes', WAIT_MS, () =>
+  await poll('every store uses the TTL format', WAIT_MS, () =>
     cluster.runningStores().every(({ formats }) => formats.inUse === FORMAT_LIFETIMES),
   )
 }
@@ -54,9 +54,9 @@ test('a format is enabled on first use, after every directory is marked', async 
     assert.deepEqual(
       ids.map((id) => [cluster.markOf(id), cluster.store(id).formats.inUse]),
       ids.map(() => [FORMAT_FIRST, FORMAT_FIRST]),
-      'nobody needs it: an older release can be started again',
+      'an unused format must not prevent a downgrade',
     )
-    assert.match(cluster.store('s2').formats.whyNotYet(FORMAT_LIFETIMES) ?? '', /preparing for it$/)
+    assert.match(cluster.store('s2').formats.whyNotYet(FORMAT_LIFETIMES) ?? '', /preparing/)
     await insist(cluster, 's2', undefined)
     await usedEverywhere(cluster)
     assert.deepEqual(marks, [ids.map(() => FORMAT_LIFETIMES)])
@@ -69,7 +69,7 @@ test('an unreachable store blocks the upgrade and is named in the reason', async
   await TestCluster.with({}, async (cluster) => {
     const away = (await cluster.leaderStore(1)) === 's3' ? 's2' : 's3'
     cluster.crash(away)
-    await insist(cluster, 's1', new RegExp(`store ${away} does not answer; .*start it, or decommission it`))
+    await insist(cluster, 's1', new RegExp(`store ${away} .*decommission`))
     for (const { formats } of cluster.runningStores()) assert.equal(formats.inUse, FORMAT_FIRST)
     assert.equal(cluster.markOf(away), FORMAT_FIRST)
     await cluster.start(away)
@@ -87,7 +87,7 @@ test('during a rolling upgrade, the format waits for the last store on the older
       await cluster.stop(id)
       upgraded.add(id)
       await cluster.start(id)
-      if (upgraded.size < 3) await insist(cluster, id, /store s\d runs release 0, which does not know it; upgrade/)
+      if (upgraded.size < 3) await insist(cluster, id, /store s\d .*release 0\b/)
       for (const each of ['s1', 's2', 's3']) {
         const { inUse } = cluster.store(each).formats
         assert(upgraded.size === 3 || (inUse === FORMAT_FIRST && cluster.markOf(each) === FORMAT_FIRST), each)

@@ -32,7 +32,7 @@ test('a hot range splits at its load midpoint, and the children get different le
   await TestCluster.with({ placement: { schedulers, defaults } }, async (cluster) => {
     await onlyShard(cluster)
     const load = cluster.load('hot', KEYS)
-    await poll('the range is cut', WAIT_MS, () => cluster.store('s1').map.map.shards.length >= 3)
+    await poll('the range is split', WAIT_MS, () => cluster.store('s1').map.map.shards.length >= 3)
     const cuts = cluster.store('s1').map.map.shards.slice(1)
     // Each side of the first split has at least a fifth of the requests, and thus at least two of the eight keys.
     assert.ok(cuts.some(({ start: key }) => key > 'b' && key <= 'g'))
@@ -57,14 +57,14 @@ test('a shard with a single hot key is not split, and the key is reported', asyn
     const load = cluster.load('one', ['celebrity'])
     await poll('the reason', WAIT_MS, async () => {
       const { decisions } = await ask<Explained>(cluster, { what: 'explain-shard', shard })
-      return decisions.some(({ reason }) => reason.includes('no split divides them'))
+      return decisions.some(({ reason }) => reason.includes('100 %'))
     })
     const { keys, shards } = await ask<Hot>(cluster, { what: 'hot' })
     assert.deepEqual([keys.length, keys[0]?.key, keys[0]?.shard], [1, 'celebrity', shard])
     assert.equal(shards[0]?.shard, shard)
     assert.equal(cluster.store('s1').map.map.shards.length, 1)
     const refused = await start(cluster, { kind: 'split', shard, policy: 'load' }).catch((error: unknown) => error)
-    assert.match(String(refused), /no split divides them/)
+    assert.match(String(refused), /100 %/)
     await load.verify()
   })
 })

@@ -88,7 +88,7 @@ test('a pause of the driver does not make stores appear unreachable', () => {
   // The machine is paused for 90 seconds.
   liveness.listen(91_000)
   assert.deepEqual([liveness.silentMs('s1', 91_000), liveness.state('s1', 91_000, 15_000)], [900, 'up'])
-  assert.equal(liveness.silentMs('s2', 91_000), 1_000, 'nobody was silent for longer than somebody listened')
+  assert.equal(liveness.silentMs('s2', 91_000), 1_000, 'the pause is excluded from the heartbeat age')
   // The driver runs normally from here, and s1 sends nothing.
   for (let nowMs = 91_500; nowMs <= 106_000; nowMs += 500) liveness.listen(nowMs)
   assert.deepEqual([liveness.silentMs('s1', 106_000), liveness.state('s1', 106_000, 15_000)], [15_900, 'down'])
@@ -150,5 +150,5 @@ test('leaders are sent to a store initially, on change and periodically', () => 
   liveness.heard(heartbeat('s2', 2, { 5: 4 }, true), 2_000)
   assert.deepEqual(liveness.leadersFor(heartbeat('s1', 3, {}), 2_000), { 5: 's2' })
   assert.deepEqual(liveness.leadersFor(heartbeat('s1', 4, {}), 3_000), {})
-  assert.deepEqual(liveness.leadersFor(heartbeat('s1', 5, {}), 12_000), { 5: 's2' }, 'an answer may have been lost')
+  assert.deepEqual(liveness.leadersFor(heartbeat('s1', 5, {}), 12_000), { 5: 's2' }, 'a response may have been lost')
 })

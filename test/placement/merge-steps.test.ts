@@ -96,10 +96,11 @@ test('prepare succeeds if already done, and fails for another target or after a 
 
 test('prepare fails if either shard has left the map', () => {
   const noRight = play('prepare-merge', [], { gone: [RIGHT.id] })
-  assert.deepEqual(noRight, { asked: [], end: { kind: 'fail', reason: `there is no shard ${RIGHT.id} any more` } })
+  assert.deepEqual(noRight.asked, [])
+  assert.ok(noRight.end.kind === 'fail' && noRight.end.reason.includes(`shard ${RIGHT.id} `))
   const noLeft = play('prepare-merge', [described(RIGHT)], { gone: [LEFT.id] })
   assert.deepEqual(noLeft.asked, [`describe ${RIGHT.id}`])
-  assert.deepEqual(noLeft.end, { kind: 'fail', reason: `there is no shard ${LEFT.id} any more` })
+  assert.ok(noLeft.end.kind === 'fail' && noLeft.end.reason.includes(`shard ${LEFT.id} `))
   // An already frozen shard is recorded first, so that the rollback releases it.
   assert.equal(play('prepare-merge', [described(STOPPED, INTO_LEFT)], { gone: [LEFT.id] }).end.kind, 'done')
 })

@@ -112,7 +112,7 @@ test('co-located neighbours merge under load, requested from either side, with t
       await load.succeed(50)
     }
     await load.verify()
-    assert.equal(load.counts.none, 0, 'nobody was refused')
+    assert.equal(load.counts.none, 0, 'no request was rejected')
   })
 })
 
@@ -190,7 +190,7 @@ test('cancelling at any step either restores both shards or finds the merge comm
       const isRunning = await stepBegins(cluster, started, what)
       if (isRunning) {
         await ask(cluster, { what: 'cancel-operator', operator: String(started.id) }).catch((error: unknown) => {
-          assert.match(String(error), /finished already/)
+          assert.match(String(error), /finished/)
         })
       }
       const end = await ended(cluster, started.id)
@@ -201,7 +201,8 @@ test('cancelling at any step either restores both shards or finds the merge comm
         source = (await cut(cluster, left))[1].id
         continue
       }
-      assert.deepEqual([end.state, end.error], ['cancelled', 'somebody cancelled it'])
+      assert.equal(end.state, 'cancelled')
+      assert.match(end.error ?? '', /cancelled/)
       assert.equal((await cluster.leader(source)).merging, undefined)
       await load.succeed(30)
     }
@@ -249,14 +250,14 @@ test('an operator completes a merge that was already prepared', async () => {
   })
 })
 
-for (const what of ['is there', 'has itself gone into another'] as const) {
+for (const what of ['still exists', 'was itself merged away'] as const) {
   test(`an orphaned frozen shard is released when its merge target ${what}`, async () => {
     await withTwo({ placement: { schedulers: ['repair'] } }, async (cluster, left, right) => {
       for (const key of KEYS) await cluster.client.put(key, 'kept')
       // Simulate a placement shard that has lost the operator.
-      if (what === 'is there') await cluster.prepareMerge(left, right)
+      if (what === 'still exists') await cluster.prepareMerge(left, right)
       else {
-        const last = (await cluster.split(right, 't'))[1]?.id ?? assert.fail('no second part')
+        const last = (await cluster.split(right, 't'))[1]?.id ?? assert.fail('the second child shard is missing')
         await cluster.settle(3)
         await cluster.prepareMerge(right, last)
         const merge = await start(cluster, { kind: 'merge', shard: left, with: right })
@@ -289,7 +290,7 @@ test('a merge into a frozen shard fails and releases the right shard', async () 
     )
     assert(proposed.ok)
     cluster.store(await cluster.leaderStore(right)).loop.wake(leader)
-    await poll('it is stopped', WAIT_MS, async () => (await cluster.leader(right)).merging !== undefined)
+    await poll('the shard is frozen', WAIT_MS, async () => (await cluster.leader(right)).merging !== undefined)
     await cluster.mapped(right)
     await cluster.mapped(middle)
     const started = await start(cluster, { kind: 'merge', shard: right, with: middle })

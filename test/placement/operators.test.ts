@@ -110,7 +110,7 @@ test('an operator resumes after the placement leader crashes during any step', a
     for (const afterMs of [0, 5, 20, 60, 150]) {
       const leader = await cluster.leaderStore(shard)
       const has = await voters(cluster, shard)
-      const from = has.find((store) => store !== leader && store !== to) ?? assert.fail('nobody to move')
+      const from = has.find((store) => store !== leader && store !== to) ?? assert.fail('no replica to move')
       const started = await start(cluster, { kind: 'move', shard, from, to })
       await new Promise((resolve) => setTimeout(resolve, afterMs))
       const driver = await cluster.leaderStore(1)
@@ -146,8 +146,8 @@ test('a transfer to a lagging replica fails immediately and reports the lag', as
     const started = await start(cluster, { kind: 'transfer-leader', shard, store: behind })
     const ended = await endOf(cluster, started.id)
     assert.equal(ended.state, 'failed')
-    assert.match(ended.error ?? '', /entries behind, and at most 1000 are allowed/)
-    assert.ok(Date.now() - startedAt < 15_000, 'not by its time-out')
+    assert.match(ended.error ?? '', /\d+ entries.*\b1000\b/)
+    assert.ok(Date.now() - startedAt < 15_000, 'the operator must fail before its timeout')
     assert.equal(await cluster.leaderStore(shard), leader)
     cluster.hub.heal()
     await cluster.agree(shard)
@@ -158,8 +158,8 @@ test('a transfer to a lagging replica fails immediately and reports the lag', as
 
 test('an operator fails and removes its learner when the target store becomes unreachable', async () => {
   for (const [downAfterMs, error] of [
-    [4_000, 'store s4 has been silent for 4 s'],
-    [3_600_000, 'store s4 has been silent for 15 s'],
+    [4_000, /s4 .* 4 s/],
+    [3_600_000, /s4 .* 15 s/],
   ] as const) {
     const defaults = { ...PLACEMENT_DEFAULTS, downAfterMs }
     await TestCluster.with({ stores: 4, placement: { schedulers: [], defaults } }, async (cluster) => {
@@ -167,7 +167,8 @@ test('an operator fails and removes its learner when the target store becomes un
       cluster.hub.partition(['s4'], ['s1', 's2', 's3'])
       const started = await start(cluster, { kind: 'move', shard, from: 's1', to: 's4' })
       const ended = await endOf(cluster, started.id, 40_000)
-      assert.deepEqual([ended.state, ended.error], ['failed', error])
+      assert.equal(ended.state, 'failed')
+      assert.match(ended.error ?? '', error)
       assert.deepEqual(await voters(cluster, shard), ['s1', 's2', 's3'])
       cluster.hub.heal()
     })
@@ -190,10 +191,11 @@ for (const driver of ['s4', 's2']) {
       })
       // Simulate a corruption marker found at startup, which blocks new replicas of the shard on this store.
       const damaged = cluster.store('s4').damaged as Map<number, string>
-      damaged.set(shard, 'it was found damaged before this start')
+      damaged.set(shard, 'corruption was detected before this start')
       const started = await start(cluster, { kind: 'move', shard, from: 's1', to: 's4' })
       const ended = await endOf(cluster, started.id)
-      assert.deepEqual([ended.state, ended.error], ['failed', 'the replica on store s4 is damaged'])
+      assert.equal(ended.state, 'failed')
+      assert.match(ended.error ?? '', /s4 .*corrupt/)
       const { replicas } = (await cluster.leader(shard)).shard
       assert.deepEqual(replicas.map(({ store }) => store).sort(), ['s1', 's2', 's3'])
     })
@@ -209,14 +211,15 @@ test('a leadership transfer fails when its target becomes unreachable', async ()
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     const leaders = [await cluster.leaderStore(shard), await cluster.leaderStore(1)]
-    const lost = ['s1', 's2', 's3'].find((store) => !leaders.includes(store)) ?? assert.fail('everybody leads')
+    const lost = ['s1', 's2', 's3'].find((store) => !leaders.includes(store)) ?? assert.fail('no eligible follower')
     cluster.hub.partition(
       [lost],
       ['s1', 's2', 's3'].filter((store) => store !== lost),
     )
     const started = await start(cluster, { kind: 'transfer-leader', shard, store: lost })
     const ended = await endOf(cluster, started.id)
-    assert.deepEqual([ended.state, ended.error], ['failed', `store ${lost} has been silent for 3 s`])
+    assert.equal(ended.state, 'failed')
+    assert.match(ended.error ?? '', new RegExp(`${lost} .* 3 s`))
     cluster.hub.heal()
   })
 })

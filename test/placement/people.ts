@@ -32,7 +32,7 @@ export function start(cluster: TestCluster, request: HandRequest): Promise<Opera
 
 /** Waits for the operator to end and returns it. */
 export async function ended(cluster: TestCluster, id: string | null, waitMs = WAIT_MS): Promise<OperatorShown> {
-  assert(id !== null, 'a dry run has no end')
+  assert(id !== null, 'cannot wait for a dry run')
   return await poll(`the end of operator ${id}`, waitMs, async () => {
     const shown = await ask(cluster, { what: 'show-operator', operator: id })
     if (shown.state === 'running') throw new Error(JSON.stringify(shown))

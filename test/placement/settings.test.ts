@@ -42,8 +42,8 @@ test('an acknowledged change is in effect on all live stores and reaches the oth
     assert.deepEqual(second.unreached, ['s5'])
     assert.equal(cluster.store('s5').settings.config.version, 1)
     cluster.hub.heal()
-    await poll('s5 hears of it', WAIT_MS, () => cluster.store('s5').settings.config.version === 2)
-    assert.deepEqual(told, [1, 2], 'each version is told once')
+    await poll('s5 receives the settings', WAIT_MS, () => cluster.store('s5').settings.config.version === 2)
+    assert.deepEqual(told, [1, 2], 'each version is emitted once')
     await load.verify()
   })
 })
@@ -53,10 +53,10 @@ test('settings are restored after a store restart and a full cluster restart', a
     await cluster.stop('s4')
     await configure(cluster, [['placement.split.bytes', 1_000_000]])
     await cluster.start('s4')
-    await poll('s4 has them', WAIT_MS, () => cluster.store('s4').settings.config.version === 1)
+    await poll('s4 has the settings', WAIT_MS, () => cluster.store('s4').settings.config.version === 1)
     for (const id of ['s1', 's2', 's3', 's4']) await cluster.stop(id)
     await Promise.all(['s1', 's2', 's3', 's4'].map((id) => cluster.start(id)))
-    await poll('all have them again', WAIT_MS, () => heard(cluster).every(([version]) => version === 1))
+    await poll('all stores have the settings again', WAIT_MS, () => heard(cluster).every(([version]) => version === 1))
     assert.deepEqual(
       heard(cluster),
       [1, 2, 3, 4].map(() => [1, 1_000_000]),
@@ -73,11 +73,11 @@ test('the placement driver applies its settings immediately, on any leader', asy
     const states = async () =>
       new Map((await cluster.router.admin.placementStatus()).stores.map(({ id, liveness }) => [id, liveness]))
     await cluster.stop('s4')
-    await poll('s4 is missed', WAIT_MS, async () => (await states()).get('s4') === 'suspect')
+    await poll('s4 is down', WAIT_MS, async () => (await states()).get('s4') === 'suspect')
     await configure(cluster, [['placement.downAfter', 1_000]])
     assert.equal((await states()).get('s4'), 'down')
     await cluster.restart(await cluster.leaderStore(1))
-    await poll('the next leader says so too', WAIT_MS, async () => (await states()).get('s4') === 'down')
+    await poll('s4 is down for the next leader', WAIT_MS, async () => (await states()).get('s4') === 'down')
     await configure(cluster, [['placement.downAfter', null]])
     assert.notEqual((await states()).get('s4'), 'down')
   })

@@ -20,7 +20,7 @@ test('a shard counts as merged if it is not in the map and the owner of its keys
   const merged = { ...left, end: right.end, epoch: { ...left.epoch, range: right.epoch.range + 1 } }
   const after = { ...MAP, shards: [merged] }
   assert.equal(isMergedAway(right, after), true)
-  assert.equal(isMergedAway(left, after), false, 'it is behind, and is there')
+  assert.equal(isMergedAway(left, after), false, 'the report is stale, but the shard exists')
   assert.equal(isMergedAway(right, MAP), false)
   // The right child of an unreported split has a higher epoch than its parent in the map.
   const part = { ...right, id: 77, start: `${right.start}x`, epoch: { ...right.epoch, range: right.epoch.range + 1 } }

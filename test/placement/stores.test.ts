@@ -85,7 +85,7 @@ test('a bootstrap member can be decommissioned, including its replica and leader
     await cluster.stop(driver)
     const { stores } = await cluster.router.admin.placementStatus()
     const left = stores.find(({ id }) => id === driver)
-    assert.deepEqual([left?.replicas, left?.bytes], [0, 0], 'whatever it said last, while it was still deleting')
+    assert.deepEqual([left?.replicas, left?.bytes], [0, 0], 'reports sent during deletion are ignored')
     await load.verify()
   })
 })

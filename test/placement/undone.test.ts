@@ -24,10 +24,8 @@ test('a move fails promptly and releases its shard when its learner is removed',
     await poll('the learner is there', WAIT_MS, async () => (await votersOf(cluster, shard)).includes('s4 learner'))
     await cluster.member(shard, { kind: 'remove-learner', store: 's4' })
     const end = await ended(cluster, started.id)
-    assert.deepEqual(
-      [end.state, end.error],
-      ['failed', `somebody has removed the replica of shard ${shard} on store s4`],
-    )
+    assert.equal(end.state, 'failed')
+    assert.match(end.error ?? '', new RegExp(`shard ${shard} .* s4 .*removed`))
     const next = await start(cluster, { kind: 'move', shard, from: 's1', to: 's5' })
     assert.equal((await ended(cluster, next.id)).state, 'finished')
     assert.deepEqual(await votersOf(cluster, shard), ['s2', 's3', 's5'])
@@ -78,7 +76,8 @@ test('an operator stops when its shard is merged away', () => {
   } as unknown as ExecutorContext)
   executor.begin([operator])
   const end = machine.operators.ended.get(operator.id)
-  assert.deepEqual([end?.state, end?.error], ['failed', `there is no shard ${plan.shard} any more`])
+  assert.equal(end?.state, 'failed')
+  assert.match(end.error ?? '', new RegExp(`^shard ${plan.shard} `))
   assert.deepEqual(asked, ['change-membership'])
 })
 

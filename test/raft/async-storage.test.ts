@@ -356,11 +356,11 @@ test('a replica restarts from a compacted log', () => {
 })
 
 test('a replica does not start if its applied index is outside its log', () => {
-  assert.throws(() => new TestNode({ terms: [1], appliedIndex: 2 }), /outside of the log/)
+  assert.throws(() => new TestNode({ terms: [1], appliedIndex: 2 }), /applied index 2/)
   const node = new TestNode({ terms: [1, 1], hardState: { term: 1, commitIndex: 2 } })
   node.drain()
   node.storage.compact(2)
-  assert.throws(() => new TestNode({ appliedIndex: 1 }, node.storage), /outside of the log/)
+  assert.throws(() => new TestNode({ appliedIndex: 1 }, node.storage), /applied index 1/)
 })
 
 test('an unchanged hard state is not written again', () => {

@@ -87,7 +87,7 @@ test('batched: a follower sends one acknowledgement per turn, with the highest i
   assert.deepEqual(
     replies.map((reply) => reply.index),
     [2, 1],
-    'only a later index may stand for an earlier one',
+    'only a higher acknowledgement may replace a queued one',
   )
 })
 

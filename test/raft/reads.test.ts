@@ -316,8 +316,8 @@ test('a ReadIndex response advances the commit index only where the log is known
     return node.raft.commitIndex
   }
   assert.equal(commitOf(asked([2, 3, 3]), 2), 2)
-  assert.equal(commitOf(asked([2, 3]), 7), 2, 'what has not come yet is committed when it has')
-  assert.equal(commitOf(asked([2, 2]), 2), 0, 'the end of the log may be a rest that the leader is about to replace')
+  assert.equal(commitOf(asked([2, 3]), 7), 2, 'the commit index is capped at the last local entry')
+  assert.equal(commitOf(asked([2, 2]), 2), 0, 'the log tail may conflict with the leader')
   assert.equal(commitOf(asked([2, 3], { forwardReads: true, vouchedReads: false }), 2), 0)
 })
 
@@ -357,14 +357,14 @@ test('a voucher for the current term replaces the heartbeat round in a group of 
   node.acknowledge(2, 2)
   node.drain()
   assert.equal(node.raft.vouchedReadIndex(3, node.term), 2)
-  assert.deepEqual(ofType(node.drain(), 'Heartbeat'), [], 'and nobody is asked')
+  assert.deepEqual(ofType(node.drain(), 'Heartbeat'), [], 'no heartbeat round is sent')
 })
 
 test('a voucher is rejected if its term differs or the two replicas are not a quorum', () => {
   const node = new TestNode().lead(2, 3)
   for (const term of [node.term - 1, node.term + 1]) assert.equal(node.raft.vouchedReadIndex(2, term), undefined)
-  assert.equal(node.raft.vouchedReadIndex(1, node.term), undefined, 'our own word is that of one')
-  assert.equal(node.raft.vouchedReadIndex(9, node.term), undefined, 'a stranger')
+  assert.equal(node.raft.vouchedReadIndex(1, node.term), undefined, 'the leader counts only once')
+  assert.equal(node.raft.vouchedReadIndex(9, node.term), undefined, 'a non-member')
   const five = new TestNode({ voters: [1, 2, 3, 4, 5] }).lead(2, 3)
   assert.equal(five.raft.vouchedReadIndex(2, five.term), undefined)
   const learners = new TestNode({ membership: { learners: [4] } }).lead(2, 3)

@@ -350,5 +350,5 @@ test('messages from the local id or for another replica are rejected', () => {
 
 test('a second leader in the same term fails an assertion', () => {
   const node = new TestNode().lead(2)
-  assert.throws(() => node.step(append(2, 1, 1, [0, 0])), /both lead term 1/)
+  assert.throws(() => node.step(append(2, 1, 1, [0, 0])), /replicas 1 and 2 .* term 1/)
 })

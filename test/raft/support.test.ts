@@ -48,7 +48,7 @@ test('a fortifying follower never campaigns or votes, even without leader messag
 
 test('a follower fortifies only its current leader and adopts the commit index', () => {
   const node = new TestNode({ ...OPTIONS, terms: [1, 1] })
-  assert.equal(node.raft.pledge(2, 1, 1), false, 'nobody is known to lead')
+  assert.equal(node.raft.pledge(2, 1, 1), false, 'no leader is known')
   node.step(heartbeat(2, 1, 1))
   node.drain()
   assert.equal(node.raft.pledge(3, 1, 1), false)
@@ -57,7 +57,7 @@ test('a follower fortifies only its current leader and adopts the commit index',
   assert.equal(node.raft.pledge(2, 1, 2), true)
   node.drain()
   assert.equal(node.raft.appliedIndex, 2)
-  assert.throws(() => node.raft.pledge(2, 1, 3), ForgottenEntriesError, 'the leader knows of more than is stored here')
+  assert.throws(() => node.raft.pledge(2, 1, 3), ForgottenEntriesError, 'acknowledged entries are missing')
 })
 
 test('a later term without a leader does not end fortification', () => {
@@ -142,10 +142,10 @@ test('fortifying members receive no heartbeats and count as active', () => {
   assert.deepEqual(
     ofType(node.drain(), 'Heartbeat').map(({ to }) => to),
     [2, 3],
-    'at once, without waiting for the next time',
+    'heartbeats resume on the next tick',
   )
   node.tick(3 * ELECTION_TICKS)
-  assert.equal(node.raft.isLeader, false, 'no quorum is heard')
+  assert.equal(node.raft.isLeader, false, 'no quorum is active')
 })
 
 test('a fortifying member that lags receives heartbeats, which trigger retransmission', () => {
@@ -166,8 +166,8 @@ test('a fortifying member that lags receives heartbeats, which trigger retransmi
 test('a leader can quiesce when all members are caught up, a quorum fortifies it and no work is pending', () => {
   const node = new TestNode(OPTIONS).lead(2)
   node.raft.setWatching(2, true)
-  assert.equal(node.raft.isSettled(), false, 'replica 3 has said nothing')
-  assert.equal(node.raft.isSettled([3]), true, 'and cannot be reached')
+  assert.equal(node.raft.isSettled(), false, 'replica 3 has not responded')
+  assert.equal(node.raft.isSettled([3]), true, 'an unreachable replica may lag')
   node.acknowledge(1, 3)
   node.drain()
   assert.equal(node.raft.isSettled(), true)
@@ -179,7 +179,7 @@ test('a leader can quiesce when all members are caught up, a quorum fortifies it
   node.drain()
   assert.equal(node.raft.isSettled(), true)
   node.raft.setWatching(2, false)
-  assert.equal(node.raft.isSettled(), false, 'it has to find out whether it is still heard')
+  assert.equal(node.raft.isSettled(), false, 'the leader needs ticks for CheckQuorum')
   node.raft.setWatching(3, true)
   assert.equal(node.raft.isSettled(), true)
   node.raft.transferLeader(2)
@@ -221,7 +221,7 @@ test('there is no lease before the first commit of the term or after TimeoutNow'
   node.tick(3 * ELECTION_TICKS)
   assert.equal(node.raft.isLeader, true)
   assert.equal(node.raft.status().transferee, 0)
-  assert.equal(node.raft.supportedReadIndex(all), undefined, 'the message may still be on its way')
+  assert.equal(node.raft.supportedReadIndex(all), undefined, 'TimeoutNow may still be in transit')
 })
 
 test('a fortified leader steps down if no member acknowledges its entries', () => {

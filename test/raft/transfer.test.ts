@@ -110,7 +110,7 @@ test('auto-leave that was blocked by a transfer resumes when the transfer is abo
   node.finishWrite(commit)
   node.raft.transferLeader(2)
   node.finishApplying(apply.entries)
-  assert.equal(node.raft.lastIndex, 2, 'nothing is proposed while it hands over')
+  assert.equal(node.raft.lastIndex, 2, 'nothing is proposed during the transfer')
   // There are no proposals, so only a tick can trigger the leave.
   node.tick(ELECTION_TICKS)
   assert.equal(node.raft.status().transferee, 0)

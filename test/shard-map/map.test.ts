@@ -159,25 +159,22 @@ test('violations reports each kind of invalid map', () => {
   const map = bootstrapped(3, 3)
   const [a, b, c] = map.shards as [Shard, Shard, Shard]
   const broken: [string, ShardMap][] = [
-    ['nobody covers the keys before', { ...map, shards: [a, c] }],
-    ['nobody covers the last keys', { ...map, shards: [a, b] }],
+    ['covers the keys before', { ...map, shards: [a, c] }],
+    ['end of the key space', { ...map, shards: [a, b] }],
     ['overlaps the one before it', { ...map, shards: [a, b, { ...c, start: b.start }] }],
-    ['two shards', { ...map, shards: [a, b, { ...c, id: a.id }] }],
+    ['duplicate shard', { ...map, shards: [a, b, { ...c, id: a.id }] }],
     ['is in shards', { ...map, shards: [a, b, { ...c, replicas: a.replicas }] }],
     [
       'two replicas on one store',
       { ...map, shards: [a, b, { ...c, replicas: c.replicas.map((r) => ({ ...r, store: 's1' })) }] },
     ],
-    [
-      'two replicas with one id',
-      { ...map, shards: [a, b, { ...c, replicas: c.replicas.map((r) => ({ ...r, id: 70 })) }] },
-    ],
+    ['duplicate replica id', { ...map, shards: [a, b, { ...c, replicas: c.replicas.map((r) => ({ ...r, id: 70 })) }] }],
     ['no voter', { ...map, shards: [a, b, { ...c, replicas: [] }] }],
     ['which is unknown', { ...map, stores: map.stores.slice(1) }],
-    ['two stores', { ...map, stores: [...map.stores, store('s3')] }],
+    ['duplicate store', { ...map, stores: [...map.stores, store('s3')] }],
     ['out of order', { ...map, stores: [...map.stores].reverse() }],
     ['without an incarnation', { ...map, stores: map.stores.map((s) => ({ ...s, incarnation: '' })) }],
-    ['covers keys', { ...map, shards: [a, b, { ...c, id: 1 }] }],
+    ['among the data shards', { ...map, shards: [a, b, { ...c, id: 1 }] }],
     ['empty range', { ...map, shards: [a, b, { ...c, end: '' }] }],
     ['epoch', { ...map, shards: [a, b, { ...c, epoch: { membership: -1, range: 0.5 } }] }],
   ]

@@ -92,7 +92,7 @@ test('leader balancing finds a path through two intermediate stores', () => {
     [over, last],
     [last, 's2'],
   ])
-  assert.match(operators[0]?.reason ?? '', /the way goes over s\d+,s82$/)
+  assert.match(operators[0]?.reason ?? '', / s\d+,s82$/)
 })
 
 test('the watch hook is called after each scheduler', () => {

@@ -101,7 +101,7 @@ export function settle(
   for (let quiet = 0; quiet < 8; ) {
     assert.ok(
       model.round < roundsMax,
-      `it does not come to rest: ${all
+      `planning does not converge: ${all
         .slice(-4)
         .map(({ reason }) => reason)
         .join('; ')}`,

@@ -54,7 +54,7 @@ function firstPlans(demand: Demand, early: string, hotSpells?: HotSpells): Recor
 const bursts: Demand = (_, second) => (second % 40 >= 10 && second % 40 < 25 ? 6_000 : 0)
 
 test('uniform load that rises and falls moves no leader, whichever store reports first', () => {
-  assert.ok('balance-load' in firstPlans(bursts, 's1'), 'each moment by itself shows a hot store')
+  assert.ok('balance-load' in firstPlans(bursts, 's1'), 'without debouncing, a store appears hot')
   for (const early of ['s1', 's2', 's3']) {
     assert.equal(firstPlans(bursts, early, new HotSpells())['balance-load'], undefined, early)
   }
@@ -83,5 +83,6 @@ test('gaps between samples do not count as hot time, and explain reports the wai
   const hotSpells = new HotSpells()
   for (const nowMs of [0, 60_000]) hotSpells.look(model.index, nowMs)
   const [decision] = explainStore(model.index, 's1', { nowMs: 60_000, round: 2, hotSpells }) ?? []
-  assert.equal(decision?.reason, 'store s1 has been hot for a moment only, or is cooling by itself')
+  assert.equal(decision?.action, null)
+  assert.match(decision.reason, /s1 .*recently/)
 })

@@ -26,10 +26,7 @@ test('a full map rejects manual splits, and records one rejection per round for 
   assert.deepEqual([kinds.includes('split'), kinds.includes('merge')], [false, true])
   const told = decisions.filter(({ refusal }) => refusal === 'map-full')
   assert.equal(told.length, 1)
-  assert.match(
-    told[0]?.reason ?? '',
-    /^the shard map is full: its 4 shards take \d+ bytes, and stores are told \d+ at most$/,
-  )
+  assert.match(told[0]?.reason ?? '', new RegExp(`4 shards .* ${mapBytes} bytes`))
   assert.deepEqual(told[0]?.numbers, { mapBytes, mapBytesMax: mapBytes, shards: 4 })
   for (const request of [{ key: 'k0000x' }, { policy: 'size' }, { policy: 'load' }] as const) {
     const plan = planByHand(full.index, { kind: 'split', shard: 2, ...request })

@@ -92,7 +92,7 @@ test('a leaderless shard is skipped with no-leader', () => {
   const model = cluster(all, [{ on: 's1 s2 s3', statistics: { leader: undefined } }])
   const { operators, decisions } = round(model)
   assert.deepEqual(operators, [])
-  assert.match(decisions.find(({ shard }) => shard === 2)?.reason ?? '', /nobody leads shard 2/)
+  assert.equal(decisions.find(({ shard }) => shard === 2)?.refusal, 'no-leader')
 })
 
 test('isolation spreads replicas over zones, then over hosts', () => {
@@ -151,10 +151,8 @@ test('a decommission without a target store waits with no-target', () => {
   const model = cluster(all, [{ on: 's2 s1 s3' }])
   const { operators, decisions } = round(model)
   assert.deepEqual(operators, [])
-  assert.match(
-    decisions.find(({ scheduler }) => scheduler === 'drain')?.reason ?? '',
-    /no store can take a replica of shard 2/,
-  )
+  const drain = decisions.find(({ scheduler }) => scheduler === 'drain')
+  assert.deepEqual([drain?.refusal, drain?.shard], ['no-target', 2])
 })
 
 test('shards split by size, then by load at the sampled midpoint, and a single hot key is reported', () => {
@@ -184,10 +182,10 @@ test('shards split by size, then by load at the sampled midpoint, and a single h
       [3, [{ what: 'split', shard: 3, at: { keys: ['k00013'] } }]],
     ],
   )
-  const reason = (shard: number) => decisions.find((d) => d.scheduler === 'split' && d.shard === shard)?.reason ?? ''
-  assert.match(reason(4), /90 % of the requests to shard 4 are for one key, .* no split divides them/)
-  assert.match(reason(5), /no keys of shard 5 have been sampled/)
-  assert.match(reason(6), /just been split/)
+  const split = (shard: number) => decisions.find((d) => d.scheduler === 'split' && d.shard === shard)
+  assert.deepEqual([split(4)?.refusal, split(4)?.numbers.hottestKeyShare], ['single-hot-key', 0.9])
+  assert.equal(split(5)?.refusal, 'no-samples')
+  assert.equal(split(6)?.refusal, 'too-soon')
 })
 
 test('the exemption from load splits excludes hot stores and shards with a large share of the load', () => {
@@ -211,7 +209,7 @@ test('the exemption from load splits excludes hot stores and shards with a large
   assert.match(told?.find(({ scheduler }) => scheduler === 'split')?.reason ?? '', /only 38 % of a store's share/)
   assert.deepEqual(cut(cluster(stores(3), busy('11112233'), { split })), [2, 3, 4, 5])
   assert.deepEqual(cut(cluster(stores(3), busy('11122233', { 7: 5000 }), { split })), [9])
-  assert.equal(cut(cluster(stores(6), busy('11122233'), { split })).length, 8, 'new stores want smaller parts')
+  assert.equal(cut(cluster(stores(6), busy('11122233'), { split })).length, 8, 'additional stores require smaller shards')
 })
 
 test('a shard with tentative statistics is not merged with either neighbour', () => {
@@ -290,7 +288,7 @@ test('a store that is hot because of one key is reported with single-hot-key', (
     [],
   )
   const decision = decisions.find(({ scheduler }) => scheduler === 'balance-load')
-  assert.match(decision?.reason ?? '', /100 % of the requests to shard 2 are for one key/)
+  assert.deepEqual([decision?.refusal, decision?.numbers.hottestKeyShare], ['single-hot-key', 1])
   assert.equal(decision?.numbers.opsPerSecond, 1900)
 })
 
@@ -392,7 +390,7 @@ test('load balancing prefers a shard that removes the whole excess, otherwise th
   }
   const small = Array.from({ length: 40 }, () => 10)
   // The hot threshold is the larger of 500 requests per second and 1.3 times the store's share.
-  assert.deepEqual(hot([...small, 60]), [], '460 are not')
+  assert.deepEqual(hot([...small, 60]), [], '460 requests per second are below the threshold')
   assert.equal(hot([...small, 90, 200, 150, 60])[0], 43, '400 too many: the largest, because none is enough')
   assert.equal(hot([...small, 60, 40, 50])[0], 44, '50 too many: the smallest that is enough')
 })

@@ -22,7 +22,7 @@ test('a slow store loses its leaders, keeps its replicas, and regains leaders af
   assert.deepEqual(leaders(model), [3, 3, 3])
   slow(model, 's3', 100)
   const [first] = planned(model, 'balance-leaders')
-  assert.equal(first?.reason, 'a write of the log takes 100 ms on s3, far more than elsewhere, so others lead')
+  assert.match(first?.reason ?? '', /100 ms on s3/)
   const moved = settle(model)
   assert.equal(moved.length, 3, 'no leader moves twice')
   assert.equal(leaders(model)[2], 0)

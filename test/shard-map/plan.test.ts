@@ -115,7 +115,7 @@ test('a leader plan converges without reversals, whatever the batch size', () =>
         const plan = planLeaderBalance({ ...input, shards, inFlight: [], transfersMax })
         assert.ok(plan.length <= transfersMax)
         if (plan.length === 0) break
-        assert.ok(turns() <= 200, 'it does not settle')
+        assert.ok(turns() <= 200, 'the plan does not converge')
         for (const transfer of plan) {
           const shard = shards.find((s) => s.shard === transfer.shard)
           const to = input.stores.find((s) => s.id === transfer.to)
@@ -125,7 +125,7 @@ test('a leader plan converges without reversals, whatever the batch size', () =>
           shards = shards.map((s) => (s.shard === transfer.shard ? { ...s, leader: transfer.to } : s))
         }
         const picture = shards.map((s) => s.leader).join()
-        assert.ok(!seen.has(picture), 'it has been here before')
+        assert.ok(!seen.has(picture), 'the plan repeats an earlier state')
         seen.add(picture)
       }
       // An evicted store keeps only leaders that have no other candidate.

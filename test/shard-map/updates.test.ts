@@ -131,7 +131,7 @@ test('a store id is bound to its incarnation', () => {
     return applied.ok ? applied.map : applied.reason
   }
   const s1 = store('s1')
-  assert.equal(change(map, { kind: 'register-store', store: s1 }), map, 'the same again is nothing new')
+  assert.equal(change(map, { kind: 'register-store', store: s1 }), map, 'a repeated change is a no-op')
   assert.equal(change(map, { kind: 'register-store', store: { ...s1, incarnation: 'other' } }), 'store-exists')
   assert.equal(change(map, { kind: 'register-store', store: { ...s1, incarnation: '' } }), 'store-exists')
   assert.equal(change(map, { kind: 'forget-store', store: 's1' }), 'store-in-use')

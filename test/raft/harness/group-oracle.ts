@@ -109,14 +109,14 @@ export class GroupOracle {
   /** `instance` distinguishes the runs of a replica between restarts. */
   readAsked(id: number, life: number, readId: number): void {
     const key = `${id}/${life}/${readId}`
-    assert(!this.#readFloor.has(key), `read ${key} was asked for twice`)
+    assert(!this.#readFloor.has(key), `duplicate read id ${key}`)
     this.#readFloor.set(key, this.#committedMax)
   }
 
   /** Checks the read `index` granted by a voucher against `floor`, the commit index when the read started. */
   readVouched(index: number, floor: number): void {
     this.readsVouched += 1
-    assert(index >= floor, `a vouched read may run at ${index}, but ${floor} was committed before it was asked for`)
+    assert(index >= floor, `a vouched read has index ${index}, but ${floor} was committed before it started`)
   }
 
   readAnswered(id: number, life: number, readId: number, index: number): void {
@@ -126,7 +126,7 @@ export class GroupOracle {
     this.readsAnswered += 1
     assert(
       index >= floor,
-      `read ${readId} of ${id} may run at ${index}, but ${floor} was committed before it was asked for`,
+      `read ${readId} of ${id} has index ${index}, but ${floor} was committed before it started`,
     )
   }
 }

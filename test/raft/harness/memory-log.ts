@@ -55,7 +55,7 @@ export class MemoryLog implements StableLog {
     const wanted = entries.filter((entry) => entry.index >= first)
     const start = wanted[0]?.index
     if (start === undefined) return
-    assert(start <= this.lastIndex() + 1, `append at ${start} leaves a gap behind ${this.lastIndex()}`)
+    assert(start <= this.lastIndex() + 1, `append at ${start} leaves a gap after ${this.lastIndex()}`)
     this.#entries = [...this.#entries.slice(0, start - first), ...wanted]
   }
 

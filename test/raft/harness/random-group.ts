@@ -215,7 +215,7 @@ export class RandomGroup {
       this.#pump()
       if (round > 60 && leader.appliedIndex > floor && this.#isEven(leader)) return
     }
-    assert(false, `the group did not settle:\n${this.#describe()}`)
+    assert(false, `the group did not converge:\n${this.#describe()}`)
   }
 
   /** The leader with the highest term. A removed leader of an older term may still exist. */
@@ -246,7 +246,7 @@ export class RandomGroup {
       }
       if (this.#network.length === 0 && !this.#replicas.some((replica) => replica.hasWork)) return
     }
-    assert(false, `the group talks without end:\n${this.#describe()}`)
+    assert(false, `the group is in a message loop:\n${this.#describe()}`)
   }
 
   #describe(): string {

@@ -73,7 +73,9 @@ async function main(): Promise<number> {
     numbers.stores < 15 ||
     numbers.shards < 1
   ) {
-    console.error(`numeric options must be integers, with at least 15 stores and 1 shard; scenarios must be among ${SCENARIO_NAMES.join(', ')}`)
+    console.error(
+      `numeric options must be integers, with at least 15 stores and 1 shard; scenarios must be among ${SCENARIO_NAMES.join(', ')}`,
+    )
     return 2
   }
   let isGood = true
