@@ -44,7 +44,6 @@ export {
   shardsOnStore,
   storeById,
 } from './map.ts'
-export { type AppliedStep, applyStep, isJoint } from './plan/apply-step.ts'
 export {
   type LeaderBalanceInput,
   type LeaderStore,
@@ -60,13 +59,15 @@ export {
   planPlacementShard,
 } from './plan/bootstrap.ts'
 export { planBoundaries } from './plan/boundaries.ts'
-export { type HandRequest, planByHand } from './plan/by-hand.ts'
 export { explainShard, explainStore } from './plan/explain.ts'
 export { HotSpells } from './plan/hot-spells.ts'
 export type { Hold, IndexedShard } from './plan/index-entries.ts'
 export { type Amounts, type Dimension, type IndexedStore, isAccepting, isLost } from './plan/index-entries.ts'
 export { healthyStore, indexOfMap, type KnownStatistics } from './plan/index-of-map.ts'
 export { IndexedSet } from './plan/indexed-set.ts'
+export { type AppliedStep, applyStep, isJoint } from './plan/operators/apply-step.ts'
+export { planUpkeep, type UpkeepKind, type UpkeepOperator, type UpkeepStep } from './plan/operators/maintenance.ts'
+export { type HandRequest, planByHand } from './plan/operators/manual.ts'
 export {
   type Decision,
   type Influence,
@@ -81,7 +82,7 @@ export {
   type SchedulerName,
   type SplitPlace,
   stepToText,
-} from './plan/operator.ts'
+} from './plan/operators/operator.ts'
 export {
   foreignOperator,
   foreignStep,
@@ -89,19 +90,7 @@ export {
   operatorToPlain,
   stepFromPlain,
   stepToPlain,
-} from './plan/operator-codec.ts'
-export { PlacementIndex } from './plan/placement-index.ts'
-export { type PlanOptions, type PlanRound, type PlanWatch, planRound } from './plan/round.ts'
-export { middleOfLoad } from './plan/split.ts'
-export {
-  type KeySample,
-  opsPerSecond,
-  PLAN_SETTINGS_DEFAULT,
-  type PlanSettings,
-  QUIET_SHARD,
-  type ShardStatistics,
-  type StoreStatistics,
-} from './plan/statistics.ts'
+} from './plan/operators/operator-codec.ts'
 export {
   isStoreOperator,
   planAbandoned,
@@ -111,9 +100,20 @@ export {
   type StorePlan,
   type StoreStep,
   storeStepToText,
-} from './plan/store-operator.ts'
-export { undoSteps } from './plan/undo.ts'
-export { planUpkeep, type UpkeepKind, type UpkeepOperator, type UpkeepStep } from './plan/upkeep.ts'
+} from './plan/operators/store-operator.ts'
+export { undoSteps } from './plan/operators/undo.ts'
+export { PlacementIndex } from './plan/placement-index.ts'
+export { type PlanOptions, type PlanRound, type PlanWatch, planRound } from './plan/round.ts'
+export { middleOfLoad } from './plan/schedulers/split.ts'
+export {
+  type KeySample,
+  opsPerSecond,
+  PLAN_SETTINGS_DEFAULT,
+  type PlanSettings,
+  QUIET_SHARD,
+  type ShardStatistics,
+  type StoreStatistics,
+} from './plan/statistics.ts'
 export { changeReplicas, mergeShards, type Refusal, type RefusalReason, sameShard, splitShard } from './shard.ts'
 export { shown } from './shown.ts'
 export { sameStore } from './store-changes.ts'

@@ -57,7 +57,7 @@ export function shardOverlaps(shard: Shard, start: Key, end: Key | undefined): b
 }
 
 /** Binary search for the position of the last shard that starts at or before `key`. Returns -1 if there is none. */
-export function shardPlace(shards: readonly Shard[], key: Key): number {
+export function shardPosition(shards: readonly Shard[], key: Key): number {
   let low = 0
   let high = shards.length
   while (low < high) {
@@ -75,7 +75,7 @@ export function shardPlace(shards: readonly Shard[], key: Key): number {
  * const shard = locate(map, keyFromText('user/42'))
  */
 export function locate(map: ShardMap, key: Key): Shard | undefined {
-  const shard = map.shards[shardPlace(map.shards, key)]
+  const shard = map.shards[shardPosition(map.shards, key)]
   return shard !== undefined && shardCovers(shard, key) ? shard : undefined
 }
 
@@ -88,7 +88,7 @@ export function locate(map: ShardMap, key: Key): Shard | undefined {
 export function covering(map: ShardMap, start: Key, end: Key | undefined): readonly Shard[] {
   if (end !== undefined && end <= start) return []
   const found: Shard[] = []
-  for (let place = Math.max(0, shardPlace(map.shards, start)); place < map.shards.length; place++) {
+  for (let place = Math.max(0, shardPosition(map.shards, start)); place < map.shards.length; place++) {
     const shard = map.shards[place] as Shard
     if (end !== undefined && shard.start >= end) break
     if (shardOverlaps(shard, start, end)) found.push(shard)

@@ -39,14 +39,14 @@ export function updateShards(
   let placement = map.placement
   let waiting: Shard[] = []
   for (const report of reports) {
-    const judgement = judge(map, report, ids)
-    if (judgement === 'known') continue
-    if (judgement !== 'news') rejected.push({ shard: report.id, refusal: judgement })
+    const classification = classifyReport(map, report, ids)
+    if (classification === 'known') continue
+    if (classification !== 'news') rejected.push({ shard: report.id, refusal: classification })
     else if (report.id === PLACEMENT_SHARD) placement = report
     else waiting.push(report)
   }
   let shards = map.shards
-  const all = takeIn(shards, waiting)
+  const all = mergeReports(shards, waiting)
   if (!('ok' in all)) {
     shards = all
     waiting = []
@@ -55,14 +55,14 @@ export function updateShards(
   for (let before = -1; waiting.length > 0 && waiting.length !== before; ) {
     before = waiting.length
     waiting = waiting.filter((report) => {
-      const taken = takeIn(shards, [report])
+      const taken = mergeReports(shards, [report])
       if ('ok' in taken) return true
       shards = taken
       return false
     })
   }
   for (const report of waiting) {
-    const refusal = takeIn(shards, [report])
+    const refusal = mergeReports(shards, [report])
     if ('ok' in refusal) rejected.push({ shard: report.id, refusal })
   }
   const [first] = rejected
@@ -73,11 +73,12 @@ export function updateShards(
 }
 
 /** Classifies one report as new, already known or invalid. `ids` lists all shards in the batch. */
-function judge(map: ShardMap, report: Shard, ids: ReadonlySet<ShardId>): 'news' | 'known' | Refusal {
+function classifyReport(map: ShardMap, report: Shard, ids: ReadonlySet<ShardId>): 'news' | 'known' | Refusal {
   const [problem] = shardProblems(report)
   if (problem !== undefined) return refuse('invalid', problem)
-  const stranger = report.replicas.find((replica) => storeById(map, replica.store) === undefined)
-  if (stranger !== undefined) return refuse('store-unknown', `shard ${report.id} is on unknown store ${stranger.store}`)
+  const unknownReplica = report.replicas.find((replica) => storeById(map, replica.store) === undefined)
+  if (unknownReplica !== undefined)
+    return refuse('store-unknown', `shard ${report.id} is on unknown store ${unknownReplica.store}`)
   const known = shardById(map, report.id)
   if (known !== undefined) {
     const order = compareEpochs(report.epoch, known.epoch)
@@ -105,7 +106,7 @@ function judge(map: ShardMap, report: Shard, ids: ReadonlySet<ShardId>): 'news' 
 }
 
 /** Merges new descriptors into the list. Returns the same list if there are none. */
-function takeIn(shards: readonly Shard[], news: readonly Shard[]): readonly Shard[] | Refusal {
+function mergeReports(shards: readonly Shard[], news: readonly Shard[]): readonly Shard[] | Refusal {
   if (news.length === 0) return shards
   const byId = new Map(news.map((shard) => [shard.id, shard]))
   if (byId.size !== news.length) return refuse('invalid', 'the report contains a shard twice')

@@ -4,7 +4,7 @@
  * an id can occur more than once until the next full map arrives.
  */
 import { compareEpochs } from './epoch.ts'
-import { shardOverlaps, shardPlace } from './map.ts'
+import { shardOverlaps, shardPosition } from './map.ts'
 import { PLACEMENT_SHARD, type Shard, type ShardMap } from './types.ts'
 
 /**
@@ -20,7 +20,7 @@ export function withShard(view: ShardMap, shard: Shard): ShardMap {
     const isNewer = known === undefined || compareEpochs(shard.epoch, known.epoch) === 'newer'
     return isNewer ? { ...view, placement: shard } : view
   }
-  const first = Math.max(0, shardPlace(view.shards, shard.start))
+  const first = Math.max(0, shardPosition(view.shards, shard.start))
   const replaced: Shard[] = []
   for (let place = first; place < view.shards.length; place++) {
     const other = view.shards[place] as Shard

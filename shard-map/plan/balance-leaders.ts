@@ -122,19 +122,19 @@ function evictNext(state: State): PlannedTransfer | undefined {
 
 /** Plans one transfer from the most loaded possible source to the least loaded target, if beyond the tolerance. */
 function balanceNext(state: State, tolerance: number): PlannedTransfer | undefined {
-  const givers = [...state.stores.values()]
+  const sources = [...state.stores.values()]
     .filter((store) => !store.evict)
     .sort((a, b) => compare(fullness(b, count(state, b.id)), fullness(a, count(state, a.id))) || (a.id < b.id ? -1 : 1))
-  for (const from of givers) {
+  for (const from of sources) {
     let best: { readonly shard: LedShard; readonly to: LeaderStore; readonly after: number } | undefined
     // The source's score halfway through the transfer, less the tolerance.
-    const giverAfter =
+    const sourceAfter =
       from.weight > 0 ? fullness(from, count(state, from.id) - 0.5 - tolerance) : Number.POSITIVE_INFINITY
     for (const shard of state.movable.get(from.id) ?? []) {
       const to = emptiest(state, shard)
       if (to === undefined) continue
       const after = fullness(to, count(state, to.id) + 0.5 + tolerance)
-      if (after < giverAfter && (best === undefined || after < best.after)) best = { shard, to, after }
+      if (after < sourceAfter && (best === undefined || after < best.after)) best = { shard, to, after }
     }
     if (best === undefined) continue
     const numbers = `${count(state, from.id)} leaders on ${from.id}, ${count(state, best.to.id)} on ${best.to.id}`

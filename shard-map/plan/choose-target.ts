@@ -2,10 +2,10 @@
  * Target selection for mandatory moves such as repair and drain: the store with the best isolation, then the emptiest.
  * The balancing schedulers choose their own targets.
  */
-import { canTakeLeader, canTakeReplica, couldHold, isCrowded, leaderWeight } from './eligibility.ts'
+import { canTakeLeader, canTakeReplica, couldHold, isLowOnDisk, leaderWeight } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting } from './index-entries.ts'
 import { sharingOf, sharingWith } from './isolation.ts'
-import { type PlanRefusal, refusePlan } from './operator.ts'
+import { type PlanRefusal, refusePlan } from './operators/operator.ts'
 import type { Planning } from './planning.ts'
 
 export interface Target {
@@ -44,12 +44,12 @@ export function chooseTarget(
 }
 
 /** Chooses the eligible voter with the fewest leaders per weight. A store low on disk space is the last resort. */
-export function chooseHeir(planning: Planning, entry: IndexedShard): IndexedStore | undefined {
+export function chooseSuccessor(planning: Planning, entry: IndexedShard): IndexedStore | undefined {
   let best: IndexedStore | undefined
   for (const store of entry.stores) {
     if (!canTakeLeader(store, entry, planning.settings)) continue
-    const isShort = isCrowded(store, planning.settings)
-    const isBestShort = best !== undefined && isCrowded(best, planning.settings)
+    const isShort = isLowOnDisk(store, planning.settings)
+    const isBestShort = best !== undefined && isLowOnDisk(best, planning.settings)
     if (best === undefined || (isBestShort && !isShort)) best = store
     else if (isShort === isBestShort && leadersPerWeight(store) < leadersPerWeight(best)) best = store
   }

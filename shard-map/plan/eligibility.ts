@@ -4,7 +4,7 @@
  */
 
 import { type IndexedShard, type IndexedStore, isAccepting } from './index-entries.ts'
-import { type PlanRefusal, refusePlan } from './operator.ts'
+import { type PlanRefusal, refusePlan } from './operators/operator.ts'
 import type { PlanSettings } from './statistics.ts'
 
 /** Returns the reason why the store cannot hold a replica of the shard, if any. */
@@ -47,7 +47,7 @@ export function hasRoom(store: IndexedStore, bytes: number, settings: PlanSettin
  * Whether replicas should move off the store to free disk space. The threshold lies between the reserve at which writes
  * are rejected and the threshold of `hasRoom`, which provides hysteresis. Departing replicas count as freed.
  */
-export function isCrowded(store: IndexedStore, settings: PlanSettings): boolean {
+export function isLowOnDisk(store: IndexedStore, settings: PlanSettings): boolean {
   const { state, liveness, availableBytes, capacityBytes, reserveBytes = 0 } = store.statistics
   if (capacityBytes === 0 || state !== 'up' || liveness !== 'up') return false
   const line = Math.max((capacityBytes * settings.freeRatioMin) / 2, 1.5 * reserveBytes)
@@ -55,7 +55,7 @@ export function isCrowded(store: IndexedStore, settings: PlanSettings): boolean 
 }
 
 /** Returns a rejection if the store's operator limit prevents moving another replica off it. */
-export function givingLimit(store: IndexedStore, settings: PlanSettings): PlanRefusal | undefined {
+export function sourceLimit(store: IndexedStore, settings: PlanSettings): PlanRefusal | undefined {
   const { limits } = settings
   if (store.replicaOperators < limits.operatorsPerStore) return undefined
   const count = `${store.replicaOperators} ${store.replicaOperators === 1 ? 'operator' : 'operators'}`
@@ -116,7 +116,7 @@ export function canTakeLeader(store: IndexedStore, shard: IndexedShard, settings
 }
 
 /** Whether the store takes part in balancing: it accepts replicas and has free space. */
-export function isBalanced(store: IndexedStore, settings: PlanSettings): boolean {
+export function takesPartInBalancing(store: IndexedStore, settings: PlanSettings): boolean {
   return isAccepting(store) && hasRoom(store, 0, settings)
 }
 
@@ -124,9 +124,9 @@ export function isBalanced(store: IndexedStore, settings: PlanSettings): boolean
  * Whether a transfer would move leadership from a healthy disk to a slow or nearly full one. Balancing never does this,
  * but a drain may have no alternative.
  */
-export function wouldLeadWorse(to: IndexedStore, { leader }: IndexedShard, settings: PlanSettings): boolean {
+export function hasWorseDisk(to: IndexedStore, { leader }: IndexedShard, settings: PlanSettings): boolean {
   if (leader === undefined) return false
-  return (isCrowded(to, settings) && !isCrowded(leader, settings)) || (isSlow(to) && !isSlow(leader))
+  return (isLowOnDisk(to, settings) && !isLowOnDisk(leader, settings)) || (isSlow(to) && !isSlow(leader))
 }
 
 function isSlow({ statistics }: IndexedStore): boolean {

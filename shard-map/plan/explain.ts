@@ -3,21 +3,21 @@
  * decision with the reason. The placement driver keeps the history of past decisions.
  */
 import type { ShardId, StoreId } from '../types.ts'
-import { LoadBalance } from './balance-load.ts'
-import { ReplicaBalance } from './balance-replicas.ts'
-import { drainPlan } from './drain.ts'
-import { hasRoom, isCrowded } from './eligibility.ts'
+import { hasRoom, isLowOnDisk } from './eligibility.ts'
 import type { IndexedShard, IndexedStore } from './index-entries.ts'
-import { isolationPlan } from './isolate.ts'
-import { mergePlan } from './merge.ts'
-import { type Decision, type Plan, refusePlan, type SchedulerName } from './operator.ts'
+import { type Decision, type Plan, refusePlan, type SchedulerName } from './operators/operator.ts'
 import type { PlacementIndex } from './placement-index.ts'
 import { decisionOf, Planning } from './planning.ts'
-import { reliefPlan } from './relieve-disk.ts'
-import { repairPlan } from './repair.ts'
 import type { PlanOptions } from './round.ts'
-import { splitPlan } from './split.ts'
-import { LeaderBalance } from './spread-leaders.ts'
+import { LoadBalance } from './schedulers/balance-load.ts'
+import { ReplicaBalance } from './schedulers/balance-replicas.ts'
+import { drainPlan } from './schedulers/drain.ts'
+import { isolationPlan } from './schedulers/isolate.ts'
+import { mergePlan } from './schedulers/merge.ts'
+import { reliefPlan } from './schedulers/relieve-disk.ts'
+import { repairPlan } from './schedulers/repair.ts'
+import { splitPlan } from './schedulers/split.ts'
+import { LeaderBalance } from './schedulers/spread-leaders.ts'
 
 /**
  * Returns each scheduler's current decision for a shard, or undefined if the shard does not exist.
@@ -76,7 +76,7 @@ export function explainStore(
   const { state, liveness } = store.statistics
   if (state !== 'up' || liveness !== 'up') {
     const { replicas, leaders } = store.planned
-    const reason = `store ${id} ${awayText(store)}; it is excluded from balancing and receives no new replicas or leaders`
+    const reason = `store ${id} ${unavailabilityText(store)}; it is excluded from balancing and receives no new replicas or leaders`
     return [{ scheduler: 'drain', ...subject, action: null, reason, numbers: { replicas, leaders } }]
   }
   const load = new LoadBalance(planning)
@@ -97,7 +97,7 @@ function unlessPaused(decision: Decision, { paused }: PlanOptions): Decision {
   return { ...decision, action: null, reason: `scheduler ${scheduler} is paused; ${besides}` }
 }
 
-function awayText({ statistics: { state, liveness } }: IndexedStore): string {
+function unavailabilityText({ statistics: { state, liveness } }: IndexedStore): string {
   const silence =
     liveness === 'suspect' ? 'is unreachable (its replicas are replaced once it is marked down)' : 'is down'
   if (state === 'up') return silence
@@ -107,10 +107,10 @@ function awayText({ statistics: { state, liveness } }: IndexedStore): string {
 /** Explains replica balancing for a store. Stores low on disk space are excluded from it. */
 function replicasOf(planning: Planning, store: IndexedStore): readonly Plan[] {
   const { settings } = planning
-  if (isCrowded(store, settings)) return [reliefPlan(planning, store)]
+  if (isLowOnDisk(store, settings)) return [reliefPlan(planning, store)]
   if (!hasRoom(store, 0, settings)) return [withoutRoom(store)]
   const balance = new ReplicaBalance(planning)
-  return [givenAway(balance, store, 'replicas'), givenAway(balance, store, 'bytes')]
+  return [nextMoveFrom(balance, store, 'replicas'), nextMoveFrom(balance, store, 'bytes')]
 }
 
 function withoutRoom({ id, statistics: { availableBytes, capacityBytes } }: IndexedStore): Plan {
@@ -120,7 +120,7 @@ function withoutRoom({ id, statistics: { availableBytes, capacityBytes } }: Inde
 }
 
 /** Returns the next move off a store, with a specific reason for a store that is at or below its share. */
-function givenAway(balance: ReplicaBalance, store: IndexedStore, amount: 'replicas' | 'bytes'): Plan {
+function nextMoveFrom(balance: ReplicaBalance, store: IndexedStore, amount: 'replicas' | 'bytes'): Plan {
   const plan = balance.plan(store, amount, 'trade')
   const has = store.planned[amount]
   if (plan.ok || plan.code !== 'nothing-to-do' || has > (plan.numbers.ideal ?? has)) return plan
@@ -152,7 +152,8 @@ function replicaBalanceOf(planning: Planning, { shard, stores }: IndexedShard): 
 function leaderBalanceOf(planning: Planning, { shard, leader }: IndexedShard): Plan {
   if (leader === undefined) return refusePlan('no-leader', `shard ${shard.id} has no leader`)
   const { state, liveness } = leader.statistics
-  if (state !== 'up' || liveness !== 'up') return refusePlan('store-not-up', `store ${leader.id} ${awayText(leader)}`)
+  if (state !== 'up' || liveness !== 'up')
+    return refusePlan('store-not-up', `store ${leader.id} ${unavailabilityText(leader)}`)
   const plan = leaderPlan(new LeaderBalance(planning), leader)
   if (!plan.ok || plan.operator.shard === shard.id) return plan
   const message = `the leader of shard ${plan.operator.shard} will be moved off store ${leader.id} first`

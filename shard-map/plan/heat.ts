@@ -26,16 +26,16 @@ export class Heat {
   }
 
   /** The rate above which the store is hot. */
-  line(store: IndexedStore, dimension: HeatDimension): number {
+  threshold(store: IndexedStore, dimension: HeatDimension): number {
     return Math.max(this.#opsMin, this.ideal(store, dimension) * (1 + this.#ratio))
   }
 
   excess(store: IndexedStore, dimension: HeatDimension): number {
-    return store.planned[dimension] - this.line(store, dimension)
+    return store.planned[dimension] - this.threshold(store, dimension)
   }
 
   /** The additional load that the store can take while staying well below its threshold. */
-  coolRoom(store: IndexedStore, dimension: HeatDimension): number {
+  headroom(store: IndexedStore, dimension: HeatDimension): number {
     return Math.max(this.#opsMin * 0.8, this.ideal(store, dimension) * (1 + this.#ratio / 2)) - store.planned[dimension]
   }
 
@@ -43,10 +43,10 @@ export class Heat {
    * The load that the store can take while staying clearly less overloaded than the source. This allows a few very busy
    * shards to be spread out.
    */
-  relativeRoom(store: IndexedStore, dimension: HeatDimension, from: IndexedStore): number {
-    if (this.coolRoom(store, dimension) <= 0) return 0
-    const giver = this.ideal(from, dimension)
-    const level = giver > 0 ? from.planned[dimension] / giver - this.#ratio / 2 : 0
+  relativeHeadroom(store: IndexedStore, dimension: HeatDimension, from: IndexedStore): number {
+    if (this.headroom(store, dimension) <= 0) return 0
+    const sourceIdeal = this.ideal(from, dimension)
+    const level = sourceIdeal > 0 ? from.planned[dimension] / sourceIdeal - this.#ratio / 2 : 0
     return this.ideal(store, dimension) * level - store.planned[dimension]
   }
 
@@ -59,7 +59,7 @@ export class Heat {
     shard: IndexedShard,
     moves: { readonly leader: boolean; readonly replica: boolean },
   ): boolean {
-    if (moves.leader && shard.ops > 0 && shard.ops > this.coolRoom(store, 'ops')) return false
-    return !moves.replica || shard.writes === 0 || shard.writes <= this.coolRoom(store, 'writes')
+    if (moves.leader && shard.ops > 0 && shard.ops > this.headroom(store, 'ops')) return false
+    return !moves.replica || shard.writes === 0 || shard.writes <= this.headroom(store, 'writes')
   }
 }

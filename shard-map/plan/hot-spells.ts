@@ -10,7 +10,7 @@ import type { PlacementIndex } from './placement-index.ts'
 /** After this time, rates that started rising together have converged to within the hot threshold. */
 const LASTING_MS = 5_000
 /** Caps the time credited between two samples, because the load during a longer gap is unknown. */
-const BETWEEN_LOOKS_MS_MAX = 1_500
+const SAMPLE_GAP_MS_MAX = 1_500
 /** If the load drops to this fraction of its peak, it is already falling, and the timer restarts. */
 const FADED = 2 / 3
 
@@ -21,27 +21,27 @@ interface Spell {
 
 export class HotSpells {
   #spells = new Map<StoreId, Spell>()
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #sampledMs = Number.NEGATIVE_INFINITY
 
   /** Samples the load of all stores. Call this before each planning round. */
   look(index: PlacementIndex, nowMs: number): void {
     const heat = new Heat(index)
-    const elapsedMs = Math.max(0, Math.min(BETWEEN_LOOKS_MS_MAX, nowMs - this.#lookedMs))
+    const elapsedMs = Math.max(0, Math.min(SAMPLE_GAP_MS_MAX, nowMs - this.#sampledMs))
     const spells = new Map<StoreId, Spell>()
     for (const store of index.stores()) {
       if (heat.excess(store, 'ops') <= 0 && heat.excess(store, 'writes') <= 0) continue
       const load = store.planned.ops + store.planned.writes
       const before = this.#spells.get(store.id)
-      const goesOn = before !== undefined && load > before.peak * FADED
+      const continues = before !== undefined && load > before.peak * FADED
       spells.set(
         store.id,
-        goesOn
+        continues
           ? { lastedMs: before.lastedMs + elapsedMs, peak: Math.max(load, before.peak) }
           : { lastedMs: 0, peak: load },
       )
     }
     this.#spells = spells
-    this.#lookedMs = nowMs
+    this.#sampledMs = nowMs
   }
 
   /** Whether the store was hot in every sample for at least five seconds. */

@@ -3,14 +3,14 @@
  * three replicas in three zones, each zone holds one replica of every shard, however many stores it has. Without the
  * caps, balancing would aim for a distribution that isolation forbids.
  */
-import { isBalanced, leaderWeight } from './eligibility.ts'
+import { leaderWeight, takesPartInBalancing } from './eligibility.ts'
 import { type Dimension, type IndexedStore, isAccepting } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
 
 /** The ideal replicas per shard for each store in balancing. The sum is the replication factor where possible. */
 export function replicaShares(index: PlacementIndex): ReadonlyMap<IndexedStore, number> {
   const { settings } = index
-  const stores = [...index.stores()].filter((store) => isBalanced(store, settings))
+  const stores = [...index.stores()].filter((store) => takesPartInBalancing(store, settings))
   const shares = new Map<IndexedStore, number>()
   share(stores, settings.replicas, settings.replicas, 0, settings.isolationLabels.length, shares)
   return shares
@@ -59,7 +59,7 @@ function share(
   // The largest number per group when `together` replicas are spread evenly.
   const each = Math.max(1, Math.ceil(together / groups.length))
   const caps = groups.map((group) => Math.min(each, group.length))
-  const parts = pour(
+  const parts = waterFill(
     amount,
     groups.map((group) => group.reduce((sum, store) => sum + store.statistics.weight, 0)),
     caps,
@@ -87,7 +87,7 @@ function groupsAt(stores: readonly IndexedStore[], level: number, levels: number
 }
 
 /** Water-filling: divides an amount by weight and redistributes any excess above a cap. */
-function pour(amount: number, weights: readonly number[], caps: readonly number[]): number[] {
+function waterFill(amount: number, weights: readonly number[], caps: readonly number[]): number[] {
   const parts = weights.map(() => 0)
   let open = weights.map((_, i) => i)
   let rest = amount

@@ -3,9 +3,9 @@
  * Schedulers use the read-only interfaces `IndexedShard` and `IndexedStore`.
  */
 import { PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../types.ts'
-import { isJoint } from './apply-step.ts'
 import { IndexedSet } from './indexed-set.ts'
-import type { PlannedOperator } from './operator.ts'
+import { isJoint } from './operators/apply-step.ts'
+import type { PlannedOperator } from './operators/operator.ts'
 import { opsPerSecond, type PlanSettings, type ShardStatistics, type StoreStatistics } from './statistics.ts'
 
 /**
@@ -63,17 +63,17 @@ export function mayBeRepaired(entry: IndexedShard): boolean {
 }
 
 /** Whether the shard has a leader and healthy members, as optional moves require. */
-export function isSettled(entry: IndexedShard): boolean {
+export function isHealthy(entry: IndexedShard): boolean {
   return entry.leader !== undefined && !isIrregular(entry.shard, entry.statistics, undefined)
 }
 
 /** Whether balancing may move the shard: it is an idle, healthy data shard. */
 export function isMovable(entry: IndexedShard): boolean {
-  return isIdle(entry) && isSettled(entry) && isDataShard(entry.shard.id)
+  return isIdle(entry) && isHealthy(entry) && isDataShard(entry.shard.id)
 }
 
 /** Whether the shard is in the cooldown that follows a replica move or leadership transfer. */
-export function isResting(
+export function isInCooldown(
   { statistics }: IndexedShard,
   what: 'replica' | 'leader',
   nowMs: number,
@@ -153,7 +153,7 @@ export interface IndexedStore {
 }
 
 /** Placeholder for a store that has replicas but has not reported yet. It is neither a target nor considered lost. */
-function unheard(id: StoreId): StoreStatistics {
+function placeholderStatistics(id: StoreId): StoreStatistics {
   return {
     id,
     labels: {},
@@ -181,7 +181,7 @@ export class StoreLoad implements IndexedStore {
 
   constructor(id: StoreId) {
     this.id = id
-    this.statistics = unheard(id)
+    this.statistics = placeholderStatistics(id)
   }
 }
 

@@ -4,8 +4,8 @@
  * time proportional to a shard's replica count, except that relabelling a store reclassifies all of its shards.
  */
 
+import { shardBytes } from '../encoded-size.ts'
 import type { Key, Shard, ShardId, StoreId } from '../types.ts'
-import { shardBytes } from '../written-size.ts'
 import {
   classesOf,
   type Hold,
@@ -17,7 +17,7 @@ import {
 } from './index-entries.ts'
 import { IndexedSet } from './indexed-set.ts'
 import { sharingOf } from './isolation.ts'
-import type { PlannedOperator } from './operator.ts'
+import type { PlannedOperator } from './operators/operator.ts'
 import { opsPerSecond, type PlanSettings, type ShardStatistics, type StoreStatistics } from './statistics.ts'
 
 export class PlacementIndex {

@@ -16,13 +16,13 @@ import {
   type PlanRefusalCode,
   type SchedulerName,
   stepToText,
-} from './operator.ts'
+} from './operators/operator.ts'
 import type { PlacementIndex } from './placement-index.ts'
 import type { PlanSettings } from './statistics.ts'
 import { StoreOrder } from './store-order.ts'
 
 /** Limit on the shards that a scheduler examines per set and round. */
-export const LOOKED_AT_MAX = 512
+export const SCANNED_MAX = 512
 /** Limit on the rejections that a scheduler records per round. */
 const DECLINED_MAX = 32
 
@@ -105,14 +105,14 @@ export class Planning {
   }
 
   /** Whether the scheduler is below this round's limits on operators and rejections. */
-  mayGoOn(scheduler: SchedulerName): boolean {
+  hasBudget(scheduler: SchedulerName): boolean {
     const planned = this.#planned.get(scheduler) ?? 0
     const declined = this.#declined.get(scheduler) ?? 0
     return planned < this.settings.limits.operatorsPerRound && declined < DECLINED_MAX
   }
 
   /** Records a planned operator or a rejection. Returns true for an operator. */
-  conclude(
+  record(
     scheduler: SchedulerName,
     subject: { readonly shard?: ShardId; readonly store?: StoreId },
     plan: Plan,

@@ -3,18 +3,19 @@
  * hot thresholds, and balancing and merges preserve isolation. With constant statistics, planning therefore converges
  * without cycles. The caller executes or displays the resulting operators.
  */
-import { planLoadBalance } from './balance-load.ts'
-import { planReplicaBalance } from './balance-replicas.ts'
-import { planDrain } from './drain.ts'
-import { planIsolation } from './isolate.ts'
-import { planMerges } from './merge.ts'
-import { type Decision, type PlannedOperator, SCHEDULERS, type SchedulerName } from './operator.ts'
+
+import { type Decision, type PlannedOperator, SCHEDULERS, type SchedulerName } from './operators/operator.ts'
 import type { PlacementIndex } from './placement-index.ts'
 import { type PlanClock, Planning } from './planning.ts'
-import { planDiskRelief } from './relieve-disk.ts'
-import { planRepair } from './repair.ts'
-import { planSplits } from './split.ts'
-import { planLeaderBalance } from './spread-leaders.ts'
+import { planLoadBalance } from './schedulers/balance-load.ts'
+import { planReplicaBalance } from './schedulers/balance-replicas.ts'
+import { planDrain } from './schedulers/drain.ts'
+import { planIsolation } from './schedulers/isolate.ts'
+import { planMerges } from './schedulers/merge.ts'
+import { planDiskRelief } from './schedulers/relieve-disk.ts'
+import { planRepair } from './schedulers/repair.ts'
+import { planSplits } from './schedulers/split.ts'
+import { planLeaderBalance } from './schedulers/spread-leaders.ts'
 
 export interface PlanRound {
   readonly operators: readonly PlannedOperator[]
@@ -48,7 +49,7 @@ export function planRound(index: PlacementIndex, options: PlanOptions): PlanRoun
     }
     const before = planning.decisionCount
     PLANNERS[scheduler](planning)
-    if (planning.decisionCount === before) planning.decline(scheduler, {}, restOf(scheduler), {})
+    if (planning.decisionCount === before) planning.decline(scheduler, {}, idleReason(scheduler), {})
     options.watch?.(scheduler)
   }
   return planning.finish()
@@ -69,7 +70,7 @@ const PLANNERS: Readonly<Record<SchedulerName, (planning: Planning) => void>> = 
 }
 
 /** The reason recorded when a scheduler has nothing to do. */
-function restOf(scheduler: SchedulerName): string {
+function idleReason(scheduler: SchedulerName): string {
   switch (scheduler) {
     case 'repair':
       return 'no examined shard needs repair'

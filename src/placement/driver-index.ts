@@ -19,21 +19,21 @@ import type { Liveness } from './liveness.ts'
  */
 
 /** Cooldown after a failed operator, which prevents an immediate retry of the same plan. */
-const HOLD_MS = 30_000
+const FAILURE_COOLDOWN_MS = 30_000
 
 /**
  * The times of a shard's last balancing or manual moves. A new leader rebuilds them from the bounded operator history;
  * a missing entry only ends a cooldown early.
  */
-interface Past {
+interface LastMoves {
   lastMoveMs: number | undefined
   lastTransferMs: number | undefined
 }
 
-const NO_PAST: Past = { lastMoveMs: undefined, lastTransferMs: undefined }
+const NO_MOVES: LastMoves = { lastMoveMs: undefined, lastTransferMs: undefined }
 
 /** The inputs of one refresh. `nowMs` is monotonic time, whereas operator records use wall-clock time. */
-export interface Picture {
+export interface ClusterState {
   readonly map: ShardMap
   readonly operators: PlacementMachine['operators']
   readonly liveness: Liveness
@@ -52,36 +52,36 @@ export class DriverIndex {
   #shards = new Map<ShardId, Shard>()
   #stores = new Set<string>()
   readonly #begun = new Map<number, PlannedOperator>()
-  readonly #past = new Map<ShardId, Past>()
+  readonly #lastMoves = new Map<ShardId, LastMoves>()
   readonly #seen = new Set<number>()
   readonly #held = new Map<ShardId, { readonly hold: Hold; readonly untilMs: number }>()
   #learners: PlacementMachine['operators']['wantedLearners'] = []
 
   /** Discards all state. The next refresh rebuilds the index. */
-  forgetAll(): void {
+  reset(): void {
     this.#index = undefined
     this.#map = undefined
     this.#shards.clear()
     this.#stores.clear()
     this.#begun.clear()
-    this.#past.clear()
+    this.#lastMoves.clear()
     this.#seen.clear()
     this.#held.clear()
     this.#learners = []
   }
 
   /** Brings the index up to date and returns it. */
-  look(picture: Picture): PlacementIndex {
-    if (this.#index?.settings !== picture.settings) this.#forgetAllButHeld()
-    this.#index ??= new PlacementIndex(picture.settings)
+  refresh(cluster: ClusterState): PlacementIndex {
+    if (this.#index?.settings !== cluster.settings) this.#resetExceptCooldowns()
+    this.#index ??= new PlacementIndex(cluster.settings)
     const index = this.#index
-    this.#takeStores(index, picture)
-    const changed = picture.liveness.takeChanged()
-    this.#takeHistory(picture, changed)
-    this.#takeShards(index, picture, changed)
-    this.#takeOperators(index, picture)
+    this.#syncStores(index, cluster)
+    const changed = cluster.liveness.takeChanged()
+    this.#syncHistory(cluster, changed)
+    this.#syncShards(index, cluster, changed)
+    this.#syncOperators(index, cluster)
     for (const [shard, { hold, untilMs }] of this.#held) {
-      const isHeld = untilMs > picture.nowMs
+      const isHeld = untilMs > cluster.nowMs
       index.hold(shard, isHeld ? hold : undefined)
       if (!isHeld) this.#held.delete(shard)
     }
@@ -90,31 +90,31 @@ export class DriverIndex {
 
   /** Starts a cooldown for the shards of a failed operator. */
   hold(shards: readonly ShardId[], hold: Hold, nowMs: number): void {
-    for (const shard of shards) this.#held.set(shard, { hold, untilMs: nowMs + HOLD_MS })
+    for (const shard of shards) this.#held.set(shard, { hold, untilMs: nowMs + FAILURE_COOLDOWN_MS })
   }
 
   /** A settings change requires a new index, but cooldowns must survive it. */
-  #forgetAllButHeld(): void {
+  #resetExceptCooldowns(): void {
     const kept = [...this.#held]
-    this.forgetAll()
+    this.reset()
     for (const [shard, held] of kept) this.#held.set(shard, held)
   }
 
-  #takeStores(index: PlacementIndex, { map, liveness, nowMs, downAfterMs }: Picture): void {
+  #syncStores(index: PlacementIndex, { map, liveness, nowMs, downAfterMs }: ClusterState): void {
     const present = new Set<string>()
     for (const info of map.stores) {
       present.add(info.id)
-      const picture = liveness.store(info.id)
+      const report = liveness.store(info.id)
       index.setStore({
         id: info.id,
         labels: info.labels,
         state: info.state,
         liveness: liveness.state(info.id, nowMs, downAfterMs),
         weight: weightOf(info),
-        capacityBytes: picture?.disk?.capacityBytes ?? 0,
-        availableBytes: picture?.disk?.availableBytes ?? 0,
-        reserveBytes: picture?.disk?.reserveBytes ?? 0,
-        snapshots: picture?.snapshots ?? 0,
+        capacityBytes: report?.disk?.capacityBytes ?? 0,
+        availableBytes: report?.disk?.availableBytes ?? 0,
+        reserveBytes: report?.disk?.reserveBytes ?? 0,
+        snapshots: report?.snapshots ?? 0,
         slowSyncMs: liveness.slowSyncMs(info.id),
       })
     }
@@ -122,8 +122,8 @@ export class DriverIndex {
     this.#stores = present
   }
 
-  #takeShards(index: PlacementIndex, picture: Picture, changed: Set<ShardId>): void {
-    const { map, liveness } = picture
+  #syncShards(index: PlacementIndex, cluster: ClusterState, changed: Set<ShardId>): void {
+    const { map, liveness } = cluster
     if (map !== this.#map) {
       const shards = new Map<ShardId, Shard>()
       for (const shard of map.placement === undefined ? map.shards : [map.placement, ...map.shards]) {
@@ -133,27 +133,27 @@ export class DriverIndex {
       for (const id of this.#shards.keys()) {
         if (shards.has(id)) continue
         index.removeShard(id)
-        this.#past.delete(id)
-        picture.ended(id)
+        this.#lastMoves.delete(id)
+        cluster.ended(id)
       }
       this.#shards = shards
       this.#map = map
     }
-    if (picture.operators.wantedLearners !== this.#learners) {
-      for (const { shard } of [...this.#learners, ...picture.operators.wantedLearners]) changed.add(shard)
-      this.#learners = picture.operators.wantedLearners
+    if (cluster.operators.wantedLearners !== this.#learners) {
+      for (const { shard } of [...this.#learners, ...cluster.operators.wantedLearners]) changed.add(shard)
+      this.#learners = cluster.operators.wantedLearners
     }
     for (const id of liveness.troubled) changed.add(id)
     // Heartbeats do not report the placement shard, so always refresh it.
     if (map.placement !== undefined) changed.add(map.placement.id)
     for (const id of changed) {
       const shard = this.#shards.get(id)
-      if (shard !== undefined) index.setShard(shard, this.#statistics(shard, picture))
+      if (shard !== undefined) index.setShard(shard, this.#statistics(shard, cluster))
     }
   }
 
-  #statistics(shard: Shard, picture: Picture): ShardStatistics {
-    const { map, operators, liveness, self, nowMs, downAfterMs } = picture
+  #statistics(shard: Shard, cluster: ClusterState): ShardStatistics {
+    const { map, operators, liveness, self, nowMs, downAfterMs } = cluster
     const led = liveness.led.get(shard.id)
     const change = operators.rangeChanges.get(shard.id)
     return {
@@ -168,21 +168,21 @@ export class DriverIndex {
       wantedLearners: this.#learners.filter((learner) => learner.shard === shard.id).map(({ store }) => store),
       lastSplitMs: change?.kind === 'split' ? change.atMs : undefined,
       lastMergeMs: change?.kind === 'merge' ? change.atMs : undefined,
-      ...(this.#past.get(shard.id) ?? NO_PAST),
+      ...(this.#lastMoves.get(shard.id) ?? NO_MOVES),
       keySamples: led?.samples ?? [],
       isTentative: led?.isTentative,
       stoppedFor: liveness.stoppedFor(shard.id, nowMs),
     }
   }
 
-  #takeHistory({ operators }: Picture, changed: Set<ShardId>): void {
+  #syncHistory({ operators }: ClusterState, changed: Set<ShardId>): void {
     for (const [id, operator] of operators.ended) {
       if (this.#seen.has(id)) continue
       this.#seen.add(id)
       const { plan, state, endedMs } = operator
       if (isStoreOperator(plan) || state !== 'finished') continue
       for (const shard of shardsOf(plan)) {
-        this.#past.set(shard, after(this.#past.get(shard) ?? NO_PAST, plan, endedMs))
+        this.#lastMoves.set(shard, after(this.#lastMoves.get(shard) ?? NO_MOVES, plan, endedMs))
         changed.add(shard)
       }
       for (const shard of rangesMadeBy(operator)) changed.add(shard)
@@ -190,7 +190,7 @@ export class DriverIndex {
     for (const id of this.#seen) if (!operators.ended.has(id)) this.#seen.delete(id)
   }
 
-  #takeOperators(index: PlacementIndex, { operators }: Picture): void {
+  #syncOperators(index: PlacementIndex, { operators }: ClusterState): void {
     for (const [id, plan] of this.#begun) {
       if (operators.running.has(id)) continue
       index.end(plan)
@@ -208,13 +208,13 @@ export class DriverIndex {
  * Starts the cooldown after a balancing or manual move; without it, balancing could immediately undo a manual move.
  * Shards that moved for other reasons can be balanced at once.
  */
-function after(past: Past, plan: PlannedOperator, endedMs: number | undefined): Past {
-  const rests = plan.scheduler === 'by-hand' || plan.scheduler.startsWith('balance-')
+function after(past: LastMoves, plan: PlannedOperator, endedMs: number | undefined): LastMoves {
+  const startsCooldown = plan.scheduler === 'by-hand' || plan.scheduler.startsWith('balance-')
   switch (plan.kind) {
     case 'move':
-      return rests ? { ...past, lastMoveMs: endedMs } : past
+      return startsCooldown ? { ...past, lastMoveMs: endedMs } : past
     case 'transfer-leader':
-      return rests ? { ...past, lastTransferMs: endedMs } : past
+      return startsCooldown ? { ...past, lastTransferMs: endedMs } : past
     case 'add-replica':
     case 'remove-replica':
     case 'remove-learner':

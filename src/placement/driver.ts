@@ -24,20 +24,20 @@ import {
 } from '../machine/index.ts'
 import { errorValue, type OperateRequest } from '../protocol/index.ts'
 import { answerError, type Call, notLeader, type RequestContext } from '../store/index.ts'
-import { awaitedOf, REPLICA_SILENT_MS_MAX } from './awaited-stores.ts'
-import { consult, type LedGroup } from './consult.ts'
+import { operate } from './admin/operate.ts'
+import { type LedGroup, refreshGroups } from './admin/refresh-groups.ts'
 import { DriverIndex } from './driver-index.ts'
-import { OperatorExecutor } from './executor.ts'
-import { HeatCopy } from './heat-copy.ts'
-import { HeatHistory } from './heat-history.ts'
-import { HotKeyEvents } from './hot-key-events.ts'
+import { awaitedOf, REPLICA_SILENT_MS_MAX } from './execution/awaited-stores.ts'
+import { OperatorExecutor } from './execution/executor.ts'
+import { HeatCopy } from './heat/heat-copy.ts'
+import { HeatHistory } from './heat/heat-history.ts'
+import { HotKeyEvents } from './heat/hot-key-events.ts'
 import { LeaderCalls } from './leader-calls.ts'
 import type { Liveness } from './liveness.ts'
-import { operate } from './operate.ts'
 import type { PlacementOptions } from './options.ts'
+import { pushSettings } from './push-settings.ts'
 import { Scheduling } from './scheduling.ts'
 import { type DriverSettings, driverSettings, isDriverSetting, PLACEMENT_DEFAULTS } from './settings.ts'
-import { spreadSettings } from './spread-settings.ts'
 
 /**
  * The control loop of the placement driver: runs the schedulers and the operator executor, and serves admin requests.
@@ -55,11 +55,11 @@ export interface DriverContext {
 }
 
 /** A new leader collects heartbeats for this long before it schedules anything. */
-const SETTLE_MS = 3_000
+const WARM_UP_MS = 3_000
 const ROUND_MS = 1_000
 /** The interval between batches of leadership transfers. Each takes milliseconds, and thousands may be needed. */
 const TRANSFERS_EVERY_MS = 50
-const SEEK_INTERVAL_MS = 1_000
+const ANNOUNCE_INTERVAL_MS = 1_000
 
 export class Driver {
   readonly #context: DriverContext
@@ -74,8 +74,8 @@ export class Driver {
   #store: RequestContext | undefined
   #roundAtMs = 0
   /** Triggers an early round after a batch of leadership transfers. */
-  #again: Timer | undefined
-  #seekAtMs = 0
+  #earlyRound: Timer | undefined
+  #announceAtMs = 0
   #starting = false
   /** Decommissioning stores that had no operator in the previous round. */
   #abandoned: ReadonlySet<StoreId> = new Set()
@@ -85,7 +85,7 @@ export class Driver {
     const { liveness, machine, propose, learned, options } = context
     const { clock, events, transport, bootstrap } = options
     this.#hotKeys = new HotKeyEvents(events)
-    this.#scheduling = new Scheduling((decisions) => this.#hotKeys.note(decisions, clock.nowMs()))
+    this.#scheduling = new Scheduling((decisions) => this.#hotKeys.record(decisions, clock.nowMs()))
     this.#calls = new LeaderCalls({ transport, leaderOf: (shard) => liveness.led.get(shard)?.leader })
     this.#heatCopy = new HeatCopy(this.#heat, this.#calls, clock)
     this.#executor = new OperatorExecutor({
@@ -136,7 +136,7 @@ export class Driver {
       learned,
       ended: (operator) => {
         if (operator.state === 'failed') this.#hold(operator)
-        else if (isOneOfManyTransfers(operator)) this.#goOn()
+        else if (isBatchedTransfer(operator)) this.#scheduleEarlyRound()
       },
     })
   }
@@ -147,23 +147,23 @@ export class Driver {
   }
 
   stop(): void {
-    this.#again?.cancel()
+    this.#earlyRound?.cancel()
     this.#executor.reset()
   }
 
   /** Discards soft state when this store gains or loses leadership of group 1. */
   reset(): void {
-    this.#calls.forgetAll()
+    this.#calls.reset()
     this.#executor.reset()
-    this.#index.forgetAll()
-    this.#scheduling.forgetAll()
-    this.#hotKeys.forgetAll()
+    this.#index.reset()
+    this.#scheduling.reset()
+    this.#hotKeys.reset()
     this.#heat.restart()
     this.#starting = false
-    this.#again?.cancel()
-    this.#again = undefined
+    this.#earlyRound?.cancel()
+    this.#earlyRound = undefined
     this.#abandoned = new Set()
-    this.#roundAtMs = this.#context.options.clock.nowMs() + SETTLE_MS
+    this.#roundAtMs = this.#context.options.clock.nowMs() + WARM_UP_MS
   }
 
   settings({ config }: PlacementMachine): DriverSettings {
@@ -179,14 +179,14 @@ export class Driver {
   act(machine: PlacementMachine): void {
     this.#executor.tick()
     const nowMs = this.#context.options.clock.nowMs()
-    this.#seek(machine, nowMs)
+    this.#announceLeader(machine, nowMs)
     const { liveness } = this.#context
-    this.#heat.note(machine.map.shards, liveness.ledNow(nowMs), nowMs, this.#wallMs(), liveness.ledRevision)
+    this.#heat.sample(machine.map.shards, liveness.ledNow(nowMs), nowMs, this.#wallMs(), liveness.ledRevision)
     if (nowMs < this.#roundAtMs || this.#starting) return
     this.#roundAtMs = nowMs + ROUND_MS
     const atMs = this.#wallMs()
-    const planned = this.#scheduling.run(this.#look(machine), atMs, this.#paused(machine, atMs))
-    const operators = [...this.#takeOver(machine), ...planned]
+    const planned = this.#scheduling.run(this.#refreshIndex(machine), atMs, this.#paused(machine, atMs))
+    const operators = [...this.#resumeDecommissions(machine), ...planned]
     if (operators.length === 0) return
     this.#starting = true
     this.#context.propose({ kind: 'start-operators', operators, atMs }, (result) => {
@@ -201,22 +201,22 @@ export class Driver {
   }
 
   /** Starts the next round as soon as the current batch of leadership transfers has completed. */
-  #goOn(): void {
-    if (this.#again !== undefined) return
-    this.#again = this.#context.options.clock.after(TRANSFERS_EVERY_MS, () => {
-      this.#again = undefined
+  #scheduleEarlyRound(): void {
+    if (this.#earlyRound !== undefined) return
+    this.#earlyRound = this.#context.options.clock.after(TRANSFERS_EVERY_MS, () => {
+      this.#earlyRound = undefined
       const machine = this.#context.machine()
-      if (machine === undefined || [...machine.operators.running.values()].some(isOneOfManyTransfers)) return
+      if (machine === undefined || [...machine.operators.running.values()].some(isBatchedTransfer)) return
       this.#roundAtMs = 0
       this.act(machine)
     })
   }
 
   /** Resumes decommissions that have no operator. Waits one round, in case a request is about to create it. */
-  #takeOver({ map, operators }: PlacementMachine): StoreOperator[] {
+  #resumeDecommissions({ map, operators }: PlacementMachine): StoreOperator[] {
     const running = [...operators.running.values()]
-    const isSeenTo = (store: StoreId): boolean => running.some(({ plan }) => 'store' in plan && plan.store === store)
-    const planned = planAbandoned(map, isSeenTo)
+    const hasOperator = (store: StoreId): boolean => running.some(({ plan }) => 'store' in plan && plan.store === store)
+    const planned = planAbandoned(map, hasOperator)
     const before = this.#abandoned
     this.#abandoned = new Set(planned.map(({ store }) => store))
     return planned.filter(({ store }) => before.has(store))
@@ -236,7 +236,7 @@ export class Driver {
       this.#answer(call, request, machine)
       return
     }
-    consult(request.request, machine.map, this.#calls, (heard) => {
+    refreshGroups(request.request, machine.map, this.#calls, (heard) => {
       const now = this.#context.machine()
       if (now === undefined) answerError(call, notLeader(PLACEMENT_SHARD, undefined))
       else if (heard.kind === 'refused') call.answer({ kind: 'operate', answer: { ok: false, error: heard.error } })
@@ -259,7 +259,7 @@ export class Driver {
     const wallMs = this.#wallMs()
     const context = {
       machine,
-      index: this.#look(machine),
+      index: this.#refreshIndex(machine),
       liveness: this.#context.liveness,
       scheduling: this.#scheduling,
       executor: this.#executor,
@@ -270,7 +270,7 @@ export class Driver {
       paused: this.#paused(machine, wallMs),
       propose: this.#context.propose,
       acceptsSetting: this.#context.options.acceptsSetting ?? isDriverSetting,
-      lives: (id: StoreId) => this.#lives(id),
+      lives: (id: StoreId) => this.#isLive(id),
       spread: (done: (unreached: readonly StoreId[]) => void) => this.spread(machine, done),
     }
     operate(request, context, (answer) => call.answer({ kind: 'operate', answer }))
@@ -284,26 +284,26 @@ export class Driver {
       return
     }
     const members = map.stores.filter(({ incarnation, state }) => incarnation !== '' && state !== 'gone')
-    const ids = members.map(({ id }) => id).filter((id) => this.#lives(id))
-    spreadSettings({ transport: this.#context.options.transport, store }, ids, config, done)
+    const ids = members.map(({ id }) => id).filter((id) => this.#isLive(id))
+    pushSettings({ transport: this.#context.options.transport, store }, ids, config, done)
   }
 
   /**
    * Announces this leader to stores that send no heartbeats. A restarted store knows only the bootstrap members, so it
    * cannot find the leader by itself if group 1 has moved off all of them.
    */
-  #seek({ map, config }: PlacementMachine, nowMs: number): void {
+  #announceLeader({ map, config }: PlacementMachine, nowMs: number): void {
     const store = this.#store
-    if (store === undefined || nowMs < this.#seekAtMs) return
-    this.#seekAtMs = nowMs + SEEK_INTERVAL_MS
-    const silent = map.stores.map(({ id }) => id).filter((id) => id !== store.id && !this.#lives(id))
+    if (store === undefined || nowMs < this.#announceAtMs) return
+    this.#announceAtMs = nowMs + ANNOUNCE_INTERVAL_MS
+    const silent = map.stores.map(({ id }) => id).filter((id) => id !== store.id && !this.#isLive(id))
     if (silent.length === 0) return
     // A store that receives this sends its next heartbeat here.
-    spreadSettings({ transport: this.#context.options.transport, store }, silent, config, () => {})
+    pushSettings({ transport: this.#context.options.transport, store }, silent, config, () => {})
   }
 
   /** Whether the store has sent a recent heartbeat, independent of `placement.downAfter`. */
-  #lives(id: StoreId): boolean {
+  #isLive(id: StoreId): boolean {
     const { liveness, options } = this.#context
     return liveness.state(id, options.clock.nowMs(), Number.POSITIVE_INFINITY) === 'up'
   }
@@ -314,11 +314,11 @@ export class Driver {
     if (isStoreOperator(plan)) return
     // Delay repair only if it would repeat the same plan. If a target became unreachable, it will choose another.
     const wouldRepeat =
-      plan.scheduler === 'repair' && awaitedOf(plan).every((id) => id === this.#self || this.#lives(id))
+      plan.scheduler === 'repair' && awaitedOf(plan).every((id) => id === this.#self || this.#isLive(id))
     this.#index.hold(shardsOf(plan), wouldRepeat ? 'all' : 'all-but-repair', this.#context.options.clock.nowMs())
   }
 
-  #look(machine: PlacementMachine): PlacementIndex {
+  #refreshIndex(machine: PlacementMachine): PlacementIndex {
     const { map, operators } = machine
     const { plan: settings, downAfterMs } = this.settings(machine)
     const nowMs = this.#context.options.clock.nowMs()
@@ -327,7 +327,7 @@ export class Driver {
       liveness.ended(shard)
       this.#calls.forget(shard)
     }
-    return this.#index.look({ map, operators, liveness, settings, downAfterMs, nowMs, self: this.#self, ended })
+    return this.#index.refresh({ map, operators, liveness, settings, downAfterMs, nowMs, self: this.#self, ended })
   }
 
   #paused({ operators }: PlacementMachine, wallMs: number): ReadonlySet<SchedulerName> {
@@ -354,6 +354,6 @@ export class Driver {
 }
 
 /** Leader counts are accurate as soon as a transfer ends. Load-based transfers must wait for new measurements. */
-function isOneOfManyTransfers({ plan }: OperatorRecord): boolean {
+function isBatchedTransfer({ plan }: OperatorRecord): boolean {
   return plan.kind === 'transfer-leader' && (plan.scheduler === 'balance-leaders' || plan.scheduler === 'drain')
 }

@@ -27,7 +27,7 @@ export class LeaderCalls {
     this.#store = store
   }
 
-  forgetAll(): void {
+  reset(): void {
     this.#hints.clear()
   }
 

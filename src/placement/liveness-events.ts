@@ -12,11 +12,11 @@ export class LivenessEvents {
   }
 
   /** Discards the observed states after a leadership change. */
-  forgetAll(): void {
+  reset(): void {
     this.#known.clear()
   }
 
-  note(store: string, state: Liveness): void {
+  record(store: string, state: Liveness): void {
     const before = this.#known.get(store)
     if (before === state || (before === undefined && state !== 'up')) return
     this.#known.set(store, state)

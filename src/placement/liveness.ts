@@ -1,7 +1,7 @@
 import type { Shard, ShardId, StoreId } from '../../shard-map/index.ts'
 import { type DiskFigures, LIMITS } from '../base/index.ts'
 import type { Load, ShardDescription, ShardFigures, StoreHeartbeat } from '../protocol/index.ts'
-import { LeaderNews } from './leader-news.ts'
+import { LeaderUpdates } from './leader-updates.ts'
 import { SlowDisks } from './slow-disks.ts'
 
 /**
@@ -19,13 +19,13 @@ const STOPPED_MS_MAX = 10_000
 /** A gap this long between ticks means that the driver was paused. A merely slow driver must still detect failures. */
 const MISSED_MS_MIN = 5_000
 
-export interface StorePicture {
+export interface StoreReport {
   readonly id: StoreId
   readonly heardMs: number
   /** The start of the current period in which the store has not been suspect. */
   readonly sinceMs: number
   /** The time up to which the store's reports are known to be current. A heartbeat after a gap does not advance it. */
-  readonly toldMs: number
+  readonly currentUntilMs: number
   readonly sequence: number
   readonly replicas: number
   readonly bytes: number
@@ -38,7 +38,7 @@ export interface StorePicture {
   readonly damaged: readonly ShardId[]
 }
 
-export interface LedPicture extends ShardFigures {
+export interface LeaderReport extends ShardFigures {
   readonly leader: StoreId
   readonly term: number
   /** The time of receipt, on the driver's monotonic clock. */
@@ -47,31 +47,36 @@ export interface LedPicture extends ShardFigures {
 
 export class Liveness {
   readonly #disks = new SlowDisks()
-  readonly #stores = new Map<StoreId, StorePicture>()
-  readonly #led = new Map<ShardId, LedPicture>()
+  readonly #stores = new Map<StoreId, StoreReport>()
+  readonly #led = new Map<ShardId, LeaderReport>()
   #changed = new Set<ShardId>()
   readonly #troubled = new Set<ShardId>()
-  readonly #stopped = new Map<ShardId, { readonly into: ShardId; readonly sinceMs: number }>()
+  readonly #frozen = new Map<ShardId, { readonly into: ShardId; readonly sinceMs: number }>()
   /** Incremented whenever a shard's report is stored. */
   #ledRevision = 0
-  readonly #news = new LeaderNews(this.#led)
+  readonly #leaderUpdates = new LeaderUpdates(this.#led)
   /** The start of observation. A store that has never reported counts as unreachable only since then. */
   #sinceMs = 0
-  #listenedMs = 0
+  #tickedMs = 0
 
   /**
    * Must be called twice a second. If the driver or its machine was paused, all stores would appear unreachable, so
    * this shifts the recorded times forward by the length of the pause.
    */
-  listen(nowMs: number): void {
-    const missedMs = nowMs - this.#listenedMs
-    this.#listenedMs = nowMs
+  tick(nowMs: number): void {
+    const missedMs = nowMs - this.#tickedMs
+    this.#tickedMs = nowMs
     if (missedMs < MISSED_MS_MIN) return
     const later = (ms: number): number => Math.min(nowMs, ms + missedMs)
     this.#sinceMs = later(this.#sinceMs)
     for (const [id, store] of this.#stores) {
-      const { heardMs, sinceMs, toldMs } = store
-      this.#stores.set(id, { ...store, heardMs: later(heardMs), sinceMs: later(sinceMs), toldMs: later(toldMs) })
+      const { heardMs, sinceMs, currentUntilMs: toldMs } = store
+      this.#stores.set(id, {
+        ...store,
+        heardMs: later(heardMs),
+        sinceMs: later(sinceMs),
+        currentUntilMs: later(toldMs),
+      })
     }
     for (const [shard, led] of this.#led) this.#put(shard, { ...led, heardMs: later(led.heardMs) })
   }
@@ -80,7 +85,11 @@ export class Liveness {
    * Processes a heartbeat. Returns false after a sequence gap, in which case the store must send a full one. Reports of
    * merged shards are ignored: if the sender then died, it would remain their leader and could never be drained.
    */
-  heard(heartbeat: StoreHeartbeat, nowMs: number, isMergedAway: (shard: Shard) => boolean = () => false): boolean {
+  onHeartbeat(
+    heartbeat: StoreHeartbeat,
+    nowMs: number,
+    isMergedAway: (shard: Shard) => boolean = () => false,
+  ): boolean {
     const { id } = heartbeat.info
     const before = this.#stores.get(id)
     const sinceMs = before === undefined || nowMs - before.heardMs >= SUSPECT_AFTER_MS ? nowMs : before.sinceMs
@@ -105,18 +114,18 @@ export class Liveness {
       if (known !== undefined && known.term > term) continue
       this.#put(shard.id, { leader: id, heardMs: nowMs, ...figures })
       this.#changed.add(shard.id)
-      this.#heardStopped(shard.id, figures.mergingInto, nowMs)
+      this.#recordFrozen(shard.id, figures.mergingInto, nowMs)
       if (figures.silent.length > 0 || figures.mergingInto !== undefined) this.#troubled.add(shard.id)
       else this.#troubled.delete(shard.id)
     }
     const { snapshots, damaged, syncMs } = heartbeat
-    if (syncMs !== undefined) this.#disks.heard(id, syncMs, nowMs)
+    if (syncMs !== undefined) this.#disks.record(id, syncMs, nowMs)
     for (const shard of [...(before?.damaged ?? []), ...damaged]) this.#changed.add(shard)
     this.#stores.set(id, {
       id,
       heardMs: nowMs,
       sinceMs,
-      toldMs: nowMs,
+      currentUntilMs: nowMs,
       sequence: heartbeat.sequence,
       snapshots,
       disk: diskOf(heartbeat),
@@ -130,19 +139,19 @@ export class Liveness {
   }
 
   /** Summing over thousands of shards is expensive, so reuse the total if the heartbeat reports no shard. */
-  #loadOf({ info, full, led, noLongerLed }: StoreHeartbeat, before: StorePicture | undefined): Load {
+  #loadOf({ info, full, led, noLongerLed }: StoreHeartbeat, before: StoreReport | undefined): Load {
     if (before !== undefined && !full && led.length + noLongerLed.length === 0) return before.load
     return sumLoads([...this.#led.values()].filter(({ leader }) => leader === info.id).map(({ load }) => load))
   }
 
-  #heardStopped(shard: ShardId, into: ShardId | undefined, nowMs: number): void {
-    if (into === undefined) this.#stopped.delete(shard)
-    else if (this.#stopped.get(shard)?.into !== into) this.#stopped.set(shard, { into, sinceMs: nowMs })
+  #recordFrozen(shard: ShardId, into: ShardId | undefined, nowMs: number): void {
+    if (into === undefined) this.#frozen.delete(shard)
+    else if (this.#frozen.get(shard)?.into !== into) this.#frozen.set(shard, { into, sinceMs: nowMs })
   }
 
   /** Returns the merge target of a shard that has been frozen for at least `STOPPED_MS_MAX`. */
   stoppedFor(shard: ShardId, nowMs: number): ShardId | undefined {
-    const stopped = this.#stopped.get(shard)
+    const stopped = this.#frozen.get(shard)
     return stopped === undefined || nowMs - stopped.sinceMs < STOPPED_MS_MAX ? undefined : stopped.into
   }
 
@@ -173,16 +182,16 @@ export class Liveness {
     this.#changed.add(shard)
   }
 
-  forgetAll(nowMs: number): void {
+  reset(nowMs: number): void {
     this.#stores.clear()
     this.#led.clear()
-    this.#news.forgetAll()
+    this.#leaderUpdates.reset()
     this.#changed = new Set()
     this.#troubled.clear()
-    this.#stopped.clear()
-    this.#disks.forgetAll()
+    this.#frozen.clear()
+    this.#disks.reset()
     this.#sinceMs = nowMs
-    this.#listenedMs = nowMs
+    this.#tickedMs = nowMs
   }
 
   /** Returns and clears the set of shards with new information. */
@@ -223,10 +232,10 @@ export class Liveness {
     const silent = led?.silent.find((member) => member.store === store)
     if (led === undefined || silent === undefined) return 0
     const leader = this.#stores.get(led.leader)
-    const picture = this.#stores.get(store)
-    if (leader === undefined || picture === undefined) return 0
+    const report = this.#stores.get(store)
+    if (leader === undefined || report === undefined) return 0
     if (this.#isSuspect(led.leader, nowMs) || this.#isSuspect(store, nowMs)) return 0
-    return Math.min(leader.toldMs, picture.heardMs) - Math.max(led.heardMs - silent.silentMs, picture.sinceMs)
+    return Math.min(leader.currentUntilMs, report.heardMs) - Math.max(led.heardMs - silent.silentMs, report.sinceMs)
   }
 
   #isSuspect(id: StoreId, nowMs: number): boolean {
@@ -240,8 +249,8 @@ export class Liveness {
     return count
   }
 
-  #put(shard: ShardId, led: LedPicture): void {
-    if (this.#led.get(shard)?.leader !== led.leader) this.#news.changed(shard)
+  #put(shard: ShardId, led: LeaderReport): void {
+    if (this.#led.get(shard)?.leader !== led.leader) this.#leaderUpdates.changed(shard)
     this.#ledRevision++
     this.#led.set(shard, led)
   }
@@ -256,10 +265,10 @@ export class Liveness {
   ended(shard: ShardId): void {
     this.#led.delete(shard)
     this.#troubled.delete(shard)
-    this.#stopped.delete(shard)
+    this.#frozen.delete(shard)
   }
 
-  store(id: StoreId): StorePicture | undefined {
+  store(id: StoreId): StoreReport | undefined {
     return this.#stores.get(id)
   }
 
@@ -268,7 +277,7 @@ export class Liveness {
     return this.#disks.slowSyncMs(id)
   }
 
-  get led(): ReadonlyMap<ShardId, LedPicture> {
+  get led(): ReadonlyMap<ShardId, LeaderReport> {
     return this.#led
   }
 
@@ -278,7 +287,7 @@ export class Liveness {
   }
 
   /** Like `led`, but without the stale reports of unreachable leaders. */
-  ledNow(nowMs: number): ReadonlyMap<ShardId, LedPicture> {
+  ledNow(nowMs: number): ReadonlyMap<ShardId, LeaderReport> {
     const silent = new Set([...this.#stores.keys()].filter((id) => this.#isSuspect(id, nowMs)))
     return silent.size === 0 ? this.#led : new Map([...this.#led].filter(([, { leader }]) => !silent.has(leader)))
   }
@@ -297,7 +306,7 @@ export class Liveness {
 
   /** The leader updates for the response to this heartbeat. */
   leadersFor({ info, full }: StoreHeartbeat, nowMs: number): Record<ShardId, StoreId> {
-    return this.#news.take(info.id, full, nowMs)
+    return this.#leaderUpdates.take(info.id, full, nowMs)
   }
 
   leaders(): Record<ShardId, StoreId> {

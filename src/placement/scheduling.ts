@@ -40,7 +40,7 @@ export class Scheduling {
     this.#decided = decided
   }
 
-  forgetAll(): void {
+  reset(): void {
     this.#acts.length = 0
     this.#refusals.clear()
     this.#lastRunMs.clear()

@@ -26,8 +26,8 @@ import {
   type RequestContext,
 } from '../store/index.ts'
 import { Driver } from './driver.ts'
-import { FormatRaise } from './format-raise.ts'
-import { refuseToDrive, whenConfirmed } from './leadership.ts'
+import { FormatUpgrade } from './format-upgrade.ts'
+import { rejectAsNonLeader, whenConfirmed } from './leadership.ts'
 import { Liveness } from './liveness.ts'
 import { LivenessEvents } from './liveness-events.ts'
 import type { PlacementOptions } from './options.ts'
@@ -47,7 +47,7 @@ export class PlacementService implements PlacementHandler {
   readonly #options: PlacementOptions
   readonly #liveness = new Liveness()
   readonly #driver: Driver
-  readonly #formats: FormatRaise
+  readonly #formats: FormatUpgrade
   readonly #time: TimeKeeper
   readonly #registration: Registration
   #store: RequestContext | undefined
@@ -62,7 +62,7 @@ export class PlacementService implements PlacementHandler {
     this.#options = options
     this.#livenessEvents = new LivenessEvents(options.events)
     this.#time = new TimeKeeper(options.clock)
-    this.#formats = new FormatRaise(options, (command, done) => this.#propose(command, done))
+    this.#formats = new FormatUpgrade(options, (command, done) => this.#propose(command, done))
     this.#registration = new Registration(options, (command, done) => this.#propose(command, done))
     this.#driver = new Driver({
       options,
@@ -92,11 +92,11 @@ export class PlacementService implements PlacementHandler {
     if (replica.isLeader === this.#leads) return
     this.#leads = replica.isLeader
     // Soft state from an earlier term is stale.
-    this.#liveness.forgetAll(this.#options.clock.nowMs())
-    this.#reports.forgetAll()
-    this.#formats.forgetAll()
+    this.#liveness.reset(this.#options.clock.nowMs())
+    this.#reports.reset()
+    this.#formats.reset()
     this.#time.begin()
-    this.#livenessEvents.forgetAll()
+    this.#livenessEvents.reset()
     const term = replica.raft.term
     this.#options.events.emit({ type: this.#leads ? 'placement_led' : 'placement_left', term })
     this.#driver.reset()
@@ -108,7 +108,7 @@ export class PlacementService implements PlacementHandler {
     const store = this.#store
     const replica = this.#replica()
     if (store === undefined || replica?.isLeader !== true) {
-      refuseToDrive(store, call)
+      rejectAsNonLeader(store, call)
       return
     }
     switch (request.kind) {
@@ -157,7 +157,7 @@ export class PlacementService implements PlacementHandler {
   }
 
   #step(): void {
-    this.#liveness.listen(this.#options.clock.nowMs())
+    this.#liveness.tick(this.#options.clock.nowMs())
     const store = this.#store
     const replica = this.#replica()
     if (store === undefined || replica === undefined) return
@@ -174,7 +174,7 @@ export class PlacementService implements PlacementHandler {
       return
     }
     this.#noteLiveness(map, replica)
-    this.#reports.heard(replica.shard, map)
+    this.#reports.record(replica.shard, map)
     this.#takeReports(map)
     this.#driver.act(this.#machine(replica))
     const timeMs = formatInUse(this.#machine(replica).config) < FORMAT_LIFETIMES ? undefined : this.#time.takeNote()
@@ -185,7 +185,7 @@ export class PlacementService implements PlacementHandler {
   #learned(shards: readonly Shard[], done: () => void = () => {}): void {
     const replica = this.#replica()
     const map = replica?.isLeader === true ? this.#map(replica) : undefined
-    const news = map === undefined ? [] : shards.filter((shard) => this.#reports.heard(shard, map))
+    const news = map === undefined ? [] : shards.filter((shard) => this.#reports.record(shard, map))
     // Propose immediately, so that the update precedes the operator's next step in the log.
     if (map === undefined || news.length === 0) done()
     else this.#update(news, map, done)
@@ -202,7 +202,7 @@ export class PlacementService implements PlacementHandler {
   #noteLiveness(map: ShardMap, replica: Replica): void {
     const { downAfterMs } = this.#driver.settings(this.#machine(replica))
     const nowMs = this.#options.clock.nowMs()
-    for (const { id } of map.stores) this.#livenessEvents.note(id, this.#liveness.state(id, nowMs, downAfterMs))
+    for (const { id } of map.stores) this.#livenessEvents.record(id, this.#liveness.state(id, nowMs, downAfterMs))
   }
 
   /** Proposes the pending shard reports. */
@@ -245,16 +245,16 @@ export class PlacementService implements PlacementHandler {
     const knowsAll = replica.appliedTerm === replica.raft.term
     // With the whole log applied, no registration can be pending, not even from a proposal that timed out.
     const isSettled = replica.appliedIndex === replica.raft.lastIndex && !this.#registration.isBusy
-    const formats = this.#formats.heard(heartbeat, machine, knowsAll && isSettled, () =>
+    const formats = this.#formats.onHeartbeat(heartbeat, machine, knowsAll && isSettled, () =>
       this.#driver.spread(machine, () => {}),
     )
     const isGone = (shard: Shard): boolean => isMergedAway(shard, map)
-    const complete = this.#liveness.heard(heartbeat, this.#options.clock.nowMs(), isGone)
+    const complete = this.#liveness.onHeartbeat(heartbeat, this.#options.clock.nowMs(), isGone)
     if (map.shards.length > 0) {
       const isAdmitted = (): boolean => knowsAll && this.#formats.admits(heartbeat.info.id)
       this.#registration.note(heartbeat.info, map, isAdmitted, () => this.#step())
       let isNews = false
-      for (const { shard } of heartbeat.led) isNews = this.#reports.heard(shard, map) || isNews
+      for (const { shard } of heartbeat.led) isNews = this.#reports.record(shard, map) || isNews
       if (isNews) this.#takeReports(map)
     }
     call.answer({
@@ -298,18 +298,18 @@ export class PlacementService implements PlacementHandler {
       map,
       leaders: this.#leaders(),
       stores: map.stores.map(({ id, state }) => {
-        const picture = this.#liveness.store(id)
+        const report = this.#liveness.store(id)
         // A decommissioned store's last report may predate the deletion of its replicas.
-        const held = state === 'gone' ? undefined : picture
+        const held = state === 'gone' ? undefined : report
         return {
           id,
           liveness: this.#liveness.state(id, nowMs, downAfterMs),
-          lastHeartbeatAgoMs: picture === undefined ? Number.MAX_SAFE_INTEGER : Math.round(nowMs - picture.heardMs),
+          lastHeartbeatAgoMs: report === undefined ? Number.MAX_SAFE_INTEGER : Math.round(nowMs - report.heardMs),
           replicas: held?.replicas ?? 0,
           bytes: held?.bytes ?? 0,
           load: held?.load ?? { readsPerSecond: 0, writesPerSecond: 0 },
-          uptimeSeconds: picture?.uptimeSeconds ?? 0,
-          disk: picture?.disk,
+          uptimeSeconds: report?.uptimeSeconds ?? 0,
+          disk: report?.disk,
         }
       }),
     }

@@ -19,8 +19,8 @@ export class ShardReports {
   readonly #waiting = new Map<ShardId, Shard>()
 
   /** Records a report. Returns true if it is newer than the map. */
-  heard(shard: Shard, map: ShardMap): boolean {
-    if (!isNews(shard, map)) return false
+  record(shard: Shard, map: ShardMap): boolean {
+    if (!isNewerThanMap(shard, map)) return false
     const waiting = this.#waiting.get(shard.id)
     if (waiting === undefined || compareEpochs(shard.epoch, waiting.epoch) === 'newer')
       this.#waiting.set(shard.id, shard)
@@ -29,11 +29,11 @@ export class ShardReports {
 
   /** Returns the reports that still have to be proposed. */
   due(map: ShardMap): readonly Shard[] {
-    for (const [id, shard] of this.#waiting) if (!isNews(shard, map)) this.#waiting.delete(id)
+    for (const [id, shard] of this.#waiting) if (!isNewerThanMap(shard, map)) this.#waiting.delete(id)
     return [...this.#waiting.values()]
   }
 
-  forgetAll(): void {
+  reset(): void {
     this.#waiting.clear()
   }
 }
@@ -43,7 +43,7 @@ export class ShardReports {
  */
 export function isMergedAway(shard: Shard, map: ShardMap): boolean {
   const owner = ownerOf(shard, map)
-  return isOutdone(shard, owner) && known(shard, owner, map) === undefined
+  return isSuperseded(shard, owner) && known(shard, owner, map) === undefined
 }
 
 /**
@@ -53,21 +53,21 @@ export function isMergedAway(shard: Shard, map: ShardMap): boolean {
  * could reach the routers. Repair removes the stray replica afterwards.
  */
 export function changesFor(shards: readonly Shard[], map: ShardMap): readonly MapChange[] {
-  const strangers = new Set<string>()
+  const unknownStores = new Set<string>()
   for (const { replicas } of shards) {
-    for (const { store } of replicas) if (storeById(map, store) === undefined) strangers.add(store)
+    for (const { store } of replicas) if (storeById(map, store) === undefined) unknownStores.add(store)
   }
-  const named = [...strangers].map((id): MapChange => {
+  const named = [...unknownStores].map((id): MapChange => {
     const store = { id, address: '', labels: {}, incarnation: '', version: '', state: 'registered' } as const
     return { kind: 'register-store', store }
   })
   return [...named, { kind: 'update-shards', shards }]
 }
 
-function isNews(shard: Shard, map: ShardMap): boolean {
+function isNewerThanMap(shard: Shard, map: ShardMap): boolean {
   const owner = ownerOf(shard, map)
   const mapped = known(shard, owner, map)
-  return mapped === undefined ? !isOutdone(shard, owner) : compareEpochs(shard.epoch, mapped.epoch) === 'newer'
+  return mapped === undefined ? !isSuperseded(shard, owner) : compareEpochs(shard.epoch, mapped.epoch) === 'newer'
 }
 
 /** The shard in the map that contains this shard's start key. */
@@ -81,6 +81,6 @@ function known({ id }: Shard, owner: Shard | undefined, map: ShardMap): Shard | 
 }
 
 /** For a shard missing from the map: a higher range epoch on the owner of its keys means that it was merged away. */
-function isOutdone({ epoch }: Shard, owner: Shard | undefined): boolean {
+function isSuperseded({ epoch }: Shard, owner: Shard | undefined): boolean {
   return owner !== undefined && owner.epoch.range > epoch.range
 }

@@ -49,7 +49,7 @@ export class RaftCore {
   electionElapsed = 0
   heartbeatElapsed = 0
   /** Sequence number of the last response received as leader; see `Progress.heardOrder`. */
-  heardOrder = 0
+  responseSequence = 0
   electionTimeoutTicks = 0
   /**
    * The term of the leader that this replica fortifies, or 0. A fortifying replica neither campaigns nor votes until

@@ -79,7 +79,7 @@ export function handleVoteRequest(core: RaftCore, request: VoteRequest): void {
 }
 
 /** Rejects a request from an older term, so that the candidate learns the current term. */
-export function refuseVote(core: RaftCore, request: VoteRequest): void {
+export function rejectVote(core: RaftCore, request: VoteRequest): void {
   core.options.trace?.({
     kind: 'vote-refused',
     candidate: request.from,
@@ -100,15 +100,15 @@ export function refuseVote(core: RaftCore, request: VoteRequest): void {
  * With the commit index, replica 3 applies the change and elects itself.
  */
 function replyToVote(core: RaftCore, request: VoteRequest, term: number, granted: boolean): void {
-  const tellsCommit = !granted && !core.isPromotable
+  const includesCommit = !granted && !core.isPromotable
   core.sendAfterAppend({
     type: request.type === 'PreVote' ? 'PreVoteReply' : 'RequestVoteReply',
     from: core.id,
     to: request.from,
     term,
     granted,
-    commitIndex: tellsCommit ? core.log.commitIndex : 0,
-    commitTerm: tellsCommit ? core.log.term(core.log.commitIndex) : 0,
+    commitIndex: includesCommit ? core.log.commitIndex : 0,
+    commitTerm: includesCommit ? core.log.term(core.log.commitIndex) : 0,
   })
 }
 

@@ -4,7 +4,7 @@
  */
 import type { RaftCore } from './core.ts'
 import { startCampaign } from './elections.ts'
-import { ForgottenEntriesError } from './forgotten.ts'
+import { ForgottenEntriesError } from './log-rollback.ts'
 import { isVoter, restoreMembership } from './membership.ts'
 import { handleReadIndexReply } from './read-index.ts'
 import { STEPPED, type StepResult } from './results.ts'
@@ -15,15 +15,15 @@ const DROPPED: StepResult = { ok: false, error: 'proposal-dropped' }
 export function stepFollower(core: RaftCore, message: Message): StepResult {
   switch (message.type) {
     case 'AppendEntries':
-      hearLeader(core, message.from)
+      recordLeaderContact(core, message.from)
       handleAppendEntries(core, message)
       return STEPPED
     case 'Heartbeat':
-      hearLeader(core, message.from)
+      recordLeaderContact(core, message.from)
       handleHeartbeat(core, message)
       return STEPPED
     case 'InstallSnapshot':
-      hearLeader(core, message.from)
+      recordLeaderContact(core, message.from)
       handleInstallSnapshot(core, message)
       return STEPPED
     case 'TimeoutNow':
@@ -54,7 +54,7 @@ export function stepFollower(core: RaftCore, message: Message): StepResult {
   }
 }
 
-function hearLeader(core: RaftCore, leader: ReplicaId): void {
+function recordLeaderContact(core: RaftCore, leader: ReplicaId): void {
   core.electionElapsed = 0
   core.leader = leader
 }
@@ -68,7 +68,7 @@ function handleAppendEntries(core: RaftCore, message: Extract<Message, { type: '
   }
   const lastNew = log.tryAppend(message.prevLogIndex, message.prevLogTerm, message.entries)
   if (lastNew === undefined) {
-    refuse(core, message)
+    rejectAppend(core, message)
     return
   }
   // Raft, Figure 2, AppendEntries step 5: commit only entries that this message has shown to match.
@@ -89,7 +89,7 @@ function acknowledge(core: RaftCore, leader: ReplicaId, index: number): void {
   })
 }
 
-function refuse(core: RaftCore, message: Extract<Message, { type: 'AppendEntries' }>): void {
+function rejectAppend(core: RaftCore, message: Extract<Message, { type: 'AppendEntries' }>): void {
   core.options.trace?.({ kind: 'append-refused', leader: message.from, prevLogIndex: message.prevLogIndex })
   const hint = core.log.conflictHint(Math.min(message.prevLogIndex, core.log.lastIndex), message.prevLogTerm)
   core.sendAfterAppend({

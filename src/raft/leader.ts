@@ -3,11 +3,11 @@ import { assert } from '../base/index.ts'
 import type { RaftCore } from './core.ts'
 import type { Progress } from './progress.ts'
 import { leaveJointIfDue, proposeAsLeader } from './proposals.ts'
-import { answerRemoteRead } from './read-index.ts'
+import { handleRemoteRead } from './read-index.ts'
 import { broadcastHeartbeat, handleAppendReply, handleHeartbeatReply } from './replication.ts'
 import { STEPPED, type StepResult } from './results.ts'
 import { becomeFollower } from './roles.ts'
-import { abortTransfer, handOverIfCaughtUp, startTransfer } from './transfer.ts'
+import { abortTransfer, completeTransferIfCaughtUp, startTransfer } from './transfer.ts'
 import { type Message, NO_REPLICA } from './types.ts'
 
 const DROPPED: StepResult = { ok: false, error: 'proposal-dropped' }
@@ -19,7 +19,7 @@ export function stepLeader(core: RaftCore, message: Message): StepResult {
     case 'AppendEntriesReply': {
       const progress = core.tracker.get(message.from)
       if (progress !== undefined && handleAppendReply(core, message, progress)) {
-        handOverIfCaughtUp(core, message.from, progress)
+        completeTransferIfCaughtUp(core, message.from, progress)
       }
       return STEPPED
     }
@@ -32,7 +32,7 @@ export function stepLeader(core: RaftCore, message: Message): StepResult {
       startTransfer(core, message.transferee)
       return STEPPED
     case 'ReadIndex':
-      answerRemoteRead(core, message)
+      handleRemoteRead(core, message)
       return STEPPED
     case 'AppendEntries':
     case 'Heartbeat':
@@ -75,6 +75,6 @@ function checkQuorum(core: RaftCore): void {
   }
   const { ids, all } = core.tracker
   for (let i = 0; i < ids.length; i++) {
-    if (ids[i] !== core.id) (all[i] as Progress).checked(core.log.lastIndex)
+    if (ids[i] !== core.id) (all[i] as Progress).startCheckInterval(core.log.lastIndex)
   }
 }

@@ -39,9 +39,9 @@ export class RaftLog {
   /** First index that is not known to be durable. */
   #offset: number
   /** First index not yet delivered to the host for writing. Invariant: offset <= nextToWrite <= lastIndex + 1. */
-  #handedOut: number
+  #nextToWrite: number
   #snapshot: SnapshotMeta | undefined
-  #snapshotHandedOut = false
+  #snapshotInProgress = false
   #lastIndex: number
   #lastTerm: number
   /** Invariant: every entry in [lastRunStart, lastIndex] has term lastTerm, so most term lookups avoid storage. */
@@ -62,7 +62,7 @@ export class RaftLog {
     assert(typeof lastTerm === 'number', `term of the last stored index ${lastIndex} is ${lastTerm}`)
     this.#buffer = new EntryBuffer(lastIndex + 1)
     this.#offset = lastIndex + 1
-    this.#handedOut = lastIndex + 1
+    this.#nextToWrite = lastIndex + 1
     this.#lastIndex = lastIndex
     this.#lastTerm = lastTerm
     this.#lastRunStart = lastIndex
@@ -192,11 +192,11 @@ export class RaftLog {
     this.#lastIndex = last
     this.#buffer.truncate(start)
     this.#offset = Math.min(this.#offset, start)
-    this.#handedOut = Math.min(this.#handedOut, start)
-    this.#forgetCached()
+    this.#nextToWrite = Math.min(this.#nextToWrite, start)
+    this.#clearCachedSlice()
   }
 
-  #forgetCached(): void {
+  #clearCachedSlice(): void {
     this.#cached = EMPTY_SLICE
     this.#cachedLow = 0
     this.#cachedHigh = 0
@@ -223,7 +223,7 @@ export class RaftLog {
       const isWhole = this.#cached.entries.length === high - low && this.#cached.bytes <= bytesMax
       if (isWhole || bytesMax === this.#cachedBytesMax) return this.#cached
     }
-    const slice = this.#cut(low, high, bytesMax)
+    const slice = this.#readSlice(low, high, bytesMax)
     if (slice === 'compacted') return slice
     this.#cached = slice
     this.#cachedLow = low
@@ -232,7 +232,7 @@ export class RaftLog {
     return slice
   }
 
-  #cut(low: number, high: number, bytesMax: number): EntrySlice | 'compacted' {
+  #readSlice(low: number, high: number, bytesMax: number): EntrySlice | 'compacted' {
     const start = this.#buffer.start
     if (low >= start) return limitBytes(this.#buffer.slice(low, high), bytesMax)
     const stored = this.#stable.entries(low, Math.min(high, start), bytesMax)
@@ -262,11 +262,11 @@ export class RaftLog {
   // ---- Writing ----
 
   get hasEntriesToWrite(): boolean {
-    return this.#handedOut <= this.#lastIndex
+    return this.#nextToWrite <= this.#lastIndex
   }
 
   get hasSnapshotToWrite(): boolean {
-    return this.#snapshot !== undefined && !this.#snapshotHandedOut
+    return this.#snapshot !== undefined && !this.#snapshotInProgress
   }
 
   /** Whether any entry is not yet known to be durable, including entries whose write has not started. */
@@ -277,19 +277,19 @@ export class RaftLog {
   /** Returns the entries to write next. `acceptWrites` advances the position. */
   entriesToWrite(): readonly Entry[] {
     if (!this.hasEntriesToWrite) return EMPTY_SLICE.entries
-    const slice = this.slice(this.#handedOut, this.#lastIndex + 1, Number.POSITIVE_INFINITY)
-    if (slice === 'compacted') assert(false, `unwritten entry ${this.#handedOut} was compacted`)
+    const slice = this.slice(this.#nextToWrite, this.#lastIndex + 1, Number.POSITIVE_INFINITY)
+    if (slice === 'compacted') assert(false, `unwritten entry ${this.#nextToWrite} was compacted`)
     return slice.entries
   }
 
   snapshotToWrite(): SnapshotMeta | undefined {
-    return this.#snapshotHandedOut ? undefined : this.#snapshot
+    return this.#snapshotInProgress ? undefined : this.#snapshot
   }
 
   /** Records that all pending writes were delivered to the host. */
   acceptWrites(): void {
-    this.#handedOut = this.#lastIndex + 1
-    this.#snapshotHandedOut = this.#snapshot !== undefined
+    this.#nextToWrite = this.#lastIndex + 1
+    this.#snapshotInProgress = this.#snapshot !== undefined
   }
 
   /**
@@ -300,7 +300,7 @@ export class RaftLog {
   stableTo(index: number, term: number): boolean {
     if (index < this.#offset || index > this.#lastIndex || this.term(index) !== term) return false
     this.#offset = index + 1
-    this.#handedOut = Math.max(this.#handedOut, this.#offset)
+    this.#nextToWrite = Math.max(this.#nextToWrite, this.#offset)
     this.#release()
     return true
   }
@@ -313,7 +313,7 @@ export class RaftLog {
   snapshotStableTo(index: number): void {
     if (this.#snapshot?.index !== index) return
     this.#snapshot = undefined
-    this.#snapshotHandedOut = false
+    this.#snapshotInProgress = false
   }
 
   /** Replaces the whole log with the snapshot (Raft §7, InstallSnapshot steps 6 and 7). */
@@ -321,14 +321,14 @@ export class RaftLog {
     assert(snapshot.index > this.#commitIndex, `snapshot ${snapshot.index} is not ahead of ${this.#commitIndex}`)
     this.#commitIndex = snapshot.index
     this.#snapshot = snapshot
-    this.#snapshotHandedOut = false
+    this.#snapshotInProgress = false
     this.#lastIndex = snapshot.index
     this.#lastTerm = snapshot.term
     this.#lastRunStart = snapshot.index
     this.#offset = snapshot.index + 1
-    this.#handedOut = snapshot.index + 1
+    this.#nextToWrite = snapshot.index + 1
     this.#buffer.reset(snapshot.index + 1)
-    this.#forgetCached()
+    this.#clearCachedSlice()
   }
 
   // ---- Applying ----
@@ -371,6 +371,6 @@ export class RaftLog {
       this.#buffer.dropBefore(this.#buffer.start + 1)
     }
     // The cached slice must not keep evicted entries alive.
-    if (this.#cachedHigh <= this.#buffer.start) this.#forgetCached()
+    if (this.#cachedHigh <= this.#buffer.start) this.#clearCachedSlice()
   }
 }

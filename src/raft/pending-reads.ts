@@ -68,4 +68,4 @@ export class PendingReads {
 }
 
 /** The origin fields of a read requested by the local host. */
-export const ASKED_HERE: Pick<PendingRead, 'from' | 'remoteReadId'> = { from: NO_REPLICA, remoteReadId: 0 }
+export const LOCAL_READ: Pick<PendingRead, 'from' | 'remoteReadId'> = { from: NO_REPLICA, remoteReadId: 0 }

@@ -67,7 +67,7 @@ export class Progress {
   }
 
   /** Starts a new quorum-check interval. */
-  checked(lastIndex: number): void {
+  startCheckInterval(lastIndex: number): void {
     this.#dueIndex = lastIndex
     this.#activeBefore = this.recentlyActive
     this.recentlyActive = false

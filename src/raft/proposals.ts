@@ -49,7 +49,7 @@ export function appendOwnEntries(core: RaftCore, payloads: readonly Payload[]): 
 
 /** Accepts either all of the payloads or none. */
 export function proposeAsLeader(core: RaftCore, payloads: readonly Payload[]): LeaderProposal {
-  const refusal = refuseProposal(core)
+  const refusal = checkProposal(core)
   if (refusal !== undefined) return { ok: false, reason: refusal }
   if (isOverloadedBy(core, payloads)) return { ok: false, reason: 'overloaded' }
   return admit(core, payloads)
@@ -60,12 +60,12 @@ export function leaveJointIfDue(core: RaftCore): void {
   if (core.role !== 'leader' || !core.membership.autoLeave) return
   if (core.log.appliedIndex < core.pendingMembershipIndex) return
   // Bypass the uncommitted-bytes limit: an overloaded group must still be able to leave a joint configuration.
-  if (refuseProposal(core) !== undefined) return
+  if (checkProposal(core) !== undefined) return
   const admitted = admit(core, [LEAVE_JOINT])
   if (admitted.ok) core.options.trace?.({ kind: 'leaving-joint-membership', index: admitted.firstIndex })
 }
 
-function refuseProposal(core: RaftCore): ProposalRefusal | undefined {
+function checkProposal(core: RaftCore): ProposalRefusal | undefined {
   if (!core.tracker.has(core.id)) return 'removed'
   if (core.transferee !== 0) return 'transferring'
   return undefined
@@ -90,7 +90,7 @@ function admit(core: RaftCore, payloads: readonly Payload[]): LeaderProposal {
       continue
     }
     if (!changesMembership(payload.type)) continue
-    const reason = refuseMembershipChange(core, payload)
+    const reason = checkMembershipChange(core, payload)
     if (reason === undefined) {
       core.pendingMembershipIndex = core.log.lastIndex + 1 + i
       continue
@@ -105,7 +105,7 @@ function admit(core: RaftCore, payloads: readonly Payload[]): LeaderProposal {
   return { ok: true, firstIndex, membershipRefusal }
 }
 
-function refuseMembershipChange(core: RaftCore, payload: Payload): MembershipRefusal | undefined {
+function checkMembershipChange(core: RaftCore, payload: Payload): MembershipRefusal | undefined {
   const decoded = decodeMembershipChange(payload.data)
   if (!decoded.ok) return 'malformed'
   if (!core.options.validateMembership) return undefined

@@ -20,23 +20,23 @@
  * call back into the core.
  */
 import { assert } from '../base/index.ts'
-import { commitAll } from './abandon.ts'
 import { adoptCommitted } from './adopt.ts'
 import { RaftCore } from './core.ts'
 import { isAboutToCampaign, ordinaryCampaign, startCampaign, tickElection } from './elections.ts'
+import { commitAll } from './force-commit.ts'
+import { isSettled, pledge, releasePledge, setWatching, supportedReadIndex } from './fortification.ts'
 import { tickLeader } from './leader.ts'
 import { applyMembership } from './membership-apply.ts'
 import { encodeMembershipChange } from './membership-codec.ts'
 import { checkOptions, type RaftOptions } from './options.ts'
 import { type LeaderProposal, type Payload, proposeAsLeader } from './proposals.ts'
 import { requestRead, vouchedReadIndex, vouchingTerm } from './read-index.ts'
-import { type AppendAck, acknowledgeAppend, acknowledgeApply, type Ready, ReadyMaker } from './ready.ts'
+import { type AppendAck, acknowledgeAppend, acknowledgeApply, type Ready, ReadyBuilder } from './ready.ts'
 import { reportSnapshot, reportUnreachable, withhold } from './replication.ts'
 import type { ProposeMembershipResult, ProposeResult, ReadIndexResult, StepResult } from './results.ts'
 import { becomeFollower } from './roles.ts'
 import { type RaftStatus, statusOf } from './status.ts'
 import { checkAddress, step } from './step.ts'
-import { isSettled, pledge, releasePledge, setWatching, supportedReadIndex } from './support.ts'
 import { startTransfer } from './transfer.ts'
 import {
   type Entry,
@@ -52,7 +52,7 @@ import {
 
 export class RaftNode {
   readonly #core: RaftCore
-  readonly #ready: ReadyMaker
+  readonly #ready: ReadyBuilder
 
   /** Starts as a follower from persisted state. `initial.appliedIndex` must be within [firstIndex - 1, lastIndex]. */
   constructor(options: RaftOptions, log: StableLog, initial: InitialState) {
@@ -65,7 +65,7 @@ export class RaftNode {
     this.#core = new RaftCore(options, log, initial)
     options.trace?.({ kind: 'membership-switched', membership: this.#core.membership })
     becomeFollower(this.#core, this.#core.term, NO_REPLICA)
-    this.#ready = new ReadyMaker(this.#core)
+    this.#ready = new ReadyBuilder(this.#core)
   }
 
   // ---- State ----

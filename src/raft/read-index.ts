@@ -4,7 +4,7 @@
  * requests. In `lease` mode (Thesis §6.4.1), a recent round is sufficient.
  */
 import type { RaftCore } from './core.ts'
-import { ASKED_HERE, type PendingRead } from './pending-reads.ts'
+import { LOCAL_READ, type PendingRead } from './pending-reads.ts'
 import type { ReadIndexResult } from './results.ts'
 import { type Message, NO_REPLICA, type ReplicaId } from './types.ts'
 
@@ -21,7 +21,7 @@ export function requestRead(core: RaftCore): ReadIndexResult {
   }
   if (!hasCommittedInTerm(core)) return { ok: false, reason: 'no-commit-in-term', leader: core.leader }
   const readId = core.reads.nextId()
-  begin(core, { readId, index: core.log.commitIndex, ...ASKED_HERE })
+  begin(core, { readId, index: core.log.commitIndex, ...LOCAL_READ })
   return { ok: true, readId }
 }
 
@@ -47,7 +47,7 @@ export function vouchedReadIndex(core: RaftCore, voter: ReplicaId, term: number)
 }
 
 /** Handles a follower's ReadIndex. Before the term's first commit it is dropped, and the follower's host retries. */
-export function answerRemoteRead(core: RaftCore, message: Extract<Message, { type: 'ReadIndex' }>): void {
+export function handleRemoteRead(core: RaftCore, message: Extract<Message, { type: 'ReadIndex' }>): void {
   if (!hasCommittedInTerm(core)) return
   const read = {
     readId: core.reads.nextId(),
@@ -56,7 +56,7 @@ export function answerRemoteRead(core: RaftCore, message: Extract<Message, { typ
     remoteReadId: message.readId,
   }
   if (vouchedReadIndex(core, message.from, message.senderTerm) === undefined) begin(core, read)
-  else settle(core, read)
+  else completeRead(core, read)
 }
 
 /** Handles the leader's response to a forwarded ReadIndex request. */
@@ -74,7 +74,7 @@ export function hasCommittedInTerm(core: RaftCore): boolean {
 
 function begin(core: RaftCore, read: PendingRead): void {
   if (holdsLease(core)) {
-    settle(core, read)
+    completeRead(core, read)
     return
   }
   core.reads.add(read)
@@ -90,10 +90,10 @@ export function confirmReads(core: RaftCore): void {
   const confirmed = core.tracker.confirmedReadId()
   renewLease(core, confirmed)
   if (core.reads.isEmpty) return
-  for (const read of core.reads.take(confirmed)) settle(core, read)
+  for (const read of core.reads.take(confirmed)) completeRead(core, read)
 }
 
-function settle(core: RaftCore, read: PendingRead): void {
+function completeRead(core: RaftCore, read: PendingRead): void {
   if (read.from === NO_REPLICA) {
     core.readStates.push({ readId: read.readId, index: read.index })
     return

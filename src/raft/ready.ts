@@ -75,17 +75,17 @@ export interface AsyncReady extends ReadyCommon {
 export type Ready = SyncReady | AsyncReady
 
 /** The work of the last synchronous Ready, which `advance` acknowledges. */
-interface Unfinished {
+interface PendingAdvance {
   readonly toSelf: readonly Message[]
   readonly ack: AppendAck | undefined
   readonly applying: EntrySlice
 }
 
-export class ReadyMaker {
+export class ReadyBuilder {
   readonly #core: RaftCore
   #softState: SoftState
   #hardState: HardState
-  #unfinished: Unfinished | undefined
+  #pendingAdvance: PendingAdvance | undefined
 
   constructor(core: RaftCore) {
     this.#core = core
@@ -121,7 +121,7 @@ export class ReadyMaker {
 
   make(): Ready {
     const core = this.#core
-    assert(this.#unfinished === undefined, 'advance must be called before the next Ready')
+    assert(this.#pendingAdvance === undefined, 'advance must be called before the next Ready')
     flushReadRound(core)
     flushAppends(core)
     const entries = core.log.entriesToWrite()
@@ -149,7 +149,7 @@ export class ReadyMaker {
     }
     const toSelf = responses.filter((message) => message.to === core.id)
     const toOthers = responses.length > 0 ? responses.filter((message) => message.to !== core.id) : responses
-    this.#unfinished = { toSelf, ack, applying }
+    this.#pendingAdvance = { toSelf, ack, applying }
     return {
       mode: 'sync',
       softState,
@@ -165,9 +165,9 @@ export class ReadyMaker {
 
   /** Synchronous storage: acknowledges that the last Ready is fully persisted, sent and applied. */
   advance(): void {
-    const unfinished = this.#unfinished
+    const unfinished = this.#pendingAdvance
     assert(unfinished !== undefined, 'advance was called without an outstanding Ready')
-    this.#unfinished = undefined
+    this.#pendingAdvance = undefined
     for (const message of unfinished.toSelf) step(this.#core, message)
     if (unfinished.ack !== undefined) acknowledgeAppend(this.#core, unfinished.ack)
     const last = unfinished.applying.entries[unfinished.applying.entries.length - 1]

@@ -170,9 +170,9 @@ export function handleAppendReply(
   progress: Progress,
 ): boolean {
   progress.recentlyActive = true
-  progress.heardOrder = ++core.heardOrder
+  progress.heardOrder = ++core.responseSequence
   if (message.rejected) {
-    handleRefusedAppend(core, message, progress)
+    handleRejectedAppend(core, message, progress)
     return false
   }
   const isNews = progress.acknowledge(message.index)
@@ -210,7 +210,7 @@ function isCommitUnknownTo(core: RaftCore, progress: Progress): boolean {
   return core.log.commitIndex > progress.sentCommitIndex && progress.sentCommitIndex < progress.nextIndex - 1
 }
 
-function handleRefusedAppend(
+function handleRejectedAppend(
   core: RaftCore,
   message: Extract<Message, { type: 'AppendEntriesReply' }>,
   progress: Progress,
@@ -231,7 +231,7 @@ export function handleHeartbeatReply(
   progress: Progress,
 ): void {
   progress.recentlyActive = true
-  progress.heardOrder = ++core.heardOrder
+  progress.heardOrder = ++core.responseSequence
   progress.resume()
   // Read rounds can produce a response every turn. Checking for lost entries once per periodic heartbeat is enough.
   const mayRepair = progress.repairDue || !core.options.batchAppends

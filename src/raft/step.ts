@@ -5,7 +5,7 @@
 import { unreachable } from '../base/index.ts'
 import { stepCandidate } from './candidate.ts'
 import type { RaftCore } from './core.ts'
-import { handleVoteRequest, isInLease, leaderOf, refuseVote } from './elections.ts'
+import { handleVoteRequest, isInLease, leaderOf, rejectVote } from './elections.ts'
 import { stepFollower } from './follower.ts'
 import { stepLeader } from './leader.ts'
 import { STEPPED, type StepResult } from './results.ts'
@@ -83,18 +83,18 @@ function stepOlderTerm(core: RaftCore, message: Message): void {
     case 'Heartbeat':
       // Respond with the current term to depose the stale leader. Otherwise this replica could never rejoin: leader
       // stickiness makes the voters ignore its campaigns, and PreVote does not propagate its term.
-      if (core.options.checkQuorum || core.options.preVote) tellTerm(core, message)
+      if (core.options.checkQuorum || core.options.preVote) replyWithCurrentTerm(core, message)
       return
     case 'PreVote':
       // Without this rejection, the sender would never learn the higher term and could repeat PreVote forever.
-      refuseVote(core, message)
+      rejectVote(core, message)
       return
     default:
       return
   }
 }
 
-function tellTerm(core: RaftCore, message: Message): void {
+function replyWithCurrentTerm(core: RaftCore, message: Message): void {
   core.sendAfterAppend({
     type: 'AppendEntriesReply',
     from: core.id,

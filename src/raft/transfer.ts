@@ -27,7 +27,7 @@ export function abortTransfer(core: RaftCore): void {
 }
 
 /** Called after each successful append response, to complete a pending transfer. */
-export function handOverIfCaughtUp(core: RaftCore, peer: ReplicaId, progress: Progress): void {
+export function completeTransferIfCaughtUp(core: RaftCore, peer: ReplicaId, progress: Progress): void {
   if (peer === core.transferee && progress.matchIndex === core.log.lastIndex) sendTimeoutNow(core, peer)
 }
 

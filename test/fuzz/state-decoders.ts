@@ -319,7 +319,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
   {
     name: 'operator',
     covers: ['operatorFromPlain', 'shardStepFromPlain', 'stepFromPlain'].map(
-      (name) => `shard-map/plan/operator-codec.ts#${name}`,
+      (name) => `shard-map/plan/operators/operator-codec.ts#${name}`,
     ),
     decode: plain(operatorFromPlain),
     seeds: OPERATORS.map((operator) => pack(operatorToPlain(operator))),

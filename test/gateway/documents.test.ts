@@ -7,7 +7,7 @@ import type { CallDocument, EventDocument } from '../../src/gateway/documents/in
 import * as schemas from '../../src/gateway/documents/schemas.ts'
 import type { CallView, EventView } from '../../src/gateway/index.ts'
 import type { OperatorRecord } from '../../src/machine/index.ts'
-import { operatorDocument } from '../../src/placement/documents.ts'
+import { operatorDocument } from '../../src/placement/admin/responses.ts'
 import { startHarness } from './harness.ts'
 
 /** The ports of the histories have types of their own, because programs that embed a store see them. The compiler holds them to the schemas. */

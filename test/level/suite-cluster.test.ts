@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
 import { FlotillaLevel } from '../../src/level/index.ts'
-import { ended, start } from '../placement/people.ts'
+import { ended, start } from '../placement/admin.ts'
 import { TestCluster } from '../store/cluster.ts'
 import { PLACES, passes, SharedPlaces } from './places.ts'
 

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../store/cluster.ts'
-import { ask, ended, type OperatorShown, start } from './people.ts'
+import { ask, ended, type OperatorShown, start } from './admin.ts'
 
 const KiB = 1024
 const LONG_WAIT_MS = 90_000

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Shard } from '../../shard-map/index.ts'
 import { SeededRandom } from '../../src/base/index.ts'
-import { HeatHistory } from '../../src/placement/heat-history.ts'
-import { HotKeyEvents } from '../../src/placement/hot-key-events.ts'
-import { type LedPicture, Liveness } from '../../src/placement/liveness.ts'
+import { HeatHistory } from '../../src/placement/heat/heat-history.ts'
+import { HotKeyEvents } from '../../src/placement/heat/hot-key-events.ts'
+import { type LeaderReport, Liveness } from '../../src/placement/liveness.ts'
 import type { LedShard, StoreHeartbeat } from '../../src/protocol/index.ts'
 
 const STEP_MS = 15_000
@@ -20,7 +20,7 @@ function figures(reads: number, writes: number, samples: LedShard['samples'] = [
   return { bytes: 0, keys: 0, load, silent: [], behind: [], samples, hotKeys: [] }
 }
 
-function picture(reads: number, writes: number, samples: LedShard['samples'] = []): LedPicture {
+function picture(reads: number, writes: number, samples: LedShard['samples'] = []): LeaderReport {
   return { leader: 's1', term: 1, heardMs: 0, ...figures(reads, writes, samples) }
 }
 
@@ -29,9 +29,10 @@ function watch(
   heat: HeatHistory,
   step: number,
   shards: readonly Shard[],
-  led: (second: number) => ReadonlyMap<number, LedPicture>,
+  led: (second: number) => ReadonlyMap<number, LeaderReport>,
 ): void {
-  for (let ms = step * STEP_MS; ms < (step + 1) * STEP_MS; ms += 500) heat.note(shards, led((ms / 1_000) % 15), ms, ms)
+  for (let ms = step * STEP_MS; ms < (step + 1) * STEP_MS; ms += 500)
+    heat.sample(shards, led((ms / 1_000) % 15), ms, ms)
 }
 
 const WHOLE = [shard(2, '', undefined)]
@@ -40,12 +41,12 @@ test('sampling skips the shard scan without new reports, and carries the last lo
   const heat = new HeatHistory()
   let looks = 0
   const led = new Map([[2, picture(30, 3)]])
-  const get = (id: number): LedPicture | undefined => {
+  const get = (id: number): LeaderReport | undefined => {
     looks++
     return led.get(id)
   }
-  const seen = { get } as unknown as ReadonlyMap<number, LedPicture>
-  const note = (ms: number, revision: number): void => heat.note(WHOLE, seen, ms, ms, revision)
+  const seen = { get } as unknown as ReadonlyMap<number, LeaderReport>
+  const note = (ms: number, revision: number): void => heat.sample(WHOLE, seen, ms, ms, revision)
   for (let ms = 0; ms < 2 * STEP_MS; ms += 500) note(ms, 1)
   assert.equal(looks, 2, 'once in each step')
   led.set(2, picture(50, 5))
@@ -59,9 +60,9 @@ test('a store that is briefly unreachable at the start of a step leaves no gap',
   const led = new Map([[2, picture(30, 3)]])
   for (let ms = 0; ms < 2 * STEP_MS; ms += 500) {
     const isSilent = ms >= STEP_MS && ms < STEP_MS + 2_000
-    heat.note(WHOLE, isSilent ? new Map() : led, ms, ms, 1)
+    heat.sample(WHOLE, isSilent ? new Map() : led, ms, ms, 1)
   }
-  heat.note(WHOLE, led, 2 * STEP_MS, 2 * STEP_MS, 1)
+  heat.sample(WHOLE, led, 2 * STEP_MS, 2 * STEP_MS, 1)
   assert.deepEqual(heat.map(0).reads, [[30], [30]])
 })
 
@@ -82,7 +83,7 @@ test('the heat map has a row per step and a column per busy range, and preserves
   watch(heat, 100, shards, () => new Map([[3, picture(400, 40, samples)]]))
   assert.deepEqual(heat.map(0).reads, [])
   watch(heat, 101, shards, () => new Map([[5, picture(7, 0)]]))
-  heat.note(shards, new Map(), 102 * STEP_MS, 102 * STEP_MS)
+  heat.sample(shards, new Map(), 102 * STEP_MS, 102 * STEP_MS)
   const map = heat.map(0)
   assert.deepEqual(map.buckets, ['', 'd', 'h', 'k', 'p'])
   assert.deepEqual(map.reads, [
@@ -105,7 +106,7 @@ test('a leadership transfer leaves no gap in the heat map', () => {
     return reads === null ? new Map() : new Map([[2, picture(reads, 0)]])
   })
   watch(heat, 3, WHOLE, () => new Map([[2, picture(80, 0)]]))
-  heat.note(WHOLE, new Map(), 4 * STEP_MS, 4 * STEP_MS)
+  heat.sample(WHOLE, new Map(), 4 * STEP_MS, 4 * STEP_MS)
   assert.deepEqual(heat.map(0).reads, [[80], [82], [80]])
 })
 
@@ -118,7 +119,7 @@ test('the history of a split shard is spread over its children', () => {
     [3, picture(20, 2)],
   ])
   watch(heat, 2, parts, () => led)
-  heat.note(parts, led, 3 * STEP_MS, 3 * STEP_MS)
+  heat.sample(parts, led, 3 * STEP_MS, 3 * STEP_MS)
   assert.deepEqual(heat.map(0).reads, [
     [50, 50],
     [80, 20],
@@ -127,14 +128,14 @@ test('the history of a split shard is spread over its children', () => {
 
 test('a shard that is idle after a split does not keep its earlier peak', () => {
   const heat = new HeatHistory()
-  heat.note(WHOLE, new Map([[2, picture(100, 0)]]), STEP_MS, STEP_MS)
+  heat.sample(WHOLE, new Map([[2, picture(100, 0)]]), STEP_MS, STEP_MS)
   const parts = [shard(2, '', 'm', 2), shard(3, 'm', undefined, 2)]
   const led = new Map([
     [2, picture(0, 0)],
     [3, picture(20, 0)],
   ])
   watch(heat, 1, parts, () => led)
-  heat.note(parts, led, 2 * STEP_MS, 2 * STEP_MS)
+  heat.sample(parts, led, 2 * STEP_MS, 2 * STEP_MS)
   assert.deepEqual(heat.map(0).reads, [[0, 20]])
 })
 
@@ -149,10 +150,10 @@ test('a new placement leader continues the copied history, filling one missing s
   next.learn(first.after(0, 60, 1_000))
   // The new leader starts without reports and observes only the end of this step.
   next.restart()
-  next.note(WHOLE, new Map(), 13 * STEP_MS - 4_000, 13 * STEP_MS - 4_000)
-  next.note(WHOLE, new Map(), 13 * STEP_MS - 500, 13 * STEP_MS - 500)
+  next.sample(WHOLE, new Map(), 13 * STEP_MS - 4_000, 13 * STEP_MS - 4_000)
+  next.sample(WHOLE, new Map(), 13 * STEP_MS - 500, 13 * STEP_MS - 500)
   for (const step of [13, 17]) watch(next, step, WHOLE, () => led)
-  next.note(WHOLE, led, 18 * STEP_MS, 18 * STEP_MS)
+  next.sample(WHOLE, led, 18 * STEP_MS, 18 * STEP_MS)
   const { reads, fromMs, toMs } = next.map(0)
   assert.deepEqual(reads, [[10], [10], [10], [10], [null], [null], [null], [10]])
   assert.deepEqual([fromMs, toMs], [10 * STEP_MS, 18 * STEP_MS])
@@ -162,7 +163,7 @@ test('setting the wall clock back drops steps that are now in the future', () =>
   const heat = new HeatHistory()
   const led = new Map([[2, picture(10, 0)]])
   for (const step of [50, 51, 20, 21]) watch(heat, step, WHOLE, () => led)
-  heat.note(WHOLE, led, 22 * STEP_MS, 22 * STEP_MS)
+  heat.sample(WHOLE, led, 22 * STEP_MS, 22 * STEP_MS)
   assert.deepEqual([heat.map(0).fromMs, heat.map(0).reads.length], [20 * STEP_MS, 2])
 })
 
@@ -173,7 +174,7 @@ test('the heat map has a bounded size and preserves total load', () => {
     const shards = Array.from({ length: 3_000 }, (_, i) => shard(i + 2, i === 0 ? '' : String(i).padStart(5, '0'), 'x'))
     const totals: number[] = []
     for (let step = 1; step <= 261; step += 1) {
-      const led = new Map<number, LedPicture>()
+      const led = new Map<number, LeaderReport>()
       let total = 0
       for (let i = 0; i < 300; i++) {
         const reads = random.below(1_000)
@@ -182,7 +183,7 @@ test('the heat map has a bounded size and preserves total load', () => {
         led.set(id, picture(reads, 0))
       }
       totals.push(total)
-      for (const ms of [0, 14_000]) heat.note(shards, led, step * STEP_MS + ms, step * STEP_MS + ms)
+      for (const ms of [0, 14_000]) heat.sample(shards, led, step * STEP_MS + ms, step * STEP_MS + ms)
     }
     const map = heat.map(0)
     assert.equal(map.reads.length, 240)
@@ -242,7 +243,7 @@ class SilentMember {
   hear(store: string, change: Partial<StoreHeartbeat>): boolean {
     const sequence = (this.#sequences.get(store) ?? 0) + 1
     this.#sequences.set(store, sequence)
-    return this.liveness.heard(heartbeat(store, sequence, change), this.nowMs)
+    return this.liveness.onHeartbeat(heartbeat(store, sequence, change), this.nowMs)
   }
 
   /** Drops one heartbeat of the store. */
@@ -323,11 +324,11 @@ test('an outage of a store does not count against its replicas', () => {
 test('a corrupt replica is down immediately, and changes of that state mark the shard as changed', () => {
   const liveness = new Liveness()
   const one = shard(2, '', undefined)
-  liveness.heard(heartbeat('s2', 1, { damaged: [2] }), 0)
+  liveness.onHeartbeat(heartbeat('s2', 1, { damaged: [2] }), 0)
   assert.deepEqual([...liveness.takeChanged()], [2])
   assert.deepEqual(liveness.downReplicas(one, 0, 30_000), ['s2'])
   assert.deepEqual(liveness.lostReplicas(one, 0, 30_000), ['s2'])
-  liveness.heard(heartbeat('s2', 2, {}), 1_000)
+  liveness.onHeartbeat(heartbeat('s2', 2, {}), 1_000)
   assert.deepEqual([...liveness.takeChanged()], [2])
   assert.deepEqual(liveness.downReplicas(one, 1_000, 30_000), [])
 })
@@ -349,9 +350,9 @@ test('hot_key_found is emitted at most once per shard in ten minutes', () => {
     reason: '',
     numbers,
   } as const
-  events.note([decision, { ...decision, refusal: 'no-samples', shard: 8 }], 0)
-  events.note([decision, { ...decision, shard: 9 }], 599_999)
-  events.note([decision], 600_000)
+  events.record([decision, { ...decision, refusal: 'no-samples', shard: 8 }], 0)
+  events.record([decision, { ...decision, shard: 9 }], 599_999)
+  events.record([decision], 600_000)
   assert.deepEqual(told, [
     [7, { keyShare: 0.9, opsPerSecond: 3_000 }],
     [9, { keyShare: 0.9, opsPerSecond: 3_000 }],

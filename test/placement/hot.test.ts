@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../store/cluster.ts'
-import { ask, ended, onlyShard, start } from './people.ts'
+import { ask, ended, onlyShard, start } from './admin.ts'
 
 const WAIT_MS = 60_000
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']

@@ -9,7 +9,7 @@ import {
   planByHand,
   type Shard,
 } from '../../shard-map/index.ts'
-import { MergeAttempt, type MergeStep } from '../../src/placement/merge-steps.ts'
+import { MergeAttempt, type MergeStep } from '../../src/placement/execution/merge-steps.ts'
 import { errorValue, type Reply, type ShardDescription } from '../../src/protocol/index.ts'
 import { bootstrapped } from '../shard-map/arbitraries.ts'
 
@@ -67,7 +67,7 @@ function play(
     const move = attempt.next()
     if (move.kind !== 'ask') return { asked, end: move }
     asked.push(`${move.request.kind} ${move.shard}`)
-    const outcome = attempt.heard(move.request, answer)
+    const outcome = attempt.onReply(move.request, answer)
     if (outcome !== undefined) return { asked, end: outcome }
   }
   return { asked, end: attempt.next() }

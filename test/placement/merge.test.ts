@@ -10,7 +10,7 @@ import { encodeShardCommand } from '../../src/store/replica/shard-command.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
 import type { TestClusterOptions } from '../store/cluster-options.ts'
-import { ask, ended, type OperatorShown, onlyShard, start, votersOf } from './people.ts'
+import { ask, ended, type OperatorShown, onlyShard, start, votersOf } from './admin.ts'
 
 const KEYS = ['1one', '5five', 'alpha', 'delta', 'kilo', 'november', 'tango', 'zulu']
 const LONG_WAIT_MS = 60_000

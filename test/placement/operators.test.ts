@@ -6,7 +6,7 @@ import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
-import { ask, ended as endOf, onlyShard, start, votersOf as voters } from './people.ts'
+import { ask, ended as endOf, onlyShard, start, votersOf as voters } from './admin.ts'
 
 const refusal = (code: string) => (error: unknown) => {
   assert(error instanceof FlotillaError)

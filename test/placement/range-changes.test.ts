@@ -17,7 +17,7 @@ import { Liveness } from '../../src/placement/liveness.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { machineWithOperators, operatorSamples } from '../machine/operator-samples.ts'
 import { TestCluster } from '../store/cluster.ts'
-import { ask, ended, type OperatorShown, start } from './people.ts'
+import { ask, ended, type OperatorShown, start } from './admin.ts'
 
 const SAMPLES = operatorSamples()
 const HOUR_MS = 3_600_000
@@ -69,7 +69,7 @@ class Driven {
   /** The shard's last split and merge times as seen by a new driver. */
   seen(shard: number, index = new DriverIndex()): readonly (number | undefined)[] {
     const { map, operators } = this.machine
-    const looked = index.look({
+    const looked = index.refresh({
       map,
       operators,
       liveness: new Liveness(),

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { FlotillaError, type OperateRequest } from '../../src/protocol/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
-import { ask } from './people.ts'
+import { ask } from './admin.ts'
 
 type Settings = Extract<OperateRequest, { readonly what: 'configure' }>['settings']
 

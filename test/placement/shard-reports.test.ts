@@ -25,9 +25,9 @@ test('a shard counts as merged if it is not in the map and the owner of its keys
   // The right child of an unreported split has a higher epoch than its parent in the map.
   const part = { ...right, id: 77, start: `${right.start}x`, epoch: { ...right.epoch, range: right.epoch.range + 1 } }
   assert.equal(isMergedAway(part, MAP), false)
-  assert.equal(new ShardReports().heard(part, MAP), true)
-  assert.equal(new ShardReports().heard(right, after), false)
-  assert.equal(new ShardReports().heard(merged, MAP), true)
+  assert.equal(new ShardReports().record(part, MAP), true)
+  assert.equal(new ShardReports().record(right, after), false)
+  assert.equal(new ShardReports().record(merged, MAP), true)
   assert(MAP.placement !== undefined)
   assert.equal(isMergedAway(MAP.placement, after), false)
   // A trimmed shard is still in the map, although another shard owns its old start key.

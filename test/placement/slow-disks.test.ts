@@ -6,7 +6,7 @@ import { SlowDisks } from '../../src/placement/slow-disks.ts'
 /** Feeds one latency sample per store and second. */
 function hear(disks: SlowDisks, seconds: number, syncMs: Readonly<Record<string, number>>, fromMs = 0): number {
   for (let second = 1; second <= seconds; second++)
-    for (const [store, ms] of Object.entries(syncMs)) disks.heard(store, ms, fromMs + second * 1000)
+    for (const [store, ms] of Object.entries(syncMs)) disks.record(store, ms, fromMs + second * 1000)
   return fromMs + seconds * 1000
 }
 
@@ -40,8 +40,8 @@ test('isolated latency spikes are ignored, while sustained ones are detected eve
   for (const calmSeconds of [0, 20]) {
     const disks = new SlowDisks()
     const second = (ms: number, othersMs: number): void => {
-      for (const other of ['s1', 's3']) disks.heard(other, othersMs, 0)
-      disks.heard('s2', ms, 0)
+      for (const other of ['s1', 's3']) disks.record(other, othersMs, 0)
+      disks.record('s2', ms, 0)
     }
     for (let i = 0; i < calmSeconds; i++) second(1, 1)
     for (const ms of [1_500, 900, 1]) {

@@ -9,7 +9,7 @@ import { systemClock } from '../../src/server/system.ts'
 import { LocalCall } from '../../src/store/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../store/cluster.ts'
-import { ask, ended } from './people.ts'
+import { ask, ended } from './admin.ts'
 
 const WAIT_MS = 60_000
 const KEYS = ['a', 'k', 'q', 'z']

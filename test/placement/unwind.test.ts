@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { shardById } from '../../shard-map/index.ts'
 import { encodePlacementCommand, type PlacementCommand, PlacementMachine } from '../../src/machine/index.ts'
-import { type ExecutorContext, OperatorExecutor } from '../../src/placement/executor.ts'
+import { type ExecutorContext, OperatorExecutor } from '../../src/placement/execution/executor.ts'
 import { machineWithOperators, operatorSamples } from '../machine/operator-samples.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 

@@ -209,7 +209,11 @@ test('the exemption from load splits excludes hot stores and shards with a large
   assert.match(told?.find(({ scheduler }) => scheduler === 'split')?.reason ?? '', /only 38 % of a store's share/)
   assert.deepEqual(cut(cluster(stores(3), busy('11112233'), { split })), [2, 3, 4, 5])
   assert.deepEqual(cut(cluster(stores(3), busy('11122233', { 7: 5000 }), { split })), [9])
-  assert.equal(cut(cluster(stores(6), busy('11122233'), { split })).length, 8, 'additional stores require smaller shards')
+  assert.equal(
+    cut(cluster(stores(6), busy('11122233'), { split })).length,
+    8,
+    'additional stores require smaller shards',
+  )
 })
 
 test('a shard with tentative statistics is not merged with either neighbour', () => {

@@ -1,6 +1,6 @@
 /** Pauses the `repair` scheduler, which would remove a learner that a test adds without an operator. */
 import { poll } from '../../tools/dev/cluster/poll.ts'
-import { ask } from '../placement/people.ts'
+import { ask } from '../placement/admin.ts'
 import type { TestCluster } from './cluster.ts'
 
 const LONG_WAIT_MS = 60_000

@@ -7,7 +7,7 @@ import { ask } from './survey-all.ts'
 
 /**
  * Lets shards serve again that had stopped to be taken in by a neighbour: the placement driver that wanted it may have forgotten, and nobody else would release them. It does what that
- * driver does to take a merge back (`src/placement/merge-steps.ts`): the neighbour gets another epoch first, so that it never takes the shard in.
+ * driver does to take a merge back (`src/placement/execution/merge-steps.ts`): the neighbour gets another epoch first, so that it never takes the shard in.
  */
 const STEP_MS = 3_000
 

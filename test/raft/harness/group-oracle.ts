@@ -107,8 +107,8 @@ export class GroupOracle {
   }
 
   /** `instance` distinguishes the runs of a replica between restarts. */
-  readAsked(id: number, life: number, readId: number): void {
-    const key = `${id}/${life}/${readId}`
+  readAsked(id: number, instance: number, readId: number): void {
+    const key = `${id}/${instance}/${readId}`
     assert(!this.#readFloor.has(key), `duplicate read id ${key}`)
     this.#readFloor.set(key, this.#committedMax)
   }
@@ -119,14 +119,11 @@ export class GroupOracle {
     assert(index >= floor, `a vouched read has index ${index}, but ${floor} was committed before it started`)
   }
 
-  readAnswered(id: number, life: number, readId: number, index: number): void {
-    const floor = this.#readFloor.get(`${id}/${life}/${readId}`)
+  readAnswered(id: number, instance: number, readId: number, index: number): void {
+    const floor = this.#readFloor.get(`${id}/${instance}/${readId}`)
     // Ignore a delayed response to a read from before the restart.
     if (floor === undefined) return
     this.readsAnswered += 1
-    assert(
-      index >= floor,
-      `read ${readId} of ${id} has index ${index}, but ${floor} was committed before it started`,
-    )
+    assert(index >= floor, `read ${readId} of ${id} has index ${index}, but ${floor} was committed before it started`)
   }
 }

@@ -162,7 +162,7 @@ export class RandomGroup {
 
   #read(replica: RandomReplica): void {
     const asked = replica.raft.readIndex()
-    if (asked.ok) this.#oracle.readAsked(replica.id, replica.life, asked.readId)
+    if (asked.ok) this.#oracle.readAsked(replica.id, replica.instance, asked.readId)
   }
 
   /**

@@ -36,7 +36,7 @@ export class RandomReplica {
   #syncedHardState: HardState
   #committedSeen = 0
   /** Incremented on every restart. */
-  life = 0
+  instance = 0
 
   constructor(
     options: RaftOptions,
@@ -96,7 +96,7 @@ export class RandomReplica {
     if (!keepApplied) this.#appliedIndex = Math.max(this.storage.firstIndex() - 1, this.#appliedIndex - 5)
     this.#memberships = this.#memberships.filter((one) => one.index <= this.#appliedIndex)
     this.#committedSeen = 0
-    this.life += 1
+    this.instance += 1
     this.raft = this.#start(this.#appliedIndex)
     this.observe()
   }
@@ -110,7 +110,7 @@ export class RandomReplica {
   handleReady(crashBefore: boolean): void {
     if (!this.raft.hasReady()) return
     const ready = this.raft.ready()
-    for (const read of ready.readStates) this.#oracle.readAnswered(this.id, this.life, read.readId, read.index)
+    for (const read of ready.readStates) this.#oracle.readAnswered(this.id, this.instance, read.readId, read.index)
     if (ready.mode === 'sync') {
       if (crashBefore) {
         this.crash(true)

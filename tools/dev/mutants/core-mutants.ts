@@ -198,8 +198,8 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     id: 'read at the applied index',
     area: 'reads',
     file: 'src/raft/read-index.ts',
-    before: 'begin(core, { readId, index: core.log.commitIndex, ...ASKED_HERE })',
-    after: 'begin(core, { readId, index: core.log.appliedIndex, ...ASKED_HERE })',
+    before: 'begin(core, { readId, index: core.log.commitIndex, ...LOCAL_READ })',
+    after: 'begin(core, { readId, index: core.log.appliedIndex, ...LOCAL_READ })',
     breaks: 'a read sees every write acknowledged before it',
   },
   {
@@ -240,8 +240,8 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     area: 'reads',
     file: 'src/raft/read-index.ts',
     before:
-      'if (vouchedReadIndex(core, message.from, message.senderTerm) === undefined) begin(core, read)\n  else settle(core, read)',
-    after: 'settle(core, read)',
+      'if (vouchedReadIndex(core, message.from, message.senderTerm) === undefined) begin(core, read)\n  else completeRead(core, read)',
+    after: 'completeRead(core, read)',
     breaks: 'a deposed leader serves no stale read (Thesis §6.4)',
   },
   {

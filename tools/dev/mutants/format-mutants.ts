@@ -1,7 +1,7 @@
 /** Bugs planted in what all stores have in common: the format in use, and the cluster's time. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
-const RAISE = 'src/placement/format-raise.ts'
+const RAISE = 'src/placement/format-upgrade.ts'
 const KEEPER = 'src/placement/time-keeper.ts'
 const STORE_CLOCK = 'src/store/upkeep/cluster-clock.ts'
 

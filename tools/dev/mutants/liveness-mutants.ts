@@ -29,7 +29,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   {
     id: 'rely on support after an election was handed over',
     area: 'leases',
-    file: 'src/raft/support.ts',
+    file: 'src/raft/fortification.ts',
     before: "core.role !== 'leader' || core.hasHandedOver ||",
     after: "core.role !== 'leader' ||",
     breaks: 'an election that was handed over is won in spite of promises (Thesis §6.4.1)',
@@ -37,7 +37,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   {
     id: 'read before the term has a commit',
     area: 'leases',
-    file: 'src/raft/support.ts',
+    file: 'src/raft/fortification.ts',
     before: 'core.hasHandedOver || !hasCommittedInTerm(core)',
     after: 'core.hasHandedOver',
     breaks: 'a new leader does not know what is committed (Raft §8)',
@@ -45,7 +45,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   {
     id: 'rely on a minority',
     area: 'leases',
-    file: 'src/raft/support.ts',
+    file: 'src/raft/fortification.ts',
     before: 'isQuorumOf(voters, counts) && isQuorumOf(votersOutgoing, counts)',
     after: 'voters.some(counts)',
     breaks: 'two leaders have no quorum in common',

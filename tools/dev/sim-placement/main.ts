@@ -94,16 +94,16 @@ async function main(): Promise<number> {
     observer.disconnect()
     const rounds = summarize(times, pauses)
     if (values.json) console.log(JSON.stringify({ ...numbers, ...report, rounds, rssBytes: process.memoryUsage().rss }))
-    else print(report, rounds, SCENARIOS[name].says)
+    else print(report, rounds, SCENARIOS[name].description)
     isGood &&= report.movedAgain.length === 0 && report.isQuiet
   }
   return isGood ? 0 : 1
 }
 
-function print(report: RunReport, rounds: RoundSummary, says: string): void {
+function print(report: RunReport, rounds: RoundSummary, description: string): void {
   const ratio = report.movesMin > 0 ? `${(report.moves / report.movesMin).toFixed(2)} times the bound` : 'none needed'
   const schedulers = Object.entries(report.byScheduler).map(([name, count]) => `${name} ${count}`)
-  console.log(`\n${report.scenario}: ${says}`)
+  console.log(`\n${report.scenario}: ${description}`)
   console.log(
     `  ${report.isQuiet ? 'converged' : 'NOT converged'} after ${report.rounds} rounds; operators: ${schedulers.join(', ') || 'none'}`,
   )

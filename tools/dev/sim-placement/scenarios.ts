@@ -6,7 +6,7 @@ import { type Shape, syntheticStore } from './synthetic.ts'
 
 export interface Scenario {
   readonly name: ScenarioName
-  readonly says: string
+  readonly description: string
   readonly sizes: Shape['sizes']
   readonly disturb: (cluster: ModelCluster, shape: Shape, random: SeededRandom) => void
 }
@@ -24,19 +24,19 @@ export type ScenarioName = (typeof SCENARIO_NAMES)[number]
 export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
   'skewed-sizes': {
     name: 'skewed-sizes',
-    says: 'shard sizes vary by a factor of a hundred, and one store in ten holds twice its share',
+    description: 'shard sizes vary by a factor of a hundred, and one store in ten holds twice its share',
     sizes: 'skewed',
     disturb: (cluster, shape) => crowd(cluster, shape.stores, 10),
   },
   'skewed-load': {
     name: 'skewed-load',
-    says: 'the shards led by one store in fifty receive eight times the requests',
+    description: 'the shards led by one store in fifty receive eight times the requests',
     sizes: 'even',
     disturb: heat,
   },
   'rack-lost': {
     name: 'rack-lost',
-    says: 'all stores of one rack are down',
+    description: 'all stores of one rack are down',
     sizes: 'even',
     disturb: (cluster) => {
       for (const store of storesOf(cluster)) {
@@ -47,7 +47,7 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
   },
   'stores-added': {
     name: 'stores-added',
-    says: 'one empty store per fifty joins, up to ten',
+    description: 'one empty store per fifty joins, up to ten',
     sizes: 'even',
     disturb: (cluster, { stores }) => {
       const added = Math.max(1, Math.min(10, Math.round(stores / 50)))
@@ -56,7 +56,7 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
   },
   'store-drained': {
     name: 'store-drained',
-    says: 'one store is decommissioned, another drained of leaders',
+    description: 'one store is decommissioned, another drained of leaders',
     sizes: 'even',
     disturb: (cluster) => {
       const [first, second] = storesOf(cluster)
@@ -66,7 +66,7 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
   },
   emptied: {
     name: 'emptied',
-    says: 'one shard in a hundred is almost empty, in runs of adjacent shards',
+    description: 'one shard in a hundred is almost empty, in runs of adjacent shards',
     sizes: 'even',
     disturb: (cluster) => {
       for (const { shard, statistics } of [...cluster.shards.values()]) {

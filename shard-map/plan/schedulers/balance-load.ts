@@ -1,0 +1,237 @@
+/**
+ * The hot-store scheduler. It relieves stores whose request or write rate is far above their share. It prefers
+ * leadership transfers, which copy no data, and moves a replica only if no transfer helps. It picks the smallest shard
+ * that brings the store below its hot threshold, or else the largest that fits on a target. A shard too busy for every
+ * target stays, and the decision records why.
+ */
+import { canTakeLeader, canTakeReplica, hasWorseDisk, isWithinLimits, sourceLimit } from '../eligibility.ts'
+import { Heat, type HeatDimension } from '../heat.ts'
+import { type IndexedShard, type IndexedStore, isAccepting, isInCooldown } from '../index-entries.ts'
+import { sharingOf, sharingWith } from '../isolation.ts'
+import { replaceVoter, transferLeader } from '../operators/expand.ts'
+import { type Numbers, type Plan, type PlanRefusal, refusePlan } from '../operators/operator.ts'
+import type { Planning } from '../planning.ts'
+import type { StoreOrder } from '../store-order.ts'
+import { hotShardCandidates, reorderCandidates } from './hot-shard-candidates.ts'
+import { middleOfLoad } from './split.ts'
+
+const SCHEDULER = 'balance-load'
+/** Per round, the limits on hot stores considered and on stores for which no move is found. */
+const STORES_MAX = 32
+const FAILED_SOURCES_MAX = 4
+/** Limit on moves off one store per round, so that their effect is measured before more follow. */
+const MOVES_MAX = 4
+
+export function planLoadBalance(planning: Planning): void {
+  const balance = new LoadBalance(planning)
+  for (const dimension of ['ops', 'writes'] as const) {
+    let failedSources = 0
+    for (const store of balance.hottest(dimension)) {
+      for (let moves = 0; moves < MOVES_MAX && balance.isHot(store, dimension); moves++) {
+        if (!planning.hasBudget(SCHEDULER)) return
+        const plan = balance.plan(store, dimension)
+        const subject = plan.ok ? { shard: plan.operator.shard, store: store.id } : { store: store.id }
+        if (planning.record(SCHEDULER, subject, plan)) continue
+        failedSources++
+        break
+      }
+      if (failedSources === FAILED_SOURCES_MAX) break
+    }
+  }
+}
+
+export class LoadBalance {
+  readonly #planning: Planning
+  readonly #heat: Heat
+  /** Stores by descending headroom. Built lazily, because most rounds have no hot store. */
+  readonly #coolest: Partial<Record<HeatDimension, StoreOrder>> = {}
+  /** Candidate shards of the current source, cached across moves because a store can have thousands of shards. */
+  #cachedCandidates:
+    | { readonly of: IndexedStore; readonly by: HeatDimension; readonly shards: readonly IndexedShard[] }
+    | undefined
+
+  constructor(planning: Planning) {
+    this.#planning = planning
+    this.#heat = new Heat(planning.index)
+  }
+
+  /** Returns the hot stores for this round, hottest first. Stores that only recently became hot come last. */
+  hottest(dimension: HeatDimension): readonly IndexedStore[] {
+    const lasted = (store: IndexedStore): number => Number(this.#planning.hasHeatLasted(store))
+    return [...this.#planning.index.stores()]
+      .filter((store) => isAccepting(store) && this.isHot(store, dimension))
+      .sort(
+        (a, b) =>
+          lasted(b) - lasted(a) ||
+          this.#heat.excess(b, dimension) - this.#heat.excess(a, dimension) ||
+          (a.id < b.id ? -1 : 1),
+      )
+      .slice(0, STORES_MAX)
+  }
+
+  isHot(store: IndexedStore, dimension: HeatDimension): boolean {
+    return this.#heat.excess(store, dimension) > 0
+  }
+
+  /** Plans the next transfer or move that reduces the store's load. */
+  plan(store: IndexedStore, dimension: HeatDimension): Plan {
+    const heat = this.#heat
+    const planning = this.#planning
+    const excess = heat.excess(store, dimension)
+    const numbers = {
+      [dimension === 'ops' ? 'opsPerSecond' : 'writesPerSecond']: store.planned[dimension],
+      idealPerSecond: heat.ideal(store, dimension),
+      hotLinePerSecond: heat.threshold(store, dimension),
+    }
+    if (excess <= 0) return refusePlan('nothing-to-do', `store ${store.id} is below its hot threshold`, numbers)
+    if (!planning.hasHeatLasted(store))
+      return refusePlan(
+        'too-soon',
+        `store ${store.id} only recently became hot, or its load is already falling`,
+        numbers,
+      )
+    const shards = this.#candidates(store, dimension, excess)
+    let refusal: PlanRefusal | undefined
+    // Try leadership transfers before replica moves. For each, prefer targets that stay well below their threshold, so
+    // that the load need not move again, then accept any target that is clearly less loaded than the source.
+    const rooms = [this.#coolRooms(dimension), this.#relativeRooms(dimension, store)]
+    for (const cool of dimension === 'ops' ? [planTransfer, planMove] : [planMove]) {
+      for (const room of rooms) {
+        for (const entry of shards) {
+          const move = { ...numbers, shard: entry[dimension] }
+          const plan = cool({ planning, heat, entry, from: store, dimension, room, numbers: move })
+          if (plan?.ok) return plan
+          refusal ??= plan
+        }
+      }
+    }
+    const hottest = shards.reduce<IndexedShard | undefined>(
+      (best, entry) => (best === undefined || entry[dimension] > best[dimension] ? entry : best),
+      undefined,
+    )
+    if (hottest !== undefined && hottest[dimension] > excess / 2) {
+      const middle = middleOfLoad(hottest.shard, hottest.statistics.keySamples, planning.settings)
+      if (!middle.ok && middle.code === 'single-hot-key') {
+        return refusePlan('single-hot-key', `store ${store.id} is hot: ${middle.message}`, {
+          ...numbers,
+          ...middle.numbers,
+        })
+      }
+    }
+    return refusePlan('no-target', refusal?.message ?? `no shard of store ${store.id} can move now`, numbers)
+  }
+
+  #candidates(store: IndexedStore, dimension: HeatDimension, excess: number): readonly IndexedShard[] {
+    const before = this.#cachedCandidates
+    const isAgain = before?.of === store && before.by === dimension
+    const shards = isAgain
+      ? reorderCandidates(before.shards, dimension, excess)
+      : hotShardCandidates(store, dimension, excess, this.#planning.round)
+    if (!isAgain) this.#cachedCandidates = { of: store, by: dimension, shards }
+    return shards
+  }
+
+  #coolRooms(dimension: HeatDimension): Headroom {
+    const of = (to: IndexedStore): number => this.#heat.headroom(to, dimension)
+    return { of, ...lazily(() => this.#free(dimension)) }
+  }
+
+  #relativeRooms(dimension: HeatDimension, from: IndexedStore): Headroom {
+    const of = (to: IndexedStore): number => this.#heat.relativeHeadroom(to, dimension, from)
+    const roomiest = (): readonly IndexedStore[] => {
+      const rooms: { readonly store: IndexedStore; readonly room: number }[] = []
+      for (const store of this.#free(dimension)) {
+        const room = of(store)
+        if (room > 0) rooms.push({ store, room })
+      }
+      return rooms.sort((a, b) => b.room - a.room).map(({ store }) => store)
+    }
+    return { of, ...lazily(roomiest) }
+  }
+
+  /** Stores below their operator limits, by descending headroom. */
+  #free(dimension: HeatDimension): readonly IndexedStore[] {
+    const { index, settings } = this.#planning
+    this.#coolest[dimension] ??= this.#planning.order(
+      [...index.stores()].filter(isAccepting),
+      (store) => -this.#heat.headroom(store, dimension),
+    )
+    return this.#coolest[dimension].ascending.filter((store) => isWithinLimits(store, settings))
+  }
+}
+
+/** A measure of how much additional load each store can take. */
+interface Headroom {
+  readonly of: (to: IndexedStore) => number
+  /** Stores that can receive a replica within their operator limits, by descending headroom. */
+  readonly roomiest: () => readonly IndexedStore[]
+}
+
+/** Builds the list lazily, because many searches finish without it. */
+function lazily(list: () => readonly IndexedStore[]): Pick<Headroom, 'roomiest'> {
+  let made: readonly IndexedStore[] | undefined
+  return {
+    roomiest: () => {
+      made ??= list()
+      return made
+    },
+  }
+}
+
+interface MoveCandidate {
+  readonly planning: Planning
+  readonly heat: Heat
+  readonly entry: IndexedShard
+  readonly from: IndexedStore
+  readonly dimension: HeatDimension
+  readonly room: Headroom
+  readonly numbers: Numbers
+}
+
+function planTransfer({ planning, entry, from, room, numbers }: MoveCandidate): Plan | undefined {
+  if (isInCooldown(entry, 'leader', planning.nowMs, planning.settings)) return undefined
+  let best: IndexedStore | undefined
+  for (const store of entry.stores) {
+    if (
+      !canTakeLeader(store, entry, planning.settings) ||
+      hasWorseDisk(store, entry, planning.settings) ||
+      room.of(store) < entry.ops
+    )
+      continue
+    if (best === undefined || room.of(store) > room.of(best)) best = store
+  }
+  if (best === undefined) return undefined
+  const reason = `store ${from.id} serves more than its share of requests, and ${best.id} has spare capacity`
+  return transferLeader(entry, best, {
+    scheduler: SCHEDULER,
+    reason,
+    numbers: { ...numbers, targetOpsPerSecond: best.planned.ops },
+  })
+}
+
+function planMove({ planning, heat, entry, from, dimension, room, numbers }: MoveCandidate): Plan {
+  const { settings } = planning
+  const limit = sourceLimit(from, settings)
+  if (limit !== undefined) return limit
+  if (isInCooldown(entry, 'replica', planning.nowMs, settings)) {
+    return refusePlan('too-soon', `shard ${entry.shard.id} is in cooldown after a recent replica move`, numbers)
+  }
+  const isLeader = entry.leader === from
+  const staying = entry.stores.filter((store) => store !== from)
+  const sharingMax = sharingOf(entry.stores) - sharingOf(staying)
+  const moves = { leader: isLeader && dimension !== 'ops', replica: dimension !== 'writes' }
+  let best: IndexedStore | undefined
+  for (const store of room.roomiest()) {
+    if (room.of(store) < entry[dimension]) break
+    if (!canTakeReplica(store, entry, settings) || sharingWith(store, staying) > sharingMax) continue
+    if (!heat.allows(store, entry, moves)) continue
+    best = store
+    break
+  }
+  if (best === undefined) {
+    const message = `no store has spare capacity for shard ${entry.shard.id} (${entry[dimension]} requests per second)`
+    return refusePlan('no-target', message, numbers)
+  }
+  const reason = `store ${from.id} ${dimension === 'ops' ? 'serves' : 'writes'} more than its share, and ${best.id} has spare capacity`
+  return replaceVoter(entry, from, best, settings, { scheduler: SCHEDULER, reason, numbers })
+}

@@ -1,0 +1,195 @@
+/**
+ * The merge scheduler. It combines adjacent shards that are small and cold, so that emptied ranges do not keep their
+ * Raft groups. To avoid split-merge cycles, it skips recently split shards and keeps the result far below the split
+ * thresholds.
+ */
+
+import type { ShardId } from '../../types.ts'
+import { canTakeReplica, sourceLimit } from '../eligibility.ts'
+import { type IndexedShard, isDataShard, isHealthy, isIdle } from '../index-entries.ts'
+import { sharingOf } from '../isolation.ts'
+import { alignSteps, type Rationale } from '../operators/expand.ts'
+import { type Influence, type Plan, type PlanRefusal, refusePlan } from '../operators/operator.ts'
+import type { PlacementIndex } from '../placement-index.ts'
+import { type Planning, SCANNED_MAX } from '../planning.ts'
+import { opsPerSecond, type PlanSettings } from '../statistics.ts'
+
+const SCHEDULER = 'merge'
+/** A merged shard may reach at most this fraction of the split thresholds. */
+const OF_SPLIT_MAX = 0.5
+
+export function planMerges(planning: Planning): void {
+  const { index, settings } = planning
+  for (const entry of index.small.some(SCANNED_MAX, planning.round)) {
+    if (!planning.hasBudget(SCHEDULER) || index.dataShardCountAfterMerges <= settings.merge.shardsMin) return
+    if (!isIdle(entry)) continue
+    const plan = mergePlan(planning, entry)
+    if (!plan.ok && isUsual(plan)) continue
+    planning.record(SCHEDULER, { shard: entry.shard.id }, plan)
+  }
+}
+
+/** Routine rejections are not recorded, because they would crowd out the informative ones. */
+function isUsual({ code }: PlanRefusal): boolean {
+  return code === 'nothing-to-do' || code === 'no-neighbour' || code === 'too-big' || code === 'too-busy'
+}
+
+/** Plans a merge of the shard with its right neighbour. */
+export function mergePlan(planning: Planning, left: IndexedShard): Plan {
+  const { index, settings, nowMs } = planning
+  if (index.dataShardCountAfterMerges <= settings.merge.shardsMin) {
+    return refusePlan('nothing-to-do', `the cluster keeps at least ${settings.merge.shardsMin} shards`)
+  }
+  const right = rightNeighbour(index, left)
+  if (right === undefined) return refusePlan('no-neighbour', `shard ${left.shard.id} has no neighbour on its right`)
+  for (const entry of [left, right]) {
+    const problem = smallProblem(entry, settings, nowMs)
+    if (problem !== undefined) return problem
+  }
+  const numbers = { leftBytes: left.statistics.bytes, rightBytes: right.statistics.bytes }
+  const reason = `shards ${left.shard.id} and ${right.shard.id} are small and cold`
+  const plan = mergeInto(left, right, settings, { scheduler: SCHEDULER, reason, numbers })
+  if (!plan.ok) return plan
+  const moved = plan.operator.steps[0]?.shard === left.shard.id ? left : right
+  const anchor = moved === left ? right : left
+  if (sharingOf(anchor.stores) > sharingOf(moved.stores)) {
+    return refusePlan(
+      'worse-isolation',
+      `shard ${anchor.shard.id} is less isolated than ${moved.shard.id}; isolation comes first`,
+    )
+  }
+  for (const store of anchor.stores) {
+    if (moved.stores.includes(store) || canTakeReplica(store, moved, settings)) continue
+    return refusePlan('store-limit', `store ${store.id} cannot receive a replica of shard ${moved.shard.id} now`)
+  }
+  for (const store of moved.stores) {
+    const limit = anchor.stores.includes(store) ? undefined : sourceLimit(store, settings)
+    if (limit !== undefined) return limit
+  }
+  return plan
+}
+
+/**
+ * Builds the operator in which `left` absorbs `right`. The smaller shard first moves to the stores of the larger one.
+ * If their sizes are equal, the right shard moves.
+ */
+export function mergeInto(left: IndexedShard, right: IndexedShard, settings: PlanSettings, rationale: Rationale): Plan {
+  if (!isDataShard(left.shard.id) || !isDataShard(right.shard.id)) {
+    return refusePlan('not-a-data-shard', 'the placement driver’s shard is never merged')
+  }
+  if (left.shard.end === undefined || left.shard.end !== right.shard.start) {
+    return refusePlan('no-neighbour', `shards ${left.shard.id} and ${right.shard.id} are not neighbours in this order`)
+  }
+  const silent = unreachableProblem(left) ?? unreachableProblem(right)
+  if (silent !== undefined) return silent
+  const movesLeft = left.statistics.bytes < right.statistics.bytes
+  const moved = movesLeft ? left : right
+  const anchor = movesLeft ? right : left
+  const aligned = alignSteps(moved, anchor, settings)
+  if (!aligned.ok) return aligned
+  const steps = [
+    ...aligned.steps,
+    { what: 'prepare-merge', shard: right.shard.id, into: left.shard.id } as const,
+    { what: 'commit-merge', shard: right.shard.id, into: left.shard.id } as const,
+  ]
+  const replicas = anchor.stores.map(({ id }) => id)
+  return {
+    ok: true,
+    operator: {
+      kind: 'merge',
+      shard: left.shard.id,
+      epoch: left.shard.epoch,
+      other: { shard: right.shard.id, epoch: right.shard.epoch },
+      ...rationale,
+      steps,
+      bytesToSend: aligned.arriving.length > 0 ? moved.statistics.bytes : 0,
+      influence: [
+        { shard: left.shard.id, replicas, leader: anchor.leader?.id },
+        { shard: right.shard.id, replicas: [], leader: undefined },
+      ],
+    },
+  }
+}
+
+/**
+ * Rolls back an orphaned merge: the shard is frozen, but no operator exists, for example after the placement shard was
+ * lost. `left` is undefined if shard `into` has itself been merged away.
+ */
+export function rollBackOrphanedMerge(
+  right: IndexedShard,
+  left: IndexedShard | undefined,
+  into: ShardId,
+  rationale: Rationale,
+): Plan {
+  const { shard } = right
+  if (left?.operator !== undefined) return refusePlan('shard-busy', `shard ${into} has a running operator`)
+  const stay = ({ shard: { id }, stores, leader }: IndexedShard): Influence => ({
+    shard: id,
+    replicas: stores.map((store) => store.id),
+    leader: leader?.id,
+  })
+  return {
+    ok: true,
+    operator: {
+      kind: 'merge',
+      shard: shard.id,
+      epoch: shard.epoch,
+      ...(left === undefined ? {} : { other: { shard: left.shard.id, epoch: left.shard.epoch } }),
+      ...rationale,
+      steps: [{ what: 'rollback-merge', shard: shard.id, into }],
+      bytesToSend: 0,
+      influence: left === undefined ? [stay(right)] : [stay(right), stay(left)],
+    },
+  }
+}
+
+export function rightNeighbour(index: PlacementIndex, left: IndexedShard): IndexedShard | undefined {
+  const { end, id } = left.shard
+  return end === undefined || !isDataShard(id) ? undefined : index.shardFrom(end)
+}
+
+/** Returns the reason why a shard cannot merge now. Two eligible shards together stay within `OF_SPLIT_MAX`. */
+function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number): PlanRefusal | undefined {
+  const { shard, statistics } = entry
+  const { merge, split } = settings
+  if (!isIdle(entry)) return refusePlan('shard-busy', `shard ${shard.id} has a running operator or is in cooldown`)
+  const bytesMax = Math.min(merge.bytes, (split.bytes * OF_SPLIT_MAX) / 2)
+  if (merge.bytes === 0 || statistics.bytes > bytesMax) {
+    return refusePlan('too-big', `shard ${shard.id} has ${statistics.bytes} bytes; the merge limit is ${bytesMax}`, {
+      bytes: statistics.bytes,
+      bytesMax,
+    })
+  }
+  const ops = opsPerSecond(statistics)
+  const opsMax = Math.min(merge.opsPerSecond, (split.opsPerSecond * OF_SPLIT_MAX) / 2)
+  if (ops > opsMax) {
+    return refusePlan('too-busy', `shard ${shard.id} serves ${ops} requests per second; the merge limit is ${opsMax}`, {
+      opsPerSecond: ops,
+      opsPerSecondMax: opsMax,
+    })
+  }
+  const lastMs = Math.max(statistics.lastSplitMs ?? -Infinity, statistics.lastMergeMs ?? -Infinity)
+  if (nowMs - lastMs < merge.afterSplitMs) {
+    return refusePlan('too-soon', `shard ${shard.id} was split or merged recently`, {
+      sinceMs: nowMs - lastMs,
+      afterSplitMs: merge.afterSplitMs,
+    })
+  }
+  if (statistics.isTentative === true)
+    return refusePlan('too-soon', `the leader of shard ${shard.id} has not measured its size and load yet`)
+  if (!isHealthy(entry) || shard.replicas.length !== settings.replicas) {
+    return refusePlan('replica-unfit', `shard ${shard.id} does not have exactly ${settings.replicas} healthy voters`)
+  }
+  return undefined
+}
+
+/**
+ * Freezing a shard requires the progress of every replica, so a merge would keep failing while a store is unreachable.
+ */
+function unreachableProblem(entry: IndexedShard): PlanRefusal | undefined {
+  const silent = entry.stores.find((store) => store.statistics.liveness !== 'up')
+  if (silent === undefined) return undefined
+  const { id, statistics: of } = silent
+  const { id: shard } = entry.shard
+  return refusePlan('store-not-up', `store ${id}, which has a replica of shard ${shard}, is ${of.liveness}`, {}, shard)
+}

@@ -1,0 +1,356 @@
+import {
+  type MapChange,
+  type PlacementIndex,
+  type PlannedOperator,
+  planByHand,
+  planRecommission,
+  planStoreOperator,
+  planUpkeep,
+  SCHEDULERS,
+  type SchedulerName,
+  type ShardId,
+  type ShardMap,
+  type StoreId,
+  type StoreOperator,
+  storeById,
+} from '../../../shard-map/index.ts'
+import type { OperatorRecord, PlacementMachine } from '../../machine/index.ts'
+import { type ErrorValue, errorValue, type OperateAnswer, type OperateRequest, timeout } from '../../protocol/index.ts'
+import { planRefused } from '../errors.ts'
+import type { OperatorExecutor } from '../execution/executor.ts'
+import { stepsDocument } from '../heat/heat-copy.ts'
+import type { HeatHistory } from '../heat/heat-history.ts'
+import { heatMapDocument, hotDocument } from '../heat/heat-responses.ts'
+import type { LeaderReport, Liveness } from '../liveness.ts'
+import type { Scheduling } from '../scheduling.ts'
+import { type ConfigureContext, configure, historyDocument, settingsDocument } from './configure.ts'
+import { decisionDocument, noOpDocument, operatorDocument, previewDocument, timeText } from './responses.ts'
+
+/**
+ * Handlers for admin requests: manual operators, the store lifecycle, schedulers, explanations and settings. A dry run
+ * uses the same planning functions but proposes nothing. `PlacementService` has already checked leadership.
+ */
+export interface OperateContext extends ConfigureContext {
+  readonly machine: PlacementMachine
+  readonly index: PlacementIndex
+  readonly liveness: Liveness
+  readonly scheduling: Scheduling
+  readonly executor: OperatorExecutor
+  readonly heat: HeatHistory
+  /** The latest shard reports from reachable leaders. */
+  readonly ledNow: () => ReadonlyMap<ShardId, LeaderReport>
+  /** Whether the store has sent a recent heartbeat. */
+  readonly lives: (store: StoreId) => boolean
+  /** The replication factor. */
+  readonly replicas: number
+  readonly paused: ReadonlySet<SchedulerName>
+}
+
+type Answer = (answer: OperateAnswer) => void
+
+export function operate(request: OperateRequest, context: OperateContext, answer: Answer): void {
+  const operation = OPERATIONS[request.what] as Operation<OperateRequest['what']>
+  operation(context, request, answer)
+}
+
+type Operation<What extends OperateRequest['what']> = (
+  context: OperateContext,
+  request: Extract<OperateRequest, { readonly what: What }>,
+  answer: Answer,
+) => void
+
+const OPERATIONS: { readonly [What in OperateRequest['what']]: Operation<What> } = {
+  start: startManual,
+  'list-operators': (context, _, answer) =>
+    answer(success({ operators: allOperators(context).map((operator) => documentOf(context, operator)) })),
+  'show-operator': (context, request, answer) =>
+    withOperator(context, request.operator, answer, (operator) => answer(success(documentOf(context, operator)))),
+  'cancel-operator': (context, request, answer) =>
+    withOperator(context, request.operator, answer, (operator) => cancel(context, operator, answer)),
+  drain: leave,
+  decommission: leave,
+  recommission: (context, { store, dryRun }, answer) => recommission(context, store, dryRun, answer),
+  'register-store': (context, { store: id, address, labels }, answer) => {
+    const store = { id, address, labels, incarnation: '', version: '', state: 'registered' } as const
+    change(context, { kind: 'register-store', store }, answer)
+  },
+  'forget-store': (context, { store }, answer) =>
+    withStore(context, store, answer, () => change(context, { kind: 'forget-store', store }, answer)),
+  'label-store': (context, { store, labels }, answer) =>
+    withStore(context, store, answer, () => change(context, { kind: 'label-store', store, labels }, answer)),
+  snapshot: startMaintenance,
+  compact: startMaintenance,
+  rebalance: (context, { dryRun }, answer) => rebalance(context, dryRun, answer),
+  'list-schedulers': (context, _, answer) =>
+    answer(success({ schedulers: SCHEDULERS.map((name) => schedulerDocument(context, name)) })),
+  'pause-scheduler': (context, { scheduler, seconds }, answer) => pause(context, scheduler, seconds, answer),
+  'explain-shard': (context, { shard }, answer) => explain(context, { shard }, answer),
+  'explain-store': (context, { store }, answer) => explain(context, { store }, answer),
+  hot: (context, _, answer) => answer(success(hotDocument(context.ledNow()))),
+  'heat-map': (context, _, answer) => answer(success(heatMapDocument(context.heat.map(context.wallMs)))),
+  'heat-steps': (context, { after }, answer) => answer(success(stepsDocument(context.heat, after))),
+  'show-settings': (context, _, answer) => answer(success(settingsDocument(context))),
+  'settings-history': (context, _, answer) => answer(success(historyDocument(context))),
+  configure: (context, request, answer) =>
+    configure(context, request, (document, error) =>
+      answer(error === undefined ? success(document ?? {}) : refused(error)),
+    ),
+}
+
+function startManual(
+  context: OperateContext,
+  { request, dryRun }: OperateRequest & { readonly what: 'start' },
+  answer: Answer,
+): void {
+  const plan = planByHand(context.index, request)
+  const { kind, shard } = request
+  // A transfer to the current leader succeeds, so that it can be retried after a lost response.
+  if (!plan.ok && plan.code === 'nothing-to-do' && kind === 'transfer-leader')
+    answer(success(noOpDocument(kind, shard, plan.message, context.wallMs)))
+  else if (!plan.ok) answer(refused(planRefused(plan, shard)))
+  else if (dryRun) answer(success(previewDocument(plan.operator, context.wallMs)))
+  else start(context, plan.operator, answer)
+}
+
+function start(context: OperateContext, operator: PlannedOperator | StoreOperator, answer: Answer): void {
+  const command = { kind: 'start-operators', operators: [operator], atMs: context.wallMs } as const
+  context.propose(command, (result) => {
+    if (result?.kind !== 'operators-started') {
+      answer(refused(outcomeUnknown('the operator may have been started')))
+      return
+    }
+    const [started] = result.started
+    if (started?.ok !== true) {
+      answer(refused(errorValue('OPERATOR_CONFLICT', started?.message ?? 'the operator was not started')))
+      return
+    }
+    answer(success(operatorDocument(started.operator, undefined)))
+    context.executor.begin([started.operator])
+  })
+}
+
+function cancel(context: OperateContext, operator: OperatorRecord, answer: Answer): void {
+  const { id, plan, state, unwinding } = operator
+  if (state !== 'running') {
+    const how = state === 'cancelled' ? 'been cancelled' : state
+    answer(
+      refused(
+        errorValue('OPERATOR_CONFLICT', `operator ${id} has already ${how}`, {
+          hint: 'only a running operator can be cancelled',
+        }),
+      ),
+    )
+    return
+  }
+  if (unwinding !== undefined) {
+    answer(refused(errorValue('OPERATOR_CONFLICT', `operator ${id} is already rolling back`)))
+    return
+  }
+  const unwind = (): void => {
+    context.executor.unwind(operator, 'cancelled', 'cancelled manually', (result) => {
+      if (result?.kind === 'operator') answer(success(operatorDocument(result.operator, undefined)))
+      else if (result?.kind === 'refused') answer(refused(errorValue('OPERATOR_CONFLICT', result.message)))
+      else answer(refused(outcomeUnknown('the operator may have been cancelled')))
+    })
+  }
+  if (!('store' in plan)) {
+    unwind()
+    return
+  }
+  const back = { kind: 'set-store-state', store: plan.store, state: 'up' } as const
+  context.propose({ kind: 'change', change: back }, (result) => {
+    if (result?.kind === 'applied') unwind()
+    else answer(refused(outcomeUnknown(`store ${plan.store} may have been returned to service`)))
+  })
+}
+
+/** Starts a drain or decommission: sets the state that the drain scheduler acts on, then starts a tracking operator. */
+function leave(
+  context: OperateContext,
+  { what: kind, store, dryRun }: OperateRequest & { readonly what: 'drain' | 'decommission' },
+  answer: Answer,
+): void {
+  const { map } = context.machine
+  const plan = planStoreOperator(map, kind, store, context.replicas)
+  if (!plan.ok) {
+    answer(refused(planRefused(plan)))
+    return
+  }
+  if (dryRun) {
+    answer(success(previewDocument(plan.operator, context.wallMs)))
+    return
+  }
+  const state = kind === 'drain' ? 'draining' : 'decommissioning'
+  const begin = (): void => {
+    context.propose({ kind: 'change', change: { kind: 'set-store-state', store, state } }, (result) => {
+      if (result?.kind === 'applied') start(context, plan.operator, answer)
+      else if (result?.kind === 'refused') answer(refused(storeConflict(store, result.message)))
+      else answer(refused(outcomeUnknown(`store ${store} may be ${state} now`)))
+    })
+  }
+  const running = storeOperator(context, store)
+  if (running === undefined) begin()
+  // A decommission supersedes a running drain.
+  else context.executor.unwind(running, 'cancelled', `superseded by the decommission of store ${store}`, begin)
+}
+
+function recommission(context: OperateContext, store: StoreId, dryRun: boolean, answer: Answer): void {
+  const plan = planRecommission(context.machine.map, store)
+  if (!plan.ok) {
+    answer(refused(planRefused(plan)))
+    return
+  }
+  if (dryRun) {
+    answer(success(previewDocument(plan.operator, context.wallMs)))
+    return
+  }
+  const running = storeOperator(context, store)
+  const begin = (): void => start(context, plan.operator, answer)
+  if (running === undefined) begin()
+  else context.executor.unwind(running, 'cancelled', `store ${store} was recommissioned`, begin)
+}
+
+function startMaintenance(
+  context: OperateContext,
+  { what: kind, shard, dryRun }: OperateRequest & { readonly what: 'snapshot' | 'compact' },
+  answer: Answer,
+): void {
+  const { machine, lives, wallMs } = context
+  const plan = planUpkeep(machine.map, kind, shard, lives)
+  if (!plan.ok) answer(refused(planRefused(plan, shard)))
+  else if (dryRun) answer(success(previewDocument(plan.operator, wallMs)))
+  else start(context, plan.operator, answer)
+}
+
+function rebalance(context: OperateContext, dryRun: boolean, answer: Answer): void {
+  const { scheduling, index, wallMs, paused } = context
+  if (dryRun) {
+    const operators = scheduling.preview(index, wallMs, paused)
+    answer(success({ operators: operators.map((operator) => previewDocument(operator, wallMs)) }))
+    return
+  }
+  const operators = scheduling.run(index, wallMs, paused)
+  if (operators.length === 0) {
+    answer(success({ operators: [] }))
+    return
+  }
+  context.propose({ kind: 'start-operators', operators, atMs: wallMs }, (result) => {
+    if (result?.kind !== 'operators-started') {
+      answer(refused(outcomeUnknown('operators may have been started')))
+      return
+    }
+    const started = result.started.flatMap((each) => (each.ok ? [each.operator] : []))
+    answer(success({ operators: started.map((operator) => operatorDocument(operator, undefined)) }))
+    context.executor.begin(started)
+  })
+}
+
+function pause(context: OperateContext, scheduler: SchedulerName, seconds: number | undefined, answer: Answer): void {
+  const untilMs = seconds === undefined ? undefined : context.wallMs + seconds * 1000
+  context.propose({ kind: 'pause-scheduler', scheduler, untilMs }, (result) => {
+    if (result?.kind === 'scheduler-paused') answer(success(schedulerDocument(context, scheduler)))
+    else answer(refused(outcomeUnknown(`scheduler ${scheduler} may have been changed`)))
+  })
+}
+
+function schedulerDocument({ machine, scheduling, wallMs }: OperateContext, name: SchedulerName): object {
+  const untilMs = machine.operators.pauses.get(name) ?? 0
+  const isPaused = untilMs > wallMs
+  const lastMs = scheduling.lastRunMs(name)
+  return {
+    name,
+    paused: isPaused,
+    pausedUntil: isPaused ? timeText(untilMs) : null,
+    lastRunAt: lastMs === undefined ? null : timeText(lastMs),
+  }
+}
+
+function explain(
+  context: OperateContext,
+  subject: { readonly shard: number } | { readonly store: StoreId },
+  answer: Answer,
+): void {
+  const { scheduling, index, wallMs, paused } = context
+  if ('shard' in subject) {
+    const decisions = scheduling.explainShard(index, subject.shard, wallMs, paused)
+    if (decisions === undefined) {
+      answer(
+        refused(errorValue('SHARD_NOT_FOUND', `there is no shard ${subject.shard}`, { hint: 'flotilla shard ls' })),
+      )
+    } else answer(success({ subject, decisions: decisions.map(decisionDocument) }))
+    return
+  }
+  const decisions = scheduling.explainStore(index, subject.store, wallMs, paused)
+  if (decisions === undefined) answer(refused(storeUnknown(subject.store)))
+  else answer(success({ subject, decisions: decisions.map(decisionDocument) }))
+}
+
+function change(context: OperateContext, mapChange: MapChange & { readonly store: unknown }, answer: Answer): void {
+  const { store } = mapChange
+  const id = typeof store === 'string' ? store : (store as { readonly id: StoreId }).id
+  context.propose({ kind: 'change', change: mapChange }, (result) => {
+    if (result?.kind === 'applied') answer(success({ store: id }))
+    else if (result?.kind === 'refused') answer(refused(storeConflict(id, result.message)))
+    else answer(refused(outcomeUnknown('the change may have been applied')))
+  })
+}
+
+function allOperators({ machine }: OperateContext): OperatorRecord[] {
+  const { running, ended } = machine.operators
+  return [...running.values(), ...ended.values()].sort((a, b) => b.id - a.id)
+}
+
+function documentOf({ executor }: OperateContext, operator: OperatorRecord): object {
+  return operatorDocument(operator, operator.state === 'running' ? executor.waitReason(operator.id) : undefined)
+}
+
+function withOperator(
+  { machine }: OperateContext,
+  text: string,
+  answer: Answer,
+  use: (operator: OperatorRecord) => void,
+): void {
+  const id = /^[0-9]{1,15}$/.test(text) ? Number(text) : -1
+  const operator = machine.operators.running.get(id) ?? machine.operators.ended.get(id)
+  if (operator !== undefined) use(operator)
+  else {
+    const hint = 'flotilla operator ls lists running and recently finished operators'
+    answer(refused(errorValue('OPERATOR_NOT_FOUND', `there is no operator ${text.slice(0, 40)}`, { hint })))
+  }
+}
+
+function withStore(
+  { machine }: OperateContext,
+  id: StoreId,
+  answer: Answer,
+  use: (info: ShardMap['stores'][number]) => void,
+): void {
+  const info = storeById(machine.map, id)
+  if (info === undefined) answer(refused(storeUnknown(id)))
+  else use(info)
+}
+
+function storeOperator({ machine }: OperateContext, store: StoreId): OperatorRecord | undefined {
+  return [...machine.operators.running.values()].find(({ plan }) => 'store' in plan && plan.store === store)
+}
+
+function storeUnknown(id: StoreId): ErrorValue {
+  return errorValue('STORE_NOT_FOUND', `there is no store ${id}`, { hint: 'flotilla store ls' })
+}
+
+/** The error for a request that the store's current state does not allow. */
+function storeConflict(id: StoreId, message: string): ErrorValue {
+  return errorValue('OPERATOR_CONFLICT', message, { hint: `flotilla store show ${id}` })
+}
+
+function outcomeUnknown(what: string): ErrorValue {
+  return timeout(`the placement driver lost leadership: ${what}`, 'unknown')
+}
+
+function success(document: object): OperateAnswer {
+  return { ok: true, document }
+}
+
+function refused(error: ErrorValue): OperateAnswer {
+  return { ok: false, error }
+}

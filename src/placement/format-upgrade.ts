@@ -1,0 +1,165 @@
+import { type ShardMap, type StoreId, type StoreInfo, shardsOnStore } from '../../shard-map/index.ts'
+import { FORMAT_FIRST } from '../base/index.ts'
+import type { PlacementResult } from '../machine/index.ts'
+import { formatInUse, type PlacementCommand, type PlacementMachine, raiseFormat } from '../machine/index.ts'
+import type { FormatsAnswer, StoreFormats, StoreHeartbeat } from '../protocol/index.ts'
+import { SUSPECT_AFTER_MS } from './liveness.ts'
+import type { PlacementOptions } from './options.ts'
+
+/**
+ * Upgrades the cluster format version on first use of a feature that needs it. An older release would treat log entries
+ * in a newer format as corruption, so it must never receive one:
+ *
+ * 1. A store requests a format in its heartbeat. If every store that may hold replicas is reachable and supports it,
+ *    all stores are instructed to mark their data directories with it.
+ * 2. Older releases now reject those directories, and a new store must mark its directory before it is registered.
+ * 3. When all stores have confirmed their marks, the new version is committed to group 1 and distributed like a
+ *    setting.
+ *
+ * Until step 1 nothing is written, and a downgrade remains possible. The state here is reset on each leadership change.
+ */
+interface FormatReport {
+  readonly ms: number
+  readonly info: StoreInfo
+  readonly formats: StoreFormats
+}
+
+interface Blocker {
+  readonly text: string
+  /** True if only a directory mark is missing, which resolves itself once marking is requested. */
+  readonly isMark: boolean
+}
+
+/** Assumed for releases whose heartbeats have no format information. */
+const LEGACY_FORMATS: StoreFormats = { reads: FORMAT_FIRST, marked: FORMAT_FIRST, wanted: undefined }
+
+type Propose = (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
+
+export class FormatUpgrade {
+  readonly #options: Pick<PlacementOptions, 'clock' | 'logger' | 'events'>
+  readonly #propose: Propose
+  readonly #reports = new Map<StoreId, FormatReport>()
+  /** Stores that have requested a newer format. */
+  readonly #wanting = new Set<StoreId>()
+  readonly #refused = new Set<StoreId>()
+  /** The format with which directories must currently be marked. */
+  #asked = FORMAT_FIRST
+  /** The highest format proposed. It may commit at any time, even if the proposal timed out. */
+  #proposed = FORMAT_FIRST
+  #isProposing = false
+  #sinceMs = 0
+
+  constructor(options: Pick<PlacementOptions, 'clock' | 'logger' | 'events'>, propose: Propose) {
+    this.#options = options
+    this.#propose = propose
+  }
+
+  reset(): void {
+    this.#reports.clear()
+    this.#wanting.clear()
+    this.#refused.clear()
+    this.#asked = FORMAT_FIRST
+    this.#proposed = FORMAT_FIRST
+    this.#isProposing = false
+    this.#sinceMs = this.#options.clock.nowMs()
+  }
+
+  /**
+   * Processes a heartbeat and advances the upgrade. `mayRaise` must be true only if this leader has applied its whole
+   * log and no registration is in progress. `raised` is called when a new version has committed.
+   */
+  onHeartbeat(
+    { info, formats = LEGACY_FORMATS }: StoreHeartbeat,
+    machine: PlacementMachine,
+    mayRaise: boolean,
+    raised: () => void,
+  ): FormatsAnswer {
+    const ms = this.#options.clock.nowMs()
+    this.#reports.set(info.id, { ms, info, formats })
+    if (formats.wanted === undefined) this.#wanting.delete(info.id)
+    else this.#wanting.add(info.id)
+    const inUse = formatInUse(machine.config)
+    this.#asked = inUse
+    let obstacle: string | undefined
+    for (const format of this.#wantedAbove(inUse, ms)) {
+      const found = this.#findBlocker(machine.map, format, ms)
+      if (found?.isMark !== false) this.#asked = Math.max(this.#asked, format)
+      if (found === undefined && mayRaise) this.#raise(machine, format, raised)
+      if (format === formats.wanted) obstacle = found?.text
+    }
+    return { mark: this.#needed, obstacle }
+  }
+
+  /** Whether the store may register: its directory must be marked with every format that it could receive. */
+  admits(id: StoreId): boolean {
+    const { formats, info } = this.#reports.get(id) ?? {}
+    if (formats === undefined || info === undefined) return false
+    if (formats.marked >= this.#needed) return true
+    if (formats.reads < this.#needed && !this.#refused.has(id)) {
+      this.#refused.add(id)
+      const why = `its release ${info.version} reads formats up to ${formats.reads}, and the cluster uses ${this.#needed}`
+      this.#options.logger.log('warn', `store ${id} cannot join: ${why}; upgrade it`, { store: id })
+    }
+    return false
+  }
+
+  get #needed(): number {
+    return Math.max(this.#asked, this.#proposed)
+  }
+
+  #wantedAbove(inUse: number, nowMs: number): ReadonlySet<number> {
+    const wanted = new Set<number>()
+    for (const id of this.#wanting) {
+      const heard = this.#reports.get(id)
+      if (heard === undefined || nowMs - heard.ms >= SUSPECT_AFTER_MS) this.#wanting.delete(id)
+      else if (heard.formats.wanted !== undefined && heard.formats.wanted > inUse) wanted.add(heard.formats.wanted)
+    }
+    return wanted
+  }
+
+  /** Returns the reason why `format` cannot be enabled yet. It is included in the requesting client's error. */
+  #findBlocker(map: ShardMap, format: number, nowMs: number): Blocker | undefined {
+    let unmarked: Blocker | undefined
+    for (const store of map.stores) {
+      if (!mayHoldReplicas(store, map)) continue
+      const { id } = store
+      const heard = this.#reports.get(id)
+      const isHeard = heard !== undefined && nowMs - heard.ms < SUSPECT_AFTER_MS
+      if (!isHeard || (store.incarnation !== '' && heard.info.incarnation !== store.incarnation)) {
+        // A new leader may not have received every store's first heartbeat yet.
+        const isEarly = nowMs - this.#sinceMs < SUSPECT_AFTER_MS
+        const hint = 'its release may not support this format, so start or decommission it'
+        return {
+          text: isEarly ? `store ${id} has not sent a heartbeat yet` : `store ${id} is unreachable; ${hint}`,
+          isMark: false,
+        }
+      }
+      if (heard.formats.reads < format) {
+        const text = `store ${id} runs release ${heard.info.version}, which does not support this format; upgrade that store`
+        return { text, isMark: false }
+      }
+      if (heard.formats.marked < format)
+        unmarked ??= { text: `store ${id} is preparing for the format upgrade`, isMark: true }
+    }
+    return unmarked
+  }
+
+  #raise(machine: PlacementMachine, format: number, raised: () => void): void {
+    if (this.#isProposing) return
+    this.#isProposing = true
+    this.#proposed = Math.max(this.#proposed, format)
+    const { clock, events } = this.#options
+    this.#propose(raiseFormat(machine.config, format, Math.max(0, Math.floor(clock.wallMs()))), (result) => {
+      this.#isProposing = false
+      // After a concurrent settings change, the next heartbeat retries.
+      if (result?.kind !== 'configured') return
+      events.emit({ type: 'formats_raised', data: { format } })
+      raised()
+    })
+  }
+}
+
+/** A bootstrap member holds replicas before it has registered. */
+function mayHoldReplicas({ id, state, incarnation }: StoreInfo, map: ShardMap): boolean {
+  return state !== 'gone' && (incarnation !== '' || shardsOnStore(map, id).length > 0)
+}

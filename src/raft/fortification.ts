@@ -1,0 +1,83 @@
+/**
+ * Leader fortification, which replaces per-group heartbeats with store-level liveness. The host tracks support between
+ * stores and its expiry (`src/store/liveness`). This module holds the rules for one group:
+ *
+ * - A follower *fortifies* its leader by promising not to campaign or vote until the host releases it. The promise also
+ *   ends on a leadership transfer, or when a leader of a later term appears, since that leader's election proves that a
+ *   majority was no longer bound.
+ * - The leader sends no heartbeats to a fortifying member that is caught up, and counts it as active in CheckQuorum.
+ *
+ * While a quorum fortifies a leader, no other leader can be elected. It then holds a read lease (`supportedReadIndex`).
+ */
+import type { RaftCore } from './core.ts'
+import { ForgottenEntriesError } from './log-rollback.ts'
+import { isQuorumOf } from './quorum.ts'
+import { hasCommittedInTerm } from './read-index.ts'
+import type { ReplicaId } from './types.ts'
+
+/**
+ * Fortifies the leader of `term`. `commitIndex` is the highest committed index that this replica has acknowledged to
+ * it. Returns false unless this replica currently follows that leader.
+ */
+export function pledge(core: RaftCore, leader: ReplicaId, term: number, commitIndex: number): boolean {
+  if (core.role !== 'follower' || core.term !== term || core.leader !== leader) return false
+  if (commitIndex > core.log.lastIndex) throw new ForgottenEntriesError(commitIndex, core.log.lastIndex)
+  core.log.commitTo(commitIndex)
+  core.pledgedTerm = Math.max(core.pledgedTerm, term)
+  core.electionElapsed = 0
+  return true
+}
+
+/** Ends fortification after support expired or the leader stepped down. The election timer fires in `delayTicks`. */
+export function releasePledge(core: RaftCore, delayTicks: number): void {
+  if (!core.isPledged) return
+  core.pledgedTerm = 0
+  if (core.role !== 'follower') return
+  // The election timer was stopped. Advance it past leader stickiness, so that the replica can vote immediately.
+  core.electionElapsed = core.options.electionTicks
+  core.electionTimeoutTicks = core.options.electionTicks + delayTicks
+}
+
+/** Records on the leader that a member started or stopped fortifying it in this term. */
+export function setWatching(core: RaftCore, member: ReplicaId, isWatching: boolean): void {
+  const progress = core.tracker.get(member)
+  if (core.role !== 'leader' || progress === undefined || progress.isWatching === isWatching) return
+  progress.isWatching = isWatching
+  if (isWatching) return
+  // Resume heartbeats on the next tick, and give the member an election timeout to respond.
+  progress.recentlyActive = true
+  core.heartbeatElapsed = core.options.heartbeatTicks
+}
+
+/**
+ * Whether the leader can stop ticking: it has no pending work, and all members except the unreachable ones in `away`
+ * are caught up. A quorum must fortify it; otherwise it needs ticks for CheckQuorum to detect a lost quorum.
+ */
+export function isSettled(core: RaftCore, away: readonly ReplicaId[]): boolean {
+  const { log, tracker } = core
+  if (core.role !== 'leader' || core.transferee !== 0 || core.appendsDue || !core.reads.isEmpty) return false
+  if (log.commitIndex !== log.lastIndex || log.appliedIndex !== log.lastIndex || core.membership.autoLeave) return false
+  for (let i = 0; i < tracker.ids.length; i++) {
+    const progress = tracker.all[i]
+    if (away.length > 0 && away.includes(tracker.ids[i] as ReplicaId)) continue
+    if (progress === undefined || progress.matchIndex !== log.lastIndex || progress.isWithheld) return false
+  }
+  return isFortifiedByQuorum(core)
+}
+
+function isFortifiedByQuorum(core: RaftCore): boolean {
+  const { voters, votersOutgoing } = core.membership
+  const fortifies = (voter: ReplicaId): boolean => voter === core.id || core.tracker.get(voter)?.isWatching === true
+  return isQuorumOf(voters, fortifies) && isQuorumOf(votersOutgoing, fortifies)
+}
+
+/**
+ * Lease read. Returns the index to wait for if the leader and the members for which `supports` is true form a quorum.
+ * Returns undefined otherwise, and also before the first commit of the term or after TimeoutNow was sent.
+ */
+export function supportedReadIndex(core: RaftCore, supports: (member: ReplicaId) => boolean): number | undefined {
+  if (core.role !== 'leader' || core.hasHandedOver || !hasCommittedInTerm(core)) return undefined
+  const { voters, votersOutgoing } = core.membership
+  const counts = (voter: ReplicaId): boolean => voter === core.id || supports(voter)
+  return isQuorumOf(voters, counts) && isQuorumOf(votersOutgoing, counts) ? core.log.commitIndex : undefined
+}
