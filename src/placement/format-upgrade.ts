@@ -138,8 +138,7 @@ export class FormatUpgrade {
         const text = `store ${id} runs release ${heard.info.version}, which does not support this format; upgrade that store`
         return { text, isMark: false }
       }
-      if (heard.formats.marked < format)
-        unmarked ??= { text: `store ${id} is preparing for the format upgrade`, isMark: true }
+      if (heard.formats.marked < format) unmarked ??= { text: `store ${id} is preparing the upgrade`, isMark: true }
     }
     return unmarked
   }
