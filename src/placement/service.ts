@@ -277,7 +277,7 @@ export class PlacementService implements PlacementHandler {
     if (store?.loop.liveness.isSupported(replica) !== true) {
       // A failed transfer voids the lease for the rest of the term. Force a new term, or cluster time would never
       // resume.
-      if (replica.raft.hasHandedOver) store?.shutdown.transferLeadership(replica)
+      if (replica.raft.hasSentTimeoutNow) store?.shutdown.transferLeadership(replica)
       return undefined
     }
     return this.#time.tell(info.id, time, () => {

@@ -56,12 +56,12 @@ export class RaftCore {
    * the host releases it, the leader transfers leadership, or a leader of a later term appears. Infinity stands for an
    * unknown promise from before a restart, which only expires with time. See `fortification.ts`.
    */
-  pledgedTerm: number
+  fortifiedTerm: number
 
   // Volatile state on leaders.
   transferee: ReplicaId = NO_REPLICA
   /** Set once TimeoutNow is sent in this term. The recipient can then be elected despite a fortifying quorum. */
-  hasHandedOver = false
+  hasSentTimeoutNow = false
   /** Membership changes are rejected until this index is applied (Thesis §4.1). */
   pendingMembershipIndex = 0
   /** Size of the entries that this leader appended and has not yet delivered for applying. */
@@ -86,7 +86,7 @@ export class RaftCore {
       bufferedBytesMax: options.maxUncommittedBytes,
     })
     this.term = initial.hardState.term
-    this.pledgedTerm = initial.isPledged === true ? Number.POSITIVE_INFINITY : 0
+    this.fortifiedTerm = initial.isFortifying === true ? Number.POSITIVE_INFINITY : 0
     this.votedFor = initial.hardState.votedFor
     // Applied entries are committed, even if the commit index was not persisted before the restart.
     this.log.commitTo(Math.max(initial.hardState.commitIndex, initial.appliedIndex))
@@ -103,8 +103,8 @@ export class RaftCore {
     return this.tracker.membership
   }
 
-  get isPledged(): boolean {
-    return this.pledgedTerm !== 0
+  get isFortifying(): boolean {
+    return this.fortifiedTerm !== 0
   }
 
   /** Whether this replica may become leader: it is a voter and has no pending snapshot. */

@@ -12,7 +12,7 @@ type VoteReply = Extract<Message, { type: 'RequestVoteReply' | 'PreVoteReply' }>
 
 /** Starts a campaign if this replica is eligible. Has no effect on a leader. */
 export function startCampaign(core: RaftCore, kind: CampaignKind): void {
-  if (core.role === 'leader' || (core.isPledged && kind !== 'transfer')) return
+  if (core.role === 'leader' || (core.isFortifying && kind !== 'transfer')) return
   if (!core.isPromotable) {
     core.options.trace?.({ kind: 'campaign-refused', reason: 'unpromotable' })
     return
@@ -70,7 +70,7 @@ export function handleVoteRequest(core: RaftCore, request: VoteRequest): void {
   })
   if (granted && !isPreVote) {
     // A fortifying replica gets here only through a leadership transfer, which ends the fortification.
-    if (core.term > core.pledgedTerm) core.pledgedTerm = 0
+    if (core.term > core.fortifiedTerm) core.fortifiedTerm = 0
     core.electionElapsed = 0
     core.votedFor = request.from
   }
@@ -172,7 +172,7 @@ export function ordinaryCampaign(core: RaftCore): CampaignKind {
 
 /** Raft §5.2: followers and candidates campaign when their randomized election timeout expires. */
 export function tickElection(core: RaftCore): void {
-  if (core.isPledged) return
+  if (core.isFortifying) return
   core.electionElapsed += 1
   if (core.electionElapsed < core.electionTimeoutTicks || !core.isPromotable) return
   core.electionElapsed = 0
@@ -183,7 +183,7 @@ export function tickElection(core: RaftCore): void {
 export function isAboutToCampaign(core: RaftCore): boolean {
   return (
     core.role !== 'leader' &&
-    !core.isPledged &&
+    !core.isFortifying &&
     core.electionElapsed + 1 >= core.electionTimeoutTicks &&
     core.isPromotable
   )
@@ -195,7 +195,7 @@ export function isAboutToCampaign(core: RaftCore): boolean {
  */
 export function isInLease(core: RaftCore, request: VoteRequest): boolean {
   if (request.leadershipTransfer) return false
-  if (core.isPledged) {
+  if (core.isFortifying) {
     const { electionTicks } = core.options
     core.options.trace?.({ kind: 'vote-ignored-in-lease', candidate: request.from, ticksRemaining: electionTicks })
     return true

@@ -4,7 +4,7 @@
  */
 import type { RaftCore } from './core.ts'
 import { startCampaign } from './elections.ts'
-import { ForgottenEntriesError } from './log-rollback.ts'
+import { LogRollbackError } from './log-rollback.ts'
 import { isVoter, restoreMembership } from './membership.ts'
 import { handleReadIndexReply } from './read-index.ts'
 import { STEPPED, type StepResult } from './results.ts'
@@ -106,7 +106,7 @@ function rejectAppend(core: RaftCore, message: Extract<Message, { type: 'AppendE
 
 function handleHeartbeat(core: RaftCore, message: Extract<Message, { type: 'Heartbeat' }>): void {
   // The leader caps this commit index at the index that this replica has acknowledged.
-  if (message.commitIndex > core.log.lastIndex) throw new ForgottenEntriesError(message.commitIndex, core.log.lastIndex)
+  if (message.commitIndex > core.log.lastIndex) throw new LogRollbackError(message.commitIndex, core.log.lastIndex)
   core.log.commitTo(message.commitIndex)
   core.send({ type: 'HeartbeatReply', from: core.id, to: message.from, term: core.term, readId: message.readId })
 }

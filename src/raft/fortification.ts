@@ -10,7 +10,7 @@
  * While a quorum fortifies a leader, no other leader can be elected. It then holds a read lease (`supportedReadIndex`).
  */
 import type { RaftCore } from './core.ts'
-import { ForgottenEntriesError } from './log-rollback.ts'
+import { LogRollbackError } from './log-rollback.ts'
 import { isQuorumOf } from './quorum.ts'
 import { hasCommittedInTerm } from './read-index.ts'
 import type { ReplicaId } from './types.ts'
@@ -19,19 +19,19 @@ import type { ReplicaId } from './types.ts'
  * Fortifies the leader of `term`. `commitIndex` is the highest committed index that this replica has acknowledged to
  * it. Returns false unless this replica currently follows that leader.
  */
-export function pledge(core: RaftCore, leader: ReplicaId, term: number, commitIndex: number): boolean {
+export function fortify(core: RaftCore, leader: ReplicaId, term: number, commitIndex: number): boolean {
   if (core.role !== 'follower' || core.term !== term || core.leader !== leader) return false
-  if (commitIndex > core.log.lastIndex) throw new ForgottenEntriesError(commitIndex, core.log.lastIndex)
+  if (commitIndex > core.log.lastIndex) throw new LogRollbackError(commitIndex, core.log.lastIndex)
   core.log.commitTo(commitIndex)
-  core.pledgedTerm = Math.max(core.pledgedTerm, term)
+  core.fortifiedTerm = Math.max(core.fortifiedTerm, term)
   core.electionElapsed = 0
   return true
 }
 
 /** Ends fortification after support expired or the leader stepped down. The election timer fires in `delayTicks`. */
-export function releasePledge(core: RaftCore, delayTicks: number): void {
-  if (!core.isPledged) return
-  core.pledgedTerm = 0
+export function defortify(core: RaftCore, delayTicks: number): void {
+  if (!core.isFortifying) return
+  core.fortifiedTerm = 0
   if (core.role !== 'follower') return
   // The election timer was stopped. Advance it past leader stickiness, so that the replica can vote immediately.
   core.electionElapsed = core.options.electionTicks
@@ -39,11 +39,11 @@ export function releasePledge(core: RaftCore, delayTicks: number): void {
 }
 
 /** Records on the leader that a member started or stopped fortifying it in this term. */
-export function setWatching(core: RaftCore, member: ReplicaId, isWatching: boolean): void {
+export function setFortifiedBy(core: RaftCore, member: ReplicaId, isFortifying: boolean): void {
   const progress = core.tracker.get(member)
-  if (core.role !== 'leader' || progress === undefined || progress.isWatching === isWatching) return
-  progress.isWatching = isWatching
-  if (isWatching) return
+  if (core.role !== 'leader' || progress === undefined || progress.isFortifying === isFortifying) return
+  progress.isFortifying = isFortifying
+  if (isFortifying) return
   // Resume heartbeats on the next tick, and give the member an election timeout to respond.
   progress.recentlyActive = true
   core.heartbeatElapsed = core.options.heartbeatTicks
@@ -53,7 +53,7 @@ export function setWatching(core: RaftCore, member: ReplicaId, isWatching: boole
  * Whether the leader can stop ticking: it has no pending work, and all members except the unreachable ones in `away`
  * are caught up. A quorum must fortify it; otherwise it needs ticks for CheckQuorum to detect a lost quorum.
  */
-export function isSettled(core: RaftCore, away: readonly ReplicaId[]): boolean {
+export function canQuiesce(core: RaftCore, away: readonly ReplicaId[]): boolean {
   const { log, tracker } = core
   if (core.role !== 'leader' || core.transferee !== 0 || core.appendsDue || !core.reads.isEmpty) return false
   if (log.commitIndex !== log.lastIndex || log.appliedIndex !== log.lastIndex || core.membership.autoLeave) return false
@@ -67,7 +67,7 @@ export function isSettled(core: RaftCore, away: readonly ReplicaId[]): boolean {
 
 function isFortifiedByQuorum(core: RaftCore): boolean {
   const { voters, votersOutgoing } = core.membership
-  const fortifies = (voter: ReplicaId): boolean => voter === core.id || core.tracker.get(voter)?.isWatching === true
+  const fortifies = (voter: ReplicaId): boolean => voter === core.id || core.tracker.get(voter)?.isFortifying === true
   return isQuorumOf(voters, fortifies) && isQuorumOf(votersOutgoing, fortifies)
 }
 
@@ -76,7 +76,7 @@ function isFortifiedByQuorum(core: RaftCore): boolean {
  * Returns undefined otherwise, and also before the first commit of the term or after TimeoutNow was sent.
  */
 export function supportedReadIndex(core: RaftCore, supports: (member: ReplicaId) => boolean): number | undefined {
-  if (core.role !== 'leader' || core.hasHandedOver || !hasCommittedInTerm(core)) return undefined
+  if (core.role !== 'leader' || core.hasSentTimeoutNow || !hasCommittedInTerm(core)) return undefined
   const { voters, votersOutgoing } = core.membership
   const counts = (voter: ReplicaId): boolean => voter === core.id || supports(voter)
   return isQuorumOf(voters, counts) && isQuorumOf(votersOutgoing, counts) ? core.log.commitIndex : undefined

@@ -1,5 +1,5 @@
 /** The Raft core, a pure state machine per replica. `RaftNode` is the entry point. See docs/internals/raft.md. */
-export { ForgottenEntriesError } from './log-rollback.ts'
+export { LogRollbackError } from './log-rollback.ts'
 export {
   EMPTY_MEMBERSHIP,
   isJoint,

@@ -3,8 +3,8 @@
  * Detection is limited to the current term, because a new leader has no record of earlier acknowledgements. The replica
  * may also have lost votes and must stop. The host decides which other replicas are affected.
  */
-export class ForgottenEntriesError extends Error {
-  override readonly name = 'ForgottenEntriesError'
+export class LogRollbackError extends Error {
+  override readonly name = 'LogRollbackError'
 
   constructor(acknowledged: number, last: number) {
     super(`the log lost entries: its last index is ${last}, but index ${acknowledged} was acknowledged`)

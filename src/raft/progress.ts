@@ -40,7 +40,7 @@ export class Progress {
   readonly inflight: InflightWindow
   #flowPaused = false
   /** The peer fortifies this leader for as long as its store supports the leader's; see `fortification.ts`. */
-  isWatching = false
+  isFortifying = false
   /** The host has suspended entries and snapshots for this peer. */
   isWithheld = false
 
@@ -63,7 +63,7 @@ export class Progress {
     this.appendDue = 0
     this.repairDue = false
     this.isWithheld = false
-    this.isWatching = false
+    this.isFortifying = false
   }
 
   /** Starts a new quorum-check interval. */
@@ -75,12 +75,12 @@ export class Progress {
 
   /** Whether the peer counts in CheckQuorum. A fortifying peer may be silent unless an acknowledgement is overdue. */
   get isActive(): boolean {
-    return this.recentlyActive || (this.isWatching && this.matchIndex >= this.#dueIndex)
+    return this.recentlyActive || (this.isFortifying && this.matchIndex >= this.#dueIndex)
   }
 
   /** Whether the peer fortifies this leader or responded in the current or previous quorum-check interval. */
   get heardLately(): boolean {
-    return this.recentlyActive || this.#activeBefore || this.isWatching
+    return this.recentlyActive || this.#activeBefore || this.isFortifying
   }
 
   get isPaused(): boolean {

@@ -24,7 +24,7 @@ import { adoptCommitted } from './adopt.ts'
 import { RaftCore } from './core.ts'
 import { isAboutToCampaign, ordinaryCampaign, startCampaign, tickElection } from './elections.ts'
 import { commitAll } from './force-commit.ts'
-import { isSettled, pledge, releasePledge, setWatching, supportedReadIndex } from './fortification.ts'
+import { canQuiesce, defortify, fortify, setFortifiedBy, supportedReadIndex } from './fortification.ts'
 import { tickLeader } from './leader.ts'
 import { applyMembership } from './membership-apply.ts'
 import { encodeMembershipChange } from './membership-codec.ts'
@@ -238,18 +238,18 @@ export class RaftNode {
   // ---- Leader fortification (see fortification.ts) ----
 
   /** Whether this replica has promised a leader not to campaign or vote. */
-  get isPledged(): boolean {
-    return this.#core.isPledged
+  get isFortifying(): boolean {
+    return this.#core.isFortifying
   }
 
   /** Whether TimeoutNow was sent in this term. The recipient may be elected at any time, so the lease is void. */
-  get hasHandedOver(): boolean {
-    return this.#core.hasHandedOver
+  get hasSentTimeoutNow(): boolean {
+    return this.#core.hasSentTimeoutNow
   }
 
   /** Whether this leader has no pending work and needs no ticks. The unreachable members in `away` may lag. */
-  isSettled(away: readonly ReplicaId[] = []): boolean {
-    return isSettled(this.#core, away)
+  canQuiesce(away: readonly ReplicaId[] = []): boolean {
+    return canQuiesce(this.#core, away)
   }
 
   /** The highest committed index that this leader knows to be durable on `member`. */
@@ -258,23 +258,23 @@ export class RaftNode {
   }
 
   /** Fortifies the leader of `term` and advances to `commitIndex`. Returns false unless this replica follows it. */
-  pledge(leader: ReplicaId, term: number, commitIndex: number): boolean {
-    return pledge(this.#core, leader, term, commitIndex)
+  fortify(leader: ReplicaId, term: number, commitIndex: number): boolean {
+    return fortify(this.#core, leader, term, commitIndex)
   }
 
   /** Narrows the fortification to the leader of `term`, once any unknown promise from before a restart has expired. */
-  settlePledge(term: number): void {
-    if (this.#core.isPledged) this.#core.pledgedTerm = term
+  narrowFortification(term: number): void {
+    if (this.#core.isFortifying) this.#core.fortifiedTerm = term
   }
 
   /** Ends the fortification. The replica campaigns after `delayTicks` unless a leader contacts it. */
-  releasePledge(delayTicks: number): void {
-    releasePledge(this.#core, delayTicks)
+  defortify(delayTicks: number): void {
+    defortify(this.#core, delayTicks)
   }
 
   /** Records whether `member` fortifies this leader in the current term, in which case it needs no heartbeats. */
-  setWatching(member: ReplicaId, isWatching: boolean): void {
-    setWatching(this.#core, member, isWatching)
+  setFortifiedBy(member: ReplicaId, isFortifying: boolean): void {
+    setFortifiedBy(this.#core, member, isFortifying)
   }
 
   /** Lease read. Returns the index to wait for, or undefined unless the leader and its supporters form a quorum. */

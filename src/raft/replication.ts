@@ -114,7 +114,7 @@ export function broadcastHeartbeat(core: RaftCore): void {
     if (peer === core.id) continue
     const progress = all[i] as Progress
     // A fortifying peer that is caught up needs heartbeats only to confirm reads.
-    if (progress.isWatching && readId === 0 && progress.matchIndex === core.log.lastIndex) continue
+    if (progress.isFortifying && readId === 0 && progress.matchIndex === core.log.lastIndex) continue
     progress.repairDue = true
     sendHeartbeat(core, peer, progress, readId)
   }

@@ -6,7 +6,7 @@ import { NO_REPLICA, type ReplicaId } from './types.ts'
 
 export function becomeFollower(core: RaftCore, term: number, leader: ReplicaId): void {
   // A leader of a later term proves that the fortified leader is deposed. A later term alone does not.
-  if (leader !== NO_REPLICA && term > core.pledgedTerm) core.pledgedTerm = 0
+  if (leader !== NO_REPLICA && term > core.fortifiedTerm) core.fortifiedTerm = 0
   reset(core, term)
   core.role = 'follower'
   core.leader = leader
@@ -25,7 +25,7 @@ export function becomePreCandidate(core: RaftCore): void {
 export function becomeCandidate(core: RaftCore): void {
   assert(core.role !== 'leader', 'a leader must not campaign')
   reset(core, core.term + 1)
-  if (core.term > core.pledgedTerm) core.pledgedTerm = 0
+  if (core.term > core.fortifiedTerm) core.fortifiedTerm = 0
   core.votedFor = core.id
   core.role = 'candidate'
   core.options.trace?.({ kind: 'became-candidate', term: core.term })
@@ -59,7 +59,7 @@ function reset(core: RaftCore, term: number): void {
   core.heartbeatElapsed = 0
   core.electionTimeoutTicks = core.options.electionTicks + core.options.random.below(core.options.electionTicks)
   core.transferee = NO_REPLICA
-  core.hasHandedOver = false
+  core.hasSentTimeoutNow = false
   core.votes.clear()
   core.pendingMembershipIndex = 0
   core.uncommittedBytes = 0

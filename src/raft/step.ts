@@ -49,7 +49,7 @@ export function step(core: RaftCore, message: Message): StepResult {
   }
   if (message.type === 'RequestVote' || message.type === 'PreVote') {
     // Fortification also blocks votes in the current term, which this replica may have entered without a leader.
-    if (!core.isPledged || !isInLease(core, message)) handleVoteRequest(core, message)
+    if (!core.isFortifying || !isInLease(core, message)) handleVoteRequest(core, message)
     return STEPPED
   }
   switch (core.role) {

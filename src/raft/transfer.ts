@@ -34,7 +34,7 @@ export function completeTransferIfCaughtUp(core: RaftCore, peer: ReplicaId, prog
 function sendTimeoutNow(core: RaftCore, to: ReplicaId): void {
   // The target can now be elected despite a lease, even if the message arrives long after the transfer is aborted.
   core.reads.isLeaseBroken = true
-  core.hasHandedOver = true
+  core.hasSentTimeoutNow = true
   core.options.trace?.({ kind: 'election-handed-over', to })
   core.send({ type: 'TimeoutNow', from: core.id, to, term: core.term })
 }

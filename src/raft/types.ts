@@ -147,5 +147,5 @@ export interface InitialState {
   /** The last index reflected in the state machine. */
   readonly appliedIndex: number
   /** Set if the replica may have fortified a leader before a restart. It cannot campaign or vote until released. */
-  readonly isPledged?: boolean
+  readonly isFortifying?: boolean
 }

@@ -35,7 +35,7 @@ function electorate(leader: Replica, voters: readonly ReplicaId[], stores: reado
     const member = node.store.replicas.get(leader.group)
     if (member === undefined || member === leader || !voters.includes(member.id)) continue
     const { raft } = member
-    if (!raft.isPledged || (raft.term > leader.raft.term && raft.status().votedFor !== 0)) free.push(id)
+    if (!raft.isFortifying || (raft.term > leader.raft.term && raft.status().votedFor !== 0)) free.push(id)
   }
   return { voters: voters.length, free }
 }

@@ -1,7 +1,7 @@
 /** Leader fortification, one test per rule. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ForgottenEntriesError } from '../../src/raft/index.ts'
+import { LogRollbackError } from '../../src/raft/index.ts'
 import {
   append,
   appendReply,
@@ -18,11 +18,11 @@ import {
 const OPTIONS = { options: { checkQuorum: true, preVote: true } }
 
 /** A follower that fortifies replica 2 in term 1. */
-function pledged(): TestNode {
+function fortifyingFollower(): TestNode {
   const node = new TestNode({ ...OPTIONS, terms: [1] })
   node.step(heartbeat(2, 1, 1))
   node.drain()
-  assert.equal(node.raft.pledge(2, 1, 1), true)
+  assert.equal(node.raft.fortify(2, 1, 1), true)
   node.drain()
   return node
 }
@@ -36,7 +36,7 @@ function votes(node: Node, ...terms: number[]): boolean[] {
 }
 
 test('a fortifying follower never campaigns or votes, even without leader messages', () => {
-  const node = pledged()
+  const node = fortifyingFollower()
   node.tick(20 * ELECTION_TICKS)
   node.raft.campaign()
   assert.deepEqual(node.drain(), [])
@@ -48,20 +48,20 @@ test('a fortifying follower never campaigns or votes, even without leader messag
 
 test('a follower fortifies only its current leader and adopts the commit index', () => {
   const node = new TestNode({ ...OPTIONS, terms: [1, 1] })
-  assert.equal(node.raft.pledge(2, 1, 1), false, 'no leader is known')
+  assert.equal(node.raft.fortify(2, 1, 1), false, 'no leader is known')
   node.step(heartbeat(2, 1, 1))
   node.drain()
-  assert.equal(node.raft.pledge(3, 1, 1), false)
-  assert.equal(node.raft.pledge(2, 2, 1), false)
-  assert.equal(node.raft.isPledged, false)
-  assert.equal(node.raft.pledge(2, 1, 2), true)
+  assert.equal(node.raft.fortify(3, 1, 1), false)
+  assert.equal(node.raft.fortify(2, 2, 1), false)
+  assert.equal(node.raft.isFortifying, false)
+  assert.equal(node.raft.fortify(2, 1, 2), true)
   node.drain()
   assert.equal(node.raft.appliedIndex, 2)
-  assert.throws(() => node.raft.pledge(2, 1, 3), ForgottenEntriesError, 'acknowledged entries are missing')
+  assert.throws(() => node.raft.fortify(2, 1, 3), LogRollbackError, 'acknowledged entries are missing')
 })
 
 test('a later term without a leader does not end fortification', () => {
-  const node = pledged()
+  const node = fortifyingFollower()
   // A delayed response to an old request.
   node.step(voteReply(3, 1, 7, false))
   node.drain()
@@ -70,30 +70,30 @@ test('a later term without a leader does not end fortification', () => {
 })
 
 test('a leader of a later term ends fortification', () => {
-  const node = pledged()
+  const node = fortifyingFollower()
   node.step(heartbeat(3, 1, 4))
   node.drain()
-  assert.equal(node.raft.isPledged, false)
+  assert.equal(node.raft.isFortifying, false)
   node.tick(2 * ELECTION_TICKS)
   assert.deepEqual(votes(node, 5), [true])
 })
 
 test('a leadership transfer overrides fortification', () => {
-  const voter = pledged()
+  const voter = fortifyingFollower()
   voter.step(voteRequest(3, 1, 2, [5, 1], { leadershipTransfer: true }))
   assert.equal(only(voter.drain(), 'RequestVoteReply').granted, true)
-  assert.equal(voter.raft.isPledged, false)
-  const heir = pledged()
+  assert.equal(voter.raft.isFortifying, false)
+  const heir = fortifyingFollower()
   heir.step({ type: 'TimeoutNow', from: 2, to: 1, term: 1 })
   assert.equal(ofType(heir.drain(), 'RequestVote').length, 2)
 })
 
 test('after de-fortification a follower votes immediately and campaigns after the given delay', () => {
-  const node = pledged()
-  node.raft.releasePledge(3)
+  const node = fortifyingFollower()
+  node.raft.defortify(3)
   assert.deepEqual(votes(node, 2), [true])
-  const other = pledged()
-  other.raft.releasePledge(3)
+  const other = fortifyingFollower()
+  other.raft.defortify(3)
   other.tick(2)
   assert.deepEqual(other.drain(), [])
   other.tick(1)
@@ -101,34 +101,34 @@ test('after de-fortification a follower votes immediately and campaigns after th
 })
 
 test('after de-fortification a follower still follows a live leader', () => {
-  const node = pledged()
-  node.raft.releasePledge(3)
+  const node = fortifyingFollower()
+  node.raft.defortify(3)
   node.step(heartbeat(2, 1, 1))
   node.tick(ELECTION_TICKS - 1)
   assert.deepEqual(ofType(node.drain(), 'PreVote'), [])
 })
 
 test('a restarted replica that may have fortified a leader neither campaigns nor votes until released', () => {
-  const { storage } = pledged()
-  const node = new TestNode({ ...OPTIONS, isPledged: true }, storage)
+  const { storage } = fortifyingFollower()
+  const node = new TestNode({ ...OPTIONS, isFortifying: true }, storage)
   node.tick(3 * ELECTION_TICKS)
   assert.deepEqual(node.drain(), [])
   assert.deepEqual(votes(node, 5), [])
   // It still accepts messages from a leader.
   node.step(append(2, 1, 1, [1, 1], [1]))
   assert.equal(only(node.drain(), 'AppendEntriesReply').index, 2)
-  assert.equal(node.raft.isPledged, true)
+  assert.equal(node.raft.isFortifying, true)
   // This may be the leader that it fortified, in a term that it had not yet persisted.
   node.step(heartbeat(3, 1, 2))
   node.drain()
-  assert.equal(node.raft.isPledged, true)
-  node.raft.releasePledge(1)
-  assert.equal(node.raft.isPledged, false)
+  assert.equal(node.raft.isFortifying, true)
+  node.raft.defortify(1)
+  assert.equal(node.raft.isFortifying, false)
 })
 
 test('fortifying members receive no heartbeats and count as active', () => {
   const node = new TestNode(OPTIONS).lead(2, 3)
-  node.raft.setWatching(2, true)
+  node.raft.setFortifiedBy(2, true)
   node.tick(1)
   assert.deepEqual(
     ofType(node.drain(), 'Heartbeat').map(({ to }) => to),
@@ -137,7 +137,7 @@ test('fortifying members receive no heartbeats and count as active', () => {
   node.tick(5 * ELECTION_TICKS)
   node.drain()
   assert.equal(node.raft.role, 'leader')
-  node.raft.setWatching(2, false)
+  node.raft.setFortifiedBy(2, false)
   node.tick(1)
   assert.deepEqual(
     ofType(node.drain(), 'Heartbeat').map(({ to }) => to),
@@ -150,8 +150,8 @@ test('fortifying members receive no heartbeats and count as active', () => {
 
 test('a fortifying member that lags receives heartbeats, which trigger retransmission', () => {
   const node = new TestNode(OPTIONS).lead(2, 3)
-  node.raft.setWatching(2, true)
-  node.raft.setWatching(3, true)
+  node.raft.setFortifiedBy(2, true)
+  node.raft.setFortifiedBy(3, true)
   node.propose('one')
   node.drain()
   node.acknowledge(2, 3)
@@ -165,25 +165,25 @@ test('a fortifying member that lags receives heartbeats, which trigger retransmi
 
 test('a leader can quiesce when all members are caught up, a quorum fortifies it and no work is pending', () => {
   const node = new TestNode(OPTIONS).lead(2)
-  node.raft.setWatching(2, true)
-  assert.equal(node.raft.isSettled(), false, 'replica 3 has not responded')
-  assert.equal(node.raft.isSettled([3]), true, 'an unreachable replica may lag')
+  node.raft.setFortifiedBy(2, true)
+  assert.equal(node.raft.canQuiesce(), false, 'replica 3 has not responded')
+  assert.equal(node.raft.canQuiesce([3]), true, 'an unreachable replica may lag')
   node.acknowledge(1, 3)
   node.drain()
-  assert.equal(node.raft.isSettled(), true)
+  assert.equal(node.raft.canQuiesce(), true)
   node.propose('one')
-  assert.equal(node.raft.isSettled(), false)
+  assert.equal(node.raft.canQuiesce(), false)
   node.drain()
   node.step(appendReply(2, 1, 1, 2), appendReply(3, 1, 1, 2))
-  assert.equal(node.raft.isSettled(), false, 'not applied yet')
+  assert.equal(node.raft.canQuiesce(), false, 'not applied yet')
   node.drain()
-  assert.equal(node.raft.isSettled(), true)
-  node.raft.setWatching(2, false)
-  assert.equal(node.raft.isSettled(), false, 'the leader needs ticks for CheckQuorum')
-  node.raft.setWatching(3, true)
-  assert.equal(node.raft.isSettled(), true)
+  assert.equal(node.raft.canQuiesce(), true)
+  node.raft.setFortifiedBy(2, false)
+  assert.equal(node.raft.canQuiesce(), false, 'the leader needs ticks for CheckQuorum')
+  node.raft.setFortifiedBy(3, true)
+  assert.equal(node.raft.canQuiesce(), true)
   node.raft.transferLeader(2)
-  assert.equal(node.raft.isSettled(), false)
+  assert.equal(node.raft.canQuiesce(), false)
 })
 
 test('a lease read requires support from a quorum, in both halves of a joint configuration', () => {
@@ -215,7 +215,7 @@ test('there is no lease before the first commit of the term or after TimeoutNow'
   node.acknowledge(1, 2, 3)
   node.drain()
   assert.equal(node.raft.supportedReadIndex(all), 1)
-  for (const member of [2, 3]) node.raft.setWatching(member, true)
+  for (const member of [2, 3]) node.raft.setFortifiedBy(member, true)
   node.raft.transferLeader(2)
   node.drain()
   node.tick(3 * ELECTION_TICKS)
@@ -226,7 +226,7 @@ test('there is no lease before the first commit of the term or after TimeoutNow'
 
 test('a fortified leader steps down if no member acknowledges its entries', () => {
   const node = new TestNode(OPTIONS).lead(2, 3)
-  for (const member of [2, 3]) node.raft.setWatching(member, true)
+  for (const member of [2, 3]) node.raft.setFortifiedBy(member, true)
   node.propose('one')
   node.drain()
   node.tick(3 * ELECTION_TICKS)
@@ -236,8 +236,8 @@ test('a fortified leader steps down if no member acknowledges its entries', () =
 /** A leader that has received no responses because it served only reads, `ticks` into an election timeout. */
 function quietLeader(ticks: number): TestNode {
   const node = new TestNode(OPTIONS).lead(2, 3)
-  node.raft.setWatching(2, true)
-  node.raft.setWatching(3, true)
+  node.raft.setFortifiedBy(2, true)
+  node.raft.setFortifiedBy(3, true)
   node.tick(3 * ELECTION_TICKS + ticks)
   node.drain()
   return node

@@ -1,7 +1,7 @@
 /** Log replication and commitment, one test per rule (Raft §5.3, §5.4.2, §8; Figures 2, 7 and 8). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ForgottenEntriesError, type Message } from '../../src/raft/index.ts'
+import { LogRollbackError, type Message } from '../../src/raft/index.ts'
 import { RaftLog } from '../../src/raft/log.ts'
 import {
   append,
@@ -147,7 +147,7 @@ test('the commit index in a heartbeat is capped at matchIndex (Raft §5.3)', () 
 
 test('a replica that has lost acknowledged entries detects the rollback and throws', () => {
   const node = new TestNode({ terms: [1], hardState: { term: 1 } })
-  assert.throws(() => node.step(heartbeat(2, 1, 1, 2)), ForgottenEntriesError)
+  assert.throws(() => node.step(heartbeat(2, 1, 1, 2)), LogRollbackError)
 })
 
 // ---- Log matching ----

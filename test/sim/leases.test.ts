@@ -66,8 +66,8 @@ function leads(store: SimulatedStore): boolean {
   return replicaOn(store)?.raft.isLeader === true
 }
 
-function isPledged(store: SimulatedStore): boolean {
-  return replicaOn(store)?.raft.isPledged === true
+function isFortifying(store: SimulatedStore): boolean {
+  return replicaOn(store)?.raft.isFortifying === true
 }
 
 function separate({ network }: World, one: SimulatedStore, ...others: readonly SimulatedStore[]): void {
@@ -126,7 +126,7 @@ story('promises outlast the connection of their leader to the broker', async ({ 
 story('the only supporter of a leader keeps its promise through a restart', async ({ world, leader, followers }) => {
   const [supporter, free] = followers
   separate(world, leader, free)
-  await until(world, 3_000, () => !isPledged(free))
+  await until(world, 3_000, () => !isFortifying(free))
   separate(world, leader, supporter)
   world.crash(supporter, 'kill')
   supporter.start()
@@ -139,7 +139,7 @@ story('support that was interrupted counts only when it is promised anew', async
   const term = replicaOn(leader)?.raft.term
   separate(world, leader, one, other)
   separate(world, one, other)
-  await until(world, 1_000, () => !followers.some(isPledged))
+  await until(world, 1_000, () => !followers.some(isFortifying))
   join(world, leader, one, other)
   return (await until(world, 1_000, () => holdsLease(leader))) && replicaOn(leader)?.raft.term === term
 })
@@ -149,7 +149,7 @@ story('a leader that has handed over has no lease, and is not told of its succes
   const [gateway] = world.gateways()
   assert(gateway !== undefined)
   world.ask(gateway, (router) => router.admin.transferLeader(SHARD, followers[0].id, { timeoutMs: 2_000 }))
-  await until(world, 1_000, () => replicaOn(leader)?.raft.hasHandedOver === true, 0.1)
+  await until(world, 1_000, () => replicaOn(leader)?.raft.hasSentTimeoutNow === true, 0.1)
   for (const { id } of followers) world.network.cut(id, leader.id)
   return until(world, 400, () => leads(leader) && followers.some(leads))
 })

@@ -56,7 +56,7 @@ test('a driver that was to hand over, and was not heard, does not keep the time 
     cluster.hub.cut(own, heir.store)
     raft.transferLeader(heir.id)
     cluster.store(own).loop.wake(await cluster.leader(1))
-    await poll('it gives up', WAIT_MS, () => raft.hasHandedOver && raft.status().transferee === 0)
+    await poll('it gives up', WAIT_MS, () => raft.hasSentTimeoutNow && raft.status().transferee === 0)
     cluster.hub.heal()
     await sleep(3_500)
     await poll('every store knows the time again', WAIT_MS, knowing)

@@ -49,7 +49,7 @@ test('a group rests again after one of its members has moved to a store that sha
     // Stores look for their peers once more a second after their replicas were made, which would find the new one too.
     await new Promise((resolve) => setTimeout(resolve, 1_500))
     await cluster.move(shard.id, follower.store, empty.id)
-    await poll('the new member supports its leader', WAIT_MS, () => empty.replicas.get(shard.id)?.raft.isPledged)
+    await poll('the new member supports its leader', WAIT_MS, () => empty.replicas.get(shard.id)?.raft.isFortifying)
     await untilAllRest(cluster)
   })
 })
@@ -93,7 +93,7 @@ test('the groups of a store that dies elect other leaders, and its own replicas 
     )
     await cluster.start(dead)
     // Nobody knows any more what they promised.
-    for (const { raft } of cluster.store(dead).replicas.values()) assert.equal(raft.isPledged, true)
+    for (const { raft } of cluster.store(dead).replicas.values()) assert.equal(raft.isFortifying, true)
     await untilAllRest(cluster)
   })
 })

@@ -12,8 +12,8 @@ test('after a log write has stalled for a second, followers are ticked and leade
   const replicaThat = (role: 'leader' | 'follower'): Replica =>
     stubReplica({
       isLeader: role === 'leader',
-      isPledged: false,
-      isSettled: () => false,
+      isFortifying: false,
+      canQuiesce: () => false,
       tick: () => ticks[role]++,
     })
   let written: () => void = () => {}

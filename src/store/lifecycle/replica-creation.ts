@@ -121,7 +121,7 @@ export class ReplicaCreation {
     const replica = this.#add(group, record)
     // A sole member cannot have fortified another leader, so it can campaign immediately.
     if (isAlone(record) && groupLog.lastIndex() === appliedIndex) {
-      replica.raft.settlePledge(0)
+      replica.raft.narrowFortification(0)
       replica.raft.campaign()
     }
   }
@@ -246,7 +246,7 @@ export class ReplicaCreation {
       if (isStopping()) return
       log.reset(appliedIndex, appliedTerm)
       const successor = this.#add(group, record)
-      successor.raft.settlePledge(0)
+      successor.raft.narrowFortification(0)
       this.campaignUntilLed(successor)
     }
     return this.#track(renewed())

@@ -107,8 +107,8 @@ export class StoreLiveness {
   /** A replica has left the store: nobody must rely on it, and one that takes its place keeps its promises. */
   gone(replica: Replica): void {
     const { raft, group } = replica
-    if (raft.isPledged) this.#bound.set(group, this.#options.clock.nowMs() + FORGOTTEN_MS)
-    if (raft.isPledged && replica.pledge !== undefined)
+    if (raft.isFortifying) this.#bound.set(group, this.#options.clock.nowMs() + FORGOTTEN_MS)
+    if (raft.isFortifying && replica.pledge !== undefined)
       this.#say(replica.pledge.store, { group, replica: replica.id, term: replica.pledge.term })
     // The core may know already that it leads no more, and the loop not yet.
     if (replica.isLeader || raft.isLeader) this.leadershipLost(replica, raft.term)
@@ -176,21 +176,21 @@ export class StoreLiveness {
     this.#release(({ group, pledge }) => pledge === undefined && free.has(group))
     for (const group of free) {
       const { raft, pledge } = this.#options.replicas.get(group) ?? {}
-      if (pledge !== undefined) raft?.settlePledge(pledge.term)
+      if (pledge !== undefined) raft?.narrowFortification(pledge.term)
     }
   }
 
   #release(isConcerned: (replica: Replica) => boolean, patienceMs = 0): void {
     const laterTicks = Math.ceil(patienceMs / this.#options.tickMs)
     for (const replica of this.#options.replicas.values())
-      if (replica.raft.isPledged && isConcerned(replica)) this.#releaseOne(replica, laterTicks)
+      if (replica.raft.isFortifying && isConcerned(replica)) this.#releaseOne(replica, laterTicks)
   }
 
   #releaseOne(replica: Replica, laterTicks: number): void {
     replica.pledge = undefined
     // What it promised in a former life ends by time alone.
     if (this.#bound.has(replica.group)) return
-    replica.raft.releasePledge(this.#delayTicks(replica) + laterTicks)
+    replica.raft.defortify(this.#delayTicks(replica) + laterTicks)
     this.#options.wake(replica)
   }
 
@@ -302,7 +302,7 @@ export class StoreLiveness {
   /** A member has given up its support of this leader, or seems to have: it is sent heartbeats again. */
   unwatch(replica: Replica, member: ReplicaId): void {
     if (!replica.supporters.delete(member)) return
-    replica.raft.setWatching(member, false)
+    replica.raft.setFortifiedBy(member, false)
     this.#options.wake(replica)
   }
 
@@ -314,7 +314,7 @@ export class StoreLiveness {
    */
   rests(replica: Replica, watch: boolean): boolean {
     const { raft, shard } = replica
-    if (!raft.isLeader) return raft.isPledged
+    if (!raft.isLeader) return raft.isFortifying
     const { commitIndex, term } = raft
     let isWatched = true
     let away: readonly ReplicaId[] = NOBODY
@@ -333,7 +333,7 @@ export class StoreLiveness {
       if (groups === undefined) this.#watches.set(store, [entry])
       else groups.push(entry)
     }
-    return isWatched && raft.isSettled(away)
+    return isWatched && raft.canQuiesce(away)
   }
 
   /** Groups do not wait for a store that is gone: its return wakes them, as a message of its replicas does. */
@@ -364,7 +364,7 @@ export class StoreLiveness {
     const replica = replicas.get(group)
     if (replica === undefined || replica.id !== member || replica.installing) return false
     try {
-      if (!replica.raft.pledge(leader, term, index)) return false
+      if (!replica.raft.fortify(leader, term, index)) return false
     } catch (error) {
       contain(replica, error)
       return false
@@ -382,7 +382,7 @@ export class StoreLiveness {
       if (replica?.id !== leader || !replica.raft.isLeader || replica.raft.term !== term) continue
       if (replica.storeOf(member) !== from) continue
       replica.supporters.set(member, { series, term, index })
-      replica.raft.setWatching(member, true)
+      replica.raft.setFortifiedBy(member, true)
     }
   }
 

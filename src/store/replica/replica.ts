@@ -186,7 +186,7 @@ export class Replica {
       hardState: log.hardState,
       membership: record.membership,
       appliedIndex: record.appliedIndex,
-      isPledged: mayHavePledged,
+      isFortifying: mayHavePledged,
     }
     this.raft = new RaftNode(
       {

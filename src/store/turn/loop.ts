@@ -12,7 +12,7 @@ import {
   silentTracer,
   type Timer,
 } from '../../base/index.ts'
-import { type AppendAck, type AppendWork, ForgottenEntriesError, type Message, type Ready } from '../../raft/index.ts'
+import { type AppendAck, type AppendWork, LogRollbackError, type Message, type Ready } from '../../raft/index.ts'
 import type { LogStore } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { ContentionManager } from '../contention/contention-manager.ts'
@@ -434,7 +434,7 @@ export class Loop {
 
   /** Confines corruption to the affected replica, and reports a rolled-back log. Rethrows any other error as a bug. */
   contain(replica: Replica, error: unknown): void {
-    if (error instanceof ForgottenEntriesError) this.#hooks.logRolledBack(error.message)
+    if (error instanceof LogRollbackError) this.#hooks.logRolledBack(error.message)
     else this.#hooks.replicaDamaged(replica, corruptionIn(error) ?? rethrow(error))
   }
 

@@ -31,7 +31,7 @@ export interface TestSetup {
   readonly hardState?: Partial<HardState>
   readonly appliedIndex?: number
   readonly options?: Partial<RaftOptions>
-  readonly isPledged?: boolean
+  readonly isFortifying?: boolean
 }
 
 export const ELECTION_TICKS = 10
@@ -68,7 +68,7 @@ export class TestNode {
 
   constructor(setup: TestSetup = {}, storage: MemoryLog = new MemoryLog()) {
     this.storage = storage
-    const { terms = [], hardState, appliedIndex = 0, isPledged = false } = setup
+    const { terms = [], hardState, appliedIndex = 0, isFortifying = false } = setup
     storage.append(terms.map((term, i) => entry(i + 1, term)))
     if (hardState !== undefined) storage.hardState = { ...storage.hardState, ...hardState }
     const membership = { ...EMPTY_MEMBERSHIP, voters: setup.voters ?? [1, 2, 3], ...setup.membership }
@@ -77,7 +77,7 @@ export class TestNode {
       hardState: storage.hardState,
       membership,
       appliedIndex,
-      isPledged,
+      isFortifying,
     })
   }
 
