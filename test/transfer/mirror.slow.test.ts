@@ -1,4 +1,4 @@
-/** `flotilla mirror` between two stores in this process: lifetimes, prefixes, restarts that cost the history, and outages. `test/process/mirror.test.ts` has clusters, kills and the way back. */
+/** Tests `flotilla mirror` between two in-process stores. `test/process/mirror.test.ts` covers kills and switchover. */
 import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -14,7 +14,7 @@ import { type Ran, run } from '../tools/run.ts'
 
 const WAIT_MS = 30_000
 
-/** A cluster of one store that can start again on its data, at the same address. */
+/** A single-store cluster that can restart with the same data and address. */
 class Restartable {
   readonly #t: TestContext
   readonly #settings: Record<string, string>
@@ -24,7 +24,7 @@ class Restartable {
   static async start(t: TestContext): Promise<Restartable> {
     const settings = { 'gateway.listen': `127.0.0.1:${await freePort()}` }
     let store: Restartable | undefined
-    // Before its directory is removed, which the first start sees to.
+    // Registered first, so that the store stops before its directory is removed.
     t.after(() => store?.stop())
     store = new Restartable(t, settings, await startStore(t, settings))
     return store
@@ -49,7 +49,7 @@ class Restartable {
     this.#running = await startStore(this.#t, this.#settings)
   }
 
-  /** All that users have written. */
+  /** Returns the user keys. */
   async keys(): Promise<string[]> {
     const keys: string[] = []
     for await (const { key } of this.client.scan()) keys.push(Buffer.from(key).toString())
@@ -65,7 +65,7 @@ function mirror(from: Restartable, to: Restartable, ...words: readonly string[])
   return run(['mirror', from.base, to.base, '--until-caught-up', ...words])
 }
 
-/** One that goes on until the test ends it. */
+/** Starts a mirror that runs until the test stops it. */
 function following(from: Restartable, to: Restartable, ...words: readonly string[]) {
   let end = (): void => {}
   const ran = run(['mirror', from.base, to.base, ...words], {
@@ -82,14 +82,14 @@ function lastLine({ stdout, stderr }: Ran): MirrorLine {
   return JSON.parse(line)
 }
 
-/** They mostly wait. */
+/** These tests mostly wait, so they run concurrently. */
 describe('a mirror between two stores', { concurrency: true }, () => {
-  it('lifetimes come along, and keys that are kept alive stay', async (t) => {
+  it('copies TTLs and keeps renewed keys alive', async (t) => {
     const [from, to] = await pair(t)
     await from.client.put('session', 'alive', { ttl: 8 })
     await from.client.put('later', 'x', { ttl: 1_000 })
     const { ran } = following(from, to)
-    // The mirror may take longer to begin than they live.
+    // The mirror may take longer to start than the keys live.
     await poll('it is there', WAIT_MS, async () => {
       await from.client.put('session', 'alive', { ttl: 8 })
       await from.client.put('cache', 'x', { ttl: 3 })
@@ -115,7 +115,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     assert.match(stderr, /PRECONDITION_FAILED/)
   })
 
-  it('only a prefix, beside keys of others; and a source without its history is compared', async (t) => {
+  it('copies only its prefix, and compares all keys after the source loses its history', async (t) => {
     const [from, to] = await pair(t)
     await to.client.put('mine', 'stays')
     for (const key of ['a/1', 'a/2', 'a/3', 'b/1']) await from.client.put(key, key)
@@ -138,14 +138,14 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     const whole = await mirror(from, to)
     assert.equal(whole.exitCode, 4)
     assert.match(whole.stderr, /--replace/)
-    // Revisions from the source are old ones here.
+    // The source's revisions are stale in the target.
     const revisions = await Promise.all(
       [from, to].map(async ({ client }) => (await client.getEntry('a/3'))?.revision ?? 0),
     )
     assert.ok((revisions[0] ?? 0) < 2 ** 40 && (revisions[1] ?? 0) > 2 ** 40, `${revisions}`)
   })
 
-  it('outages of either side are waited out; what others wrote there meanwhile is left alone, history or not', async (t) => {
+  it("waits out outages, and detects foreign writes even without the target's history", async (t) => {
     const [from, to] = await pair(t)
     await from.client.put('a', '1')
     const { ran, end } = following(from, to)
@@ -182,9 +182,9 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     assert.equal(Buffer.from((await to.client.get('b')) ?? '').toString(), 'after the switch')
   })
 
-  it('a mirror whose source is lost ends when writers have moved to the target', async (t) => {
+  it('stops at the first write to the target after the source is lost', async (t) => {
     const [from, to] = await pair(t)
-    // The source is asked for it again and again.
+    // The TTL makes the mirror poll the source.
     await from.client.put('session', 'x', { ttl: 6 })
     const { ran } = following(from, to)
     await poll('it is there', WAIT_MS, async () => (await to.keys()).length === 1)
@@ -197,7 +197,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     assert.equal(Buffer.from((await to.client.get('order')) ?? '').toString(), 'after the switch')
   })
 
-  it('whenever a mirror is stopped, the next one knows what it has written', async (t) => {
+  it('recognises the writes of a predecessor that was stopped at any point', async (t) => {
     const [from, to] = await pair(t)
     let written = 0
     let isOver = false
@@ -223,7 +223,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     assert.deepEqual(contents[1], contents[0])
   })
 
-  it('words that cannot be right, and clusters that are not there, are one clear sentence', async (t) => {
+  it('reports invalid arguments and unreachable clusters', async (t) => {
     const { base } = await startStore(t)
     const nobody = `http://127.0.0.1:${await freePort()}`
     for (const [words, exitCode, sentence] of [
@@ -242,7 +242,7 @@ describe('a mirror between two stores', { concurrency: true }, () => {
     }
     assert.match(await (await fetch(`${base}/kv?prefix=flotilla/`)).text(), /"items":\[\]/)
 
-    // As gateways of earlier releases answer.
+    // Imitates a gateway of release 0.1.0.
     const older = await startFakeGateway()
     t.after(() => older.close())
     older.misbehaviour = ({ url }, response) => {

@@ -67,7 +67,7 @@ test('a revision floor exceeds every revision issued since an earlier floor', ()
   for (const year of [1970, 2029, 9999]) assert.equal(revisionFloor(known, Date.UTC(year, 0)), known + 2 ** 40)
 })
 
-test('what clusters note about themselves is not mirrored', () => {
+test('checkpoints of mirrors and feeds are not user keys', () => {
   const keys = [
     'flotilla/mirrors/',
     'flotilla/mirrors/shop/',
@@ -95,7 +95,7 @@ test('a key is polled before it expires, once however often it is written', () =
   assert.throws(() => small.set('b', 10, 0), { code: 'INVALID_ARGUMENT' })
 })
 
-test('a position reaches another one where it is as far in every part of the keys', () => {
+test('a resume token reaches another only if it does so in every key range', () => {
   const at = (first: number, second: number): string =>
     encodeToken(ALL, [
       { start: '', revision: first },
@@ -112,7 +112,7 @@ test('a position reaches another one where it is as far in every part of the key
   assert.equal(tokenCoverage(ALL, '')('a', 1), false)
 })
 
-test('keys whose values are too much for one answer are taken over in smaller parts, each once and in order', async () => {
+test('an oversized batch is halved, and each key is processed once and in order', async () => {
   const keys = Array.from({ length: 23 }, (_, i) => `k${i}`)
   const taken: string[][] = []
   const take = async (part: readonly string[]): Promise<void> => {
@@ -128,7 +128,7 @@ test('keys whose values are too much for one answer are taken over in smaller pa
   await assert.rejects(inParts(keys, 10, never), /too much/)
 })
 
-test('a change that is told before its own answer, and could be of the process before, holds up nobody', async () => {
+test('the guard settles when its own write was attributed to the previous process', async () => {
   const range = { start: '', end: undefined }
   const tokenAt = (revision: number): string => encodeToken(range, [{ start: '', revision }])
   let connections = 0
@@ -163,7 +163,7 @@ test('a change that is told before its own answer, and could be of the process b
   guard.close()
 })
 
-test('people read one line', () => {
+test('the terminal report is one line', () => {
   const line = { at: '2026-01-31T12:00:05.000Z', copied: 10, differed: 2, changes: 3, caughtUpTo: null } as const
   assert.equal(
     sentenceOf({ ...line, state: 'caught up', secondsBehind: 0.4 }),

@@ -1,4 +1,4 @@
-/** The batches of an import: puts gathered, and their way into the cluster, as often as it takes. */
+/** Groups writes into `POST /batch` requests and sends them with retries. */
 import { LIMITS } from '../../src/base/index.ts'
 import { CliError, EXIT, parseAnswer, printable, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
@@ -8,7 +8,7 @@ import { type Line, LineFault } from './import/line-file.ts'
 export interface Batch {
   readonly puts: readonly Put[]
   readonly bytes: number
-  /** The last line of it. */
+  /** The last input line of the batch. */
   readonly last: Line
 }
 
@@ -18,7 +18,7 @@ export interface Delete {
   readonly keyEncoding?: 'base64'
 }
 
-/** A key that has its value already, and only another lifetime. */
+/** Changes only the TTL of a key. */
 export interface Touch {
   readonly op: 'touch'
   readonly key: string
@@ -43,12 +43,12 @@ export interface OpResult {
 }
 
 const OPS_MAX = LIMITS.batchOpsMax / 2
-/** Far below what a batch may have, so that several of them do not fill a store's queues. */
+/** Well below the batch limit, so that several concurrent batches do not fill a store's queues. */
 const BYTES_MAX = 1024 * 1024
 
 /**
- * A key stands in a batch once: what is tried again then never overtakes a later line. Throws LineFault for a line that means nothing, after the batch with all lines
- * before it.
+ * A batch contains each key at most once, so a retry cannot overtake a later line. An invalid line throws `LineFault`,
+ * after all earlier lines have been yielded.
  */
 export async function* batchesOf(
   lines: AsyncIterable<Line>,
@@ -94,7 +94,7 @@ async function* gathered(
   if (last !== undefined) yield { puts, bytes, last }
 }
 
-/** Writes all of them, or rejects with CliError; answers how many were written. With `ifAbsent`, keys that exist stay as they are. */
+/** Returns the number of keys written. With `ifAbsent`, existing keys are left unchanged. */
 export async function writeBatch(
   session: Session,
   writes: readonly (Put | Delete)[],
@@ -113,17 +113,17 @@ export async function writeBatch(
   return written
 }
 
-/** Throws CliError for the first operation that has failed. */
+/** Throws `CliError` for the first operation that failed for another reason than its condition. */
 export function throwFirstFailure(results: readonly OpResult[]): void {
   const [first] = results.filter((result) => !isSettled(result))
   if (first?.error === undefined) return
   const { code, detail, outcome, retryable } = first.error
-  // The same value once more does no harm, so an unknown outcome is a reason to repeat.
+  // These operations are idempotent, so an unknown outcome can be retried.
   const mayPass = retryable === true || outcome === 'unknown'
   throw new CliError(mayPass ? EXIT.unavailable : EXIT.failed, code, printable(detail ?? 'the write failed'))
 }
 
-/** In parts that do not fill a store's queues. */
+/** Splits writes into batches of bounded length and size. */
 export function* splitBatches<Write extends Put | Delete | Touch>(
   writes: readonly Write[],
 ): Generator<readonly Write[]> {
@@ -141,12 +141,12 @@ export function* splitBatches<Write extends Put | Delete | Touch>(
   if (part.length > 0) yield part
 }
 
-/** As text on its way. */
+/** The approximate size of a write in the request body. */
 export function textBytesOf(write: Put | Delete | Touch): number {
   return write.key.length + (write.op === 'put' ? write.value.length : 0)
 }
 
-/** Those that the cluster does not have with just this value. */
+/** Returns the puts whose key is missing or has a different value in the cluster. */
 export async function missingOf(session: Session, puts: readonly Put[]): Promise<readonly Put[]> {
   const gets = puts.map(({ key, keyEncoding }) => ({
     op: 'get' as const,
@@ -170,7 +170,7 @@ function isSettled(result: OpResult | undefined): boolean {
   return result?.ok === true || result?.error?.code === 'PRECONDITION_FAILED'
 }
 
-/** One request. `more`: of the batch, beside its operations; `idempotencyKey`: so that it happens once, however often it is sent. */
+/** Sends one request without retries. `more` holds further fields of the request body. */
 export async function sendBatch(
   session: Session,
   ops: readonly object[],

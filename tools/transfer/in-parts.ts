@@ -1,8 +1,8 @@
-/** Keys that are read and written a part at a time, however large their values are. */
+/** Processes keys in batches that adapt to the size of their values. */
 import type { Key } from '../../shard-map/index.ts'
 import { CliError } from '../cli/index.ts'
 
-/** One part after the other. Smaller ones where `take` rejects with BATCH_TOO_LARGE, because one answer does not hold the values. */
+/** Calls `take` for each batch in order, and halves a batch that is rejected with BATCH_TOO_LARGE. */
 export async function inParts(
   keys: readonly Key[],
   keysMax: number,

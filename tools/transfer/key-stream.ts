@@ -1,7 +1,4 @@
-/**
- * Which keys of a cluster change, one after the other, and how far that has been heard. Values are not told: a mirror that wants one reads it, and so gets the newest. The stream goes on by itself behind
- * what it has told last, at whichever gateway answers, until the cluster does not have the history after it any more.
- */
+/** A keys-only watch that reconnects through any gateway, until its position is compacted. */
 import type { Key } from '../../shard-map/index.ts'
 import type { WatchDocument } from '../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
@@ -13,7 +10,7 @@ import { isUserKey, keyOf } from './keys.ts'
 export interface KeyChange {
   readonly key: Key
   readonly revision: number
-  /** Its time was up, and nobody deleted it. */
+  /** The key was removed by its TTL. */
   readonly isExpired: boolean
 }
 
@@ -27,14 +24,14 @@ export class KeyStream {
   readonly #hasRoom: () => boolean
   #position: string | undefined
   #connection = new AbortController()
-  /** Whether the present connection has told everything up to some moment after it began. */
+  /** Whether the current connection has delivered a progress event. */
   #isCurrent = false
   #lastEventMs = Number.NEGATIVE_INFINITY
   #isClosed = false
   #isCompacted = false
   #failure: CliError | undefined
 
-  /** `hasRoom`: as long as it is false, nothing more is read. */
+  /** The stream is not read while `hasRoom` returns false. */
   constructor(
     cluster: ClusterConnection,
     span: KeySpan,
@@ -47,40 +44,40 @@ export class KeyStream {
     this.#hasRoom = hasRoom
   }
 
-  /** Everything up to here has been told: where a later stream of the same keys may go on. */
+  /** The resume token of the last event. */
   get position(): string | undefined {
     return this.#position
   }
 
-  /** Whether all that had changed when `open`, `renew` or `hurry` was called last has been told. */
+  /** Whether all changes from before the last `open`, `renew` or `reconnect` have been delivered. */
   get isCurrent(): boolean {
     return this.#isCurrent
   }
 
-  /** For how long it has told nothing. */
+  /** The time since the last event. */
   get silentMs(): number {
     return this.#cluster.session.context.clock.nowMs() - this.#lastEventMs
   }
 
-  /** The history after the position is gone: some changes were never told. The stream has ended. */
+  /** The stream has ended because the history after its position is no longer available. */
   get isCompacted(): boolean {
     return this.#isCompacted
   }
 
-  /** Resolves when all that has changed after `from`, up to a moment after this call, has been told; without `from`, what changes from then on is. */
+  /** Resolves once the stream has caught up with the time of this call. Without `from`, it starts at the present. */
   async open(from: string | undefined): Promise<void> {
     this.#position = from
     void this.#listen()
     await this.#untilCurrent()
   }
 
-  /** The same again for a moment after this call. */
+  /** Resolves once the stream has caught up with the time of this call. */
   async renew(): Promise<void> {
     this.reconnect()
     await this.#untilCurrent()
   }
 
-  /** Goes on over another connection: this one may be dead, or has nothing to tell for a while, and a new one begins by saying where it is. */
+  /** Replaces a connection that is idle or dead. A new connection reports its position at once. */
   reconnect(): void {
     this.#isCurrent = false
     this.#connection.abort()
@@ -91,7 +88,7 @@ export class KeyStream {
     this.#connection.abort()
   }
 
-  /** Rejects with CliError for what no waiting can mend. */
+  /** Rejects with `CliError` on a permanent failure. */
   async #untilCurrent(): Promise<void> {
     while (!this.#isCurrent && !this.#isCompacted && !this.#isClosed) {
       this.check()
@@ -101,7 +98,7 @@ export class KeyStream {
     this.check()
   }
 
-  /** Throws what has ended the stream, unless that was its history. */
+  /** Throws the error that ended the stream, unless it was a compaction. */
   check(): void {
     if (this.#failure !== undefined) throw this.#failure
   }
@@ -134,7 +131,7 @@ export class KeyStream {
       if (signal.aborted) return
       this.#cluster.markReachable()
       this.#take(event)
-      // A caller that waits for everything up to now makes no room before that.
+      // Backpressure applies only once the stream is current, because a waiting caller does not drain the buffer.
       while (this.#isCurrent && !this.#hasRoom() && !signal.aborted) await pause(context, POLL_MS)
     }
   }

@@ -1,6 +1,6 @@
 /**
- * How many keys to ask for at a time, by who reads all of a cluster while others use it. A store that reads, packs and sends a page answers nobody else meanwhile, so large values are to come a few at a time: with as
- * many as a page holds, the slowest requests of others took ten times as long.
+ * Adapts the page length of a bulk scan to the size of the values. A store serves no other request while it encodes a
+ * page, and full pages of large values raise foreground tail latency tenfold.
  */
 import { LIMITS } from '../../src/base/index.ts'
 
@@ -25,7 +25,7 @@ export class PageSize {
     return this.#keys
   }
 
-  /** A page has come: what follows is probably like it. */
+  /** Sizes the next page on the assumption that it resembles this one. */
   learn(items: readonly Sized[]): void {
     if (items.length === 0) return
     const bytes = items.reduce((sum, { key, value = '' }) => sum + key.length + value.length, 0)

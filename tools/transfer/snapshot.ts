@@ -1,6 +1,4 @@
-/**
- * The moment that a long read shows: a snapshot of the cluster, which commands take, read page by page and close again. It may be lost on the way, when a store is restarted.
- */
+/** Point-in-time snapshots for commands that read a whole range. A store restart can lose a snapshot. */
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import { CliError, parseAnswer, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
@@ -9,7 +7,7 @@ export function isSnapshotLost(error: unknown): boolean {
   return error instanceof CliError && error.code === 'SNAPSHOT_LOST'
 }
 
-/** Undefined where the cluster has none, because one of its stores runs an older release; and, for those who can do without, where its stores keep as many as they may. */
+/** Returns undefined if a store is too old for snapshots, or, with `canDoWithout`, if the snapshot limit is reached. */
 export async function takeSnapshot(
   session: Session,
   prefix: Uint8Array,
@@ -21,7 +19,7 @@ export async function takeSnapshot(
       const request = session.client.send({
         method: 'POST',
         path: '/snapshots',
-        // One that is taken for nothing ends by itself.
+        // An unused snapshot expires.
         isHarmless: true,
         untilMs,
         headers: { 'Content-Type': 'application/json' },
@@ -43,7 +41,7 @@ function isOlder({ code, message }: CliError): boolean {
   return code === 'NOT_READY' && message.includes('older release')
 }
 
-/** Never rejects: what cannot be closed ends by itself. */
+/** Ignores operational errors, because an unclosed snapshot expires. */
 export async function closeSnapshot(session: Session, snapshot: SnapshotDocument | undefined): Promise<void> {
   if (snapshot === undefined) return
   try {

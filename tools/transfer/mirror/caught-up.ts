@@ -1,5 +1,6 @@
 /**
- * Proves up to which moment everything that the source had acknowledged is in the target: it asks the source where it is, and when the mirror has got there, the moment of the question is proven.
+ * Measures replication lag. It samples the source's position, and once the mirror reaches that position, all writes
+ * acknowledged before the sample are known to be in the target.
  */
 
 import type { KeySpan } from '../../../src/protocol/index.ts'
@@ -9,36 +10,36 @@ import type { ClusterConnection } from '../cluster-connection.ts'
 
 interface Goal {
   readonly position: string
-  readonly askedMs: number
-  readonly askedWallMs: number
+  readonly sampledMs: number
+  readonly sampledWallMs: number
 }
 
-const ASK_EVERY_MS = 2_000
-/** A stream that has nothing to tell says where it is only now and then; a new one does at once. */
-const PATIENCE_MS = 500
+const SAMPLE_EVERY_MS = 2_000
+/** How long to wait for an idle watch before requesting its position. */
+const IDLE_MS = 500
 
 export class CaughtUp {
-  readonly #site: ClusterConnection
+  readonly #source: ClusterConnection
   readonly #span: KeySpan
-  #question = new AbortController()
+  #sampling = new AbortController()
   #goal: Goal | undefined
   #proven: Goal | undefined
-  #isAsking = false
-  #hurriedMs = Number.NEGATIVE_INFINITY
-  #askedMs = Number.NEGATIVE_INFINITY
+  #isSampling = false
+  #requestedMs = Number.NEGATIVE_INFINITY
+  #sampledMs = Number.NEGATIVE_INFINITY
 
   constructor(source: ClusterConnection, span: KeySpan) {
-    this.#site = source
+    this.#source = source
     this.#span = span
   }
 
-  /** On the clock of this process; undefined as long as nothing is proven. */
+  /** The monotonic time of the latest sample that the mirror has reached. */
   get provenMs(): number | undefined {
-    return this.#proven?.askedMs
+    return this.#proven?.sampledMs
   }
 
   get provenWallMs(): number | undefined {
-    return this.#proven?.askedWallMs
+    return this.#proven?.sampledWallMs
   }
 
   /** Whether a position of the source is waiting to be reached. */
@@ -47,47 +48,47 @@ export class CaughtUp {
   }
 
   close(): void {
-    this.#question.abort()
+    this.#sampling.abort()
   }
 
-  /** Everything up to `position` is in the target. Answers whether the source's stream should be made to say where it is. */
+  /** Records that the target is complete up to `position`. Returns whether to request progress from the watch. */
   reached(position: string): boolean {
-    const { clock } = this.#site.session.context
+    const { clock } = this.#source.session.context
     const nowMs = clock.nowMs()
     if (this.#goal !== undefined && tokenReaches(this.#span, position, this.#goal.position)) {
       this.#proven = this.#goal
       this.#goal = undefined
     }
     if (this.#goal !== undefined) {
-      if (nowMs - Math.max(this.#goal.askedMs, this.#hurriedMs) < PATIENCE_MS) return false
-      this.#hurriedMs = nowMs
+      if (nowMs - Math.max(this.#goal.sampledMs, this.#requestedMs) < IDLE_MS) return false
+      this.#requestedMs = nowMs
       return true
     }
-    if (!this.#isAsking && nowMs - this.#askedMs >= ASK_EVERY_MS) void this.#ask()
+    if (!this.#isSampling && nowMs - this.#sampledMs >= SAMPLE_EVERY_MS) void this.#sample()
     return false
   }
 
-  /** What was copied anew begins without a proof. */
+  /** Discards the samples, because a comparison is running. */
   reset(): void {
     this.#goal = undefined
     this.#proven = undefined
   }
 
-  async #ask(): Promise<void> {
-    const { clock } = this.#site.session.context
-    this.#isAsking = true
-    const [askedMs, askedWallMs] = [clock.nowMs(), clock.wallMs()]
-    this.#askedMs = askedMs
+  async #sample(): Promise<void> {
+    const { clock } = this.#source.session.context
+    this.#isSampling = true
+    const [sampledMs, sampledWallMs] = [clock.nowMs(), clock.wallMs()]
+    this.#sampledMs = sampledMs
     try {
-      this.#question = new AbortController()
-      const position = await this.#site.position(this.#span, this.#question)
-      this.#goal = { position, askedMs, askedWallMs }
-      this.#site.markReachable()
+      this.#sampling = new AbortController()
+      const position = await this.#source.position(this.#span, this.#sampling)
+      this.#goal = { position, sampledMs, sampledWallMs }
+      this.#source.markReachable()
     } catch (error) {
       if (!(error instanceof CliError)) throw error
-      // Whatever else is wrong, the readers of the source hear of it, too.
-      if (error.exitCode === EXIT.unavailable) this.#site.markUnreachable(error)
+      // The engine's own requests report all other errors.
+      if (error.exitCode === EXIT.unavailable) this.#source.markUnreachable(error)
     }
-    this.#isAsking = false
+    this.#isSampling = false
   }
 }

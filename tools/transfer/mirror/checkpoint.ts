@@ -1,6 +1,6 @@
 /**
- * What a mirror notes in its target: how far it is, so that the next process goes on there, and who writes, so that two never do. Only who knows the latest note can write the next one; a process that cannot does
- * not write anything else either. Deleting the note ends the mirror.
+ * The mirror's checkpoint, a JSON document in the target. It holds the resume position and acts as a lease: every save
+ * is a compare-and-set, and a process that cannot save stops writing. Deleting the key stops the mirror.
  */
 import { randomUUID } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
@@ -12,17 +12,17 @@ import type { ClusterConnection } from '../cluster-connection.ts'
 import type { TargetEntry } from '../plan.ts'
 
 export interface MirrorState {
-  /** Where the source was, for people and for comparison. */
+  /** The addresses of the source. */
   readonly from: readonly string[]
-  /** In the source: everything up to here is in the target, as far as it is copied. */
+  /** The source's resume token. Keys below `copiedTo` are current up to it. */
   readonly position: string | null
-  /** Base64 of the key up to which it is copied; null: all of it. */
+  /** The base64 key at which the comparison resumes, or null if it is complete. */
   readonly copiedTo: string | null
-  /** In the target: up to here nobody else had written. */
+  /** The target's resume token, up to which no other client has written. */
   readonly guard: string | null
-  /** What the mirror was about to write there after that: see `nameOf`. */
+  /** The `keyDigest` of each key that the mirror may have written after `guard`. */
   readonly writing: readonly string[]
-  /** The target's revisions are above this. */
+  /** The revision floor of the target. */
   readonly revisionsAbove: number
   /** The ids of the source cluster. Absent in checkpoints of release 0.2.0. */
   readonly sourceIds?: readonly string[]
@@ -32,9 +32,9 @@ interface CheckpointDocument extends MirrorState {
   readonly format: 1
   /** Makes release 0.2.0 check TTLs when it resumes. Later releases always do. */
   readonly hasLifetimes: true
-  /** Of the process that has written it; nobody else ever says the same. */
+  /** A unique id of the process that saved the checkpoint. */
   readonly run: string
-  /** Null: nobody writes. */
+  /** Null after a clean stop. */
   readonly writer: ProcessName | null
   readonly savedAt: string
 }
@@ -44,38 +44,37 @@ interface Stored {
   readonly revision: number
 }
 
-/** While a mirror runs, its note is written again this often at least. */
+/** The interval at which a running mirror renews its lease. */
 const RENEW_MS = 3_000
-/** How long the latest note lets a process write. */
+/** A process may start a write for this long after a save. */
 const HELD_MS = 2_000
-/** Longer than that and a request. */
+/** A takeover waits this long, which exceeds `HELD_MS` plus the timeout of a write. */
 const SILENT_MS = 15_000
 const POLL_MS = 500
-/** Without a goodbye the next process finds out by itself. */
+/** If the release fails, the next process waits for the lease instead. */
 const RELEASE_TIMEOUT_MS = 5_000
 
-/** Undefined where there is none. Rejects with CliError for what is no note. */
+/** Returns undefined if the key is absent. Rejects if it holds something other than a checkpoint. */
 export async function readCheckpoint(cluster: ClusterConnection, key: Key): Promise<Stored | undefined> {
   const [entry] = await cluster.read([key])
   if (entry === undefined) return undefined
   const stored = parseCheckpoint(entry)
   if (stored !== undefined) return stored
-  const message = `${printable(key)} in the ${cluster.name} holds no note of a mirror that this release knows`
+  const message = `${printable(key)} in the ${cluster.name} is not a mirror checkpoint of a supported format`
   throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', message)
 }
 
-/** Undefined for what somebody else has written. */
+/** Returns undefined if the value is not a checkpoint. */
 export function parseCheckpoint({ value, revision }: TargetEntry): Stored | undefined {
   try {
     const document = JSON.parse(value.toString('utf8')) as CheckpointDocument | null
     return document?.format === 1 ? { document, revision } : undefined
   } catch {
-    // The only error of JSON.parse is malformed text.
     return undefined
   }
 }
 
-/** Whether a mirror writes there now. Of one on another machine that takes some time to find out. */
+/** Returns whether a mirror holds the checkpoint. For a process on another host, this takes up to `SILENT_MS`. */
 export async function hasLiveWriter(
   cluster: ClusterConnection,
   key: Key,
@@ -97,7 +96,7 @@ export async function hasLiveWriter(
 export class Checkpoint {
   readonly #cluster: ClusterConnection
   readonly #key: Key
-  /** Of this process, in every note that it writes. */
+  /** Identifies this process in each checkpoint that it saves. */
   readonly run = randomUUID()
   #state: MirrorState
   #revision: number
@@ -106,7 +105,7 @@ export class Checkpoint {
   #isClosed = false
   #lost: CliError | undefined
 
-  /** `revision`: of the note that is there; 0 where there is none. */
+  /** `revision` is that of the stored checkpoint, or 0 if there is none. */
   constructor(cluster: ClusterConnection, key: Key, state: MirrorState, revision: number) {
     this.#cluster = cluster
     this.#key = key
@@ -118,43 +117,43 @@ export class Checkpoint {
     return this.#state
   }
 
-  /** Is written down within seconds. */
+  /** The change is stored by the next save or renewal. */
   update(changes: Partial<MirrorState>): void {
     this.#state = { ...this.#state, ...changes }
   }
 
-  /** From now on this process writes. Rejects with CliError when another one was faster. */
+  /** Acquires the lease. Rejects if another process acquired it first. */
   async take(): Promise<void> {
     await this.#cluster.retry(() => this.save())
     void this.#renew()
   }
 
-  /** Resolves when this process may write, because it has written the note a moment ago. Rejects as `save` does. */
+  /** Resolves when the lease is fresh enough for a write. */
   async hold(): Promise<void> {
     if (this.#cluster.session.context.clock.nowMs() - this.#savedMs >= HELD_MS) await this.save()
     this.check()
   }
 
-  /** Throws once the note is somebody else's, or gone. */
+  /** Throws once the checkpoint has been taken over or deleted. */
   check(): void {
     if (this.#lost !== undefined) throw this.#lost
   }
 
-  /** Rejects with CliError when nobody answers, and once another process writes. One after the other, because each needs the revision of the one before. */
+  /** Saves are serialised, because each one is conditional on the revision of the previous one. */
   save(writer: ProcessName | null = thisProcess()): Promise<void> {
     const saving = this.#saving.then(() => this.#write(writer))
     this.#saving = saving.catch(() => {})
     return saving
   }
 
-  /** Lets the next process go on at once. Where the target does not answer, that waits a little. */
+  /** Releases the lease, so that the next process can start at once. */
   async release(): Promise<void> {
     this.#isClosed = true
     if (this.#lost === undefined)
       await Promise.race([ignoring(this.save(null)), pause(this.#cluster.session.context, RELEASE_TIMEOUT_MS)])
   }
 
-  /** Nothing was written for it. */
+  /** Deletes the checkpoint of a mirror that never started. */
   async remove(): Promise<void> {
     this.#isClosed = true
     await this.#saving
@@ -164,7 +163,7 @@ export class Checkpoint {
   async #renew(): Promise<void> {
     while (!this.#isClosed && this.#lost === undefined) {
       await pause(this.#cluster.session.context, RENEW_MS)
-      // A mirror that wants to write meanwhile asks again and hears why.
+      // The next write saves again and reports the error.
       if (!this.#isClosed) await ignoring(this.save())
     }
   }
@@ -186,7 +185,7 @@ export class Checkpoint {
     this.#savedMs = sentMs
   }
 
-  /** Undefined where another note is there: perhaps this one, of which the answer was lost. */
+  /** Returns the new revision, or undefined if the condition failed or the outcome is unknown. */
   async #put(text: string): Promise<number | undefined> {
     try {
       const { headers } = await this.#request('PUT', text)
@@ -198,12 +197,12 @@ export class Checkpoint {
     }
   }
 
-  /** The revision of the note, if this process has written it. */
+  /** Returns the stored revision if this process still owns the checkpoint. */
   async #resolveOutcome(): Promise<number> {
     const now = await readCheckpoint(this.#cluster, this.#key)
     if (now?.document.run === this.run) return now.revision
     if ((now?.revision ?? 0) === this.#revision)
-      throw new CliError(EXIT.unavailable, 'UNAVAILABLE', 'the note of the mirror could not be written')
+      throw new CliError(EXIT.unavailable, 'UNAVAILABLE', 'the mirror could not save its checkpoint')
     this.#lost = lostTo(now?.document.writer)
     throw this.#lost
   }
@@ -222,12 +221,12 @@ export class Checkpoint {
 function lostTo(writer: ProcessName | null | undefined): CliError {
   const why =
     writer === undefined
-      ? 'somebody has deleted its note in the target'
+      ? 'its checkpoint was deleted from the target'
       : `another process has taken over${writer === null ? '' : ` (${writer.pid} on ${writer.host})`}`
-  return new CliError(EXIT.precondition, 'PRECONDITION_FAILED', `the mirror has ended: ${why}`)
+  return new CliError(EXIT.precondition, 'PRECONDITION_FAILED', `the mirror stopped: ${why}`)
 }
 
-/** What nobody can tell now is found out later. */
+/** Ignores operational errors of best-effort work. */
 async function ignoring(work: Promise<unknown>): Promise<void> {
   try {
     await work

@@ -1,4 +1,4 @@
-/** What a mirror says of itself: every few seconds, and when its state changes. Lines for people on a terminal, and otherwise JSON. */
+/** Prints the mirror's status periodically and on each change of state: text on a terminal, otherwise JSON. */
 import { CliError, type Context, write } from '../../cli/index.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import type { Mirror } from './mirror.ts'
@@ -6,51 +6,51 @@ import type { Mirror } from './mirror.ts'
 export interface MirrorLine {
   readonly at: string
   readonly state: 'copying' | 'following' | 'caught up' | 'source unreachable' | 'target unreachable'
-  /** Keys of the source that copying has gone through. */
+  /** Source keys compared so far. */
   readonly copied: number
-  /** What had to be written or deleted for that. */
+  /** Writes and deletions that the comparison caused. */
   readonly differed: number
-  /** Changes that were taken over since. */
+  /** Reported changes processed so far. */
   readonly changes: number
-  /** Everything that the source had acknowledged by then is in the target; null: not known yet. */
+  /** All writes that the source acknowledged before this time are in the target. Null until known. */
   readonly caughtUpTo: string | null
-  /** How long ago that was. */
+  /** The age of `caughtUpTo`. */
   readonly secondsBehind: number | null
   /** Why a cluster cannot be reached. */
   readonly reason?: string
 }
 
 const EVERY_MS = 5_000
-const LOOK_MS = 250
-/** A proof takes place every two seconds; one that is older than that and a little is no news any more. */
+const POLL_MS = 250
+/** The state is `caught up` while the lag is below this. It is sampled every two seconds. */
 const FRESH_MS = 5_000
-/** An election is no outage. */
-const TROUBLE_MS = 2_000
+/** Shorter interruptions, such as an election, are not reported. */
+const OUTAGE_MS = 2_000
 const STATE_CHARS = 'target unreachable'.length
 
 export class MirrorReport {
   readonly #context: Context
   readonly #mirror: Mirror
-  readonly #sites: readonly ClusterConnection[]
-  readonly #isForPeople: boolean
+  readonly #clusters: readonly ClusterConnection[]
+  readonly #isText: boolean
   #lastPrinted: { readonly state: string; readonly atMs: number } | undefined
   #isClosed = false
 
-  constructor(context: Context, mirror: Mirror, sites: readonly ClusterConnection[], isForPeople: boolean) {
+  constructor(context: Context, mirror: Mirror, clusters: readonly ClusterConnection[], isText: boolean) {
     this.#context = context
     this.#mirror = mirror
-    this.#sites = sites
-    this.#isForPeople = isForPeople
+    this.#clusters = clusters
+    this.#isText = isText
   }
 
-  /** Until it is closed. */
+  /** Reports until `close` is called. */
   start(): void {
     if (this.#isClosed) return
     const { clock } = this.#context
     const { state } = this.line()
-    const isNews = state !== this.#lastPrinted?.state || clock.nowMs() - this.#lastPrinted.atMs >= EVERY_MS
-    const told = isNews ? this.print() : Promise.resolve()
-    void told.then(() => clock.after(LOOK_MS, () => this.start()))
+    const isDue = state !== this.#lastPrinted?.state || clock.nowMs() - this.#lastPrinted.atMs >= EVERY_MS
+    const printed = isDue ? this.print() : Promise.resolve()
+    void printed.then(() => clock.after(POLL_MS, () => this.start()))
   }
 
   close(): void {
@@ -61,9 +61,9 @@ export class MirrorReport {
     const line = this.line()
     this.#lastPrinted = { state: line.state, atMs: this.#context.clock.nowMs() }
     try {
-      await write(this.#context.stdout, `${this.#isForPeople ? sentenceOf(line) : JSON.stringify(line)}\n`)
+      await write(this.#context.stdout, `${this.#isText ? sentenceOf(line) : JSON.stringify(line)}\n`)
     } catch (error) {
-      // What can no longer be told is no reason to stop.
+      // A closed output must not stop the mirror.
       if (!(error instanceof CliError)) throw error
     }
   }
@@ -74,20 +74,20 @@ export class MirrorReport {
     const { copied, differed, changes, isComparing: isCopying } = transfer
     const { provenMs, provenWallMs } = caughtUp
     const nowMs = clock.nowMs()
-    const away = this.#sites.find(
-      ({ outage: trouble }) => trouble !== undefined && nowMs - trouble.sinceMs >= TROUBLE_MS,
+    const down = this.#clusters.find(
+      ({ outage }) => outage !== undefined && nowMs - outage.sinceMs >= OUTAGE_MS,
     )
     const isFresh = provenMs !== undefined && nowMs - provenMs < FRESH_MS
     return {
       at: new Date(clock.wallMs()).toISOString(),
       state:
-        away === undefined ? (isCopying ? 'copying' : isFresh ? 'caught up' : 'following') : `${away.name} unreachable`,
+        down === undefined ? (isCopying ? 'copying' : isFresh ? 'caught up' : 'following') : `${down.name} unreachable`,
       copied,
       differed,
       changes,
       caughtUpTo: provenWallMs === undefined ? null : new Date(provenWallMs).toISOString(),
       secondsBehind: provenMs === undefined ? null : Math.round((nowMs - provenMs) / 100) / 10,
-      ...(away?.outage === undefined ? {} : { reason: away.outage.reason }),
+      ...(down?.outage === undefined ? {} : { reason: down.outage.reason }),
     }
   }
 }

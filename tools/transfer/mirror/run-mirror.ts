@@ -1,4 +1,6 @@
-/** One run of `flotilla mirror`: takes the target, lets the mirror work and tell of itself, and lets go of everything whatever happens. */
+/**
+ * One run of `flotilla mirror`: acquires the target, runs the mirror with its status report, and releases the target.
+ */
 import { CliError, type Session } from '../../cli/index.ts'
 import { ClusterConnection } from '../cluster-connection.ts'
 import { SourceDataLoss } from '../engine.ts'
@@ -10,7 +12,7 @@ export interface MirrorSessions {
   readonly source: Session
   readonly target: Session
   readonly prefix: string
-  /** Throws once somebody wants the mirror to end. */
+  /** Throws once the user has asked the command to stop. */
   readonly interrupted: () => void
 }
 

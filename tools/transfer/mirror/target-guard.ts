@@ -1,8 +1,9 @@
 /**
- * Notices what somebody else writes in the target, by watching it: each change there must be one that the mirror has written itself. So writers that have moved to the target, or were never stopped there, lose nothing:
- * the mirror ends instead of writing over what is theirs.
+ * Detects writes by other clients in the mirror's target. It watches the target, and each change must have the revision
+ * of one of the mirror's own writes.
  *
- * Before each write everything before it was heard, and the mirror notes what it is about to write. So the next process knows what the last one has written, wherever that ended.
+ * Before each batch, the mirror waits for the events of the previous one and records the new keys in its checkpoint. A
+ * successor can therefore attribute every change, wherever its predecessor stopped.
  */
 import { createHash } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
@@ -20,29 +21,29 @@ import { REPLACE_HINT } from './take-target.ts'
 export interface GuardOptions {
   readonly target: ClusterConnection
   readonly span: KeySpan
-  /** The target may not have what the source has: a key was due there, or the last write of a process that died came late. */
+  /** The key may differ from the source: it expired in the target, or the previous process wrote it. */
   readonly onStale: (key: Key) => void
 }
 
 const POLL_MS = 5
-/** A change is told within milliseconds; a connection that does not is dead. */
+/** Events normally arrive within milliseconds. After this time, the watch reconnects. */
 const SILENT_MS = 2_000
-/** What a process had sent when it died may take so long to arrive. */
+/** The longest delay of a write that the previous process sent before it died. */
 const LATE_MS = 30_000
 const HASH_CHARS = 8
 
-/** How a note names keys that are about to be written: those themselves may be too long for it. */
+/** The short form of a key in the checkpoint, which could not hold a batch of full keys. */
 export function keyDigest(key: Key): string {
   return createHash('sha256').update(key, 'latin1').digest('base64url').slice(0, HASH_CHARS)
 }
 
 export class TargetGuard {
   readonly #options: GuardOptions
-  /** Written by this process and not heard of yet: the revisions. */
+  /** The revision of each own write whose event has not arrived. */
   readonly #own = new Map<Key, number>()
-  /** Changes that nobody has explained yet: the revisions. */
+  /** Events that match no own write yet, by revision and key. */
   readonly #unexplained = new Map<Key, number>()
-  /** What the process before this one was about to write. */
+  /** The key digests of the previous process's last batch. */
   #inherited: ReadonlySet<string> = new Set()
   #inheritedUntilMs = 0
   #stream: KeyStream
@@ -53,25 +54,25 @@ export class TargetGuard {
     this.#stream = this.#newStream()
   }
 
-  /** Up to here everything was the mirror's own: where the next process goes on. */
+  /** The resume token up to which all changes were the mirror's own. */
   get position(): string | undefined {
-    // Also that of a stream that has ended: up to there it has told everything.
+    // This also holds for a stream that has ended.
     if (this.#unexplained.size === 0) this.#position = this.#stream.position
     return this.#position
   }
 
-  /** Whether all that this process has written lies before the position. */
+  /** Whether `position` covers all writes of this process. */
   get isSettled(): boolean {
     return this.#own.size + this.#unexplained.size === 0
   }
 
-  /** From now on. */
+  /** Starts guarding at the present. */
   async begin(): Promise<void> {
     await this.#stream.open(undefined)
     await this.settle()
   }
 
-  /** From where the process before this one was, which was about to write `inherited`. Rejects with CliError when somebody else has written since. */
+  /** Resumes from a checkpoint. Rejects if another client has written since. */
   async resume(from: string, inherited: readonly string[]): Promise<void> {
     this.#inherited = new Set(inherited)
     this.#inheritedUntilMs = this.#nowMs + LATE_MS
@@ -84,13 +85,13 @@ export class TargetGuard {
     this.#stream.close()
   }
 
-  /** Hears of everything up to a moment after this call, and judges it. */
+  /** Checks all changes up to the time of this call. */
   async renew(): Promise<void> {
     await this.#stream.renew()
     await this.settle()
   }
 
-  /** Resolves when all that this process has written was heard, and nobody else has written anything. Rejects with CliError when somebody has. */
+  /** Waits for the events of all own writes. Rejects if another client has written. */
   async settle(): Promise<void> {
     let sinceMs = this.#nowMs
     let isRenewed = false
@@ -98,7 +99,7 @@ export class TargetGuard {
       this.#stream.check()
       this.#options.target.interrupted()
       await pause(this.#options.target.session.context, POLL_MS)
-      // A change that was told before its answer came, and counted as one of the process before, is not told again.
+      // An event that preceded its response and was attributed to the previous process does not arrive again.
       if (isRenewed && this.#stream.isCurrent) {
         this.check()
         this.#own.clear()
@@ -112,7 +113,7 @@ export class TargetGuard {
     if (this.#stream.isCompacted) await this.#recoverFromCompaction()
   }
 
-  /** The same as far as it is known now. Only while nothing is being written. */
+  /** Throws if a foreign write has been seen. Must not be called while a write is in flight. */
   check(): void {
     this.#stream.check()
     for (const [key, revision] of this.#unexplained) {
@@ -122,11 +123,11 @@ export class TargetGuard {
     }
   }
 
-  /** The mirror itself has written this. */
+  /** Records the mirror's own writes. */
   wrote(writes: readonly Write[], results: readonly OpResult[]): void {
     for (const [place, write] of writes.entries()) {
       const { revision, deleted } = results[place] ?? {}
-      // A delete that finds nothing changes nothing, and neither does another lifetime.
+      // A touch, or the deletion of a missing key, produces no event.
       if (revision === undefined || deleted === 0 || write.op === 'touch') continue
       const key = keyOf(write)
       this.#own.set(key, revision)
@@ -144,13 +145,13 @@ export class TargetGuard {
   #onChange({ key, revision, isExpired }: KeyChange): void {
     if (isExpired) {
       this.#options.onStale(key)
-      // Wherever it came from, there is nothing left to lose.
+      // The key is gone, so an earlier foreign write can no longer be lost.
       this.#unexplained.delete(key)
     } else if (revision > (this.#own.get(key) ?? 0)) this.#classify(key, revision)
     this.#confirm(key, revision)
   }
 
-  /** The answer to the write may still be on its way. */
+  /** The response to an own write may arrive after its event. */
   #classify(key: Key, revision: number): void {
     if (this.#nowMs < this.#inheritedUntilMs && this.#inherited.has(keyDigest(key))) this.#options.onStale(key)
     else this.#unexplained.set(key, revision)
@@ -160,11 +161,11 @@ export class TargetGuard {
     if (revision >= (this.#own.get(key) ?? Number.POSITIVE_INFINITY)) this.#own.delete(key)
   }
 
-  /** The target does not know any more what has changed: its stores have all started again, or it is long ago. But each key says with its revision when it was written. */
+  /** The target has lost its change history, so foreign puts are detected by the revisions of its keys. */
   async #recoverFromCompaction(): Promise<void> {
     const { target, span } = this.#options
     const wasHeard = tokenCoverage(span, this.position ?? '')
-    // Nothing asks for the position before this has ended.
+    // `position` is not read until the scan has finished.
     this.#stream = this.#newStream()
     await this.#stream.open(undefined)
     for await (const { items } of target.scanKeys(span)) {

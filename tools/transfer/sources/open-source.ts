@@ -18,7 +18,7 @@ interface Address {
   readonly url: URL
   readonly user: string
   readonly password: string
-  /** Without secrets. */
+  /** The URL without its password. */
   readonly shown: string
 }
 
@@ -26,7 +26,7 @@ const NATS_PORT = 4222
 const REDIS_PORT = 6379
 const REDIS_DATABASES_MAX = 1_000_000
 
-/** Rejects with CliError where nothing answers, and with UsageError for words that cannot be right. */
+/** Rejects with `UsageError` for invalid arguments. */
 export async function openSource(kind: string, text: string, flags: SourceFlags, clock: Clock): Promise<Source> {
   const prefix = Buffer.from(flags.prefix, 'utf8')
   const tls = readClientTls({ ca: flags.sourceCa, cert: flags.sourceCert, key: flags.sourceKey }, '--source-')
@@ -46,7 +46,7 @@ export async function openSource(kind: string, text: string, flags: SourceFlags,
         flags.sourceCreds === undefined ? undefined : readClientFile('--source-creds', flags.sourceCreds)
       const servers = `${url.hostname}:${url.port === '' ? NATS_PORT : url.port}`
       const isTls = url.protocol === 'tls:' || Object.keys(tls).length > 0
-      // Each client is loaded only where it is needed.
+      // The client libraries are loaded on demand.
       const { JetStreamSource } = await import('./jetstream.ts')
       return await JetStreamSource.open({ servers, user, password, credentials, isTls, tls, bucket, prefix, clock })
     }
@@ -78,7 +78,7 @@ function addressOf(text: string, protocols: readonly string[], expected: string)
   try {
     url = new URL(/^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `${protocols[0]}//${text}`)
   } catch {
-    // Not shown: a part of it may be a password.
+    // The message omits the text, which may contain a password.
     throw new UsageError(`<url> must have the form ${expected}`)
   }
   const user = decode('user name', url.username)
