@@ -42,7 +42,7 @@ export class TargetGuard {
   /** The revision of each own write whose event has not arrived. */
   readonly #own = new Map<Key, number>()
   /** Events that match no own write yet, by revision and key. */
-  readonly #unexplained = new Map<Key, number>()
+  readonly #unexplained = new Map<string, Key>()
   /** The key digests of the previous process's last batch. */
   #inherited: ReadonlySet<string> = new Set()
   #inheritedUntilMs = 0
@@ -116,11 +116,8 @@ export class TargetGuard {
   /** Throws if a foreign write has been seen. Must not be called while a write is in flight. */
   check(): void {
     this.#stream.check()
-    for (const [key, revision] of this.#unexplained) {
-      if (revision > (this.#own.get(key) ?? 0)) throw foreignWrite(key)
-      this.#unexplained.delete(key)
-      this.#confirm(key, revision)
-    }
+    const [key] = this.#unexplained.values()
+    if (key !== undefined) throw foreignWrite(key)
   }
 
   /** Records the mirror's own writes. */
@@ -130,11 +127,7 @@ export class TargetGuard {
       // A touch, or the deletion of a missing key, produces no event.
       if (revision === undefined || deleted === 0 || write.op === 'touch') continue
       const key = keyOf(write)
-      this.#own.set(key, revision)
-      const heard = this.#unexplained.get(key)
-      if (heard === undefined || heard > revision) continue
-      this.#unexplained.delete(key)
-      this.#confirm(key, heard)
+      if (!this.#unexplained.delete(`${revision} ${key}`)) this.#own.set(key, revision)
     }
   }
 
@@ -146,15 +139,15 @@ export class TargetGuard {
     if (isExpired) {
       this.#options.onStale(key)
       // The key is gone, so an earlier foreign write can no longer be lost.
-      this.#unexplained.delete(key)
-    } else if (revision > (this.#own.get(key) ?? 0)) this.#classify(key, revision)
+      for (const [event, changed] of this.#unexplained) if (changed === key) this.#unexplained.delete(event)
+    } else if (revision !== this.#own.get(key)) this.#classify(key, revision)
     this.#confirm(key, revision)
   }
 
   /** The response to an own write may arrive after its event. */
   #classify(key: Key, revision: number): void {
     if (this.#nowMs < this.#inheritedUntilMs && this.#inherited.has(keyDigest(key))) this.#options.onStale(key)
-    else this.#unexplained.set(key, revision)
+    else this.#unexplained.set(`${revision} ${key}`, key)
   }
 
   #confirm(key: Key, revision: number): void {
