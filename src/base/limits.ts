@@ -87,6 +87,8 @@ export const LIMITS = {
   snapshotChunkBytes: 56 * KiB,
   /** Snapshots that a store keeps for their readers at a time: for each, its engine keeps what is overwritten and deleted. */
   pinnedViewsMax: 8,
+  /** Further snapshots that only backups may take: one for a running backup, one left by a killed backup. */
+  backupViewsReserved: 2,
   /** One that nobody reads for so long is given up: its reader has died, or has forgotten it. */
   pinnedViewIdleMsMax: 60_000,
   /** One that is older is given up although it is read: a slow reader must not fill the disk. A terabyte can be read in that time. */

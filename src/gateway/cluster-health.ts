@@ -2,7 +2,9 @@
  * How the cluster is, in a sentence that names who and what is missing, and what to do about it. `/admin/status`, `/health`, the console and the command line
  * show the same words, and the alert rules say the same advice. Pure.
  */
+
 import { PLACEMENT_SHARD, type Replica, type Shard, type ShardMap, type StoreId } from '../../shard-map/index.ts'
+import type { FeedDocument, StatusDocument } from './documents/index.ts'
 
 /** A store that should be there. */
 interface StoreAnswer {
@@ -22,6 +24,7 @@ interface ClusterHealth {
 }
 
 const HEALTHY = 'healthy: every store answers and every shard has a leader'
+const FEED_LAG_SECONDS_MAX = 60
 const NAMED_MAX = 8
 /** For those who have shards without a quorum, and cannot have the stores back. */
 const LOST_FOR_GOOD = 'If they are lost for good, docs/operations/recovery.md leads on: `flotilla recover plan`.'
@@ -54,6 +57,19 @@ export function judgeCluster(
     missing,
     underReplicated,
   }
+}
+
+/** Adds the feeds to a status. A feed that fails or lags degrades the cluster. */
+export function withFeeds(status: StatusDocument, feeds: readonly FeedDocument[]): StatusDocument {
+  if (feeds.length === 0) return status
+  const problems = feeds.flatMap(({ name, error, lagSeconds }) => {
+    if (error !== null) return [`the feed ${name} is failing (${error.message})`]
+    return lagSeconds > FEED_LAG_SECONDS_MAX ? [`the feed ${name} has had a backlog for ${lagSeconds} s`] : []
+  })
+  if (problems.length === 0) return { ...status, feeds }
+  const health = `${status.ok ? 'degraded:' : `${status.health};`} ${problems.join('; ')}`
+  const next = status.next ?? "Check the broker's permissions and the feed's stream. The feed resumes by itself."
+  return { ...status, ok: false, health, next, feeds }
 }
 
 function leaderlessWords(ids: readonly number[], total: number): string {

@@ -2,13 +2,15 @@
  * Collects what the operating routes show, through the router. Every query has a time limit, because these routes are needed most when parts of the cluster do not
  * answer: the response then has gaps instead of failing.
  */
+
 import type { Shard, ShardMap, StoreInfo } from '../../shard-map/index.ts'
 import type { PlacementStatus, ShardDescription } from '../protocol/index.ts'
 import type { CallOptions } from '../router/index.ts'
-import { allShards } from './cluster-health.ts'
+import { allShards, withFeeds } from './cluster-health.ts'
 import { statusShape, storeShape } from './cluster-shapes.ts'
 import type { StatusDocument, StoreDocument } from './documents/index.ts'
 import type { Exchange } from './exchange.ts'
+import type { GatewayOptions } from './options.ts'
 
 /** A store that does not answer within this is shown as far as others know it. */
 const PART_TIMEOUT_MS = 2000
@@ -52,7 +54,7 @@ export function viewStores(exchange: Exchange, view: ClusterView): Promise<Store
   return Promise.all(view.map.stores.map((info) => viewStore(exchange, view, info)))
 }
 
-export async function viewStatus(exchange: Exchange, version: string): Promise<StatusDocument> {
+export async function viewStatus(exchange: Exchange, { version, feeds }: GatewayOptions): Promise<StatusDocument> {
   const view = await viewCluster(exchange)
   const [stores, shards, operators] = await Promise.all([
     viewStores(exchange, view),
@@ -61,7 +63,8 @@ export async function viewStatus(exchange: Exchange, version: string): Promise<S
       ? undefined
       : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
   ])
-  return statusShape(version, view.map, stores, shards, view.placement, runningOf(operators))
+  const status = statusShape(version, view.map, stores, shards, view.placement, runningOf(operators))
+  return withFeeds(status, feeds?.() ?? [])
 }
 
 /** An orderly hand-over leaves a shard without a leader for some milliseconds. That is no news, so shards that had one a moment ago are looked at again. */

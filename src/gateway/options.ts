@@ -1,10 +1,12 @@
 /**
  * What a gateway is made of: the ports it stands on and the limits it keeps. Its owner, a composition root, fills them in.
  */
+
 import type { Clock, EventSink, Logger, Random, Tracer } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
 import type { AccessToken } from './access.ts'
 import type { DebugPort } from './debug-port.ts'
+import type { FeedDocument } from './documents/index.ts'
 import type { EventsPort, Recall, RpcLogPort } from './history-port.ts'
 import type { SettingsPort } from './settings-port.ts'
 import type { SlowPort } from './slow-request.ts'
@@ -67,6 +69,9 @@ export interface GatewayOptions {
   /** Whether a store runs in this process; where none does, the routes about it say so. Absent: one does. */
   readonly hasStore?: boolean
   readonly version: string
+  /** The commit of the build. */
+  readonly commit?: string
+  readonly feeds?: () => readonly FeedDocument[]
   readonly readiness: () => Readiness
   readonly clock: Clock
   /** Makes request ids and span ids; nothing secret depends on it. */

@@ -45,7 +45,7 @@ export function clusterRoutes(options: GatewayOptions): RouteDefinition[] {
   return [
     operating({
       path: '/admin/status',
-      handler: showStatus(options.version),
+      handler: showStatus(options),
       operationId: 'showStatus',
       summary: 'The cluster at a glance',
       responses: [json(schemas.status, 'The cluster as seen from this store')],

@@ -42,6 +42,8 @@ import { TimeKeeper } from './time-keeper.ts'
  */
 const STEP_MS = 500
 const PROPOSAL_TIMEOUT_MS = 5_000
+/** The interval of the extra clock checkpoints in a leader's first seconds. */
+const EARLY_CHECKPOINT_MS = 500
 
 export class PlacementService implements PlacementHandler {
   readonly #options: PlacementOptions
@@ -179,6 +181,19 @@ export class PlacementService implements PlacementHandler {
     this.#driver.act(this.#machine(replica))
     const timeMs = formatInUse(this.#machine(replica).config) < FORMAT_LIFETIMES ? undefined : this.#time.takeNote()
     if (timeMs !== undefined) this.#propose({ kind: 'note-time', ms: timeMs }, () => {})
+    else if (this.#time.isStarting) void this.checkpointTime(EARLY_CHECKPOINT_MS)
+  }
+
+  checkpointTime(advanceMsMin = 1): Promise<void> | undefined {
+    const replica = this.#replica()
+    if (replica?.isLeader !== true) return undefined
+    const { map, config, timeMs } = this.#machine(replica)
+    const others = map.stores.filter(({ id, state }) => id !== this.#store?.id && state !== 'gone').map(({ id }) => id)
+    const ms = formatInUse(config) < FORMAT_LIFETIMES ? undefined : this.#time.confirmedTime(others)
+    if (ms === undefined || ms < timeMs + advanceMsMin) return undefined
+    const committed = new Promise<void>((resolve) => this.#propose({ kind: 'note-time', ms }, () => resolve()))
+    // With other stores, the quorum may already have stopped.
+    return others.length === 0 ? committed : undefined
   }
 
   /** Updates the map from shard leaders' replies without waiting for their heartbeats. */

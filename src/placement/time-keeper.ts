@@ -56,6 +56,8 @@ export class TimeKeeper {
   /** What the stores know, since `#sinceMs`. */
   readonly #known = new Map<StoreId, Known>()
   readonly #told = new Set<StoreId>()
+  /** When each store last sent a heartbeat that agreed with this leader's time. */
+  readonly #confirmed = new Map<StoreId, number>()
   /** Stores whose clocks went wrong, and until when they are not believed. */
   readonly #odd = new Map<StoreId, number>()
   #usedMs = Number.NEGATIVE_INFINITY
@@ -82,6 +84,7 @@ export class TimeKeeper {
     this.#isDoubted = isDoubted
     this.#known.clear()
     this.#told.clear()
+    this.#confirmed.clear()
   }
 
   /** Takes in what a store knows, and answers what it is to be told: the time, where that is certain. */
@@ -89,6 +92,7 @@ export class TimeKeeper {
     const nowMs = this.#clock.nowMs()
     if (time?.isUsed === true) this.#usedMs = nowMs
     if (this.#told.has(store) && this.#contradicts(store, time, nowMs)) this.#begin(true)
+    if (this.#told.has(store) && time?.bounds !== undefined) this.#confirmed.set(store, nowMs)
     if (this.#count === undefined) {
       this.#known.set(store, { ms: time?.bounds?.low, atMs: nowMs })
       this.#settle(witnesses(), nowMs)
@@ -114,6 +118,22 @@ export class TimeKeeper {
     this.#noteMs = nowMs
     this.#draft = { ms, atMs: nowMs }
     return undefined
+  }
+
+  /**
+   * Returns the latest time that every other store has confirmed, for an extra checkpoint while TTLs are in use.
+   * Regular checkpoints wait several seconds, so a cluster that runs only briefly would never advance its clock.
+   */
+  confirmedTime(otherStores: readonly StoreId[]): number | undefined {
+    const nowMs = this.#clock.nowMs()
+    if (nowMs - this.#usedMs >= NOTE_EVERY_MS) return undefined
+    const confirmedMs = Math.min(nowMs, ...otherStores.map((id) => this.#confirmed.get(id) ?? Number.NEGATIVE_INFINITY))
+    return Number.isFinite(confirmedMs) ? this.#now(confirmedMs) : undefined
+  }
+
+  /** Whether this leader may not have written a regular checkpoint yet. */
+  get isStarting(): boolean {
+    return this.#clock.nowMs() - this.#sinceMs < NOTE_EVERY_MS + NOTE_WAITS_MS
   }
 
   #now(nowMs: number): number | undefined {

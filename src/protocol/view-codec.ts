@@ -2,7 +2,7 @@
  * The bytes of what snapshots of several shards need: see `ViewRequest`. Called by the codecs of requests and replies.
  *
  *   request drain      [[shard, range epoch, ...]]
- *   request pin        [[shard, range epoch, ...], start, end or null, restMs]
+ *   request pin        [[shard, range epoch, ...], start, end or null, restMs, true for a backup?]
  *   request view       [view, step]
  *   request read-view  [view, [key, ...]]
  *   request scan-view  [view, start, end or null, reverse, keys only, itemsMax, bytesMax]
@@ -23,7 +23,13 @@ export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
     case 'drain':
       return [shardsToPlain(request)]
     case 'pin':
-      return [shardsToPlain(request), request.start, request.end ?? null, request.restMs]
+      return [
+        shardsToPlain(request),
+        request.start,
+        request.end ?? null,
+        request.restMs,
+        ...(request.isBackup ? [true] : []),
+      ]
     case 'view':
       return [request.view, VIEW_STEPS.indexOf(request.step)]
     case 'read-view':
@@ -44,7 +50,13 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
     case 'drain':
       return { kind, shards: readShardsAsked(fields) }
     case 'pin':
-      return { kind, shards: readShardsAsked(fields), ...readSpan(fields), restMs: fields.count() }
+      return {
+        kind,
+        shards: readShardsAsked(fields),
+        ...readSpan(fields),
+        restMs: fields.count(),
+        ...(fields.optional(() => fields.flag()) ? { isBackup: true } : {}),
+      }
     case 'view':
       return { kind, view: fields.count(), step: fields.choice(VIEW_STEPS) }
     case 'read-view': {

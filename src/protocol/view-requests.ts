@@ -33,6 +33,8 @@ export type ViewRequest =
       readonly start: Key
       readonly end: Key | undefined
       readonly restMs: number
+      /** May use the capacity reserved for backups. Stores before 0.3.0 ignore it. */
+      readonly isBackup?: true
     }
   | { readonly kind: 'view'; readonly view: number; readonly step: (typeof VIEW_STEPS)[number] }
   | { readonly kind: 'read-view'; readonly view: number; readonly keys: readonly Key[] }

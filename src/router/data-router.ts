@@ -33,6 +33,7 @@ import type {
   ScanRequest,
   Served,
   Snapshot,
+  SnapshotCallOptions,
   TxnAnswer,
   TxnRequest,
   Watch,
@@ -326,7 +327,7 @@ export class DataRouter implements Router {
     return this.#watches.watch(request, options)
   }
 
-  snapshot(range: KeySpan, options: CallOptions = {}): Promise<Snapshot> {
+  snapshot(range: KeySpan, options: SnapshotCallOptions = {}): Promise<Snapshot> {
     return this.#snapshots.take(range, options)
   }
 

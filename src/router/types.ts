@@ -278,7 +278,10 @@ export interface Router {
    * All of a range at one moment. Writes there have to wait for some milliseconds meanwhile. Rejects with NOT_READY where shards do not come to rest, and with OVERLOADED where a store
    * keeps as many snapshots as it may.
    */
-  snapshot(range: { readonly start: Key; readonly end: Key | undefined }, options?: CallOptions): Promise<Snapshot>
+  snapshot(
+    range: { readonly start: Key; readonly end: Key | undefined },
+    options?: SnapshotCallOptions,
+  ): Promise<Snapshot>
   /** One that was taken by whatever process. */
   findSnapshot(id: string, options?: CallOptions): Promise<Snapshot>
   /** Watches that go on now. */
@@ -290,4 +293,9 @@ export interface Router {
   locate(key: Key, options?: CallOptions): Promise<Shard>
   readonly admin: AdminRouter
   close(): Promise<void>
+}
+
+export interface SnapshotCallOptions extends CallOptions {
+  /** Allows the snapshot to use the capacity reserved for backups. */
+  readonly isBackup?: boolean
 }

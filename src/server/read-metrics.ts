@@ -3,14 +3,16 @@ import { busiest, type EventBus, type PartReading, type RpcLog, type Sample } fr
 import type { Router } from '../router/index.ts'
 import type { Replica } from '../store/index.ts'
 import type { Transport } from '../transport/index.ts'
+import type { Feeds } from './feeds/index.ts'
 import type { Node } from './node.ts'
-import { VERSION } from './version.ts'
+import { COMMIT, VERSION } from './version.ts'
 
 /** The numbers of one node, as its parts count them, for a scrape. */
 export interface MeteredParts {
   readonly node: Node
   readonly events: Pick<EventBus, 'stats'>
   readonly rpcLog: Pick<RpcLog, 'rows' | 'dropped'>
+  readonly feeds: Feeds['describe']
   /** HTTP requests without an answer. */
   readonly inflight: () => number
 }
@@ -22,7 +24,7 @@ export function readMetrics(parts: MeteredParts): PartReading {
   return { ...readGroups([...parts.node.store.replicas.values()]), ...readStore(parts) }
 }
 
-export function readStore({ node, events, rpcLog, inflight }: MeteredParts): StoreReading {
+export function readStore({ node, events, rpcLog, feeds, inflight }: MeteredParts): StoreReading {
   const { replicas } = node.store
   const totals = totalsOf(replicas.values())
   return {
@@ -33,6 +35,7 @@ export function readStore({ node, events, rpcLog, inflight }: MeteredParts): Sto
     ...readRouter(node),
     ...readWatches(node),
     ...readEvents({ events }),
+    ...readFeeds({ feeds }),
     flotilla_http_requests_in_progress: inflight(),
     flotilla_reads_total: node.store.loop.stats.readsServed,
     flotilla_ready: node.notReady().length === 0 ? 1 : 0,
@@ -43,7 +46,7 @@ export function readStore({ node, events, rpcLog, inflight }: MeteredParts): Sto
     flotilla_loop_busy_seconds_total: node.store.loop.stats.busyMs / 1000,
     flotilla_rpc_log_rows: rpcLog.rows,
     flotilla_rpc_log_dropped_total: rpcLog.dropped,
-    flotilla_build_info: [{ labels: [VERSION], value: 1 }],
+    flotilla_build_info: [{ labels: [VERSION, COMMIT], value: 1 }],
   }
 }
 
@@ -53,6 +56,7 @@ export function readGatewayMetrics(parts: {
   readonly transport: Transport
   readonly events: Pick<EventBus, 'stats'>
   readonly isReady: boolean
+  readonly feeds: Feeds['describe']
   /** HTTP requests without an answer. */
   readonly inflight: number
 }): Partial<PartReading> {
@@ -60,10 +64,20 @@ export function readGatewayMetrics(parts: {
     ...readTransport(parts),
     ...readRouter(parts),
     ...readEvents(parts),
+    ...readFeeds(parts),
     flotilla_http_requests_in_progress: parts.inflight,
     flotilla_ready: parts.isReady ? 1 : 0,
     flotilla_uptime_seconds: process.uptime(),
-    flotilla_build_info: [{ labels: [VERSION], value: 1 }],
+    flotilla_build_info: [{ labels: [VERSION, COMMIT], value: 1 }],
+  }
+}
+
+function readFeeds(parts: Pick<MeteredParts, 'feeds'>) {
+  const feeds = parts.feeds()
+  return {
+    flotilla_feed_failing: feeds.map(({ name, error }) => ({ labels: [name] as const, value: error === null ? 0 : 1 })),
+    flotilla_feed_lag_seconds: feeds.map(({ name, lagSeconds }) => ({ labels: [name] as const, value: lagSeconds })),
+    flotilla_feed_resyncs: feeds.map(({ name, resyncs }) => ({ labels: [name] as const, value: resyncs })),
   }
 }
 

@@ -13,7 +13,7 @@ import { ClusterContact } from './cluster-contact.ts'
 import { type Config, SETTINGS_WITHOUT_STORE, type SettingSource, unusedWithoutStore } from './config/index.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
 import { eventsPort, openProcessEvents, type ProcessEvents } from './events.ts'
-import { startFeeds } from './feeds/index.ts'
+import { type Feeds, startFeeds } from './feeds/index.ts'
 import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings.ts'
 import { logFormat } from './log-format.ts'
 import { LoopDelay } from './loop-delay.ts'
@@ -27,7 +27,7 @@ import { makeBundle } from './support-bundle.ts'
 import { systemClock as clock, systemRandom as random, uniqueName } from './system.ts'
 import { Tracing } from './tracing.ts'
 import { suitV8ToStore } from './v8-settings.ts'
-import { VERSION } from './version.ts'
+import { COMMIT, VERSION } from './version.ts'
 
 type Sources = ReadonlyMap<string, SettingSource>
 
@@ -76,8 +76,17 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
     contact.start(router.admin, heard)
     let isStopping = false
     const notReady = (): string[] => (isStopping ? ['the gateway is stopping'] : contact.reasons())
-    const face = await openFace({ config, served, told, reach, settings, notReady })
-    const feeds = await startFeeds(config, router, clock, told.logger)
+    let feeds: Feeds | undefined
+    const face = await openFace({
+      config,
+      served,
+      told,
+      reach,
+      settings,
+      notReady,
+      feeds: () => feeds?.describe() ?? [],
+    })
+    feeds = await startFeeds(config, router, clock, told.logger)
     readiness = new ReadinessEvents(events, clock, notReady)
     events.emit({ type: 'node_started', data: { address: face.address, version: VERSION } })
     return {
@@ -168,8 +177,9 @@ async function openFace(parts: {
   readonly reach: Reach
   readonly settings: DynamicSettings
   readonly notReady: () => string[]
+  readonly feeds: Feeds['describe']
 }): Promise<Gateway> {
-  const { config, served, told, reach, settings, notReady } = parts
+  const { config, served, told, reach, settings, notReady, feeds } = parts
   const { router, transport } = reach
   const { bus } = told.processEvents
   const history = eventsPort(told.processEvents)
@@ -177,7 +187,14 @@ async function openFace(parts: {
   settings.follow((now) => slow.adjust(now))
   const metrics = createMetrics(
     () =>
-      readGatewayMetrics({ router, transport, events: bus, isReady: notReady().length === 0, inflight: face.inflight }),
+      readGatewayMetrics({
+        router,
+        transport,
+        events: bus,
+        feeds,
+        isReady: notReady().length === 0,
+        inflight: face.inflight,
+      }),
     new LoopDelay(clock),
   )
   const face = await startGateway({
@@ -186,6 +203,8 @@ async function openFace(parts: {
     storeId: config.store.id,
     hasStore: false,
     version: VERSION,
+    commit: COMMIT,
+    feeds,
     readiness: () => {
       const reasons = notReady()
       return { ready: reasons.length === 0, reasons }

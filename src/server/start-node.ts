@@ -17,7 +17,7 @@ import { remember } from './remember.ts'
 import { makeBundle } from './support-bundle.ts'
 import { closeSurroundings, openSurroundings, type Surroundings } from './surroundings.ts'
 import { systemClock, systemRandom, uniqueName } from './system.ts'
-import { VERSION } from './version.ts'
+import { COMMIT, VERSION } from './version.ts'
 
 /** One store process: a node over NATS with a gateway on top, made from its configuration. */
 export interface RunningNode {
@@ -49,8 +49,10 @@ export async function startNode(
     readiness = new ReadinessEvents(events, systemClock, () => opened.notReady())
     const phase: Phase = { isStopping: false }
     const settings = new DynamicSettings({ config, sources }, opened.store.settings, events)
-    const face = await openGateway({ config, around, node: opened, settings, phase }, faceSettings)
-    const feeds = await startFeeds(config, opened.router, systemClock, around.logger)
+    let feeds: Feeds | undefined
+    const served = { config, around, node: opened, settings, phase, feeds: () => feeds?.describe() ?? [] }
+    const face = await openGateway(served, faceSettings)
+    feeds = await startFeeds(config, opened.router, systemClock, around.logger)
     events.emit({ type: 'node_started', data: { address: face.address, version: VERSION } })
     return new RunningStore({ config, around, node: opened, readiness, face, feeds, phase })
   } catch (error) {
@@ -97,6 +99,7 @@ function surroundingsOf(
 }
 
 interface Served {
+  readonly feeds: Feeds['describe']
   readonly config: Config
   readonly around: Surroundings
   readonly node: Node
@@ -106,11 +109,11 @@ interface Served {
 
 /** Has everybody follow the settings that may change while the store runs, and serves HTTP. */
 async function openGateway(served: Served, faceSettings: ReturnType<typeof gatewaySettings>): Promise<Gateway> {
-  const { config, around, node, settings, phase } = served
+  const { config, around, node, settings, phase, feeds } = served
   const { logger, events, processEvents, rpcLog, tracing, recollection } = around
   const clock = systemClock
   let face: Gateway | undefined
-  const metered = { node, events, rpcLog, inflight: () => face?.inflight ?? 0 }
+  const metered = { node, events, rpcLog, feeds, inflight: () => face?.inflight ?? 0 }
   const metrics = createMetrics(() => readMetrics(metered), new LoopDelay(clock))
   const history = eventsPort(processEvents)
   settings.follow((now) => adjust(around, node, now))
@@ -120,6 +123,8 @@ async function openGateway(served: Served, faceSettings: ReturnType<typeof gatew
     router: node.router,
     storeId: config.store.id,
     version: VERSION,
+    commit: COMMIT,
+    feeds,
     readiness: () => {
       const reasons = phase.isStopping ? ['the store is stopping'] : node.notReady()
       return { ready: reasons.length === 0, reasons }

@@ -1,19 +1,17 @@
+/** The version of the package and the commit of its build. */
 import { readFileSync } from 'node:fs'
 
-/** The version in package.json, wherever this file runs from: the sources, or the compiled tree one level deeper. */
-export const VERSION: string = readVersion()
+/** This file runs from the sources, or one level deeper from the compiled tree. */
+const ROOT = ['../../', '../../../'].find((root) => readJson(`${root}package.json`).name === 'flotilla')
 
-function readVersion(): string {
-  for (const relative of ['../../package.json', '../../../package.json']) {
-    try {
-      const parsed = JSON.parse(readFileSync(new URL(relative, import.meta.url), 'utf8')) as {
-        name?: string
-        version?: string
-      }
-      if (parsed.name === 'flotilla' && parsed.version !== undefined) return parsed.version
-    } catch {
-      // Not there: the other place is.
-    }
+export const VERSION: string = readJson(`${ROOT}package.json`).version ?? '0.0.0'
+export const COMMIT: string = readJson(`${ROOT}dist/build-info.json`).commit ?? 'unknown'
+
+function readJson(relative: string): Readonly<Record<string, string | undefined>> {
+  try {
+    return JSON.parse(readFileSync(new URL(relative, import.meta.url), 'utf8'))
+  } catch {
+    // An application may have bundled the package without these files.
+    return {}
   }
-  return '0.0.0'
 }

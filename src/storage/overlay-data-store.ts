@@ -180,7 +180,11 @@ export class OverlayDataStore implements DataStore {
   pin(range: KeyRange): PinnedData {
     const everything = { ...range, reverse: false, keysOnly: false, itemsMax: Infinity, bytesMax: Infinity }
     const slice = captureOverlay(this.#overlay, everything)
-    const view: PinnedView = new PinnedView(this.#kv.snapshot(), slice, () => this.#views.delete(view))
+    const untrack = this.#compactor.trackSnapshot()
+    const view: PinnedView = new PinnedView(this.#kv.snapshot(), slice, () => {
+      this.#views.delete(view)
+      untrack()
+    })
     this.#views.add(view)
     return view
   }
@@ -372,7 +376,7 @@ export class OverlayDataStore implements DataStore {
     if (compaction !== undefined) this.#track(compaction)
     if (survey.isWhole && !survey.isLarge) {
       const { bytes, keys } = survey.count
-      const isSettled = survey.asOf === version
+      const isSettled = survey.asOf === version && !this.#compactor.isDue(survey.walked)
       return { bytes: Math.round(bytes + pending.bytes), keys: Math.round(keys + pending.keys), isSettled }
     }
     const size = await estimateSize(this.#kv, this.#overlay, range)

@@ -23,6 +23,11 @@ export class RangeCompactor {
   readonly #kv: KvStore
   /** What the engine had there after the last time, by the first key: something may hold on to what is deleted, such as a snapshot on its way. */
   readonly #left = new Map<DataKey, number>()
+  /** The open snapshots, numbered in ascending order. */
+  readonly #snapshots = new Set<number>()
+  #lastSnapshot = 0
+  /** For each range that waits to be compacted, the last snapshot that may still read its garbage. */
+  readonly #waiting = new Map<DataKey, number>()
   #isRunning = false
 
   constructor(kv: KvStore) {
@@ -34,11 +39,35 @@ export class RangeCompactor {
     return engineBytes > 2 * bytes + SUSPICIOUS_BYTES
   }
 
-  /** Begins where it is worth while, and nothing else is being compacted; resolves when that has ended. */
+  /** Registers an engine snapshot. Returns the function to call when it has closed. */
+  trackSnapshot(): () => void {
+    const snapshot = ++this.#lastSnapshot
+    this.#snapshots.add(snapshot)
+    return () => {
+      this.#snapshots.delete(snapshot)
+      if (this.#snapshots.size === 0) this.#waiting.clear()
+    }
+  }
+
+  /** Returns whether the range has enough garbage to be compacted, now or later. */
+  isDue({ range, bytes, engineBytes }: Walked): boolean {
+    return engineBytes > 2 * bytes + GARBAGE_BYTES_MAX && engineBytes > 2 * (this.#left.get(range.start) ?? 0)
+  }
+
+  /**
+   * Starts a compaction if one is due and none is running. It waits for the snapshots that were open when the garbage
+   * was found: compacting earlier would move the garbage to LevelDB's last level, which is not compacted again.
+   */
   consider(walked: Walked): Promise<void> | undefined {
-    const { range, bytes, engineBytes } = walked
-    if (this.#isRunning || engineBytes <= 2 * bytes + GARBAGE_BYTES_MAX) return undefined
-    if (engineBytes <= 2 * (this.#left.get(range.start) ?? 0)) return undefined
+    if (this.#isRunning || !this.isDue(walked)) return undefined
+    const { start } = walked.range
+    const [oldest = Number.POSITIVE_INFINITY] = this.#snapshots
+    const lastReader = this.#waiting.get(start) ?? this.#lastSnapshot
+    if (oldest <= lastReader) {
+      this.#waiting.set(start, lastReader)
+      return undefined
+    }
+    this.#waiting.delete(start)
     this.#isRunning = true
     return this.#compact(walked).finally(() => {
       this.#isRunning = false

@@ -256,6 +256,8 @@ export class Store implements RequestContext {
     if (this.#state !== 'running' && this.#state !== 'failed') return
     const failed = this.#state === 'failed'
     this.#state = 'stopping'
+    const checkpoint = failed ? undefined : this.#placement?.checkpointTime?.()
+    if (checkpoint !== undefined) await checkpoint
     this.#placement?.stop()
     this.readiness.stop()
     this.#heartbeats.stop()

@@ -19,7 +19,8 @@ export { type DiscoveredCluster, type DiscoveryOptions, discoverCluster, findBro
 export type { NatsCredentials, NatsServerOptions } from './nats/nats-options.ts'
 export { type NatsTransportOptions, openNatsTransport } from './nats/open-nats-transport.ts'
 export type { NatsTls } from './nats/open-socket.ts'
-export { openPublisher, type Publisher } from './nats/publisher.ts'
+export { type Destination, openPublisher, type Publisher } from './nats/publisher.ts'
+export { DeliveryError, type OutgoingMessage } from './nats/reply-inbox.ts'
 export type { Admission } from './peer.ts'
 export { sessionStamp, stampedSession } from './session.ts'
 export type {

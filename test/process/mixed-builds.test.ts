@@ -1,15 +1,15 @@
 /**
- * A rolling upgrade from the commit before this one: its stores are replaced by this build's one after the other, under load, and in between both builds are one
- * cluster that splits shards and moves leaders. What clients saw is linearizable. FLOTILLA_PREVIOUS names another commit to come from, such as a release's tag.
+ * A rolling upgrade from each release. Stores are replaced one at a time under load, while the mixed cluster splits
+ * shards and moves leaders. The history must be linearizable. FLOTILLA_PREVIOUS selects another commit.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { EarlierBuild, reasonToSkip } from '../support/earlier-build.ts'
+import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 import type { ProcessCluster } from '../support/process-cluster.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
-const PREVIOUS = process.env.FLOTILLA_PREVIOUS ?? 'HEAD~1'
+const COMMITS = process.env.FLOTILLA_PREVIOUS ? [process.env.FLOTILLA_PREVIOUS] : Object.values(RELEASES)
 
 async function operate(cluster: ProcessCluster, via: string, route: string, body: object): Promise<void> {
   const answer = await cluster.http(via, { method: 'POST', path: `${route}?wait=20s`, body: JSON.stringify(body) })
@@ -17,10 +17,13 @@ async function operate(cluster: ProcessCluster, via: string, route: string, body
   assert([200, 202, 409].includes(answer.status), `${route} at ${via}: ${answer.body.toString('utf8')}`)
 }
 
-const skip = reasonToSkip(PREVIOUS)
+for (const commit of COMMITS)
+  test(`stores of ${commit} are replaced one at a time under load`, { skip: reasonToSkip(commit) }, () =>
+    upgradeFrom(commit),
+  )
 
-test('stores of the previous build are replaced one by one under load', { skip }, async () => {
-  const previous = new EarlierBuild(PREVIOUS)
+async function upgradeFrom(commit: string): Promise<void> {
+  const previous = new EarlierBuild(commit)
   const upgraded = new Set<string>()
   try {
     const commandOf = (store: string, file: string): string[] | undefined =>
@@ -54,4 +57,4 @@ test('stores of the previous build are replaced one by one under load', { skip }
   } finally {
     previous.remove()
   }
-})
+}

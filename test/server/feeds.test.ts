@@ -4,7 +4,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
-import { setTimeout as delay } from 'node:timers/promises'
 import fc from 'fast-check'
 import { connect as connectNats } from 'nats'
 import { silentLogger } from '../../src/base/index.ts'
@@ -17,7 +16,7 @@ import { messageOf, subjectText } from '../../src/server/feeds/feed-message.ts'
 import { feedsOf } from '../../src/server/feeds/index.ts'
 import { type RunningNode, startNode } from '../../src/server/index.ts'
 import { systemClock } from '../../src/server/system.ts'
-import type { Publisher } from '../../src/transport/index.ts'
+import { DeliveryError, type Publisher } from '../../src/transport/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 
@@ -57,9 +56,7 @@ test('what does not fit a message is announced', () => {
 /** One process that publishes, on keys that outlive it, with changes that the test makes up. */
 class Publishing {
   readonly published: string[] = []
-  /** How often its connection to the broker has ended. */
-  losses = 0
-  isStuck = false
+  isFailing = false
   readonly #feeds: Feed[]
   readonly #watches: { say: (events: readonly WatchEvent[] | undefined) => void; readonly from: string | undefined }[] =
     []
@@ -92,14 +89,12 @@ class Publishing {
         return { next, close: () => say(undefined) }
       },
     }
-    const publishing = this
     const publisher: Publisher = {
       payloadBytesMax: 1_000_000,
-      get losses() {
-        return publishing.losses
+      deliver: async (_, messages) => {
+        if (this.isFailing) throw new DeliveryError('UNAVAILABLE', 'lost')
+        this.published.push(...messages.map(({ subject }) => subject))
       },
-      publish: (subject) => this.published.push(subject) > 0,
-      flush: async () => true,
       close: async () => {},
     }
     // A process that has just begun.
@@ -141,26 +136,22 @@ test('a feed begins where that is written down, so that whoever goes on misses n
   await process.stop()
 })
 
-test('what a lost connection took along is published again, whichever feed notices first', async () => {
-  const keys = new Map([
-    ['flotilla/feeds/orders', 'o1'],
-    ['flotilla/feeds/mails', 'm1'],
-  ])
-  const process = new Publishing(keys, [ORDERS, MAILS])
-  await process.begun(1)
-  await delay(1_100)
+test('the checkpoint covers only delivered changes, and a failure is recorded until delivery resumes', async () => {
+  const keys = new Map([['flotilla/feeds/orders', 'o1']])
+  const health = () => JSON.parse(keys.get('flotilla/feeds/orders/health') ?? '{}')
+  const process = new Publishing(keys, [ORDERS])
+  await process.begun(0)
   process.say(0, putOf('a', 'o2'))
-  await poll('it is written down', 2_000, () => keys.get('flotilla/feeds/orders') === 'o2')
+  await poll('the change is published', WAIT_MS, () => process.published.length === 1)
+  process.isFailing = true
   process.say(0, putOf('b', 'o3'))
-  process.say(1, putOf('c', 'm2'))
-  await poll('all are published', 2_000, () => process.published.length === 3)
-  process.losses++
-  await delay(1_100)
-  process.say(1, putOf('d', 'm3'))
-  await poll('the other feed goes on', 2_000, () => keys.get('flotilla/feeds/mails') === 'm3')
-  process.say(0, putOf('e', 'o4'))
-  assert.equal((await process.begun(2)).from, 'o2')
+  assert.equal((await process.begun(1)).from, 'o2')
+  assert.equal(health().error.code, 'UNAVAILABLE')
+  process.isFailing = false
+  process.say(1, putOf('b', 'o3'))
+  await poll('the failure is cleared', WAIT_MS, () => health().error === null)
   await process.stop()
+  assert.deepEqual([process.published, keys.get('flotilla/feeds/orders')], [['orders.a', 'orders.b'], 'o3'])
 })
 
 test('what feeds note is published by none of them: each note would lead to others, for ever', async () => {

@@ -6,6 +6,9 @@ import path from 'node:path'
 import { compileCopy } from './compiled-copy.ts'
 import { ROOT } from './places.ts'
 
+/** The commit of each release. */
+export const RELEASES = { '0.1.0': 'a81b38f', '0.2.0': '302e617' } as const
+
 /** The command line: workshop files may lie elsewhere there. */
 const STARTER = path.join('tools', 'flotilla.js')
 
@@ -31,6 +34,11 @@ export class EarlierBuild {
   /** Runs a store with a configuration file. */
   command(file: string): string[] {
     return [process.execPath, this.#starter, 'start', '-c', file]
+  }
+
+  /** Returns Node's arguments for a command of this build. */
+  cli(...args: readonly string[]): string[] {
+    return [this.#starter, ...args]
   }
 
   remove(): void {

@@ -8,9 +8,9 @@ interface Settings {
   readonly feeds?: { readonly value: readonly { readonly name: string; readonly key?: string }[] }
 }
 
-/** Returns the checkpoint and lock key of each configured feed. Requires a token with the `admin` role. */
+/** Returns the checkpoint, lock and health key of each configured feed. Requires a token with the `admin` role. */
 export async function feedKeys(session: Session): Promise<ReadonlySet<Key>> {
   const { document } = await withRetries(session, (untilMs) => session.getJson<Settings>('/admin/config', untilMs))
   const checkpoints = (document.feeds?.value ?? []).map(({ name, key = FEED_CHECKPOINTS + name }) => keyOf({ key }))
-  return new Set(checkpoints.flatMap((key) => [key, `${key}/lock`]))
+  return new Set(checkpoints.flatMap((key) => [key, `${key}/lock`, `${key}/health`]))
 }

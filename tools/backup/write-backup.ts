@@ -77,7 +77,7 @@ async function takeUp(session: Session, { folder, isIncremental }: BackupOptions
 }
 
 async function begin(session: Session, folder: string, base: Base | undefined): Promise<Place> {
-  const snapshot = await takeSnapshot(session, new Uint8Array(0), false)
+  const snapshot = await takeSnapshot(session, new Uint8Array(0), 'backup')
   if (snapshot === undefined) {
     const message = 'the cluster has no snapshots yet, because not all of its stores run this release'
     throw new CliError(EXIT.unavailable, 'NOT_READY', message, ['flotilla store ls'])

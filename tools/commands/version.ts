@@ -8,12 +8,14 @@ interface Version {
   readonly name: string
   readonly version: string
   readonly node: string
+  readonly commit: string
 }
 
 const COLUMNS: readonly Column<Version>[] = [
   { name: 'name', value: (version) => version.name },
   { name: 'version', value: (version) => version.version },
   { name: 'node', value: (version) => version.node },
+  { name: 'commit', value: (version) => version.commit },
 ]
 
 /** The package finds itself by name, from the sources and from the compiled tree alike. */
@@ -28,12 +30,13 @@ export function addVersion(parent: Command, registry: Registry): void {
     .description('print the version of this program')
     .addHelpText('after', examples('flotilla version', 'flotilla version -o raw                 the number alone'))
     .action(async (_flags: object, command: Command) => {
-      const version: Version = { name: 'flotilla', version: programVersion(), node: process.version }
+      const { COMMIT: commit } = await import('../../src/server/index.ts')
+      const version: Version = { name: 'flotilla', version: programVersion(), node: process.version, commit }
       await printResult(registry.context, outputFormat(command.optsWithGlobals(), registry.context, 'json'), {
         document: version,
         items: [version],
         columns: COLUMNS,
-        table: () => `${version.name} ${version.version} (Node ${version.node})`,
+        table: () => `${version.name} ${version.version} (Node ${version.node}, commit ${commit})`,
         raw: `${version.version}\n`,
       })
     })

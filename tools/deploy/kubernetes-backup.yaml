@@ -35,7 +35,10 @@ spec:
               image: flotilla:latest
               args: [backup, /backups, --keep, "14"]
               env:
-                - { name: FLOTILLA_ENDPOINT, value: "https://flotilla-gateway" }
+                - name: NAMESPACE
+                  valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+                # The host name must be in the certificate that kubernetes.yaml prescribes.
+                - { name: FLOTILLA_ENDPOINT, value: "https://flotilla-gateway.$(NAMESPACE).svc:443" }
                 - { name: FLOTILLA_CA, value: /etc/flotilla-tls/ca.crt }
                 # Of a token with the role read: flotilla token
                 - name: FLOTILLA_TOKEN
@@ -46,6 +49,6 @@ spec:
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: flotilla-backups }
-            # Who signed the certificate of the gateways: with cert-manager that is the key ca.crt.
+            # The CA that signed the gateways' certificate.
             - name: tls
-              secret: { secretName: flotilla-tls, items: [{ key: tls.crt, path: ca.crt }] }
+              secret: { secretName: flotilla-tls, items: [{ key: ca.crt, path: ca.crt }] }

@@ -1,6 +1,7 @@
 # Three stores on Kubernetes. They expect NATS at nats://nats:4222, such as the chart nats/nats with a cluster of three makes, with the permissions of nats.conf.
 #
-#   kubectl create secret tls flotilla-tls --cert tls.crt --key tls.key     (or a Certificate of cert-manager)
+#   kubectl create secret generic flotilla-tls --from-file=tls.crt --from-file=tls.key --from-file=ca.crt
+#     (or a cert-manager Certificate, whose secret has the same keys)
 #   kubectl apply -f kubernetes.yaml
 #   kubectl exec flotilla-0 -- node /app/dist/tools/flotilla.js version
 #
@@ -9,7 +10,7 @@
 # A rolling update takes one pod at a time, and the next when the last one is ready. More stores: scale up, and they join by themselves. Fewer: first
 # `flotilla store decommission flotilla-3`, wait until it is done, then scale down.
 #
-# A store that has lost its volume does not start again under its name, and says so. docs/operating.md has the way back, under "A lost volume on Kubernetes".
+# A store that has lost its volume does not start again under its name, and says so. docs/operations/failures.md has the way back, under "A lost volume on Kubernetes".
 apiVersion: v1
 kind: Secret
 metadata:

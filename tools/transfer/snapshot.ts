@@ -7,34 +7,46 @@ export function isSnapshotLost(error: unknown): boolean {
   return error instanceof CliError && error.code === 'SNAPSHOT_LOST'
 }
 
-/** Returns undefined if a store is too old for snapshots, or, with `canDoWithout`, if the snapshot limit is reached. */
+/**
+ * Returns undefined if a store is too old for snapshots. At the snapshot limit, a backup uses the reserved capacity, and
+ * an export receives undefined.
+ */
 export async function takeSnapshot(
   session: Session,
   prefix: Uint8Array,
-  canDoWithout: boolean,
+  purpose: 'backup' | 'export',
 ): Promise<SnapshotDocument | undefined> {
   const range = { prefix: Buffer.from(prefix).toString('base64'), keyEncoding: 'base64' }
   try {
     return await withRetries(session, async (untilMs) => {
-      const request = session.client.send({
-        method: 'POST',
-        path: '/snapshots',
-        // An unused snapshot expires.
-        isHarmless: true,
-        untilMs,
-        headers: { 'Content-Type': 'application/json' },
-        body: Buffer.from(JSON.stringify(range), 'utf8'),
-      })
-      const answer = await request.catch((error: unknown) => {
-        if (canDoWithout && error instanceof CliError && error.code === 'OVERLOADED') return undefined
-        throw error
-      })
-      return answer && parseAnswer<SnapshotDocument>(answer.body.toString('utf8'))
+      try {
+        return await request(session, range, untilMs)
+      } catch (error) {
+        if (!(error instanceof CliError) || error.code !== 'OVERLOADED') throw error
+        if (purpose === 'export') return undefined
+        // Gateways before 0.3.0 reject the field, so it is sent only when it is needed.
+        return await request(session, { backup: true }, untilMs).catch((second: unknown) => {
+          throw second instanceof CliError && second.code === 'INVALID_ARGUMENT' ? error : second
+        })
+      }
     })
   } catch (error) {
     if (error instanceof CliError && (error.code === 'ROUTE_NOT_FOUND' || isOlder(error))) return undefined
     throw error
   }
+}
+
+async function request({ client }: Session, fields: object, untilMs: number | undefined): Promise<SnapshotDocument> {
+  const { body } = await client.send({
+    method: 'POST',
+    path: '/snapshots',
+    // An unused snapshot expires.
+    isHarmless: true,
+    untilMs,
+    headers: { 'Content-Type': 'application/json' },
+    body: Buffer.from(JSON.stringify(fields), 'utf8'),
+  })
+  return parseAnswer<SnapshotDocument>(body.toString('utf8'))
 }
 
 function isOlder({ code, message }: CliError): boolean {

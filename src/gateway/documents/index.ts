@@ -37,3 +37,4 @@ export type WatchDocument = Given<typeof schemas.watchEvent>
 export type SettingDocument = Given<typeof schemas.setting>
 export type RecoveryDocument = Given<typeof schemas.recovery>
 export type HeatMapDocument = Given<typeof schemas.heatMap>
+export type FeedDocument = Given<typeof schemas.feed>

@@ -74,6 +74,7 @@ export const keySnapshotRequest = z
     start: z.string().optional().describe('Inclusive.'),
     end: z.string().optional().describe('Exclusive.'),
     keyEncoding: encoding.optional(),
+    backup: z.boolean().optional().describe('Use the capacity reserved for backups. Requires the whole key range.'),
   })
   .meta({ id: 'KeySnapshotRequest' })
 
@@ -441,6 +442,16 @@ export const heatMap = z
   })
   .meta({ id: 'HeatMap' })
 
+export const feed = z
+  .object({
+    name: z.string(),
+    error: z.object({ code: z.string(), message: z.string() }).nullable().describe('Why the feed cannot deliver.'),
+    lagSeconds: z.int().describe('How long the feed has been failing or working through a backlog.'),
+    hasStream: z.boolean().describe('Whether a JetStream stream acknowledges its messages.'),
+    resyncs: z.int().describe('How often it has missed changes and published all keys again.'),
+  })
+  .meta({ id: 'Feed' })
+
 export const status = z
   .looseObject({
     health: z.string().describe('One sentence that names who and what is missing.'),
@@ -456,6 +467,7 @@ export const status = z
     leaders: z.record(z.string(), z.int()),
     operators: z.object({ running: z.int().nullable().describe('Null while the placement driver does not answer.') }),
     placement: z.object({ leader: z.string().nullable(), term: z.int().nullable() }),
+    feeds: z.array(feed).optional().describe('Present if feeds are configured.'),
   })
   .meta({ id: 'Status' })
 
@@ -612,5 +624,7 @@ export const health = z
     next: z.string().nullable(),
   })
   .meta({ id: 'Health' })
-export const version = z.looseObject({ name: z.string(), version: z.string() }).meta({ id: 'Version' })
+export const version = z
+  .looseObject({ name: z.string(), version: z.string(), commit: z.string().optional() })
+  .meta({ id: 'Version' })
 export const anyDocument = z.looseObject({}).meta({ id: 'Document' })

@@ -12,10 +12,11 @@ import { decodeCursor, encodeCursor } from '../cursor.ts'
 import type { Exchange } from '../exchange.ts'
 import { invalidArgument, refusal } from '../failures.ts'
 import { jsonKey } from '../json-bytes.ts'
+import type { GatewayOptions } from '../options.ts'
 import type { Handler } from '../route-definition.ts'
 
-export function showStatus(version: string): Handler {
-  return async (exchange) => exchange.sendJson(200, await viewStatus(exchange, version))
+export function showStatus(options: GatewayOptions): Handler {
+  return async (exchange) => exchange.sendJson(200, await viewStatus(exchange, options))
 }
 
 export async function listStores(exchange: Exchange): Promise<void> {

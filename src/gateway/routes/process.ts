@@ -31,7 +31,7 @@ const CLUSTER_MS_MAX = 2_500
 export function showHealth(options: GatewayOptions): Handler {
   return async (exchange) => {
     const { ready, reasons } = options.readiness()
-    const cluster = await clusterHealth(exchange, options.version)
+    const cluster = await clusterHealth(exchange, options)
     if (!ready) {
       sendNotReady(exchange, options, reasons, cluster)
       return
@@ -47,13 +47,13 @@ interface HealthOfCluster {
   readonly next: string | null
 }
 
-async function clusterHealth(exchange: Exchange, version: string): Promise<HealthOfCluster> {
+async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promise<HealthOfCluster> {
   const unknown = { ok: null, health: null, next: null }
   const tooLate = new Promise<undefined>((resolve) => {
     exchange.services.clock.after(CLUSTER_MS_MAX, () => resolve(undefined))
   })
   // A store that knows no map yet, or reaches nobody, is still asked how it is itself.
-  const asked = viewStatus(exchange, version).catch((error: unknown) => {
+  const asked = viewStatus(exchange, options).catch((error: unknown) => {
     if (error instanceof FlotillaError) return undefined
     throw error
   })
@@ -83,6 +83,7 @@ export function showVersion(options: GatewayOptions): Handler {
       name: 'flotilla',
       version: options.version,
       ...whoAnswers(options),
+      commit: options.commit,
       node: process.version,
     })
 }

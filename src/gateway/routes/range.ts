@@ -5,7 +5,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS, latin1ToBytes, prefixEnd } from '../../base/index.ts'
 import type { Consistency } from '../../protocol/index.ts'
-import { FlotillaError } from '../../protocol/index.ts'
+import { commonSpan, FlotillaError } from '../../protocol/index.ts'
 import type { CallOptions, ScanAnswer, ScanRequest } from '../../router/index.ts'
 import { refuseConditions } from '../conditions.ts'
 import { decodeCursor, encodeCursor } from '../cursor.ts'
@@ -41,11 +41,19 @@ interface Listing {
 
 export async function listKeys(exchange: Exchange): Promise<void> {
   const listing = listingOf(exchange.query)
-  if (!isEmptyRange(listing.range)) exchange.grant?.requireRange(listing.range.start, listing.range.end)
+  const isScopedSnapshot = listing.snapshot !== undefined && exchange.grant?.isScoped === true
+  const readable = isScopedSnapshot ? await withinSnapshot(exchange, listing.snapshot, listing.range) : listing.range
+  if (!isEmptyRange(readable)) exchange.grant?.requireRange(readable.start, readable.end)
   const remaining = resume(listing, exchange.query)
   if (preferredType(exchange.requestHeaders.accept, [JSON_TYPE, LINES_TYPE]) === LINES_TYPE) {
     await streamLines(exchange, listing, remaining)
   } else await sendPage(exchange, listing, remaining)
+}
+
+/** A scan of a snapshot returns only keys of the snapshot's range, so a token needs to cover only the intersection. */
+async function withinSnapshot(exchange: Exchange, id: string, range: KeyRange): Promise<KeyRange> {
+  const { remainingMs: timeoutMs, signal, services } = exchange
+  return commonSpan(await services.router.findSnapshot(id, { timeoutMs, signal }), range) ?? range
 }
 
 export async function deleteKeys(exchange: Exchange): Promise<void> {

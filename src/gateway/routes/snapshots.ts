@@ -11,7 +11,7 @@ import { bodyFields } from './operator.ts'
 import { isEmptyRange, rangeBetween } from './range.ts'
 
 export async function takeSnapshot(exchange: Exchange): Promise<void> {
-  const fields = await bodyFields(exchange, ['prefix', 'start', 'end', 'keyEncoding'], true)
+  const fields = await bodyFields(exchange, ['prefix', 'start', 'end', 'keyEncoding', 'backup'], true)
   const range = rangeBetween(
     boundField(fields, 'prefix') ?? '',
     boundField(fields, 'start') ?? '',
@@ -19,8 +19,11 @@ export async function takeSnapshot(exchange: Exchange): Promise<void> {
   )
   if (isEmptyRange(range)) throw invalidArgument('no key lies between start and end')
   exchange.grant?.requireRange(range.start, range.end)
+  const isBackup = fields.asBoolean('backup', fields.all.backup)
+  if (isBackup && (range.start !== '' || range.end !== undefined))
+    throw invalidArgument('a snapshot with backup set must cover all keys')
   const { remainingMs: timeoutMs, signal, services } = exchange
-  const snapshot = await services.router.snapshot(range, { timeoutMs, signal })
+  const snapshot = await services.router.snapshot(range, { timeoutMs, signal, isBackup })
   if (exchange.phase !== 'working') {
     // The client is gone, and would not close it.
     await snapshot.close()

@@ -120,6 +120,11 @@ export const METRICS = {
   flotilla_router_calls_total: counter('client', 'Requests that the router of this process took'),
   flotilla_router_attempts_total: counter('client', 'Attempts of the router, retries among them'),
   flotilla_router_failures_total: counter('client', 'Requests that the router had to fail'),
+  flotilla_feed_failing: gauges('client', '1 while the feed cannot deliver its changes', 'none', ['feed']),
+  flotilla_feed_lag_seconds: gauges('client', 'How long the feed has been failing or had a backlog', 'seconds', [
+    'feed',
+  ]),
+  flotilla_feed_resyncs: gauges('client', 'How often the feed has had to publish all keys again', 'none', ['feed']),
   flotilla_watches: gauge('client', 'Watches that this process serves'),
   flotilla_watched_shards: gauge('client', 'Shards of which this store keeps the latest changes for watches'),
   flotilla_watch_history_bytes: gauge('client', 'Memory that these changes take', 'bytes'),
@@ -137,7 +142,7 @@ export const METRICS = {
   flotilla_event_output_failures_total: counter('process', 'Times that an output of events failed'),
   flotilla_rpc_log_rows: gauge('process', 'Rows of the RPC log'),
   flotilla_rpc_log_dropped_total: counter('process', 'Messages that found no room on their way to the RPC log'),
-  flotilla_build_info: gauges('process', 'Always 1; the version is a label', 'none', ['version']),
+  flotilla_build_info: gauges('process', 'Always 1; the labels identify the build', 'none', ['version', 'commit']),
 } as const satisfies Readonly<Record<string, MetricDefinition>>
 
 export type MetricName = keyof typeof METRICS

@@ -1,7 +1,7 @@
 import { errorValue, FlotillaError, type KeySpan } from '../../protocol/index.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions, Snapshot } from '../types.ts'
+import type { CallOptions, Snapshot, SnapshotCallOptions } from '../types.ts'
 import { isPinned, PinnedSnapshot, touch } from './pinned-snapshot.ts'
 import { decodeSnapshotId, type ViewName } from './snapshot-id.ts'
 import { closeParts, type SnapshotPart, takeSnapshot } from './take-snapshot.ts'
@@ -20,7 +20,7 @@ export class Snapshots {
     this.#context = context
   }
 
-  async take(range: KeySpan, options: CallOptions): Promise<Snapshot> {
+  async take(range: KeySpan, options: SnapshotCallOptions): Promise<Snapshot> {
     if (range.end !== undefined && range.start >= range.end)
       throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'no key lies between start and end'))
     const parts = await takeSnapshot(this.#context, range, options)

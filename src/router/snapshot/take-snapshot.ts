@@ -12,7 +12,7 @@ import {
 import type { RequestFailure } from '../../transport/index.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions } from '../types.ts'
+import type { SnapshotCallOptions } from '../types.ts'
 
 /**
  * Takes a snapshot of a range: the steps of `view-requests.ts` in `src/protocol/`, to all stores that lead a part of it at once, and again where one of them says no.
@@ -39,6 +39,7 @@ const PAUSE_MS_MIN = 10
 const PAUSE_MS_MAX = 200
 
 interface Trial {
+  readonly isBackup: boolean
   readonly deadlineMs: number
   readonly round: number
   readonly restMs: number
@@ -63,7 +64,7 @@ interface Refusal {
 export async function takeSnapshot(
   context: RoutingContext,
   range: KeySpan,
-  options: CallOptions,
+  options: SnapshotCallOptions,
 ): Promise<readonly SnapshotPart[]> {
   const { clock, refresher } = context
   const deadlineMs = deadlineOf(context, options)
@@ -71,7 +72,13 @@ export async function takeSnapshot(
   let tries = 0
   for (let round = 0; ; round++) {
     const restMs = Math.min(LIMITS.restMsMax, REST_MS_FIRST * 2 ** tries)
-    const result = await attempt(context, range, { deadlineMs, round, restMs, isFirst: tries === 0 })
+    const result = await attempt(context, range, {
+      deadlineMs,
+      round,
+      restMs,
+      isFirst: tries === 0,
+      isBackup: options.isBackup === true,
+    })
     if (!('error' in result)) return result
     const { error, isFinal, hasRested } = result
     if (options.signal?.aborted === true)
@@ -89,7 +96,7 @@ export async function takeSnapshot(
 async function attempt(
   context: RoutingContext,
   range: KeySpan,
-  { deadlineMs, round, restMs, isFirst }: Trial,
+  { deadlineMs, round, restMs, isFirst, isBackup }: Trial,
 ): Promise<readonly SnapshotPart[] | Refusal> {
   const asked = byLeader(context, range, round)
   const isOne = asked.length === 1 && isFirst
@@ -107,7 +114,13 @@ async function attempt(
     if (undrained !== undefined) return { ...undrained, hasRested: false }
   }
   const pins = await askAll(
-    (shards) => ({ kind: 'pin', shards: shards.map(nameOf), ...range, restMs: isOne ? 0 : restMs }),
+    (shards) => ({
+      kind: 'pin',
+      shards: shards.map(nameOf),
+      ...range,
+      restMs: isOne ? 0 : restMs,
+      ...(isBackup ? { isBackup } : {}),
+    }),
     restMs + ANSWER_MS,
   )
   const parts = pins.flatMap((reply, i): SnapshotPart[] => {

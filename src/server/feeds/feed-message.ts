@@ -1,11 +1,7 @@
 /** How a change is said on a subject of the broker: a pure translation, which consumers can undo. */
-import type { WatchEvent } from '../../router/index.ts'
 
-export interface FeedMessage {
-  readonly subject: string
-  readonly headers: Readonly<Record<string, string>>
-  readonly payload: Uint8Array
-}
+import type { WatchEvent } from '../../router/index.ts'
+import type { OutgoingMessage } from '../../transport/index.ts'
 
 const NOTHING = new Uint8Array(0)
 /** The broker takes lines of 4 KiB, with more in them than the subject. */
@@ -14,7 +10,12 @@ const SUBJECT_CHARS_MAX = 2_000
 const HEADERS_BYTES = 400
 
 /** Undefined for events that are no change. `payloadBytesMax`: a value that does not fit is announced by its headers alone. */
-export function messageOf(subject: string, event: WatchEvent, payloadBytesMax: number): FeedMessage | undefined {
+export function messageOf(
+  subject: string,
+  event: WatchEvent,
+  payloadBytesMax: number,
+  resyncId?: string,
+): OutgoingMessage | undefined {
   const { key, revision, value, expired } = event
   if (key === undefined || revision === undefined) return undefined
   const name = subjectText(key)
@@ -23,7 +24,8 @@ export function messageOf(subject: string, event: WatchEvent, payloadBytesMax: n
   const headers: Record<string, string> = {
     'Flotilla-Change': change,
     'Flotilla-Revision': String(revision),
-    'Nats-Msg-Id': `${name}:${revision}`,
+    // A stream must not deduplicate a resync, because subscribers take an omitted key for a deleted one.
+    'Nats-Msg-Id': resyncId === undefined ? `${name}:${revision}` : `${name}:${revision}:${resyncId}`,
   }
   if (isLong) headers['Flotilla-Key'] = name
   const headersBytes = HEADERS_BYTES + name.length * (isLong ? 2 : 1)
@@ -34,6 +36,14 @@ export function messageOf(subject: string, event: WatchEvent, payloadBytesMax: n
     headers,
     payload: fits ? (value ?? NOTHING) : NOTHING,
   }
+}
+
+/** Marks the start or end of a resync. The subject lies next to those of the prefix's keys, and no key maps to it. */
+export function markerOf(subject: string, prefix: string, kind: 'resync' | 'synced', id: string): OutgoingMessage {
+  const parents = subjectText(prefix).split('.').slice(0, -1).join('.')
+  const fits = parents !== '' && subject.length + parents.length < SUBJECT_CHARS_MAX
+  const headers = { 'Flotilla-Change': kind, 'Nats-Msg-Id': `=${kind}:${id}` }
+  return { subject: `${subject}.${fits ? `${parents}.` : ''}=${kind}`, headers, payload: NOTHING }
 }
 
 /** A slash becomes a dot, letters, digits, `_` and `-` stay, every other byte is `=XX`, and `=` alone is nothing between two slashes. */

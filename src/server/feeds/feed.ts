@@ -1,79 +1,89 @@
 /**
- * Publishes the changes of some keys to subjects of the broker, from one process of the cluster at a time: at least once, and in order for each key, until the process that does it
- * dies; then another one goes on from what was written down last. How far the feed is lies in a key, which its owner writes only over what it knows, so that one that slept
- * cannot take the feed back.
+ * A change feed: publishes the changes of a key prefix to NATS, at least once and in order for each key.
+ *
+ * The process that holds the feed's lock publishes. Its checkpoint is a resume token, which advances only over
+ * delivered changes and is written with compare-and-set, so that a paused process cannot move it back. After any
+ * failure, the next lock holder resumes from the checkpoint.
  */
 import { bytesToLatin1, type Clock, type Logger, latin1ToBytes, prefixEnd, utf8Encode } from '../../base/index.ts'
+import type { FeedDocument } from '../../gateway/documents/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import type { Router, Watch, WatchEvent } from '../../router/index.ts'
-import type { Publisher } from '../../transport/index.ts'
+import { DeliveryError, type Destination, type OutgoingMessage, type Publisher } from '../../transport/index.ts'
 import type { FeedSetting } from '../config/index.ts'
+import { uniqueName } from '../system.ts'
+import { FeedHealth } from './feed-health.ts'
 import { FeedLock } from './feed-lock.ts'
-import { messageOf } from './feed-message.ts'
+import { markerOf, messageOf } from './feed-message.ts'
 
 export interface FeedOptions {
   readonly router: Router
   readonly clock: Clock
   readonly logger: Logger
   readonly publisher: Publisher
-  /** Names this process and nobody else. */
+  /** Unique to this process. */
   readonly owner: string
-  /** The keys where feeds note something. Nobody publishes those: each note would lead to others. */
-  readonly notes: ReadonlySet<string>
+  /** The keys of all feeds. They are not published, because each checkpoint would cause another. */
+  readonly ownKeys: ReadonlySet<string>
 }
 
-/** Between two attempts to become the one that publishes. */
-const RETRY_MS = 3_000
-/** While something is published, how far it is gets written down this often. */
-const SAVE_MS = 1_000
-/** Otherwise so often, so that the history after it is still there when somebody else goes on. */
-const SAVE_QUIET_MS = 30_000
-/** Between two attempts to hand a message to the broker. */
-const BROKER_MS = 200
+const LOCK_RETRY_MS = 3_000
+const CHECKPOINT_MS = 1_000
+/** An idle feed still checkpoints, so that its position stays within the change history. */
+const IDLE_CHECKPOINT_MS = 30_000
+/** The number of unacknowledged messages. A watch that returns this many events at once has a backlog. */
+const WINDOW = 256
+/** A shorter backlog is not reported as lag. */
+const LAG_MS_MIN = 2_000
 const CALL = { timeoutMs: 5_000 }
 
-/** Where a feed keeps how far it is, and who publishes it. */
-export function notesOf({ name, key }: FeedSetting): { readonly position: string; readonly lock: string } {
-  const position = bytesToLatin1(utf8Encode(key ?? `flotilla/feeds/${name}`))
-  return { position, lock: `${position}/lock` }
+export function feedKeys({ name, key }: FeedSetting): Readonly<Record<'checkpoint' | 'lock' | 'health', string>> {
+  const checkpoint = bytesToLatin1(utf8Encode(key ?? `flotilla/feeds/${name}`))
+  return { checkpoint, lock: `${checkpoint}/lock`, health: `${checkpoint}/health` }
 }
 
 export class Feed {
   readonly #setting: FeedSetting
   readonly #options: FeedOptions
-  readonly #start: string
-  readonly #end: string | undefined
+  readonly #range: { readonly start: string; readonly end: string | undefined }
   readonly #key: string
   readonly #lock: FeedLock
+  readonly #health: FeedHealth
+  readonly #destination: Destination
   #isStopped = false
   #wake: () => void = () => {}
   #watch: Watch | undefined
   #running: Promise<void> = Promise.resolve()
-  /** Of the key that says how far the feed is; undefined where there is none yet. */
+  /** The revision of the checkpoint, or undefined if there is none yet. */
   #revision: number | undefined
   #savedMs = 0
-  /** Published and not written down. */
+  /** Whether changes have been delivered since the last checkpoint. */
   #isDirty = false
-  /** Of the publisher, when the first of that was published. */
-  #losses = 0
+  #behindSinceMs: number | null = null
 
   constructor(setting: FeedSetting, options: FeedOptions) {
+    const { router, clock, owner } = options
     const prefix = utf8Encode(setting.prefix)
     const end = prefixEnd(prefix)
+    const keys = feedKeys(setting)
     this.#setting = setting
     this.#options = options
-    this.#start = bytesToLatin1(prefix)
-    this.#end = end === undefined ? undefined : bytesToLatin1(end)
-    const keys = notesOf(setting)
-    this.#key = keys.position
-    this.#lock = new FeedLock(options.router, options.clock, keys.lock, options.owner)
+    this.#range = { start: bytesToLatin1(prefix), end: end && bytesToLatin1(end) }
+    this.#key = keys.checkpoint
+    this.#lock = new FeedLock(router, clock, keys.lock, owner)
+    this.#health = new FeedHealth(router, clock, keys.health)
+    this.#destination = { subjects: `${setting.subject}.>`, hasStream: false }
+  }
+
+  describe(): FeedDocument {
+    return this.#health.describe(this.#setting.name)
   }
 
   start(): void {
     this.#running = this.#run()
   }
 
-  /** Lets another process go on. */
+  /** Saves the checkpoint and releases the lock. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#watch?.close()
@@ -84,100 +94,142 @@ export class Feed {
   async #run(): Promise<void> {
     while (!this.#isStopped) {
       try {
-        if (await this.#lock.take(() => this.#watch?.close())) await this.#publish()
+        const isPublisher = await this.#lock.take(() => this.#watch?.close())
+        await this.#health.load()
+        if (isPublisher) await this.#publish().catch((error: unknown) => this.#recordFailure(error))
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error
-        this.#tell('warn', 'is interrupted', error)
+        this.#log('warn', 'is interrupted', error)
       }
       await this.#lock.release()
-      if (!this.#isStopped) await this.#pause(RETRY_MS)
+      if (!this.#isStopped) await this.#pause(LOCK_RETRY_MS)
     }
   }
 
-  /** Until the lock is lost, or this process stops. */
+  async #recordFailure(error: unknown): Promise<void> {
+    if (!(error instanceof DeliveryError || error instanceof FlotillaError)) throw error
+    const { code, message } = error
+    if (message !== this.#health.record.error?.message) this.#log('warn', 'is interrupted', error)
+    const behindSinceMs = this.#behindSinceMs ?? this.#options.clock.wallMs()
+    await this.#health.update({ error: { code, message }, behindSinceMs, hasStream: this.#destination.hasStream })
+  }
+
+  /** Runs until the lock is lost or the feed is stopped. */
   async #publish(): Promise<void> {
     const { router, logger } = this.#options
+    const { name, subject } = this.#setting
+    const { hasStream, behindSinceMs, error: failure } = this.#health.record
+    this.#destination.hasStream = hasStream
+    this.#behindSinceMs = behindSinceMs
     const { found } = await router.get(this.#key, { ...CALL, consistency: 'linearizable' })
     this.#revision = found?.revision
-    let token = found === undefined ? undefined : bytesToLatin1(found.value)
-    // From here on the process that had the feed before cannot write any more.
+    let token = found && bytesToLatin1(found.value)
+    // Rewriting the checkpoint fences the previous publisher.
     if (token !== undefined && !(await this.#save(token))) return
-    logger.log('info', `this process publishes the feed ${this.#setting.name}`, { subject: this.#setting.subject })
-    for (let isWhole = false; this.#goesOn; isWhole = true) {
+    if (failure === null) logger.log('info', `this process publishes the feed ${name}`, { subject })
+    token ??= await this.#createCheckpoint()
+    while (token !== undefined) {
       try {
-        await this.#listen(token, isWhole)
-        return
+        return await this.#follow(token)
       } catch (error) {
-        const isGone = error instanceof FlotillaError && ['WATCH_COMPACTED', 'INVALID_ARGUMENT'].includes(error.code)
-        if (!isGone || isWhole) throw error
-        this.#tell('error', 'has missed changes; what is there now is published again', error)
-        token = undefined
+        if (!(error instanceof FlotillaError && ['WATCH_COMPACTED', 'INVALID_ARGUMENT'].includes(error.code)))
+          throw error
+        this.#log('error', 'has missed changes, and publishes all keys again after a resync marker', error)
+        token = await this.#resync()
       }
     }
   }
 
-  get #goesOn(): boolean {
-    return !this.#isStopped && this.#lock.isHeld
+  /** A new feed starts at its first checkpoint, so that a successor can miss nothing. */
+  async #createCheckpoint(): Promise<string | undefined> {
+    for await (const events of this.#events(undefined, false)) {
+      const token = events.find(({ type }) => type === 'progress')?.token
+      if (token !== undefined) return (await this.#save(token)) ? token : undefined
+    }
+    return undefined
   }
 
-  async #listen(from: string | undefined, initial: boolean): Promise<void> {
-    const watch = this.#options.router.watch({ start: this.#start, end: this.#end, from, initial, previous: false })
-    this.#watch = watch
-    let last = from
-    this.#isDirty = false
+  async #follow(from: string): Promise<void> {
+    let delivered = from
     try {
-      if (from === undefined && !initial && !(await this.#beginAt(watch))) return
-      for (let events = await watch.next(); events !== undefined; events = await watch.next()) {
-        for (const event of events) if (!(await this.#say(event))) return
-        const { token } = events[events.length - 1] as WatchEvent
-        last = token
-        const quietMs = this.#options.clock.nowMs() - this.#savedMs
-        if (quietMs < (this.#isDirty ? SAVE_MS : SAVE_QUIET_MS)) continue
-        if (!(await this.#saveDelivered(token))) return
+      for await (const events of this.#events(from, false)) {
+        const messages = this.#messagesOf(events)
+        // Changes of the feeds' own keys are no evidence that a failure has ended.
+        if (messages.length > 0 || events.some(({ type }) => type === 'progress'))
+          await this.#deliver(messages, events.length < WINDOW)
+        delivered = events.at(-1)?.token ?? delivered
+        const ageMs = this.#options.clock.nowMs() - this.#savedMs
+        if (ageMs >= (this.#isDirty ? CHECKPOINT_MS : IDLE_CHECKPOINT_MS) && !(await this.#save(delivered))) return
       }
-      // The next process need not repeat it.
-      if (this.#isDirty && last !== undefined) await this.#saveDelivered(last)
+    } finally {
+      if (this.#isDirty) await this.#save(delivered)
+    }
+  }
+
+  /**
+   * Publishes every key between two markers, so that subscribers can find missed deletions. The checkpoint moves only
+   * at the end, so an interrupted resync starts again. Returns the token to follow from.
+   */
+  async #resync(): Promise<string | undefined> {
+    let id = uniqueName()
+    const mark = (kind: 'resync' | 'synced'): Promise<void> =>
+      this.#deliver([markerOf(this.#setting.subject, this.#range.start, kind, id)], kind === 'synced')
+    await mark('resync')
+    for await (const events of this.#events(undefined, true)) {
+      const restart = events.findLastIndex(({ type }) => type === 'restart')
+      if (restart >= 0) {
+        id = uniqueName()
+        await mark('resync')
+      }
+      const listed = events.slice(restart + 1)
+      await this.#deliver(this.#messagesOf(listed, id), false)
+      const token = listed.at(-1)?.token
+      if (token === undefined || !listed.some(({ type }) => type === 'synced')) continue
+      await mark('synced')
+      await this.#health.update({ resyncs: this.#health.record.resyncs + 1 })
+      return (await this.#save(token)) ? token : undefined
+    }
+    return undefined
+  }
+
+  /** Yields the watch's events while this process may publish. */
+  async *#events(from: string | undefined, initial: boolean): AsyncGenerator<readonly WatchEvent[]> {
+    if (this.#isStopped) return
+    const watch = this.#options.router.watch({ ...this.#range, from, initial, previous: false })
+    this.#watch = watch
+    try {
+      for (let events = await watch.next(); events !== undefined; events = await watch.next()) {
+        if (this.#isStopped || !this.#lock.isHeld) return
+        yield events
+      }
     } finally {
       watch.close()
     }
   }
 
-  /** A feed begins only when it is written down where: then the next process misses nothing. What is heard up to there was before it. */
-  async #beginAt(watch: Watch): Promise<boolean> {
-    for (let events = await watch.next(); events !== undefined; events = await watch.next()) {
-      const last = events[events.length - 1] as WatchEvent
-      if (events.some(({ type }) => type === 'progress')) return await this.#save(last.token)
+  #messagesOf(events: readonly WatchEvent[], resyncId?: string): readonly OutgoingMessage[] {
+    const { publisher, ownKeys } = this.#options
+    return events
+      .filter(({ key }) => key !== undefined && !ownKeys.has(key))
+      .flatMap((event) => messageOf(this.#setting.subject, event, publisher.payloadBytesMax, resyncId) ?? [])
+  }
+
+  async #deliver(messages: readonly OutgoingMessage[], isCaughtUp: boolean): Promise<void> {
+    const { publisher, clock } = this.#options
+    const sinceMs = this.#behindSinceMs ?? clock.wallMs()
+    this.#behindSinceMs = sinceMs
+    for (let index = 0; index < messages.length; index += WINDOW) {
+      await publisher.deliver(this.#destination, messages.slice(index, index + WINDOW))
+      this.#isDirty = true
     }
-    return false
+    if (isCaughtUp) this.#behindSinceMs = null
+    const behindSinceMs = clock.wallMs() - sinceMs < LAG_MS_MIN ? null : this.#behindSinceMs
+    await this.#health.update({ error: null, behindSinceMs, hasStream: this.#destination.hasStream })
   }
 
-  /** False when this process must not publish any more. */
-  async #say(event: WatchEvent): Promise<boolean> {
-    const { publisher, notes } = this.#options
-    if (event.key !== undefined && notes.has(event.key)) return this.#goesOn
-    const message = messageOf(this.#setting.subject, event, publisher.payloadBytesMax)
-    if (message === undefined) return this.#goesOn
-    while (this.#goesOn) {
-      const { losses } = publisher
-      if (publisher.publish(message.subject, message.payload, message.headers)) {
-        if (!this.#isDirty) this.#losses = losses
-        this.#isDirty = true
-        return true
-      }
-      await this.#pause(BROKER_MS)
-    }
-    return false
-  }
-
-  /** Writes down how far the feed is, once the broker has everything up to there. */
-  async #saveDelivered(token: string): Promise<boolean> {
-    const { publisher } = this.#options
-    // What was under way when a connection ended is published again by the next process.
-    if (!(await publisher.flush()) || (this.#isDirty && publisher.losses !== this.#losses)) return false
-    return this.#lock.isHeld && (await this.#save(token))
-  }
-
+  /** Returns false if another process has taken the feed over. */
   async #save(token: string): Promise<boolean> {
+    if (!this.#lock.isHeld) return false
     const revision = this.#revision
     const condition = revision === undefined ? ({ kind: 'absent' } as const) : ({ kind: 'revision', revision } as const)
     const { result } = await this.#options.router.put(this.#key, latin1ToBytes(token), condition, CALL)
@@ -198,9 +250,7 @@ export class Feed {
     })
   }
 
-  #tell(level: 'warn' | 'error', what: string, error: FlotillaError): void {
-    this.#options.logger.log(level, `the feed ${this.#setting.name} ${what}`, {
-      error: `${error.code}: ${error.message}`,
-    })
+  #log(level: 'warn' | 'error', what: string, { code, message }: FlotillaError | DeliveryError): void {
+    this.#options.logger.log(level, `the feed ${this.#setting.name} ${what}`, { error: `${code}: ${message}` })
   }
 }

@@ -1,27 +1,35 @@
 /** Changes published to subjects of the broker, as the setting `feeds` asks for. Every gateway takes part; for each feed one of them does the work. */
+
 import type { Clock, Logger } from '../../base/index.ts'
+import type { FeedDocument } from '../../gateway/documents/index.ts'
 import type { Router } from '../../router/index.ts'
 import { openPublisher } from '../../transport/index.ts'
 import type { Config, FeedSetting } from '../config/index.ts'
 import { natsConnection } from '../nats-connection.ts'
 import { uniqueName } from '../system.ts'
-import { Feed, type FeedOptions, notesOf } from './feed.ts'
+import { Feed, type FeedOptions, feedKeys } from './feed.ts'
 
 export interface Feeds {
+  describe(): readonly FeedDocument[]
   /** Lets other processes go on with what this one published. */
   stop(): Promise<void>
 }
 
 export async function startFeeds(config: Config, router: Router, clock: Clock, logger: Logger): Promise<Feeds> {
-  if (config.feeds.length === 0) return { stop: async () => {} }
+  if (config.feeds.length === 0) return { describe: () => [], stop: async () => {} }
   const { servers, credentials, tls, random } = natsConnection(config, logger)
   const connection = { servers, clock, random, logger, ...(credentials === undefined ? {} : { credentials }) }
   const named = tls === undefined ? connection : { ...connection, tls }
-  const publisher = await openPublisher(named, `flotilla ${config.cluster.id} feeds of ${config.store.id}`)
+  const publisher = await openPublisher(
+    named,
+    `flotilla ${config.cluster.id} feeds of ${config.store.id}`,
+    `flotilla.${config.cluster.id}.feed-replies.${uniqueName()}`,
+  )
   const owner = `${config.store.id} ${uniqueName()}`
   const feeds = feedsOf(config.feeds, { router, clock, logger, publisher, owner })
   for (const feed of feeds) feed.start()
   return {
+    describe: () => feeds.map((feed) => feed.describe()),
     async stop() {
       await Promise.all(feeds.map((feed) => feed.stop()))
       await publisher.close()
@@ -30,7 +38,7 @@ export async function startFeeds(config: Config, router: Router, clock: Clock, l
 }
 
 /** All feeds of a process, which know of one another. */
-export function feedsOf(settings: readonly FeedSetting[], options: Omit<FeedOptions, 'notes'>): Feed[] {
-  const notes = new Set(settings.map(notesOf).flatMap(({ position, lock }) => [position, lock]))
-  return settings.map((setting) => new Feed(setting, { ...options, notes }))
+export function feedsOf(settings: readonly FeedSetting[], options: Omit<FeedOptions, 'ownKeys'>): Feed[] {
+  const ownKeys = new Set(settings.map(feedKeys).flatMap(Object.values))
+  return settings.map((setting) => new Feed(setting, { ...options, ownKeys }))
 }

@@ -2,5 +2,6 @@
 
 export { makeDirectory } from './make-directory.ts'
 export { type FaultyOperation, MemoryFiles, type MemoryFilesOptions } from './memory-files.ts'
-export { NodeFiles, syncDirectory } from './node-files.ts'
+export { NodeFiles } from './node-files.ts'
 export { replaceFile, replaceFileMeanwhile, writeDraft } from './replace-file.ts'
+export { syncDirectory, syncDirectoryAsync } from './sync-directory.ts'

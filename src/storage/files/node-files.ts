@@ -3,6 +3,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { assert } from '../../base/index.ts'
 import type { File, FileSystem } from '../file-system.ts'
+import { syncDirectory } from './sync-directory.ts'
 
 /**
  * The real file system. Everything but `appendAndSync` is synchronous: it happens at opening, when a segment is full, or
@@ -76,17 +77,6 @@ export class NodeFiles implements FileSystem {
 
   #absolute(name: string): string {
     return path.join(this.root, name)
-  }
-}
-
-export function syncDirectory(directory: string): void {
-  // Windows cannot open a directory; its file system journals names by itself.
-  if (process.platform === 'win32') return
-  const fd = fs.openSync(directory, 'r')
-  try {
-    fs.fsyncSync(fd)
-  } finally {
-    fs.closeSync(fd)
   }
 }
 

@@ -2,7 +2,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { threadId } from 'node:worker_threads'
-import { syncDirectory } from './node-files.ts'
+import { syncDirectory, syncDirectoryAsync } from './sync-directory.ts'
 
 /** Replaces or creates `name` in `directory`, durably. Throws errors of the file system. */
 export function replaceFile(directory: string, name: string, text: string): void {
@@ -16,12 +16,7 @@ export async function replaceFileMeanwhile(directory: string, name: string, text
   const draft = path.join(directory, `.draft-${process.pid}-${threadId}-slow`)
   await fs.promises.writeFile(draft, text, { flush: true })
   await fs.promises.rename(draft, path.join(directory, name))
-  const handle = await fs.promises.open(directory)
-  try {
-    await handle.sync()
-  } finally {
-    await handle.close()
-  }
+  await syncDirectoryAsync(directory)
 }
 
 /** Writes `text` durably to a file with a name that is this thread's own, until its next draft; returns its path. */

@@ -42,6 +42,8 @@ export function readRecords(bytes: Buffer, start: number, toEnd: boolean): Recor
     const length = bytes.readUInt16LE(at + 4)
     const type = bytes[at + 6] as number
     const from = at + HEAD_BYTES
+    // A power cut can extend the file without writing its data. Zeros with anything after them are corruption.
+    if (type === 0 && bytes.subarray(at).every((byte) => byte === 0)) break
     if (from + length > bytes.length) {
       if (toEnd && hasAnotherLength(bytes, at)) return damaged('a record has another length')
       break

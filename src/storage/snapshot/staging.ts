@@ -2,10 +2,12 @@
  * The port for files that hold a snapshot between its arrival and its installation, and the adapter on the real file system: one flat directory. It
  * does not look into the bytes.
  */
-import { constants, promises as fs } from 'node:fs'
+
+import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { engineError } from '../engine-error.ts'
+import { syncDirectoryAsync } from '../files/index.ts'
 import { CHUNK_HEAD_BYTES, chunkLength, damaged } from './format.ts'
 
 export interface StagingWriter {
@@ -67,7 +69,7 @@ export class FileStaging implements Staging {
         sync: () =>
           translated('sync a received snapshot', async () => {
             await file.sync()
-            await syncDirectory(this.#directory)
+            await syncDirectoryAsync(this.#directory)
           }),
         close: () => file.close(),
       }
@@ -115,15 +117,6 @@ async function readUpTo(file: FileHandle, offset: number, length: number): Promi
     filled += bytesRead
   }
   return bytes.subarray(0, filled)
-}
-
-async function syncDirectory(directory: string): Promise<void> {
-  const handle = await fs.open(directory, constants.O_RDONLY)
-  try {
-    await handle.sync()
-  } finally {
-    await handle.close()
-  }
 }
 
 async function translated<T>(doing: string, run: () => Promise<T>): Promise<T> {

@@ -30,6 +30,8 @@ export interface RequestContext extends StoreContext {
 /** The store's interface to the placement driver, which serves requests while this store leads group 1. */
 export interface PlacementHandler {
   start(store: RequestContext): void
+  /** Saves the cluster clock before a shutdown. Returns a promise if the store should wait for the commit. */
+  checkpointTime?(): Promise<void> | undefined
   stop(): void
   /** Called when the local replica of group 1 changes its role or leader. */
   leadershipChanged(replica: Replica): void

@@ -117,7 +117,7 @@ export class PinnedViews {
   /** Each replica leads a shard that serves. */
   pin(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
     const pinning = [...this.#rests].filter((rest) => !rest.isDraining).length
-    if (this.#views.size + pinning >= LIMITS.pinnedViewsMax) {
+    if (this.#views.size + pinning >= LIMITS.pinnedViewsMax + (request.isBackup ? LIMITS.backupViewsReserved : 0)) {
       const { id } = this.#options.store
       answerError(call, overloaded(`store ${id} keeps ${LIMITS.pinnedViewsMax} snapshots already; close one of them`))
       return

@@ -3,7 +3,7 @@
  * tells people why there is no connection, and keeps two of the client's habits from us: it throws on a closed connection, and an exception in a callback would silently end its
  * reader.
  */
-import { ErrorCode, Events, type MsgHdrs, type NatsConnection, NatsError, type Status } from 'nats'
+import { ErrorCode, Events, type NatsConnection, NatsError, type Status } from 'nats'
 import { type Clock, LIMITS, type Logger } from '../../base/index.ts'
 import { TransportError } from '../transport-error.ts'
 import type { Wire } from '../wire.ts'
@@ -41,6 +41,8 @@ export interface NatsWireOptions {
   readonly complaints?: Complaints
   /** Told each time that no server would have us, and why. */
   readonly onVain?: (why: string) => void
+  /** Receives the subject of each denied publish, which is then not logged. */
+  readonly onDenied?: (subject: string) => void
 }
 
 export class NatsWire implements Wire {
@@ -51,6 +53,7 @@ export class NatsWire implements Wire {
   readonly #servers: ServerList
   /** Ends the search for a server, and every attempt that is under way. */
   readonly #closing = new AbortController()
+  readonly #flushes = new Set<(isFlushed: boolean) => void>()
   #client: Client | undefined
   #isOpen = false
   #payloadBytesMax: number = LIMITS.frameBytesMax
@@ -82,17 +85,22 @@ export class NatsWire implements Wire {
     return this.#isOpen
   }
 
+  /** The client's connection while the wire is open. */
+  get connection(): NatsConnection | undefined {
+    return this.#isOpen ? this.#client?.connection : undefined
+  }
+
   get payloadBytesMax(): number {
     return this.#payloadBytesMax
   }
 
-  publish(subject: string, bytes: Uint8Array, headers?: MsgHdrs): boolean {
+  publish(subject: string, bytes: Uint8Array): boolean {
     const client = this.#client
     if (!this.#isOpen || client === undefined) return false
-    if (headers === undefined && bytes.length <= this.#payloadBytesMax) return client.socket.publish(subject, bytes)
+    if (bytes.length <= this.#payloadBytesMax) return client.socket.publish(subject, bytes)
     try {
       // The client keeps what it is given until it writes.
-      client.connection.publish(subject, Buffer.from(bytes), headers === undefined ? undefined : { headers })
+      client.connection.publish(subject, Buffer.from(bytes))
       return true
     } catch (error) {
       // The client throws on a connection that is closing and on a payload beyond what the broker now takes. Both mean: not sent.
@@ -106,14 +114,18 @@ export class NatsWire implements Wire {
   async flush(): Promise<boolean> {
     const client = this.#client
     if (!this.#isOpen || client === undefined) return false
-    try {
-      await client.connection.flush()
-      return client === this.#client
-    } catch (error) {
-      // The connection ended.
-      if (!(error instanceof NatsError)) throw error
-      return false
-    }
+    // The client leaves a flush pending if the connection closes first.
+    return await new Promise((resolve) => {
+      const settle = (isFlushed: boolean): void => {
+        this.#flushes.delete(settle)
+        resolve(isFlushed)
+      }
+      this.#flushes.add(settle)
+      client.connection.flush().then(
+        () => settle(true),
+        () => settle(false),
+      )
+    })
   }
 
   async reaches(subject: string, bytes: Uint8Array, note: string): Promise<boolean | undefined> {
@@ -212,6 +224,7 @@ export class NatsWire implements Wire {
       },
     )
     const error = await connection.closed()
+    for (const settle of this.#flushes) settle(false)
     if (this.#isClosed) return
     this.#client = undefined
     this.#setOpen(false)
@@ -223,7 +236,10 @@ export class NatsWire implements Wire {
   async #followStatus(connection: NatsConnection, mayIntroduce: boolean): Promise<void> {
     for await (const status of connection.status()) {
       if (connection !== this.#client?.connection) continue
-      if (status.type === Events.Error) this.#complain('error', 'the broker complains', explainStatus(status))
+      const { onDenied } = this.#options
+      if (onDenied !== undefined && status.permissionContext?.operation === 'publish')
+        onDenied(status.permissionContext.subject)
+      else if (status.type === Events.Error) this.#complain('error', 'the broker complains', explainStatus(status))
       // Servers joined or left, or the limits have changed.
       if (status.type === Events.Update) this.#learnFrom(connection, mayIntroduce)
     }

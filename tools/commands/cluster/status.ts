@@ -64,6 +64,10 @@ function statusTable(status: Status): string {
       placement.leader === null ? 'no answer' : `led by ${placement.leader}, term ${placement.term}`,
     ],
     ['operators', known(operators.running, (running) => `${running} running`)],
+    ...(status.feeds ?? []).map(({ name, error, lagSeconds }): [string, string] => [
+      `feed ${printable(name)}`,
+      `${error === null ? 'ok' : printable(error.code)}, lag ${lagSeconds} s`,
+    ]),
     ['version', printable(status.version)],
   ])
   const next = status.next ? `\n${printable(status.next)}` : ''

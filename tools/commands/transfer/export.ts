@@ -286,7 +286,7 @@ async function* snapshotPages(
 ): AsyncGenerator<ScanPage> {
   let after = lastKey && bytesToLatin1(lastKey)
   for (;;) {
-    const snapshot = await takeSnapshot(session, prefix, true)
+    const snapshot = await takeSnapshot(session, prefix, 'export')
     if (snapshot === undefined) onTorn()
     const parameters = [...prefixParameter(prefix), ...(snapshot === undefined ? [] : [`snapshot=${snapshot.id}`])]
     try {

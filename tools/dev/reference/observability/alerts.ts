@@ -202,6 +202,22 @@ export const ALERTS = [
     action: 'An output cannot keep up: see the events of type events_dropped.',
   },
   {
+    name: 'FlotillaFeedFailing',
+    expr: `max by (feed) (${series('flotilla_feed_failing')}) > 0`,
+    for: '2m',
+    severity: 'warning',
+    summary: 'The feed {{ $labels.feed }} cannot deliver its changes.',
+    action: 'Run flotilla status for the reason, and check the permissions of the broker and the stream.',
+  },
+  {
+    name: 'FlotillaFeedLagging',
+    expr: `max by (feed) (${series('flotilla_feed_lag_seconds')}) > 60`,
+    for: FIVE,
+    severity: 'warning',
+    summary: 'The feed {{ $labels.feed }} has been behind for {{ $value | humanizeDuration }}.',
+    action: 'Check the write latency of its stream, or divide the prefix among several feeds.',
+  },
+  {
     name: 'FlotillaVersionsDiffer',
     expr: `count(count by (version) (${series('flotilla_build_info')})) > 1`,
     for: '1h',

@@ -230,6 +230,9 @@ const PERFORMANCE: Dashboard = {
         'flotilla_watched_shards',
         'flotilla_watch_history_bytes',
         'flotilla_watch_history_dropped_total',
+        'flotilla_feed_failing',
+        'flotilla_feed_lag_seconds',
+        'flotilla_feed_resyncs',
       ],
     },
     {

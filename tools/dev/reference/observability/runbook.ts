@@ -189,6 +189,20 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
       'Let it have less: `observability.events.level` at `info`.',
     ],
   },
+  FlotillaFeedFailing: {
+    meaning: 'Subscribers receive no changes. The feed retries from its checkpoint, so it skips none.',
+    steps: [
+      '`flotilla status` shows the error. For `PERMISSION_DENIED`, grant the [broker permissions](../guides/feeds.md#broker-permissions).',
+      'Otherwise, check that the JetStream stream has a leader and has not reached a limit.',
+    ],
+  },
+  FlotillaFeedLagging: {
+    meaning: 'Subscribers receive changes late. If the change history runs out, the feed publishes all keys again.',
+    steps: [
+      '`flotilla status` shows whether the feed is failing. A resync of a large prefix also counts as lag.',
+      'If the stream acknowledges too slowly, divide the prefix among several feeds and streams.',
+    ],
+  },
   FlotillaVersionsDiffer: {
     meaning: 'That is right during an upgrade. Left like that, what is new in the later release cannot be used.',
     steps: [
