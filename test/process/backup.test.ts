@@ -310,7 +310,7 @@ test('a full backup is made where the base is damaged, missing or mostly outdate
   const outdated = await incremental(fresh, backups)
   assert.equal(outdated.changes, outdated.keys)
   assert.equal(formatOf(await incremental(fresh, backups)), 1)
-  assert.equal(readdirSync(backups).length, 1)
+  assert.equal(readdirSync(backups).length, 2, 'one backup of each cluster')
 })
 
 test('a backup that is dated in the future does not push out the one just made', async () => {

@@ -176,7 +176,13 @@ test('version asks nobody', async () => {
   const { version } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {
     version: string
   }
-  assert.deepEqual(JSON.parse((await flotilla('version')).stdout), { name: 'flotilla', version, node: process.version })
+  const { commit } = JSON.parse(readFileSync(path.join(ROOT, 'dist/build-info.json'), 'utf8'))
+  assert.deepEqual(JSON.parse((await flotilla('version')).stdout), {
+    name: 'flotilla',
+    version,
+    node: process.version,
+    commit,
+  })
   assert.equal((await flotilla('version -o raw')).stdout, `${version}\n`)
   assert.equal((await flotilla('--version')).stdout, `${version}\n`)
   assert.match((await flotilla('version', ON_TERMINAL)).stdout, /^flotilla \d/)

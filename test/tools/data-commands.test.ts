@@ -77,7 +77,7 @@ test('what was exported goes on with the lifetime that it had left', async () =>
   assert.equal(gateway.records.get('c')?.expiresIn, 1, 'its time was up, and it was still there')
   const refused = await flotilla(['import', '-'], { stdin: line('30 s') })
   assert.equal(refused.exitCode, 2)
-  assert.match(refused.stderr, /line 1 has an expiresIn that is no whole number/)
+  assert.match(refused.stderr, /INVALID_ARGUMENT: line 1 .*expiresIn/)
 })
 
 test('a missing key is exit code 3, with an empty standard output, a code, a sentence and the next command', async () => {

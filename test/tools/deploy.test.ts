@@ -141,8 +141,14 @@ test('nats-server takes its configuration, whose user may do what a store does',
   const conf = read('nats.conf')
   assert(conf.includes(`user: ${config.transport.user}`) && conf.includes(`password: ${config.transport.password}`))
   for (const what of ['publish', 'subscribe']) {
-    const line = new RegExp(`${what}: \\[ (.*) \\]`).exec(conf)?.[1] ?? ''
-    assert.deepEqual(line.split(', '), [`"flotilla.${config.cluster.id}.>"`, '"flotilla.hello.>"', '"flotilla.hello"'])
+    const list = new RegExp(`${what}: \\[([^\\]]*)`).exec(conf)?.[1] ?? ''
+    const forFeeds = what === 'publish' ? ['"shop.>"', '"$JS.API.STREAM.NAMES"', '"$JS.API.STREAM.INFO.*"'] : []
+    assert.deepEqual(list.match(/"[^"]+"/g), [
+      `"flotilla.${config.cluster.id}.>"`,
+      '"flotilla.hello.>"',
+      '"flotilla.hello"',
+      ...forFeeds,
+    ])
   }
 })
 
@@ -240,7 +246,13 @@ test('the nightly backup calls a command that there is, and reaches the gateways
   await assertCommand(container.args)
   const endpoint = new URL(container.env.find(({ name }: Manifest) => name === 'FLOTILLA_ENDPOINT').value)
   assert.equal(endpoint.protocol, 'https:')
-  assert.equal(manifest('Service', endpoint.hostname).spec.ports[0].port, 443)
+  assert.equal(manifest('Service', endpoint.hostname.split('.')[0]).spec.ports[0].port, 443)
+  assert.ok(
+    read('kubernetes.yaml').includes(` ${endpoint.hostname.replace('$(namespace)', 'NAMESPACE')}.`),
+    'the certificate has the name',
+  )
+  assert.equal(container.env[0].name, 'NAMESPACE')
+  assert.deepEqual(job.spec.jobTemplate.spec.template.spec.volumes[1].secret.items, [{ key: 'ca.crt', path: 'ca.crt' }])
   assert.equal(container.image, manifest('StatefulSet').spec.template.spec.containers[0].image)
 })
 

@@ -200,6 +200,24 @@ groups:
           summary: Store {{ $labels.instance }} loses events.
           action: "An output cannot keep up: see the events of type events_dropped."
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaeventslost"
+      - alert: FlotillaFeedFailing
+        expr: max by (feed) (flotilla_feed_failing) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The feed {{ $labels.feed }} cannot deliver its changes.
+          action: Run flotilla status for the reason, and check the permissions of the broker and the stream.
+          runbook_url: "{{ $externalURL }}/user/alerts.html#flotillafeedfailing"
+      - alert: FlotillaFeedLagging
+        expr: max by (feed) (flotilla_feed_lag_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The feed {{ $labels.feed }} has been behind for {{ $value | humanizeDuration }}.
+          action: Check the write latency of its stream, or divide the prefix among several feeds.
+          runbook_url: "{{ $externalURL }}/user/alerts.html#flotillafeedlagging"
       - alert: FlotillaVersionsDiffer
         expr: count(count by (version) (flotilla_build_info)) > 1
         for: 1h

@@ -1,4 +1,5 @@
 /** All planted bugs, area by area: what `npm run mutants` goes through, and what its test counts and applies. */
+
 import { CORE_MUTANTS } from './core-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
@@ -11,6 +12,7 @@ import { SERVICE_MUTANTS } from './service-mutants.ts'
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts'
 import { STORAGE_MUTANTS } from './storage-mutants.ts'
 import { TRANSACTION_MUTANTS } from './transaction-mutants.ts'
+import { TRANSFER_MUTANTS } from './transfer-mutants.ts'
 import { WATCH_MUTANTS } from './watch-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
@@ -26,4 +28,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...ONCE_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...SNAPSHOT_MUTANTS,
+  ...TRANSFER_MUTANTS,
 ]

@@ -34,6 +34,8 @@ export type Area =
   | 'locks'
   | 'transactions'
   | 'snapshots'
+  | 'transfer'
+  | 'feeds'
 
 /** Which tests answer for an area: files, or folders of them, tried in this order. */
 export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
@@ -78,6 +80,12 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/data-store/pinned-view.test.ts',
     'test/store/pinned-views.test.ts',
   ],
+  transfer: [
+    'test/transfer/parts.test.ts',
+    'test/transfer/restore.slow.test.ts',
+    'test/transfer/conformance.slow.test.ts',
+  ],
+  feeds: ['test/server/feed-delivery.slow.test.ts'],
   locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.test.ts'],
   'formats and time': [
     'test/placement/formats.test.ts',

@@ -371,8 +371,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'keep what was deleted on disk',
     area: 'data store',
     file: 'src/storage/range-compactor.ts',
-    before: 'if (this.#isRunning || engineBytes <= 2 * bytes + GARBAGE_BYTES_MAX) return undefined',
-    after: 'if (this.#isRunning || engineBytes >= 0) return undefined',
+    before: 'if (this.#isRunning || !this.isDue(walked)) return undefined',
+    after: 'if (this.#isRunning || walked.engineBytes >= 0) return undefined',
     breaks: 'a shard from which most was deleted is as small as what is left of it',
   },
   {

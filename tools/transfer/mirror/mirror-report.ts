@@ -74,9 +74,7 @@ export class MirrorReport {
     const { copied, differed, changes, isComparing: isCopying } = transfer
     const { provenMs, provenWallMs } = caughtUp
     const nowMs = clock.nowMs()
-    const down = this.#clusters.find(
-      ({ outage }) => outage !== undefined && nowMs - outage.sinceMs >= OUTAGE_MS,
-    )
+    const down = this.#clusters.find(({ outage }) => outage !== undefined && nowMs - outage.sinceMs >= OUTAGE_MS)
     const isFresh = provenMs !== undefined && nowMs - provenMs < FRESH_MS
     return {
       at: new Date(clock.wallMs()).toISOString(),
