@@ -1,15 +1,14 @@
 /**
- * Reads numbers, text and slices from bytes that nobody has checked yet. It never throws and never reads outside: the first
- * thing that does not fit sets `failed`, and from then on everything reads as zero or empty, so a decoder checks once, at its
- * end. Numbers are big-endian. The decoders of this folder and of `protocol` use it.
+ * A bounds-checked, big-endian reader for untrusted bytes. It never throws. The first invalid read sets `failed`, and
+ * all later reads return zero or empty values, so a decoder needs only one check at its end.
  */
 import { EMPTY_BYTES, joinWords, latin1Slice } from '../base/index.ts'
 
-/** A `DataView` over the input would cost a call into the runtime for each number. */
+/** Scratch space for floats. A `DataView` over the input would cost a runtime call per number. */
 const FLOAT = new DataView(new ArrayBuffer(8))
-/** Up to this length a text is made faster from its code units than by a call into the runtime. */
+/** Up to this length, `String.fromCharCode` is faster than a native decoding call. */
 const SHORT_CHARS_MAX = 32
-/** Room for the code units of a short text, by its length. */
+/** Reusable argument arrays, indexed by string length. */
 const UNITS = Array.from({ length: SHORT_CHARS_MAX + 1 }, (_, length) => Array.from({ length }, () => 0))
 
 export class ByteReader {
@@ -31,23 +30,23 @@ export class ByteReader {
     return this.#position
   }
 
-  /** Bytes not read yet; bounds every count that the bytes claim. */
+  /** The number of unread bytes. Use it to bound counts read from the input. */
   get remaining(): number {
     return this.#bytes.length - this.#position
   }
 
-  /** Whether everything was read, and nothing failed. */
+  /** Whether the whole input was consumed without a failure. */
   get isComplete(): boolean {
     return !this.#failed && this.#position === this.#bytes.length
   }
 
-  /** Declares the bytes unusable, for reasons that only the caller can see. */
+  /** Marks the input as invalid, for checks made by the caller. */
   fail(): void {
     this.#failed = true
     this.#position = this.#bytes.length
   }
 
-  /** Moves over `length` bytes; their position, or -1 when there are fewer. */
+  /** Consumes `length` bytes and returns their offset, or -1 if the input is too short. */
   #take(length: number): number {
     const at = this.#position
     if (length > this.#bytes.length - at) {
@@ -82,7 +81,7 @@ export class ByteReader {
     return joinWords(((bytes[at] as number) << 8) | (bytes[at + 1] as number), this.#u32At(at + 2))
   }
 
-  /** Eight bytes that must be a safe integer. */
+  /** Reads an eight-byte integer. Fails above `Number.MAX_SAFE_INTEGER`. */
   u53(): number {
     const at = this.#take(8)
     if (at < 0) return 0
@@ -94,7 +93,7 @@ export class ByteReader {
     return joinWords(high, this.#u32At(at + 4))
   }
 
-  /** Eight bytes of IEEE 754 that must be a finite number, not below zero. */
+  /** Reads an IEEE 754 double. Fails unless it is finite and non-negative. */
   duration(): number {
     const at = this.#take(8)
     if (at < 0) return 0
@@ -106,14 +105,14 @@ export class ByteReader {
     return 0
   }
 
-  /** One byte that must be 0 or 1. */
+  /** Reads a boolean byte. Fails unless it is 0 or 1. */
   flag(): boolean {
     const value = this.u8()
     if (value > 1) this.fail()
     return value === 1
   }
 
-  /** A part of the input, not a copy: it keeps the whole input in memory for as long as it lives. */
+  /** Returns a view without copying. The view keeps the whole input alive. */
   bytes(length: number): Uint8Array {
     const at = this.#take(length)
     return at < 0 ? EMPTY_BYTES : this.#bytes.subarray(at, at + length)
@@ -123,7 +122,7 @@ export class ByteReader {
     return this.bytes(this.remaining)
   }
 
-  /** Bytes as a string of code units 0 to 255: how keys are held. `likely`: returned where the bytes spell it, which saves making and later hashing a second string. */
+  /** Reads a Latin-1 string. Returns `likely` itself if it matches, which saves allocating and hashing a new string. */
   latin1(length: number, likely?: string): string {
     const at = this.#take(length)
     if (at < 0) return ''

@@ -1,12 +1,11 @@
 /**
- * Writes numbers, text and slices into bytes whose number is known before, so that a message costs one allocation and one copy.
- * Numbers are big-endian. What does not fit its field is a mistake of the caller, who checked limits long before: it asserts. The
- * encoders of this folder and of `protocol` use it.
+ * A big-endian writer into a buffer of known size, so that a message costs one allocation and one copy. Callers
+ * validate limits beforehand; a value that does not fit its field fails an assertion.
  */
 import { AssertionFailure } from '../base/index.ts'
 
 const U32 = 0x1_0000_0000
-/** Short text is written faster here than by a call into the runtime. */
+/** Up to this length, a loop is faster than a native encoding call. */
 const LOOP_CHARS_MAX = 48
 const U48 = 0x1_0000_0000_0000
 
@@ -51,7 +50,7 @@ export class ByteWriter {
     return this
   }
 
-  /** A safe integer in eight bytes. */
+  /** Writes a non-negative safe integer as eight bytes. */
   u53(value: number): this {
     if (value < 0 || !Number.isSafeInteger(value)) misfit(value, 'a safe integer')
     this.#u32(Math.floor(value / U32))
@@ -59,7 +58,7 @@ export class ByteWriter {
     return this
   }
 
-  /** A finite number, not below zero. */
+  /** Writes a finite, non-negative IEEE 754 double. */
   duration(value: number): this {
     if (value < 0 || !Number.isFinite(value)) misfit(value, 'a duration')
     this.#position = this.#buffer.writeDoubleBE(value, this.#position)
@@ -76,7 +75,7 @@ export class ByteWriter {
     return this
   }
 
-  /** Code units 0 to 255, one byte each. */
+  /** Writes one byte per code unit. */
   latin1(text: string): this {
     const at = this.#position
     this.#position = at + text.length
@@ -89,13 +88,13 @@ export class ByteWriter {
     return this
   }
 
-  /** Invariant: exactly the announced number of bytes was written. */
+  /** Returns the buffer. Asserts that it was filled exactly. */
   finish(): Uint8Array {
     if (this.#position !== this.#buffer.length) misfit(this.#position, `${this.#buffer.length} bytes`)
     return this.#buffer
   }
 
-  /** The low 32 bits of a whole number. */
+  /** Writes the low 32 bits of an integer. */
   #u32(value: number): void {
     const buffer = this.#buffer
     const at = this.#position
@@ -108,7 +107,7 @@ export class ByteWriter {
   }
 }
 
-/** An assertion that makes its message only when it fails: these stand on the hottest paths. */
+/** A separate function, so that the hot path formats no message unless the check fails. */
 function misfit(value: number, what: string): never {
   throw new AssertionFailure(`${value} does not fit ${what}`)
 }

@@ -1,4 +1,4 @@
-/** Replicated state machines: the port, and the machines of data shards (`kv`) and of the placement driver (`placement`). */
+/** The replicated state machines for data shards and the placement driver. See docs/internals/state-machine.md. */
 export { ByteReader } from './byte-reader.ts'
 export { ByteWriter } from './byte-writer.ts'
 export {

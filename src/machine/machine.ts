@@ -3,103 +3,103 @@ import type { LockTable } from './kv/lock-table.ts'
 import type { Comparison } from './kv/types.ts'
 
 /**
- * The port of replicated state machines: what a group does with its committed commands. Pure: the same commands in the same
- * order give the same writes, results and state on every replica, whatever the clock, the machine or the weather. The store calls
- * it; it calls nobody.
+ * The interface of a replicated state machine. Implementations are deterministic and perform no I/O: the same commands
+ * in the same order produce the same writes, results and state on every replica.
  */
 
-/** What a command must see of the data before it can be applied. */
+/** The data that the store must prefetch before a command can be applied. The machine appends to the lists. */
 export interface Needs {
-  /** Keys whose current value `apply` reads; append to it. */
+  /** Keys whose full record is needed. */
   readonly keys: DataKey[]
-  /** Keys of which `apply` reads no more than revision and lifetime; append to it what is not in `keys`. So a thousand large values need not be in memory at once. */
+  /** Other keys, of which only the header is needed. This avoids holding many large values in memory at once. */
   readonly heads: DataKey[]
-  /** Ranges `apply` reads, of each at most `itemsMax` of the first keys; append to it. */
+  /** Ranges, of which the first `itemsMax` keys are needed. */
   readonly ranges: NeededRange[]
-  /** Set where it depends on the machine's state what the command reads: then what was appended counts only if everything before the command has been applied. */
+  /**
+   * Set if the reads depend on the machine's state. The lists are then valid only once all earlier entries are applied.
+   */
   isOfState?: boolean
-  /** Set by the caller where somebody wants to know what a write replaces. A command that writes keys which it does not name then names them here. */
+  /**
+   * Set by the store if watchers want previous values. The machine must then also list keys that it writes implicitly.
+   */
   wantsPrevious?: boolean
 }
 
 export interface NeededRange extends KeyRange {
   readonly itemsMax: number
-  /** What is found may be deleted. */
+  /** Whether the command may delete the keys found. */
   readonly isWritten: boolean
 }
 
-/** What was found in a range: `head` has the first bytes of what lies under the key, enough for a record's revision and lifetime. */
+/** A key found in a range. `head` contains at least the record header, with the revision and expiry time. */
 export interface FoundKey {
   readonly key: DataKey
   readonly head: Uint8Array
 }
 
-/** The data as of the command's turn, and the way to change it. */
+/** A command's synchronous view of the shard's data. */
 export interface MachineData {
-  /** Of a key named in `heads` at least the first bytes, see `FoundKey`. Invariant: the key was named in `needs`, or written by this machine in this very command. */
+  /** The key must be listed in `Needs` or written by this command. For a key in `heads`, the value may be missing. */
   get(key: DataKey): Uint8Array | undefined
-  /** What was found in each of the ranges named in `needs`, ascending. */
+  /** The keys of each requested range, in order. */
   readonly found: readonly (readonly FoundKey[])[]
   put(key: DataKey, value: Uint8Array): void
-  /** `revision`: the number that the deletion took, as a record has it that is put. `isExpired`: time did it, not a writer. */
+  /** `revision` is the revision of the deletion. `isExpired` marks a deletion by TTL. */
   delete(key: DataKey, revision: number, isExpired?: boolean): void
-  /** The key had a record that was to go at `dueMs`, and has it no more: nobody needs to look at it then. To be called before a new record is put. */
+  /** Removes an expiry index entry. Must be called before the key's new record is put. */
   forgetDue(key: DataKey, dueMs: number): void
-  /** Somebody watches this shard: from here on, and for a while, this replica keeps what changes; `withPrevious`: and what was there before. */
+  /** Starts or extends the retention of change history for watches, optionally with previous values. */
   keepChanges(withPrevious: boolean): void
-  /** The same as `put` and `delete` for what lies beside records: nobody but machines sees it. */
+  /** Writes a per-key metadata row, which is invisible to clients. */
   putBeside(row: DataKey, value: Uint8Array): void
   deleteBeside(row: DataKey): void
-  /** The same for a staged row with a new name, which is seldom read before it is deleted; see `DataStore.putLazily`. */
+  /** Writes a new intent row lazily, because it is usually deleted unread; see `DataStore.putLazily`. */
   putLazily(row: LazyRow): LazyPut
   deleteLazily(put: LazyPut): void
 }
 
 /**
- * What a command does in a transaction over several shards: `prepare` begins its part here and locks keys, `decide` says what becomes of the whole, and `finish` ends a part and
- * releases its keys.
+ * The steps of two-phase commit: `prepare` takes locks, `decide` commits or aborts, and `finish` releases the locks.
  */
 export type TransactionStep = 'prepare' | 'decide' | 'finish'
 
 export interface StateMachine<Result = unknown> {
   /**
-   * Why this program must not decide about `command`: it is of a format or kind that only another release knows, so that a replica there may do what this one
-   * would leave undone. Undefined for everything else, whether it can be understood or not. Costs a look at a few bytes. Absent where all commands are known.
+   * Returns a reason if the command comes from a newer release. It must then be neither applied nor skipped, or this
+   * replica would diverge from upgraded ones. Returns undefined for all other input, valid or not.
    */
   unknown?(command: Uint8Array): string | undefined
-  /** The format that the cluster must use before `command` may be in a log. Costs a look at a byte. Absent where any will do. */
+  /** The cluster format version that `command` requires. Inspects only its header. */
   format?(command: Uint8Array): number
-  /** `command` with what its sender could not know: what time it is, and so from when on lifetimes count. Absent where there are none. */
+  /** Returns a copy of the command that includes the leader's cluster time. */
   stamped?(command: Uint8Array, lifetimesFromMs: number): Uint8Array
-  /** The latest moment that the log has named; 0 for none. Absent where it names none. */
+  /** The highest cluster time in any applied command, or 0. */
   readonly clockMs?: number
-  /** Keys that transactions hold: nobody else may read what is about to be written. Undefined while there are none. */
+  /** The locks of cross-shard transactions, which reads must respect. Undefined if there are none. */
   readonly locks?: LockTable | undefined
-  /** Whether `command` must go through `stamped`. Costs a look at two bytes. */
+  /** Whether `command` must pass through `stamped`. Inspects only its header. */
   needsTime?(command: Uint8Array): boolean
   /**
-   * Whether there may be more data after `command` than before; commands that do not say so are refused where a disk is nearly full. Absent where all may. Asked only then.
+   * Whether the command can add data, and must be rejected on a nearly full disk. Called only in that state. If the
+   * method is absent, all commands are allowed.
    */
   grows?(command: Uint8Array): boolean
-  /** Undefined for what belongs to no transaction. Absent where there are none. Asked only while a snapshot is being taken. */
+  /** The command's step in two-phase commit, if any. Called only while a cross-shard snapshot is being taken. */
   transactionStep?(command: Uint8Array): TransactionStep | undefined
-  /** What `command` compares before it writes. Absent where nothing is compared. Asked only where transactions have been in one another's way lately. */
+  /** The command's read and write sets, for early validation. Called only under recent contention. */
   comparison?(command: Uint8Array): Comparison | undefined
-  /** Appends what `command` needs. Most commands need nothing, and then this must cost nothing. */
+  /** Appends the data that `command` reads. Must be cheap for the common command that reads nothing. */
   needs(command: Uint8Array, needs: Needs): void
-  /** Applies one committed command. A command that cannot be understood gives an error result, never an exception. */
+  /** Applies a committed command. A malformed command produces an error result, never an exception. */
   apply(command: Uint8Array, data: MachineData): Result
-  /** The revision of the last change. Absent where changes have no numbers: then nobody can watch them. */
+  /** The revision of the last change. A machine without revisions cannot be watched. */
   readonly revision?: number
-  /**
-   * What this group did after the present state is lost, though others may have seen it: the numbers that it gives from here on are higher than any that it can have given. Absent
-   * where it gives none.
-   */
+  /** After unsafe recovery, advances all counters beyond any value that the lost log entries could have issued. */
   skipAhead?(wallMs: number): void
-  /** The machine's own small state, as stored with the applied index. A shard that is split gives each part a copy of it. */
+  /** Encodes the machine's metadata, which is stored with the applied index. A split copies it to each child. */
   save(): Uint8Array
-  /** What `save` would return now, to be encoded at any later time. Absent where saving is cheap or rare. */
+  /** Captures the current state cheaply and returns a function that encodes it later. */
   saveLater?(): () => Uint8Array
-  /** The shard takes in its neighbour, whose machine saved this. Absent where shards of this kind are never merged. */
+  /** Merges in the saved state of a neighbouring shard. Absent for machines that never merge. */
   absorb?(saved: Uint8Array): void
 }

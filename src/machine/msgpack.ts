@@ -1,47 +1,47 @@
 /**
- * MessagePack for what is seldom sent: settings, maps, descriptions. It adds to the library what bytes from outside need: nothing is
- * allocated on the word of a header, nesting is bounded, and no exception leaves. The placement machine and `protocol` use it.
+ * MessagePack for infrequent messages such as settings and maps. It hardens the library for untrusted input: lengths
+ * are validated before allocation, nesting is bounded, and decoding never throws.
  */
 import { Decoder, Encoder } from '@msgpack/msgpack'
 import { assert } from '../base/index.ts'
 
-/** Deeper than anything we write, and shallow enough for every recursive reader. */
+/** Deeper than any real message, but shallow enough for recursive decoders. */
 const DEPTH_MAX = 64
 
-/** Both are safe to share: they are synchronous, and the library copies them should they be entered twice. */
+/** Safe to share: calls are synchronous, and the library clones an instance on re-entry. */
 const encoder = new Encoder({ ignoreUndefined: true })
 const decoder = new Decoder()
 
-/** Fields with the value undefined are left out; undefined elsewhere becomes null. Invariant: plain data, at most 64 levels deep. */
+/** Encodes plain data of at most 64 levels. Undefined properties are omitted; other undefined values become null. */
 export function pack(value: unknown): Uint8Array {
   return encoder.encode(value)
 }
 
-/** The array whose elements were packed one by one; 15 at most. What seldom changes need not be packed again each time. */
+/** Builds an array from up to 15 pre-encoded elements, so that unchanged elements can be cached. */
 export function packedArray(elements: readonly Uint8Array[]): Uint8Array {
-  assert(elements.length <= 15, 'a longer array begins with another head')
+  assert(elements.length <= 15, 'a fixarray must have at most 15 elements')
   return Buffer.concat([Uint8Array.of(0x90 + elements.length), ...elements])
 }
 
-/** Binary values are parts of the input. */
+/** Binary values in the result are views of the input. */
 export function unpack(
   bytes: Uint8Array,
 ): { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly reason: string } {
-  if (!isSound(bytes)) return { ok: false, reason: `${bytes.length} bytes are no MessagePack` }
+  if (!isSound(bytes)) return { ok: false, reason: `invalid MessagePack (${bytes.length} bytes)` }
   try {
     return { ok: true, value: decoder.decode(bytes) }
   } catch {
-    // After the check above the library refuses only a map with a key it deems dangerous.
+    // After validation, the library can fail only on an unsafe map key.
     return { ok: false, reason: 'MessagePack with a map key that is not allowed' }
   }
 }
 
 /**
- * Whether the bytes are one MessagePack value of types we use, complete and no deeper than DEPTH_MAX. Every element takes at least a byte,
- * so a header that promises more than what is left is a lie, and is found before anybody believes it.
+ * Checks that the bytes are exactly one value with supported types and depth. Each element takes at least one byte, so
+ * a count above the remaining length is rejected before anything is allocated.
  */
 function isSound(bytes: Uint8Array): boolean {
-  /** Elements still to come on each level. */
+  /** The number of unread elements at each nesting level. */
   const pending = [1]
   let promised = 1
   let at = 0
@@ -70,12 +70,12 @@ function isSound(bytes: Uint8Array): boolean {
 }
 
 interface Shape {
-  /** Of the head and, for a value without elements, all of it. */
+  /** The size of the header for a container, or of the whole value for a scalar. */
   readonly bytes: number
   readonly elements: number
 }
 
-/** Bytes after the head of the types with a fixed size, from 0xc0; -1 for those with a length, -2 for those we do not use. */
+/** Payload sizes for type bytes from 0xc0. -1 means length-prefixed, and -2 unsupported. */
 const FIXED = [
   0, -2, 0, 0, -1, -1, -1, -2, -2, -2, 4, 8, 1, 2, 4, 8, 1, 2, 4, 8, -2, -2, -2, -2, -2, -1, -1, -1, -1, -1, -1, -1,
 ]

@@ -1,6 +1,6 @@
 /**
- * Whether what a transaction has read is still so. A key that was absent, or a range that was empty, may have been something else in between: what counts is that everything which was read is
- * true at the one moment at which the writes happen.
+ * Read-set validation for optimistic transactions. A key that was absent may have been created and deleted since the
+ * read. That is harmless: serializability only requires all reads to be valid at the commit point.
  */
 import { assert, present } from '../../base/index.ts'
 import type { MachineData, Needs } from '../machine.ts'
@@ -9,13 +9,13 @@ import type { KvCheck, KvRangeCheck, KvTransaction } from './types.ts'
 
 type Read = Pick<KvTransaction, 'checks' | 'ranges'>
 
-/** Names the ranges; the keys are named with those that the writes read. One key more than were found tells that there are more. */
+/** Requests the ranges of the read set. One extra key per range is enough to detect a phantom. */
 export function needRanges({ ranges }: Read, needs: Needs): void {
   for (const { start, end, found } of ranges)
     needs.ranges.push({ start, end, itemsMax: found.length + 1, isWritten: false })
 }
 
-/** The first check that does not hold, as `index` in the result `conflict`; undefined when all do. Invariant: `data` knows the keys, and the ranges alone. */
+/** Returns the index of the first invalidated read, if any. `data` must contain the keys and exactly these ranges. */
 export function brokenCheck({ checks, ranges }: Read, data: MachineData): number | undefined {
   for (let index = 0; index < checks.length; index++) {
     const { key, revision } = checks[index] as KvCheck
@@ -25,7 +25,7 @@ export function brokenCheck({ checks, ranges }: Read, data: MachineData): number
 }
 
 function brokenRange(ranges: readonly KvRangeCheck[], firstIndex: number, data: MachineData): number | undefined {
-  if (data.found.length !== ranges.length) assert(false, `${data.found.length} ranges were read`)
+  if (data.found.length !== ranges.length) assert(false, `expected ${ranges.length} fetched ranges, but got ${data.found.length}`)
   const broken = ranges.findIndex((range, position) => !isSame(range, present(data.found[position], 'a range')))
   return broken < 0 ? undefined : firstIndex + broken
 }

@@ -3,8 +3,8 @@ import { decodeKvCommand, operationsOf, transactionOf } from './command.ts'
 import type { KvCommand } from './types.ts'
 
 /**
- * Which keys a command names, for the sampler of what a shard is asked for. It decodes the command once more, so it is for one command in many. Of a range
- * delete the first key stands for all; what is no key-value command names none.
+ * Returns a command's keys for load sampling. It decodes the command, so call it only for sampled commands. A range
+ * delete is represented by its start key, and a malformed command has no keys.
  */
 export function commandKeys(bytes: Uint8Array): readonly Key[] {
   const command = decodeKvCommand(bytes)
@@ -14,7 +14,8 @@ export function commandKeys(bytes: Uint8Array): readonly Key[] {
 }
 
 /**
- * Between which keys a command must not be cut, or it becomes a transaction over several shards. Undefined for one that does as well in parts. Costs as much as `commandKeys`.
+ * Returns the key span of an atomic multi-key command. A split inside that span would turn the command into a
+ * cross-shard transaction. Returns undefined for other commands. Costs as much as `commandKeys`.
  */
 export function commandSpan(bytes: Uint8Array): { readonly first: Key; readonly last: Key } | undefined {
   const command = decodeKvCommand(bytes)

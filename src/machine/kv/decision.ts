@@ -1,12 +1,14 @@
 /**
- * What became of an attempt at a transaction over several shards, as it lies beside its home key. Who finds a lock of an attempt asks for this row.
+ * The transaction record: whether a cross-shard attempt committed or aborted. It is a metadata row of the primary key,
+ * and lock resolution consults it.
  *
- *   id      16 the attempt's
- *   value   14 as in front of a record with a lifetime: when the row may go, and 1 in the place of a revision
- *           1  whether it was committed   2 number of parts in other shards, and these (`part-commands.ts`)
+ *   id      16  attempt id
+ *   value   14  header of a record with a TTL: revision 1 and the expiry time
+ *           1   committed
+ *           2   number of participants, followed by the participants (`two-phase-commands.ts`)
  *
- * An aborted attempt is remembered until its deadline: from then on `decide` refuses to commit by itself. A committed one for `COMMITTED_KEPT_MS` more, and until no part is held any more, which the
- * leader of the shard makes sure of before it has the row deleted.
+ * An abort is kept until the attempt's deadline, after which `decide` rejects any commit. A commit is kept for another
+ * `COMMITTED_KEPT_MS`, and the shard leader deletes it only after all participants have released their locks.
  */
 import { ownerOfRow, present, SIDE_ROW_DECISION, sideRowOf } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
@@ -15,7 +17,10 @@ import { ATTEMPT_ID_CHARS, type KvAttempt, type KvDecision } from './lock-types.
 import { partsBytes, readParts, writeParts } from './part-commands.ts'
 import { decodeRecord, encodeLimitedRecord } from './record.ts'
 
-/** Every replica counts with the same number, so it is a part of the format. A coordinator that hears so long after the deadline that there is no decision does not know what became of it. */
+/**
+ * Part of the format, because all replicas must use the same value. If a coordinator finds no record this long after
+ * the deadline, the outcome is unknown.
+ */
 export const COMMITTED_KEPT_MS = 10 * 60_000
 const HEADER_BYTES = 3
 
@@ -23,7 +28,7 @@ export function decisionRow({ id, home }: Pick<KvAttempt, 'id' | 'home'>): strin
   return sideRowOf(home, SIDE_ROW_DECISION, id)
 }
 
-/** Whose row it is. */
+/** Extracts the attempt id and primary key from a row name. */
 export function attemptOfRow(row: string): Pick<KvAttempt, 'id' | 'home'> {
   return { id: row.slice(-ATTEMPT_ID_CHARS), home: ownerOfRow(row) }
 }
@@ -35,13 +40,13 @@ export function encodeDecision(decision: KvDecision, deadlineMs: number): Uint8A
   return encodeLimitedRecord(1, writer.finish(), deadlineMs + (decision.isCommitted ? COMMITTED_KEPT_MS : 0))
 }
 
-/** Of a row that `encodeDecision` made. One that cannot be read is damage which the engine's checksums let through: going on would make replicas differ. */
+/** Decodes a transaction record. Asserts on undetected corruption, because continuing would make replicas diverge. */
 export function decodeDecision(row: Uint8Array): KvDecision {
-  const reader = new ByteReader(present(decodeRecord(row), 'a decision in a format this version knows').value)
+  const reader = new ByteReader(present(decodeRecord(row), 'a transaction record in a supported format').value)
   const isCommitted = reader.flag()
   const parts = readParts(reader, reader.u16())
   return present(
     reader.isComplete ? (isCommitted ? { isCommitted, parts } : { isCommitted }) : undefined,
-    'a decision in a format this version knows',
+    'a transaction record in a supported format',
   )
 }

@@ -1,6 +1,6 @@
 /**
- * Commands that were decoded to learn what they read, until they are applied: a machine is asked both questions about each, and decoding is much of either answer. Commands are applied in the order in which
- * they were asked about; about some it is asked again, because something else had to be applied before. The machine owns one.
+ * A FIFO cache that avoids decoding each command twice, for `needs` and for `apply`. Commands are applied in the order
+ * of their `needs` calls. `needs` may be repeated for a command that had to wait for earlier ones.
  */
 import { shorten } from '../../base/index.ts'
 import { decodeKvCommand } from './command.ts'
@@ -13,11 +13,11 @@ interface Waiting {
 }
 
 export class DecodedCommands {
-  /** Oldest first; those before `#next` are gone. */
+  /** Oldest first. Slots before `#next` are consumed. */
   readonly #waiting: (Waiting | undefined)[] = []
   #next = 0
 
-  /** Asked about for what it reads. */
+  /** Decodes a command for `needs` and caches it. */
   ahead(command: Uint8Array): DecodedCommand {
     const last = this.#waiting.at(-1)
     if (last?.command === command) return last.decoded
@@ -26,7 +26,7 @@ export class DecodedCommands {
     return decoded
   }
 
-  /** It is applied now, whether anybody has asked before or not. */
+  /** Returns the decoded command for `apply`, decoding it on a cache miss. */
   take(command: Uint8Array): DecodedCommand {
     while (this.#next < this.#waiting.length) {
       const waiting = this.#waiting[this.#next]

@@ -1,12 +1,14 @@
 /**
- * The bytes of `expire`, which only leaders of shards send: what was due when they looked. `command.ts` calls it.
+ * Encodes `expire`, which a shard leader proposes for expiry index entries whose time has passed.
  *
  *   0   1  format: 4
- *   1   1  flags: 1 some rows are beside records
+ *   1   1  flags: 1 includes metadata rows
  *   2   4  range epoch
  *   6   2  number of rows
- *   8   6  the cluster's clock, as low as it may have been when the leader looked
- *   14     rows, each: 6 when it was due, 2 length of key, key. With the flag there is 1 more byte behind the length: 1 where the key is the rest of a side row's name, otherwise 0
+ *   8   6  the leader's lower bound of cluster time
+ *   14     each row: 6 expiry time, 2 key length, 1 is a metadata row (only with flag 1), key
+ *
+ * For a metadata row, the key is the row name without its prefix.
  */
 import { assert, isSideRow, LIMITS, SIDE_ROWS } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
@@ -17,13 +19,13 @@ export const FORMAT_EXPIRE = 4
 const HEADER_BYTES = 14
 const ROW_HEADER_BYTES = 8
 export const FLAG_BESIDE = 1
-/** Escaping may double a key, and an outcome's id follows it. */
+/** Escaping can double the length of a key, and the id of a deduplication record follows it. */
 const SIDE_ROW_CHARS_MAX = 2 * (LIMITS.keyBytesMax + 1) + 2 + 2 + LIMITS.idempotencyKeyCharsMax
 
 type Expire = KvCommand & { kind: 'expire' }
 
 export function encodeExpire({ rangeEpoch, clockMs, rows }: Expire): Uint8Array {
-  assert(rows.length <= LIMITS.expireKeysMax, `${rows.length} keys expire at once`)
+  assert(rows.length <= LIMITS.expireKeysMax, `too many keys in an expire command: ${rows.length}`)
   const hasBeside = rows.some(({ key }) => isSideRow(key))
   let bytes = HEADER_BYTES
   for (const { key } of rows) bytes += ROW_HEADER_BYTES + key.length + (hasBeside && !isSideRow(key) ? 1 : 0)
@@ -43,7 +45,7 @@ export function encodeExpire({ rangeEpoch, clockMs, rows }: Expire): Uint8Array 
   return writer.finish()
 }
 
-/** Or what is wrong with it. */
+/** Returns the command or an error message. */
 export function decodeExpire(bytes: Uint8Array): Expire | string {
   const flags = bytes[1] as number
   if (flags > FLAG_BESIDE) return `unknown flags ${flags}`
@@ -59,13 +61,13 @@ export function decodeExpire(bytes: Uint8Array): Expire | string {
     const keyBytes = reader.u16()
     const isBeside = flags === FLAG_BESIDE && reader.flag()
     if (keyBytes < 1 || keyBytes > (isBeside ? SIDE_ROW_CHARS_MAX : LIMITS.keyBytesMax))
-      return `a key of ${keyBytes} bytes`
-    if (dueMs > clockMs) return `a key that is due at ${dueMs}, at ${clockMs}`
+      return `invalid key length ${keyBytes}`
+    if (dueMs > clockMs) return `expiry time ${dueMs} is after the command time ${clockMs}`
     hasBeside ||= isBeside
     const name = reader.latin1(keyBytes)
     rows.push({ key: isBeside ? SIDE_ROWS + name : name, dueMs })
   }
-  if (hasBeside !== (flags === FLAG_BESIDE)) return 'the flag for rows beside records is wrong'
-  if (!reader.isComplete) return 'the length does not fit the contents'
+  if (hasBeside !== (flags === FLAG_BESIDE)) return 'the metadata flag does not match the rows'
+  if (!reader.isComplete) return 'the length does not match the contents'
   return { kind: 'expire', rangeEpoch, clockMs, rows }
 }

@@ -1,23 +1,23 @@
-/** What one part of a transaction holds in a shard, from `prepare` to `finish`. `lock-table.ts` keeps holds, and `lock-codec.ts` has their bytes. */
+/** The locks of one participant, held from `prepare` to `finish`. See `lock-table.ts` and `lock-codec.ts`. */
 import type { Key } from '../../../shard-map/index.ts'
 import { appended, type KeyMap, sortBy } from '../../base/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
 import type { KeptRecord } from './kept-record.ts'
 import type { KvHolder, LockMode } from './lock-types.ts'
 
-/** All of it ends with one entry. What is saved of it never changes. */
+/** All locks of a set are released by one entry. The persisted fields are immutable. */
 export interface KvHold {
   readonly holder: KvHolder
   readonly keys: KeyMap<LockMode>
-  /** Where nothing may be written: what was found there, and what was not, is to stay so. */
+  /** Read-locked ranges. They block all writes, including inserts. */
   readonly ranges: readonly KeyRange[]
-  /** The keys that it writes, in the order in which they get their revisions on all replicas. Follows from the rest, and is not saved. */
+  /** The write set in key order, which is the order in which revisions are assigned. Derived, not persisted. */
   readonly written: readonly WrittenKey[]
 }
 
 export interface WrittenKey {
   readonly key: Key
-  /** With this `finish` need not read anything; see `parts.ts`. A hold that was restored, cut or joined has none. */
+  /** The cached intent, which saves `finish` a read. Absent after a restart, split or merge. */
   kept: KeptRecord | undefined
 }
 

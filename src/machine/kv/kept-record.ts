@@ -1,6 +1,6 @@
 /**
- * A record that a prepared part will put, kept in memory so that `finish` need not read its staged row. The row is put lazily: it is built only when a flush, a snapshot or
- * a hold without the copy needs it. `parts.ts` decides which records are kept.
+ * A write intent cached in memory, so that `finish` need not read its row. The row is encoded lazily, only if a flush,
+ * a snapshot or a lock set without the cache needs it. `participant.ts` decides which intents to cache.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { present } from '../../base/index.ts'
@@ -9,7 +9,7 @@ import type { KvPartName } from './lock-types.ts'
 import { recordRevision, withRevision, writeRevision } from './record.ts'
 import { encodeStaged, stagedRow } from './staged.ts'
 
-/** The part of `MachineData` that is used here. */
+/** The subset of `MachineData` that an intent needs. */
 interface Data {
   put(key: Key, record: Uint8Array): void
   putLazily(row: LazyRow): LazyPut
@@ -20,16 +20,16 @@ export class KeptRecord implements LazyRow {
   readonly #key: Key
   readonly #part: KvPartName
   readonly #record: Uint8Array
-  /** As it was prepared. `commit` changes the record in place, and the row may be built after that. */
+  /** The revision at prepare time. `commit` overwrites it in place, and the row may be encoded after that. */
   readonly #revision: number
   readonly #put: LazyPut
 
-  /** Stages `record`, which nobody else has. */
+  /** Stages the intent and takes ownership of `record`. */
   constructor(key: Key, part: KvPartName, record: Uint8Array, data: Data) {
     this.#key = key
     this.#part = part
     this.#record = record
-    this.#revision = present(recordRevision(record), 'a record in a format this version knows')
+    this.#revision = present(recordRevision(record), 'a record in a supported format')
     this.#put = data.putLazily(this)
   }
 
@@ -45,7 +45,7 @@ export class KeptRecord implements LazyRow {
     return encodeStaged({ kind: 'put', record: withRevision(this.#record, this.#revision) })
   }
 
-  /** The record becomes the key's. */
+  /** Assigns the final revision and stores the record under its key. */
   commit(revision: number, data: Data): void {
     writeRevision(this.#record, revision)
     data.put(this.#key, this.#record)

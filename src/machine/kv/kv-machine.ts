@@ -1,18 +1,15 @@
 /**
- * The state machine of a data shard: applies key-value commands to the shard's records. Its own state is a counter, the revision
- * of the last applied write, the latest moment of the cluster's clock that a command has named, and who holds which keys. It knows the shard's range and epoch only to refuse what was routed by an older picture; where they change, the
- * store restores a new machine from the old one's state in that very place of the log, so that every replica decides alike.
+ * The state machine of a data shard. Besides the records, its state consists of a revision counter, the highest cluster
+ * time seen in its log, and the lock table. It rejects commands routed with an old range epoch. On a split or merge,
+ * every replica restores a new machine from the old state at the same log index.
  *
- * Revisions: each put, each delete of a present key and each key of a range delete takes the next number. A failed condition, an
- * aborted command and the delete of an absent key take none. A split copies the counter, a merge continues from the
- * larger one: two writes of one key never share a revision, also when the key was deleted in between. `raise-revision` lets some out.
- *
- * Keys that transactions over several shards hold are left alone by everybody else (`parts.ts`).
- *
- * Writes that may be repeated leave what became of them beside their keys, in the same entry (`outcome.ts`). A repetition finds it there and changes nothing.
- *
- * Lifetimes: a record says when it is to go, and goes by `expire` alone, which names that moment. So a key that was written or touched since stays, and what is in the log decides, on all
- * replicas alike, whatever their clocks say. Until then it is there for everybody.
+ * - Revisions: each put and each deletion of an existing key takes the next revision. Failed conditions and no-ops take
+ *   none. A split copies the counter and a merge takes the larger one, so a key never repeats a revision, even after
+ *   deletion.
+ * - Locks: a command that conflicts with a cross-shard transaction has no effect (`txn/participant.ts`).
+ * - Idempotency: a write and its deduplication record are stored by the same entry (`idempotency/`).
+ * - TTLs: a record stays visible until an `expire` command with its exact expiry time deletes it. A key that was
+ *   rewritten or touched therefore survives, and replicas agree regardless of their clocks.
  */
 import { isSideRow, KeyMap, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
 import type { MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
@@ -42,7 +39,7 @@ import { recordDue } from './record.ts'
 import { RecordWriter } from './record-writer.ts'
 import type { Comparison, KvCheck, KvCommand, KvOperation, KvRepeatable, KvResult, KvTransaction } from './types.ts'
 
-/** What the machine wants to know of its shard. */
+/** The fields of the shard descriptor that the machine needs. */
 export interface KvShard {
   readonly start: string
   readonly end: string | undefined
@@ -52,7 +49,7 @@ export interface KvShard {
 const STALE_EPOCH: KvResult = { kind: 'stale-epoch' }
 const DONE: KvResult = { kind: 'operations', results: [] }
 
-const UNSTAMPED: KvResult = { kind: 'malformed', reason: 'nobody has said from when on its lifetimes count' }
+const UNSTAMPED: KvResult = { kind: 'malformed', reason: 'the leader has not set the command time' }
 
 export class KvMachine implements StateMachine<KvResult> {
   readonly #shard: KvShard
@@ -60,7 +57,7 @@ export class KvMachine implements StateMachine<KvResult> {
   readonly #parts: Parts
   #clockMs: number
   readonly #decoded = new DecodedCommands()
-  /** For writes that may be repeated: what they do when they have not happened yet. */
+  /** Executes idempotent writes that have no deduplication record yet. */
   readonly #performer: Performer = {
     whole: (command, data) => this.#repeatable(command, data),
     single: (operation, data) => this.#writer.operation(operation, data),
@@ -71,7 +68,7 @@ export class KvMachine implements StateMachine<KvResult> {
     },
   }
 
-  /** `holds`: what is locked, here or elsewhere. */
+  /** `holds` may extend beyond the shard after a split, and are clipped to its range. */
   constructor(shard: KvShard, revision = 0, clockMs = 0, holds: readonly KvHold[] = []) {
     this.#shard = shard
     this.#writer = new RecordWriter(revision)
@@ -79,14 +76,14 @@ export class KvMachine implements StateMachine<KvResult> {
     this.#clockMs = clockMs
   }
 
-  /** The machine as `save` described it, or why the bytes describe none. */
+  /** Restores a machine from the output of `save`, or returns the reason why the bytes are invalid. */
   static restore(
     saved: Uint8Array,
     shard: KvShard,
   ): KvMachine | { readonly kind: 'malformed'; readonly reason: string } {
     const state = readState(saved)
     if (state !== undefined) return new KvMachine(shard, state.revision, state.clockMs, state.holds)
-    return { kind: 'malformed', reason: `${saved.length} bytes of format ${saved[0]} are no key-value state` }
+    return { kind: 'malformed', reason: `invalid key-value state of format ${saved[0]} (${saved.length} bytes)` }
   }
 
   /** The revision of the last applied write, 0 before the first. */
@@ -98,14 +95,14 @@ export class KvMachine implements StateMachine<KvResult> {
     return this.#clockMs
   }
 
-  /** Undefined while nothing is. */
+  /** Undefined while no locks are held. */
   get locks(): LockTable | undefined {
     return this.#parts.locks
   }
 
-  /** Goes on from the larger revision, since any key may have been written with it, and from the later moment. What is locked there stays so. */
+  /** Merges a neighbour's state: takes the higher revision and clock, and the union of the locks. */
   absorb(saved: Uint8Array): void {
-    const { revision, clockMs, holds } = present(readState(saved), "a neighbour's state in a format this version knows")
+    const { revision, clockMs, holds } = present(readState(saved), "the merged shard's state in a supported format")
     this.#writer.revision = Math.max(this.#writer.revision, revision)
     this.#clockMs = Math.max(this.#clockMs, clockMs)
     this.#parts.locks = lockTableOf([...(this.#parts.locks?.holds ?? []), ...holds])
@@ -145,8 +142,8 @@ export class KvMachine implements StateMachine<KvResult> {
   }
 
   /**
-   * Says what `command` reads. A function of the command alone and not of the shard, because an earlier command of the same turn
-   * may still change the shard; where that is not possible, it says so.
+   * Declares the data that `command` reads. Earlier commands of the same turn may not be applied yet, so this depends
+   * only on the command, unless it sets `isOfState`.
    */
   needs(command: Uint8Array, needs: Needs): void {
     if (!commandReads(command)) return
@@ -157,7 +154,7 @@ export class KvMachine implements StateMachine<KvResult> {
     }
     for (const row of outcomeRowsOf(decoded)) if (row !== undefined) needs.keys.push(row)
     const { command: asked } = decoded
-    // Also what the command itself writes before: it may have done so already, and does not do it again.
+    // Include keys that the command writes before reading, because a retry skips writes that are already done.
     if (asked.kind === 'operations') addReads(asked.operations, needs, true)
     else this.#needs(asked, needs)
   }
@@ -167,7 +164,7 @@ export class KvMachine implements StateMachine<KvResult> {
       case 'malformed':
         return
       case 'delete-range':
-        // One more than it may remove, to know whether something is left.
+        // Fetch one extra key to detect whether more remain.
         needs.ranges.push({ start: decoded.start, end: decoded.end, itemsMax: decoded.keysMax + 1, isWritten: true })
         return
       case 'operations':
@@ -189,7 +186,7 @@ export class KvMachine implements StateMachine<KvResult> {
         this.#parts.needsOfFinish(decoded, needs)
         return
       case 'expire':
-        // Each once: a key may have had several lifetimes that are over.
+        // A key can have several expired index entries, but is fetched once.
         for (const key of new Set(decoded.rows.map((row) => row.key))) needs.heads.push(key)
         return
       case 'watched':
@@ -201,7 +198,7 @@ export class KvMachine implements StateMachine<KvResult> {
   }
 
   apply(command: Uint8Array, data: MachineData): KvResult {
-    // Nobody has looked into what reads nothing.
+    // `needs` does not decode commands without reads, so they are not cached.
     const decoded = commandReads(command) ? this.#decoded.take(command) : decodeKvCommand(command)
     switch (decoded.kind) {
       case 'malformed':
@@ -248,7 +245,7 @@ export class KvMachine implements StateMachine<KvResult> {
     return key >= start && (end === undefined || key < end)
   }
 
-  /** Whether the command was routed by the shard as it is. */
+  /** Whether the command has the current range epoch and all of its keys are in the shard. */
   #isMeant(command: KvRepeatable): boolean {
     if (command.rangeEpoch !== this.#shard.epoch.range) return false
     if (command.kind === 'delete-range')
@@ -278,14 +275,14 @@ export class KvMachine implements StateMachine<KvResult> {
     return applyOnce(repeatable, this.#clockMs, data, this.#performer)
   }
 
-  /** A step of a transaction over several shards. */
+  /** Applies `prepare` or `decide` of a two-phase commit. */
   #part(command: KvCommand & { kind: 'prepare' | 'decide' }, data: MachineData): KvResult {
     const { rangeEpoch, proposedMs, attempt } = command
     const transaction = command.kind === 'prepare' ? command.transaction : command.commit?.transaction
     if (rangeEpoch !== this.#shard.epoch.range) return STALE_EPOCH
     if (transaction !== undefined && !this.#coversTransaction(transaction)) return STALE_EPOCH
     if (command.kind === 'decide' && !this.#covers(attempt.home)) return STALE_EPOCH
-    // An abort needs no time.
+    // An abort does not require cluster time.
     if (proposedMs === 0 && transaction !== undefined) return UNSTAMPED
     this.#passed(proposedMs)
     this.#writer.lifetimesFromMs = proposedMs
@@ -327,7 +324,7 @@ export class KvMachine implements StateMachine<KvResult> {
     return { kind: 'delete-range', deleted, more: true, next: `${keys[deleted - 1]?.key}\0` }
   }
 
-  /** Due rows that name what has gone, or has another lifetime by now, go as well. What a transaction holds is left for later, and then there is more. */
+  /** Deletes expired records and stale index entries. Locked keys are skipped and reported with `more`. */
   #expire({ rangeEpoch, clockMs, rows }: KvCommand & { kind: 'expire' }, data: MachineData): KvResult {
     if (rangeEpoch !== this.#shard.epoch.range) return STALE_EPOCH
     for (const { key } of rows) if (!this.#covers(ownerOfRow(key))) return STALE_EPOCH
@@ -350,7 +347,7 @@ export class KvMachine implements StateMachine<KvResult> {
     return { kind: 'delete-range', deleted, more }
   }
 
-  /** The shard's clock never goes back, whatever the cluster's does. */
+  /** Advances the shard's clock, which is monotonic even if cluster time is not. */
   #passed(clockMs: number): void {
     if (clockMs > this.#clockMs) this.#clockMs = clockMs
   }
@@ -371,7 +368,7 @@ function needTransaction(transaction: KvTransaction, needs: Needs): void {
   needRanges(transaction, needs)
 }
 
-/** Each once. */
+/** Adds the distinct keys of a read set. */
 function addEach(checks: readonly KvCheck[], keys: string[]): void {
   if (checks.length === 1) {
     keys.push((checks[0] as KvCheck).key)
@@ -382,8 +379,8 @@ function addEach(checks: readonly KvCheck[], keys: string[]): void {
 }
 
 /**
- * Keys whose record is read before the command itself has certainly written them, each once. `isRepeated`: what the command writes it may have written already, and does not write again. `checks`: keys whose
- * revisions are compared before.
+ * Adds the distinct keys that the command reads before it has unconditionally written them, including the read set in
+ * `checks`. With `isRepeated`, earlier writes may be skipped as duplicates and so cannot replace a read.
  */
 function addReads(
   operations: readonly KvOperation[],
@@ -397,7 +394,7 @@ function addReads(
     return
   }
   if (checks.length > 0 && !operations.some(needsRecord)) {
-    // Nearly every transaction: it writes what it has read.
+    // Fast path for the common transaction: reads followed by unconditional puts.
     addEach(checks, heads)
     return
   }

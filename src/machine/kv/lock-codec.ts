@@ -1,11 +1,12 @@
 /**
- * The bytes of a lock table, as they stand in the saved state of a shard's machine, and of what it has in common with commands and answers.
+ * Encodes the lock table for the machine's saved state. Commands and replies reuse holder, attempt and span.
  *
- *   table    2  number of holds, each:
- *                 holder   4 number of keys, each: 1 mode (1 read, 2 write), 2 length, key   2 number of ranges, each: a span
- *   holder   attempt   2 part   8 number
- *   attempt  16 id   2 length of its home key, home key   6 deadline
- *   span     1  has an end   2 length of start   2 length of end   start, end
+ *   table     2 number of lock sets, lock sets
+ *   lock set  holder, 4 number of keys, keys, 2 number of ranges, spans
+ *   key       1 mode (1 read, 2 write), 2 length, key
+ *   holder    attempt, 2 participant, 8 prepare revision
+ *   attempt   16 id, 2 length of the primary key, primary key, 6 deadline
+ *   span      1 has an end, 2 length of start, 2 length of end, start, end
  */
 import { KeyMap, LIMITS } from '../../base/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
@@ -25,7 +26,7 @@ const WRITE = 2
 /** A bound may be the successor of the longest key. */
 const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 
-/** What a hold takes in the saved state. */
+/** The encoded size of a lock set. */
 export function holdBytes({ holder, keys, ranges }: KvHold): number {
   let bytes = holderBytes(holder) + HOLD_BYTES
   for (const key of keys.keys) bytes += KEY_BYTES + key.length
@@ -52,7 +53,7 @@ function writeHold(writer: ByteWriter, { holder, keys, ranges }: KvHold): void {
   for (const range of ranges) writeSpan(writer, range)
 }
 
-/** Marks the reader as failed where there is no table; the same for what is below. */
+/** Like the other readers in this file, fails `reader` on invalid input. */
 export function readHolds(reader: ByteReader): readonly KvHold[] {
   const count = reader.u16()
   const holds: KvHold[] = []

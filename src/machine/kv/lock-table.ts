@@ -1,6 +1,6 @@
 /**
- * Which keys of a shard are held by transactions that other shards take part in, for the moment between `prepare` and `finish`. A part of the machine's state, and so the same on every replica. A
- * machine has no such table while nothing is held. `lock-codec.ts` has its bytes.
+ * The locks that cross-shard transactions hold in a shard between `prepare` and `finish`. The table is replicated state
+ * and exists only while it is non-empty.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { assert, KeyMap, present, removeAt } from '../../base/index.ts'
@@ -9,7 +9,7 @@ import { type KvHold, newHold } from './hold.ts'
 import { holdBytes, TABLE_BYTES } from './lock-codec.ts'
 import type { KvHolder, KvPartName, LockMode } from './lock-types.ts'
 
-/** Where somebody meets a lock, and whose it is. */
+/** A locked key that blocks a request, and the holder of its lock. */
 export interface Met {
   readonly key: Key
   readonly holder: KvHolder
@@ -20,9 +20,9 @@ export class LockTable {
   readonly #holds: KvHold[] = []
   readonly #byAttempt = new KeyMap<KvHold[]>()
   readonly #byKey = new KeyMap<KvHold[]>()
-  /** Those that hold ranges, which few do: they are asked about every key. */
+  /** Lock sets with ranges. They are rare, and are scanned linearly for each key. */
   readonly #ranged = new Set<KvHold>()
-  /** Of the saved table. */
+  /** The encoded size of the table. */
   #bytes = TABLE_BYTES
 
   constructor(holds: Iterable<KvHold> = []) {
@@ -37,12 +37,12 @@ export class LockTable {
     return this.#bytes
   }
 
-  /** A copy, oldest first. A hold never changes. */
+  /** A shallow copy, oldest first. Lock sets are immutable. */
   get holds(): readonly KvHold[] {
     return this.#holds.slice()
   }
 
-  /** Everybody who holds something, each with a place where that is. */
+  /** Every holder, with one of its locked keys. */
   get all(): readonly Met[] {
     return this.#holds.map(({ holder, keys, ranges }) => {
       const [key = ranges[0]?.start ?? ''] = keys.keys
@@ -50,7 +50,7 @@ export class LockTable {
     })
   }
 
-  /** What the same holder has already, because two shards have become one, is joined. */
+  /** Adds a lock set. After a merge, two sets of the same holder are combined. */
   add(hold: KvHold): void {
     const before = this.get(hold.holder)
     if (before !== undefined) this.#remove(before)
@@ -62,7 +62,7 @@ export class LockTable {
     for (const key of joined.keys.keys) enter(this.#byKey, key, joined)
   }
 
-  /** What this part of the transaction holds, under whatever number. */
+  /** Finds a participant's lock set regardless of its prepare revision. */
   holdOf(id: string, part: number): KvHold | undefined {
     const holds = this.#byAttempt.get(id)
     if (holds !== undefined) for (const hold of holds) if (hold.holder.part === part) return hold
@@ -79,12 +79,12 @@ export class LockTable {
     return undefined
   }
 
-  /** Invariant: it is held. */
+  /** Releases a lock set, which must exist. */
   release(part: KvPartName): void {
-    this.#remove(present(this.get(part), 'what is released'))
+    this.#remove(present(this.get(part), 'the lock set to release'))
   }
 
-  /** Who keeps others from reading or writing the key; `but`: the transaction that asks, which is not in its own way. */
+  /** Returns a holder that blocks this access to the key, ignoring locks of the attempt `but`. */
   against(key: Key, mode: LockMode, but?: string): KvHolder | undefined {
     const holds = this.#byKey.get(key)
     if (holds !== undefined)
@@ -96,7 +96,7 @@ export class LockTable {
     return undefined
   }
 
-  /** False when certainly nobody holds any of these keys, by name or in a range. */
+  /** A quick filter. False means that none of the keys is locked, individually or by a range. */
   hasAny(named: readonly { readonly key: Key }[]): boolean {
     for (const { key } of named) if (this.#byKey.get(key) !== undefined) return true
     return this.#ranged.size > 0
@@ -110,7 +110,7 @@ export class LockTable {
     return undefined
   }
 
-  /** The same for all keys of a range, also those that do not exist: each place where somebody is in the way, ascending. */
+  /** Returns all conflicts in a range in key order, including locks on keys that do not exist. */
   within(range: KeyRange, mode: LockMode, but?: string): readonly Met[] {
     const met: Met[] = []
     for (const { holder, keys, ranges } of this.#holds) {
@@ -129,7 +129,7 @@ export class LockTable {
   #remove(hold: KvHold): void {
     if (hold.ranges.length > 0) this.#ranged.delete(hold)
     const place = this.#holds.indexOf(hold)
-    assert(place >= 0, 'a hold that is not in the table is removed')
+    assert(place >= 0, 'the lock set is not in the table')
     removeAt(this.#holds, place)
     this.#bytes -= holdBytes(hold)
     leave(this.#byAttempt, hold.holder.id, hold)
@@ -137,7 +137,7 @@ export class LockTable {
   }
 }
 
-/** What is left of it in a shard with this range; undefined when that is nothing. */
+/** Clips a lock set to a shard's range. Returns undefined if nothing remains. */
 export function cutHold({ holder, keys, ranges }: KvHold, shard: KeyRange): KvHold | undefined {
   const kept = new KeyMap([...keys].filter(([key]) => contains(shard, key)))
   const parts = ranges.flatMap((range) => cutRange(range, shard) ?? [])
@@ -165,7 +165,7 @@ function enter(index: KeyMap<KvHold[]>, name: string, hold: KvHold): void {
 }
 
 function leave(index: KeyMap<KvHold[]>, name: string, hold: KvHold): void {
-  const holds = present(index.delete(name), 'a hold in its index')
+  const holds = present(index.delete(name), 'the index entry of a lock set')
   if (holds.length === 1) return
   removeAt(holds, holds.indexOf(hold))
   index.set(name, holds)

@@ -1,40 +1,43 @@
 import type { Key } from '../../../shard-map/index.ts'
 import type { KeyRange } from '../../storage/index.ts'
 
-/** One attempt to commit a transaction over several shards. Another attempt is another transaction to everybody but its caller. */
+/** One attempt to commit a cross-shard transaction. Shards treat each retry as a separate transaction. */
 export interface KvAttempt {
-  /** `ATTEMPT_ID_CHARS` code units of a byte each, drawn by the router that begins it. */
+  /** `ATTEMPT_ID_CHARS` random bytes chosen by the coordinator. */
   readonly id: string
-  /** A key that it writes: what becomes of the attempt lies beside this one. */
+  /** The primary key: a written key with which the transaction record is stored. */
   readonly home: Key
-  /** By the cluster's time; what has not committed by then never does. */
+  /** In cluster time. The attempt cannot commit after it. */
   readonly deadlineMs: number
 }
 
 export const ATTEMPT_ID_CHARS = 16
 
-/** One part of an attempt under the revision that its shard gave it. The number tells it from the same part that is prepared again after it was given up: decisions are about numbers. */
+/**
+ * Identifies a prepared participant. `part` is its index in the attempt, and `number` its prepare revision, which
+ * distinguishes it from a delayed duplicate that prepares again after the locks were released.
+ */
 export interface KvPartName {
   readonly id: string
   readonly part: number
   readonly number: number
 }
 
-/** Who holds locks in a shard. */
+/** The owner of a lock set. */
 export interface KvHolder extends KvAttempt, KvPartName {}
 
-/** `read` keeps writers out, `write` everybody. */
+/** A read lock is shared and blocks writers. A write lock blocks readers and writers. */
 export type LockMode = 'read' | 'write'
 
-/** A part that was prepared, as the decision to commit names it. */
+/** A participant as listed in the transaction record. */
 export interface KvPreparedPart {
   readonly part: number
   readonly number: number
-  /** Everything that it holds lies in here, in whatever shards that may be by now. */
+  /** Covers all of the participant's locks, so that they can be found after splits and merges. */
   readonly span: KeyRange
 }
 
-/** What became of an attempt, as its home key's shard remembers it. */
+/** The contents of a transaction record. */
 export type KvDecision =
   | { readonly isCommitted: true; readonly parts: readonly KvPreparedPart[] }
   | { readonly isCommitted: false }

@@ -1,12 +1,10 @@
 /**
- * The saved state of a data shard's machine:
+ * Encodes the saved state of a data shard's machine, in the oldest format that can represent it.
  *
  *   0   1  format: 1, 2 with a clock, 3 with locks
  *   1   7  revision, big-endian
- *   8   6  from format 2 on: the clock
- *   14     format 3 only: the lock table, see `lock-codec.ts`
- *
- * The oldest format that has room for everything is written. It begins like a record.
+ *   8   6  formats 2 and 3: the shard's clock
+ *   14     format 3: the lock table, see `txn/lock-codec.ts`
  */
 import { joinWords } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
@@ -37,7 +35,7 @@ export function encodeState(revision: number, clockMs: number, holds: readonly K
   return saved
 }
 
-/** Undefined for bytes that are no state, or one of a newer format. */
+/** Returns undefined for invalid bytes or a newer format. */
 export function readState(saved: Uint8Array): MachineState | undefined {
   const reader = new ByteReader(saved)
   const format = reader.u8()

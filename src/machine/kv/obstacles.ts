@@ -1,11 +1,11 @@
-/** Which locks are in the way of what. Pure questions about a lock table, for the machine that is about to apply a command. */
+/** Finds the locks that conflict with a command before it is applied. */
 import { KeyMap } from '../../base/index.ts'
 import type { FoundKey } from '../machine.ts'
 import type { LockTable, Met } from './lock-table.ts'
 import type { LockMode } from './lock-types.ts'
 import type { KvCommand, KvOperation, KvTransaction } from './types.ts'
 
-/** What a transaction does to each key that it names, found keys of ranges aside. */
+/** The lock mode for each key in the read and write sets. Ranges are locked separately. */
 export function modesOf({ checks, operations }: KvTransaction): KeyMap<LockMode> {
   const modes = new KeyMap<LockMode>()
   for (const { key } of checks) modes.set(key, 'read')
@@ -13,9 +13,9 @@ export function modesOf({ checks, operations }: KvTransaction): KeyMap<LockMode>
   return modes
 }
 
-/** Who keeps a transaction from relying on what it has read, or from writing; `but`: the attempt that it belongs to. */
+/** Returns a lock that conflicts with the transaction's reads or writes, ignoring locks of the attempt `but`. */
 export function obstacleToTransaction(transaction: KvTransaction, locks: LockTable, but?: string): Met | undefined {
-  // Seldom is any of its keys held at all.
+  // Conflicts are rare, so filter before building the mode map.
   if (locks.hasAny(transaction.checks) || locks.hasAny(transaction.operations)) {
     for (const [key, mode] of modesOf(transaction)) {
       const holder = locks.against(key, mode, but)
@@ -37,7 +37,7 @@ export function obstacleToOperations(operations: readonly KvOperation[], locks: 
   return undefined
 }
 
-/** A range delete goes as far as to the first lock: how many of the keys in its way may go, and whose the lock is, if there is one. */
+/** A range delete stops at the first lock. Returns the number of keys that it may delete, and that lock, if any. */
 export function deletable(
   { start, end, keysMax }: KvCommand & { readonly kind: 'delete-range' },
   found: readonly FoundKey[],

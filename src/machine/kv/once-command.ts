@@ -1,16 +1,16 @@
 /**
- * The bytes of a write that may be repeated: a command like any other, behind what makes it recognisable. `command.ts` calls it.
+ * Encodes an idempotent write: an envelope with the idempotency key around an ordinary command.
  *
  *   0   1  format: 9
- *   1   1  flags: 1 the command is a transaction: releases that know none must not take it for garbage
+ *   1   1  flags: 1 wraps a transaction, so that older releases see an unknown command and not a malformed one
  *   2   4  range epoch
  *   6   2  number of positions
- *   8   6  the cluster's time when it was proposed, which the shard's leader fills in. Lifetimes inside count from here, too
- *   14  6  the cluster's time when its sender began to ask, as he knows it; 0 when he does not: then nothing happens, and he is told
- *   20  8  fingerprint of the whole request, not 0
- *   28  2  length of the caller's key, key
- *          positions, 2 each, ascending: of each operation that writes, how many in the request do so before it. None for a range delete and for what is atomic
- *          the command, of format 1, 2, 3 or 10, with the same range epoch
+ *   8   6  cluster time of the proposal, set by the leader; also the start of any TTLs
+ *   14  6  cluster time of the first attempt; 0 if unknown, which only returns the shard's time
+ *   20  8  fingerprint of the whole request, never 0
+ *   28  2  length of the idempotency key, followed by the key
+ *          positions, 2 bytes each, ascending; see `KvOnce.positions`
+ *          the inner command, of format 1, 2, 3 or 10, with the same range epoch
  */
 import { assert, LIMITS } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
@@ -22,12 +22,12 @@ export const FORMAT_ONCE = 9
 export const FLAG_TRANSACTION = 1
 const HEADER_BYTES = 30
 
-/** `asked`: the command inside. */
+/** `inner` is the encoded command to wrap. */
 export function encodeOnce(rangeEpoch: number, once: KvOnce, proposedMs: number, asked: Uint8Array): Uint8Array {
   const { key, positions, askedMs, fingerprint } = once
   assert(
     key.length >= 1 && key.length <= LIMITS.idempotencyKeyCharsMax,
-    `an idempotency key of ${key.length} characters`,
+    `invalid idempotency key length ${key.length}`,
   )
   const writer = new ByteWriter(HEADER_BYTES + key.length + 2 * positions.length + asked.length)
     .u8(FORMAT_ONCE)
@@ -50,7 +50,7 @@ export interface DecodedOnce {
   readonly asked: Uint8Array
 }
 
-/** Or what is wrong with it. What `asked` holds is not looked at. */
+/** Returns the envelope or an error message. Does not decode the inner command. */
 export function decodeOnce(bytes: Uint8Array): DecodedOnce | string {
   const flags = bytes[1] as number
   if (flags > FLAG_TRANSACTION) return `unknown flags ${flags}`
@@ -62,16 +62,16 @@ export function decodeOnce(bytes: Uint8Array): DecodedOnce | string {
   const fingerprint = reader.u53()
   const keyChars = reader.u16()
   if (count > LIMITS.batchOpsMax) return `${count} positions, at most ${LIMITS.batchOpsMax}`
-  if (keyChars < 1 || keyChars > LIMITS.idempotencyKeyCharsMax) return `an idempotency key of ${keyChars} characters`
-  if (fingerprint === 0) return 'no fingerprint'
+  if (keyChars < 1 || keyChars > LIMITS.idempotencyKeyCharsMax) return `invalid idempotency key length ${keyChars}`
+  if (fingerprint === 0) return 'the fingerprint must not be 0'
   const key = reader.latin1(keyChars)
   const positions: number[] = []
   for (let i = 0; i < count; i++) positions.push(reader.u16())
-  if (reader.failed) return 'cut short'
+  if (reader.failed) return 'truncated input'
   if (positions.some((position, i) => i > 0 && position <= (positions[i - 1] as number)))
     return 'positions out of order'
   const asked = reader.rest()
-  if (flags !== flagsFor(asked)) return 'the flag for transactions is wrong'
+  if (flags !== flagsFor(asked)) return 'the transaction flag does not match the inner command'
   return { rangeEpoch, once: { key, fingerprint, askedMs, positions }, proposedMs, asked }
 }
 

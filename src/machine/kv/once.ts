@@ -1,41 +1,46 @@
 /**
- * Applies a write that may be repeated. What became of it is written by the entry that has the effect, so that no replica ever has one without the other, and a repetition finds it and is
- * answered by it. A failed condition leaves nothing: a repetition is judged again. The machine calls it for a command that was routed by the shard as it is.
+ * Applies idempotent writes. The entry that performs a write also stores its deduplication record, so no replica has
+ * one without the other, and a retry receives the stored result. A failed condition stores nothing and is evaluated
+ * again on retry. The caller has already checked the range epoch.
  *
- * Rows go by time alone, by the shard's own clock, however many there are. A command says since when it is asked for, and is refused when that is so long ago that its row may have gone: no entry of the
- * log can then count as a first attempt that was none, whatever the clocks of machines say.
+ * Records expire by the shard's replicated clock and are never evicted early. A command carries the time of its first
+ * attempt, and is rejected if its record could have expired. A retry is therefore never mistaken for a first attempt,
+ * regardless of machine clocks.
  */
 import type { MachineData } from '../machine.ts'
 import { decodeOutcome, encodeOutcome, type Outcome, outcomeRow } from './outcome.ts'
 import type { KvCommand, KvOperation, KvOperationResult, KvRepeatable, KvResult } from './types.ts'
 
 /**
- * For so long after it was first asked for, a write may arrive. Every replica counts with the same numbers, so these two are a part of the format, and change with it alone.
+ * The time after the first attempt during which a write is accepted. This and the retention period are part of the
+ * format, because all replicas must use the same values.
  */
 const WELCOME_MS = 10 * 60_000
-/** For so long it is known what became of it: a minute more, because routers know the time only roughly. */
+/** The retention of deduplication records. The extra minute allows for a router's inexact estimate of cluster time. */
 export const KEPT_MS = 11 * 60_000
-/** No more than that may somebody be ahead. */
+/** The maximum by which a sender's time may be ahead of the shard's. */
 const AHEAD_MS_MAX = KEPT_MS - WELCOME_MS
 
 type Repeatable = KvCommand & { readonly kind: 'once' }
 
-/** What the machine does with commands and operations that come once. */
+/** Executes commands and operations that are not duplicates. */
 export interface Performer {
   whole(command: KvRepeatable, data: MachineData): KvResult
   single(operation: KvOperation, data: MachineData): KvOperationResult
-  /** Why these cannot be performed now; nothing was changed. */
+  /** Returns the lock conflict that blocks these operations, if any, without changing state. */
   refusal(operations: readonly KvOperation[]): KvResult | undefined
 }
 
 const KEY_REUSED: KvResult = { kind: 'key-reused' }
 
-/** Where there may be an outcome of each part that has one: of the whole, or of each operation; undefined for reads. */
+/**
+ * The names of a command's deduplication rows: one if it is atomic, otherwise one per operation, undefined for reads.
+ */
 export function outcomeRowsOf({ command, once }: Repeatable): readonly (string | undefined)[] {
   if (command.kind === 'delete-range') return [outcomeRow(command.start, 0, once.key)]
   const { operations } = command
   if (command.kind === 'transaction' || command.atomic) {
-    // Who writes nothing asks for the outcome alone, and names its key.
+    // A command without writes only looks up the result stored at its first key.
     const home = operations.find(isWrite) ?? operations[0]
     return home === undefined ? [] : [outcomeRow(home.key, 0, once.key)]
   }
@@ -45,7 +50,7 @@ export function outcomeRowsOf({ command, once }: Repeatable): readonly (string |
   )
 }
 
-/** Whether what was first asked for at that moment may be taken for a first attempt where nothing is remembered of it. */
+/** Whether the request is recent enough that a missing deduplication record proves that it has not been applied. */
 export function isWelcome(askedMs: number, clockMs: number): boolean {
   const isOld = askedMs === 0 || askedMs + WELCOME_MS <= clockMs
   return !isOld && askedMs <= clockMs + AHEAD_MS_MAX
@@ -86,7 +91,10 @@ export function applyOnce(repeatable: Repeatable, clockMs: number, data: Machine
   return result
 }
 
-/** Like the first time, except that what is read is what there is now. Somebody may ask for the outcome alone, and then reads where something was written, or has fewer operations than there are results. */
+/**
+ * Returns the stored write results and repeats the reads against current data. A lookup-only command has different
+ * operations from the original, and receives the stored result unchanged.
+ */
 function answeredAgain(command: KvRepeatable, known: Outcome, data: MachineData, performer: Performer): KvResult {
   if (command.kind !== 'operations' || known.kind !== 'operations') return known
   const { operations } = command
@@ -101,7 +109,7 @@ function answeredAgain(command: KvRepeatable, known: Outcome, data: MachineData,
   return { kind: 'operations', results }
 }
 
-/** A range delete that may be repeated says where it has come to: a repetition goes on there, and not where new keys may be by now. */
+/** Records where a range delete stopped, so that a retry resumes there and spares keys written since. */
 function resultOf(command: KvRepeatable, result: KvResult): KvResult {
   if (command.kind !== 'delete-range' || result.kind !== 'delete-range') return result
   const { deleted, next = command.end } = result

@@ -1,15 +1,15 @@
 /**
- * What became of a write that may be repeated, as it lies beside the key that the write was about. Only those that had an effect, or found nothing to do, leave one.
+ * The deduplication record: the stored result of an idempotent write that succeeded, even as a no-op.
  *
- * So whatever a request is, the first key that it writes has a row with 0, and another request that begins there is noticed.
+ * It is a metadata row of the written key. An atomic request has one row, at its first written key, and a range delete
+ * has one at the start of each slice. The first write of every request has position 0, so reusing an idempotency key
+ * for a different request with the same first key is detected.
  *
- * The row lies at the key of its operation; of an atomic request there is one, at the key that it writes first; a range delete leaves one at the first bound of each slice that it was done in.
- *
- *   id      2  how many operations of the request write before this one; the caller's key
- *   value   14 as in front of a record with a lifetime: when the row is to go, and the fingerprint of the request in the place of a revision
- *           1  0 operations        2 number of results, each:
- *                                    1 kind (0 put, 1 delete, 2 touch, 3 get), 1 whether there was one, 8 revision
- *              1 range delete      4 deleted, 1 whether something is left, 2 length of where that begins, begin
+ *   id      2   position among the request's writes, followed by the idempotency key
+ *   value   14  header of a record with a TTL: the request fingerprint as revision, and the expiry time
+ *           1   type, followed by
+ *               0 operations:    2 count, results in the stored form of `result-codec.ts`
+ *               1 range delete:  4 deleted, 1 has more, 2 length of the resume key, resume key
  */
 import { present, SIDE_ROW_OUTCOME, sideRowOf } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
@@ -17,7 +17,7 @@ import { ByteWriter } from '../byte-writer.ts'
 import { decodeRecord, encodeLimitedRecord } from './record.ts'
 import type { KvOperationResult, KvResult } from './types.ts'
 
-/** What there is to remember. Values that were read are not: a repeated request gets those of then. */
+/** The stored result. It omits values that were read; a retry reads them again. */
 export type Outcome = KvResult & { readonly kind: 'operations' | 'range-deleted' }
 
 const KINDS = ['put', 'delete', 'touch', 'get'] as const
@@ -77,14 +77,14 @@ export interface Remembered {
   readonly outcome: Outcome
 }
 
-/** Of a row that `encodeOutcome` made. One that cannot be read is damage which the engine's checksums let through: going on would make replicas differ. */
+/** Decodes a deduplication record. Asserts on undetected corruption, because continuing would make replicas diverge. */
 export function decodeOutcome(row: Uint8Array): Remembered {
-  const { revision, value } = present(decodeRecord(row), 'an outcome in a format this version knows')
+  const { revision, value } = present(decodeRecord(row), 'a deduplication record in a supported format')
   const reader = new ByteReader(value)
   const outcome = reader.u8() === RANGE ? readRange(reader) : readResults(reader)
   return present(
     reader.isComplete ? { fingerprint: revision, outcome } : undefined,
-    'an outcome in a format this version knows',
+    'a deduplication record in a supported format',
   )
 }
 

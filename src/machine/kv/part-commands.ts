@@ -1,24 +1,29 @@
 /**
- * The bytes of the three commands by which one transaction happens in several shards. `command.ts` calls it; `parts.ts` says what they do.
+ * Encodes the three commands of two-phase commit, which `participant.ts` applies. Attempts and spans are defined in
+ * `lock-codec.ts`, and read and write sets in `transaction-codec.ts`.
  *
- *   0   1  format: 5 prepare, 6 decide, 7 finish
- *   1   1  flags: 1 of decide and finish, to commit; 2 of decide, the request may be repeated
- *   2   4  range epoch
+ *   0   1   format: 5 prepare, 6 decide, 7 finish
+ *   1   1   flags: 1 commit (decide, finish), 2 idempotent (decide)
+ *   2   4   range epoch
  *
- *   prepare                                             finish
- *   6   2  part                                         6   2  part
- *   8   6  when it was proposed, by the cluster's       8   8  number
- *          time: the shard's leader fills that in       16  16 id of the attempt
- *   14     the attempt (`lock-codec.ts`), and what the
- *          shard has of it (`transaction-codec.ts`)
+ *   prepare
+ *   6   2   participant
+ *   8   6   cluster time of the proposal, set by the leader
+ *   14      attempt, then the participant's read and write sets
  *
  *   decide
- *   6   2  number of parts in other shards
- *   8   6  as above; 0 to give up, which needs no time
- *   14     the attempt. To commit, there are also
- *          the parts, each: 2 part, 8 number, and its span (`lock-codec.ts`)
- *          with the flag: 6 when its sender began to ask, 8 fingerprint, 2 length of the caller's key, key, 2 number of operations of the request, 1 for each: its place in ONCE_RESULTS
- *          what the home key's shard has of the transaction
+ *   6   2   number of other participants
+ *   8   6   cluster time of the proposal; 0 for an abort
+ *   14      attempt. A commit continues with:
+ *           each participant: 2 index, 8 prepare revision, span
+ *           with flag 2: 6 time of the first attempt, 8 fingerprint, 2 length, idempotency key,
+ *                        2 number of operations, 1 result summary each (`result-codec.ts`)
+ *           the primary shard's read and write sets
+ *
+ *   finish
+ *   6   2   participant
+ *   8   8   prepare revision
+ *   16  16  attempt id
  */
 import { LIMITS } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
@@ -64,7 +69,7 @@ export function encodePrepare({ rangeEpoch, part, proposedMs, attempt, transacti
   return writer.finish()
 }
 
-/** Or what is wrong with it; the same below. */
+/** Like the other decoders in this file, returns the command or an error message. */
 export function decodePrepare(bytes: Uint8Array): Prepare | string {
   if (bytes[1] !== 0) return `unknown flags ${bytes[1]}`
   const reader = new ByteReader(bytes, 2)
@@ -74,7 +79,7 @@ export function decodePrepare(bytes: Uint8Array): Prepare | string {
   const attempt = readAttempt(reader)
   const transaction = readTransaction(reader)
   if (typeof transaction === 'string') return transaction
-  if (!reader.isComplete) return 'the length does not fit the contents'
+  if (!reader.isComplete) return 'the length does not match the contents'
   return { kind: 'prepare', rangeEpoch, part, proposedMs, attempt, transaction }
 }
 
@@ -106,14 +111,14 @@ export function decodeDecide(bytes: Uint8Array): Decide | string {
   const proposedMs = reader.u48()
   const attempt = readAttempt(reader)
   if (flags === 0) {
-    if (count > 0 || proposedMs > 0 || !reader.isComplete) return 'the length does not fit the contents'
+    if (count > 0 || proposedMs > 0 || !reader.isComplete) return 'the length does not match the contents'
     return { kind: 'decide', rangeEpoch, proposedMs, attempt, commit: undefined }
   }
   const parts = readParts(reader, count)
   const once = (flags & FLAG_ONCE) === 0 ? undefined : readOnce(reader)
   const transaction = readTransaction(reader)
   if (typeof transaction === 'string') return transaction
-  if (!reader.isComplete) return 'the length does not fit the contents'
+  if (!reader.isComplete) return 'the length does not match the contents'
   const commit = once === undefined ? { parts, transaction } : { parts, transaction, once }
   return { kind: 'decide', rangeEpoch, proposedMs, attempt, commit }
 }
@@ -137,7 +142,7 @@ export function decodeFinish(bytes: Uint8Array): Finish | string {
   const part = reader.u16()
   const number = reader.u53()
   const id = reader.latin1(ATTEMPT_ID_CHARS)
-  if (!reader.isComplete) return 'the length does not fit the contents'
+  if (!reader.isComplete) return 'the length does not match the contents'
   return { kind: 'finish', rangeEpoch, isCommitted: flags === FLAG_COMMIT, id, part, number }
 }
 
@@ -171,7 +176,7 @@ function readOnce(reader: ByteReader): Once {
   return { askedMs, fingerprint, key, results }
 }
 
-/** What `writeParts` will write. */
+/** The encoded size of a participant list. */
 export function partsBytes(parts: readonly KvPreparedPart[]): number {
   return parts.reduce((bytes, { span }) => bytes + PART_BYTES + spanBytes(span), 0)
 }

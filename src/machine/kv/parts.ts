@@ -1,11 +1,15 @@
 /**
- * One transaction in several shards, as each of them sees it. The router that commits it has every shard but one `prepare` its part: what was read and will be written is locked, and what will be
- * written lies ready beside its keys. Then the shard of the home key decides: the entry that writes its part also says that the attempt is committed, and that is the moment at which all of it
- * happens. `finish` makes what lies ready into records, or drops it, and ends the locks.
+ * The participant side of two-phase commit. The coordinator (a router) sends `prepare` to every shard except the
+ * primary. Each participant validates its read set, locks its read and write sets, and stores write intents. `decide`
+ * then applies the primary shard's writes and stores the transaction record in one entry, which is the commit point.
+ * `finish` applies or discards a participant's intents and releases its locks.
  *
- * A request that finds a lock has the home shard asked. So it must never forget a decision that somebody may still need, and a decision must never be taken for that of another time:
- *  1. A part is known by the number that its shard gave it. A `prepare` that comes again after its part was given up gets another one, which no decision names.
- *  2. An aborted attempt is remembered until its deadline, and from then on `decide` does not commit any more, by the clock of the log that also deletes the row.
+ * Lock resolution relies on the transaction record. Two rules keep it unambiguous:
+ *
+ * 1. A participant is identified by its prepare revision. A delayed duplicate `prepare` after the release gets a new
+ *    one, which no transaction record lists.
+ * 2. An abort is kept until the attempt's deadline. After that, `decide` rejects a commit by the same replicated clock
+ *    that expires the record.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { appended, LIMITS, NONE } from '../../base/index.ts'
@@ -25,9 +29,11 @@ import { forgetDue, type RecordWriter } from './record-writer.ts'
 import { decodeStaged, encodeStaged, type StagedWrite, stagedRow } from './staged.ts'
 import type { KvCheck, KvCommand, KvCommit, KvOperationResult, KvResult, KvTransaction } from './types.ts'
 
-/** Attempts last ten seconds. A router that names a deadline further away has a wrong idea of the time, and what is remembered for it would be kept for too long. */
+/**
+ * Attempts last ten seconds. A much later deadline indicates a wrong clock and would retain its record for too long.
+ */
 const AHEAD_MS_MAX = 60_000
-/** Holds keep copies of their records only while that is little memory, and cheap to decide. */
+/** Intents are cached only if that takes little memory and the eligibility check is cheap. */
 const KEPT_RECORD_BYTES_MAX = 4096
 const KEPT_TABLE_BYTES_MAX = 16 * 1024
 const KEPT_CHECKS_MAX = 32
@@ -38,7 +44,7 @@ type Finish = KvCommand & { kind: 'finish' }
 
 export class Parts {
   readonly #writer: RecordWriter
-  /** Undefined while nothing is held, which is nearly always. */
+  /** Undefined while no locks are held, which is the usual case. */
   locks: LockTable | undefined
 
   constructor(writer: RecordWriter, locks: LockTable | undefined) {
@@ -57,7 +63,7 @@ export class Parts {
     const draft = this.#writer.draft(transaction.operations, data)
     if (draft.kind === 'aborted') return draft
     const results = draft.results.map(withoutRevision)
-    // Asked again: nothing that it was judged by can have changed since.
+    // A duplicate prepare has the same result, because the locks have kept its inputs unchanged.
     if (held !== undefined) return { kind: 'prepared', number: held.holder.number, results }
     const before = this.#writer.revision
     const { id, home, deadlineMs } = attempt
@@ -121,7 +127,10 @@ export class Parts {
     return { kind: 'finished', isHeld: true, written }
   }
 
-  /** What `finish` reads: only the shard knows that. What is held keeps its keys until then; what is not may be so when everything before the command has been applied. */
+  /**
+   * Declares the reads of `finish`, which come from the lock set. If there is none, an earlier entry that is not yet
+   * applied may still create it.
+   */
   needsOfFinish(name: KvPartName, needs: Needs): void {
     const hold = this.locks?.get(name)
     if (hold === undefined) {
@@ -139,7 +148,7 @@ export class Parts {
     return met && { kind: 'busy', ...met }
   }
 
-  /** Returns the revision that the key has got, if it was written. */
+  /** Resolves a stored intent. Returns the key's revision if it was written. */
   #finishRow(key: Key, part: Finish, data: MachineData): number | undefined {
     const row = stagedRow(key, part)
     const staged = data.get(row)
@@ -149,7 +158,7 @@ export class Parts {
     return revision
   }
 
-  /** The same for a record that the hold has kept. */
+  /** Resolves a cached intent. */
   #finishKept(kept: KeptRecord, part: Finish, data: MachineData): number | undefined {
     const revision = part.isCommitted ? this.#writer.nextRevision() : undefined
     if (revision !== undefined) kept.commit(revision, data)
@@ -157,7 +166,7 @@ export class Parts {
     return revision
   }
 
-  /** The record that lies ready becomes the key's. */
+  /** Applies a committed intent to its key. */
   #write(key: Key, staged: Uint8Array, data: MachineData): number {
     const write = decodeStaged(staged)
     forgetDue(key, data.get(key), data)
@@ -173,8 +182,8 @@ export class Parts {
 }
 
 /**
- * The record, where all that `finish` has to do is to put it: the key's present record, which the lock keeps as it is, is known to have no lifetime to forget. Replicas
- * without the copy read the staged row, and write the same.
+ * Returns the record to cache if `finish` will only have to put it: the locked key is known to have no expiry index
+ * entry to remove. Replicas without the cache read the intent row and write the same data.
  */
 function recordToKeep(
   key: Key,
@@ -194,7 +203,7 @@ function recordToKeep(
 const NOTHING_READ: KvOperationResult = { kind: 'get', found: false }
 const WRITTEN: KvOperationResult = { kind: 'put', revision: 0 }
 
-/** Of a request that may be repeated: what it did the first time, or why that cannot be told. Undefined where it is the first. */
+/** For an idempotent commit, returns the stored result or a rejection. Returns undefined for a first attempt. */
 function answerOfBefore(
   { home }: KvAttempt,
   once: KvCommit['once'],
@@ -209,13 +218,13 @@ function answerOfBefore(
   return fingerprint === once.fingerprint ? outcome : { kind: 'key-reused' }
 }
 
-/** A record that an operation has put has a revision above `before`, and one that it has only touched its own. */
+/** A put has a revision above `before`, whereas a touch keeps the record's old revision. */
 function stagedOf(written: Uint8Array | number, before: number): StagedWrite {
   if (typeof written === 'number') return { kind: 'delete' }
   return { kind: (currentRevision(written) ?? 0) > before ? 'put' : 'touch', record: written }
 }
 
-/** Whether the attempt is over by the shard's clock, or was begun by somebody who goes by another. */
+/** Rejects an attempt whose deadline has passed, or is implausibly far ahead of the shard's clock. */
 function untimely({ deadlineMs }: KvAttempt, clockMs: number): KvResult | undefined {
   return clockMs >= deadlineMs || deadlineMs > clockMs + AHEAD_MS_MAX ? { kind: 'late', clockMs } : undefined
 }
@@ -225,7 +234,7 @@ function holdOf(holder: KvHolder, transaction: KvTransaction): KvHold {
   return newHold(holder, modesOf(transaction), ranges)
 }
 
-/** The revision is given when the transaction is finished. */
+/** Revisions are assigned by `finish`, so prepare results have none. */
 function withoutRevision(result: KvOperationResult): KvOperationResult {
   if (result.kind === 'put') return WRITTEN
   return result.kind === 'delete' ? { kind: 'delete', deleted: result.deleted, revision: 0 } : result

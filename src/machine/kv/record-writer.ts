@@ -1,6 +1,4 @@
-/**
- * Writes records as operations say it, and counts revisions. It decides nothing else: whether a command was routed by the shard as it is, and whether it may happen at all, is for those who call this.
- */
+/** Executes single-key operations and assigns revisions. The caller checks the range epoch and locks. */
 import { appended, assert, KeyMap, present, unreachable } from '../../base/index.ts'
 import type { MachineData } from '../machine.ts'
 import { currentRevision, decodeRecord, encodeLimitedRecord, encodeRecord, recordDue } from './record.ts'
@@ -9,41 +7,41 @@ import type { KvCondition, KvDue, KvOperation, KvOperationResult, KvResult } fro
 const ABSENT: KvOperationResult = { kind: 'get', found: false }
 const UNTOUCHED: KvOperationResult = { kind: 'touch', found: false, revision: 0 }
 
-/** The records as an atomic command sees and changes them before it is known whether it happens at all; of a deletion, the revision that it took. */
+/** The buffered writes of an atomic command: a record for each put, and the revision for each deletion. */
 type Staged = KeyMap<Uint8Array | number>
 
-/** What operations would do. */
+/** The result of executing operations against a write buffer. */
 interface Draft {
   readonly kind: 'draft'
-  /** Of the last write. */
+  /** The revision of the last buffered write. */
   readonly revision: number
   readonly records: Staged
   readonly results: readonly KvOperationResult[]
-  /** The lifetimes of what is replaced. */
+  /** The expiry index entries of the replaced records. */
   readonly forgotten: readonly KvDue[]
 }
 
 export class RecordWriter {
-  /** Of the last write, 0 before the first. */
+  /** The revision of the last write, or 0. */
   revision: number
-  /** From when on the lifetimes count that the present command gives, if it gives any. */
+  /** The cluster time at which the TTLs of the current command start. */
   lifetimesFromMs = 0
 
   constructor(revision: number) {
-    assert(Number.isSafeInteger(revision) && revision >= 0, `revision ${revision} is not a counter`)
+    assert(Number.isSafeInteger(revision) && revision >= 0, `invalid revision ${revision}`)
     this.revision = revision
   }
 
-  /** One after the other; a condition that fails concerns its own operation. */
+  /** Executes the operations in order. A failed condition affects only its own operation. */
   each(operations: readonly KvOperation[], data: MachineData): KvResult {
     let results: KvOperationResult[] = []
     for (const operation of operations) results = appended(results, this.operation(operation, data))
     return { kind: 'operations', results }
   }
 
-  /** All of them, or none where a condition fails. */
+  /** Executes all operations, or none if a condition fails. */
   atomic(operations: readonly KvOperation[], data: MachineData): KvResult {
-    // Only a condition can make an atomic command fail, so one without conditions needs no second thoughts.
+    // Only a condition can abort the command, so without conditions no buffer is needed.
     if (!operations.some(isConditional)) return this.each(operations, data)
     const draft = this.draft(operations, data)
     if (draft.kind === 'aborted') return draft
@@ -56,7 +54,7 @@ export class RecordWriter {
     return { kind: 'operations', results: draft.results }
   }
 
-  /** What all of them would leave, and nothing is written yet. */
+  /** Executes the operations against a buffer, without changing any state. */
   draft(operations: readonly KvOperation[], data: MachineData): Draft | (KvResult & { readonly kind: 'aborted' }) {
     const revisionBefore = this.revision
     const records: Staged = new KeyMap()
@@ -93,7 +91,7 @@ export class RecordWriter {
         const current = currentRevision(stored)
         if (!holds(operation.condition, current)) return { kind: 'condition-failed', revision: current }
         if (stored === undefined) return UNTOUCHED
-        const { revision, value } = present(decodeRecord(stored), 'a record in a format this version knows')
+        const { revision, value } = present(decodeRecord(stored), 'a record in a supported format')
         forgetDue(operation.key, stored, data)
         data.put(operation.key, this.#record(revision, value, operation.ttlSeconds))
         return { kind: 'touch', found: true, revision }
@@ -111,7 +109,7 @@ export class RecordWriter {
       case 'get': {
         const stored = data.get(operation.key)
         if (stored === undefined) return ABSENT
-        const record = present(decodeRecord(stored), 'a record in a format this version knows')
+        const record = present(decodeRecord(stored), 'a record in a supported format')
         return { kind: 'get', found: true, value: record.value, revision: record.revision }
       }
       default:
@@ -121,7 +119,7 @@ export class RecordWriter {
 
   nextRevision(): number {
     const revision = this.revision + 1
-    if (!Number.isSafeInteger(revision)) assert(false, `revision ${revision} is the end of counting`)
+    if (!Number.isSafeInteger(revision)) assert(false, `the revision counter overflowed at ${revision}`)
     this.revision = revision
     return revision
   }
@@ -132,7 +130,7 @@ export class RecordWriter {
   }
 }
 
-/** A view of the data that keeps changes to itself. */
+/** A view of the data that buffers writes and reads them back. */
 class StagedData implements MachineData {
   readonly #staged: Staged
   readonly #data: MachineData
@@ -187,10 +185,10 @@ class StagedData implements MachineData {
 }
 
 function nothingBeside(): never {
-  throw new Error('operations write nothing beside records')
+  throw new Error('single-key operations must not write metadata rows')
 }
 
-/** The record that was read is about to be replaced or deleted. */
+/** Removes the expiry index entry of a record that is about to be replaced or deleted. */
 export function forgetDue(key: string, stored: Uint8Array | undefined, data: MachineData): void {
   const dueMs = stored === undefined ? undefined : recordDue(stored)
   if (dueMs !== undefined) data.forgetDue(key, dueMs)

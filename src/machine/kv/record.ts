@@ -1,10 +1,10 @@
 /**
- * How a value and its revision lie in the data store. Machines write records; the servers of reads take them apart.
+ * The stored form of a value with its revision. The data store also reads the expiry time, for its expiry index.
  *
  *   offset  size  meaning
- *   0       1     format: 1, or 2 for a record that goes by itself
+ *   0       1     format: 1, or 2 with a TTL
  *   1       7     revision, big-endian
- *   8       6     format 2 only: when it is to go, in milliseconds of the cluster's clock; the data store reads this, too (`data-keys.ts` there)
+ *   8       6     format 2 only: expiry time, in milliseconds of cluster time
  *   8, 14   ...   value
  */
 import { assert, joinWords, present } from '../../base/index.ts'
@@ -14,18 +14,21 @@ const FORMAT = 1
 const FORMAT_LIMITED = 2
 const HEADER_BYTES = 8
 const LIMITED_HEADER_BYTES = 14
-/** So many first bytes say all about a record but its value. */
+/** A prefix of this length contains the whole header in either format. */
 export const RECORD_HEAD_BYTES = LIMITED_HEADER_BYTES
 const U32 = 0x1_0000_0000
 const MOMENT_MAX = 2 ** 48 - 1
 
-/** What the data store keeps without a copy of its own. */
+/** The data store retains buffers of up to this size without copying them. */
 const PAGE_BYTES = 16 * 1024
 const PAGED_BYTES_MAX = PAGE_BYTES / 4
 let page = Buffer.allocUnsafeSlow(0)
 let pageEnd = 0
 
-/** Records live until they are flushed. On Node's own pages, beside what is gone in a moment, each would keep several times its size in memory, until all of it is collected. */
+/**
+ * Allocates from dedicated pages. Records live until they are flushed; in Node's shared buffer pool, each would pin
+ * several times its size in short-lived allocations.
+ */
 function newRecord(bytes: number): Buffer {
   if (bytes > PAGED_BYTES_MAX) return Buffer.allocUnsafeSlow(bytes)
   if (page.length - pageEnd < bytes) {
@@ -37,7 +40,7 @@ function newRecord(bytes: number): Buffer {
   return page.subarray(start, pageEnd)
 }
 
-/** Copies the value, so that a record in memory does not hold on to the frame that brought it. */
+/** Copies the value, so that the record does not keep its network frame alive. */
 export function encodeRecord(revision: number, value: Uint8Array): Uint8Array {
   const record = newRecord(HEADER_BYTES + value.length)
   record[0] = FORMAT
@@ -46,20 +49,20 @@ export function encodeRecord(revision: number, value: Uint8Array): Uint8Array {
   return record
 }
 
-/** The same for a record that is to go at `dueMs`. */
+/** Encodes a record that expires at `dueMs`. */
 export function encodeLimitedRecord(revision: number, value: Uint8Array, dueMs: number): Uint8Array {
   const record = newRecord(LIMITED_HEADER_BYTES + value.length)
   record[0] = FORMAT_LIMITED
   writeRevision(record, revision)
-  // What would be later than that, in nine thousand years, goes then.
+  // Clamp to 48 bits, which is about nine thousand years.
   record.writeUIntBE(Math.min(dueMs, MOMENT_MAX), HEADER_BYTES, 6)
   record.set(value, LIMITED_HEADER_BYTES)
   return record
 }
 
-/** In place: only for a record that nobody else has yet. */
+/** Overwrites the revision in place. The caller must own the record exclusively. */
 export function writeRevision(record: Uint8Array, revision: number): void {
-  // The message is made only where it is needed: this runs for every write on every replica.
+  // This runs for every write, so format the message only on failure.
   if (!Number.isSafeInteger(revision) || revision < 1)
     assert(false, `revision ${revision} is not a positive safe integer`)
   const high = Math.floor(revision / U32)
@@ -73,7 +76,7 @@ export function writeRevision(record: Uint8Array, revision: number): void {
   record[7] = low
 }
 
-/** A copy with another revision. */
+/** Returns a copy of the record with another revision. */
 export function withRevision(record: Uint8Array, revision: number): Uint8Array {
   const copy = newRecord(record.length)
   copy.set(record)
@@ -81,7 +84,7 @@ export function withRevision(record: Uint8Array, revision: number): Uint8Array {
   return copy
 }
 
-/** The revision alone; undefined when the bytes are no record. */
+/** Returns the revision, or undefined if the bytes are not a valid record. */
 export function recordRevision(record: Uint8Array): number | undefined {
   if (record.length < HEADER_BYTES || (record[0] !== FORMAT && !isLimited(record))) return undefined
   const high = ((record[1] as number) << 16) | ((record[2] as number) << 8) | (record[3] as number)
@@ -95,12 +98,15 @@ export function recordRevision(record: Uint8Array): number | undefined {
   return joinWords(high, low)
 }
 
-/** Of what lies under a key; undefined when nothing does. A record that cannot be read is damage which the engine's checksums let through: going on would make replicas differ. */
+/**
+ * The revision of a stored key, or undefined if it is absent. Asserts on undetected corruption, because continuing
+ * would make replicas diverge.
+ */
 export function currentRevision(record: Uint8Array | undefined): number | undefined {
-  return record === undefined ? undefined : present(recordRevision(record), 'a record in a format this version knows')
+  return record === undefined ? undefined : present(recordRevision(record), 'a record in a supported format')
 }
 
-/** When the record is to go; undefined for one that stays, and for bytes that are none. */
+/** The expiry time, or undefined if the record has no TTL or is invalid. */
 export function recordDue(record: Uint8Array): number | undefined {
   if (!isLimited(record)) return undefined
   let dueMs = 0
@@ -108,7 +114,7 @@ export function recordDue(record: Uint8Array): number | undefined {
   return dueMs
 }
 
-/** The record's parts, the value as a part of the input; undefined when the bytes are no record (damage, or a newer format). */
+/** Decodes a record without copying its value. Returns undefined for corrupt bytes or a newer format. */
 export function decodeRecord(record: Uint8Array): KvRecord | undefined {
   const revision = recordRevision(record)
   if (revision === undefined) return undefined

@@ -1,15 +1,14 @@
 /**
- * What a prepared part of a transaction will write, as rows beside the keys that it concerns. A row has a record as it will be, except for its revision: that is the next one when the transaction
- * is finished, because who watches the shard has passed the present ones by then.
+ * Write intents: a participant's provisional writes, stored as metadata rows of their keys. The final revision is
+ * assigned by `finish`, because watchers may have advanced past the prepare revision by then.
  *
- *   id      16 attempt   2 part   7 number
- *   value   1  16 a record that takes the next revision   17 one that keeps its own: it only has another lifetime   18 none: the key's is deleted
- *           the record
+ *   id      16 attempt id, 2 participant, 7 prepare revision
+ *   value   1 kind (16 put with the next revision, 17 touch with the same revision, 18 delete), record
  */
 import { AssertionFailure, SIDE_ROW_STAGED, sideRowOf } from '../../base/index.ts'
 import type { KvPartName } from './lock-types.ts'
 
-/** Apart from all formats of records: what begins with 2 would be taken to have a lifetime itself. */
+/** These must differ from the record formats. The data store treats any value that starts with 2 as having a TTL. */
 const NEXT_REVISION = 16
 const SAME_REVISION = 17
 const DELETED = 18
@@ -35,7 +34,6 @@ export function encodeStaged(write: StagedWrite): Uint8Array {
   return row
 }
 
-/** Of a row that `encodeStaged` made. */
 export function decodeStaged(row: Uint8Array): StagedWrite {
   switch (row[0]) {
     case NEXT_REVISION:
@@ -45,6 +43,6 @@ export function decodeStaged(row: Uint8Array): StagedWrite {
     case DELETED:
       return { kind: 'delete' }
     default:
-      throw new AssertionFailure(`a staged write of kind ${row[0]}`)
+      throw new AssertionFailure(`unknown write intent kind ${row[0]}`)
   }
 }

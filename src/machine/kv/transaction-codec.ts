@@ -1,10 +1,10 @@
 /**
- * The bytes of what a transaction does in one shard: what it relies on, and what it writes. The commands that carry it call this.
+ * Encodes the read and write sets of a transaction within one shard.
  *
- *   2  number of keys that were read, 1 number of ranges that were, 2 number of operations
- *      the keys, each:    8 revision (0: there was none), 2 length of key, key
- *      the ranges, each:  1 whether it has an end, 2 length of start, 2 length of end, 2 number of keys found, start, end, and these keys as above
- *      the operations, see `operation-codec.ts`
+ *   header      2 number of keys read, 1 number of ranges read, 2 number of operations
+ *   each key    8 revision (0 if absent), 2 length, key
+ *   each range  1 has an end, 2 length of start, 2 length of end, 2 number of keys found, start, end, keys
+ *   operations  see `operation-codec.ts`
  */
 import { appended, LIMITS } from '../../base/index.ts'
 import type { ByteReader } from '../byte-reader.ts'
@@ -18,7 +18,7 @@ const RANGE_BYTES = 7
 /** A bound may be the successor of the longest key. */
 const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 
-/** How many bytes `writeTransaction` will write. Invariant: the transaction keeps the limits; its sender checked them. */
+/** The encoded size. Asserts the limits, which the sender must have validated. */
 export function transactionBytes(transaction: KvTransaction): number {
   const reason = excessOf(transaction)
   if (reason !== undefined) tooMuch(reason)
@@ -32,7 +32,7 @@ export function transactionBytes(transaction: KvTransaction): number {
   return bytes
 }
 
-/** What is too much about it, by the limits of a transaction as a whole; undefined when nothing is. */
+/** Describes the first transaction limit that is exceeded, if any. */
 export function excessOf({ checks, ranges, operations }: KvTransaction): string | undefined {
   if (checks.length > LIMITS.transactionChecksMax) return `${checks.length} keys that were read`
   if (ranges.length > LIMITS.transactionRangesMax) return `${ranges.length} ranges`
@@ -66,7 +66,7 @@ export function writeTransaction(writer: ByteWriter, { checks, ranges, operation
   for (const operation of operations) writeOperation(writer, operation)
 }
 
-/** Or what is wrong with it. Every limit is checked, so whatever comes out can be applied. */
+/** Returns the transaction or an error message. Enforces all limits, so the result is safe to apply. */
 export function readTransaction(reader: ByteReader): KvTransaction | string {
   const checkCount = reader.u16()
   const rangeCount = reader.u8()
@@ -80,12 +80,12 @@ export function readTransaction(reader: ByteReader): KvTransaction | string {
     if (typeof range === 'string') return `range ${i}: ${range}`
     ranges.push(range)
   }
-  if (reader.failed) return 'cut short'
+  if (reader.failed) return 'truncated input'
   for (let i = 0; i < operationCount; i++) {
-    // Most transactions write what they have read, in the same order.
+    // Most transactions write the keys that they read, in the same order, so reuse those strings.
     const operation = readOperation(reader, true, i < checks.length ? checks[i]?.key : undefined)
     if (typeof operation === 'string') return `operation ${i}: ${operation}`
-    if (operation.kind === 'get') return `operation ${i} writes nothing`
+    if (operation.kind === 'get') return `operation ${i} must be a write`
     operations = appended(operations, operation)
   }
   const transaction = { checks, ranges, operations }
@@ -109,17 +109,17 @@ function readRange(reader: ByteReader): KvRangeCheck | string {
   const startBytes = reader.u16()
   const endBytes = reader.u16()
   const count = reader.u16()
-  if (startBytes > BOUND_BYTES_MAX || endBytes > BOUND_BYTES_MAX) return 'a bound that is too long'
+  if (startBytes > BOUND_BYTES_MAX || endBytes > BOUND_BYTES_MAX) return 'a range bound is too long'
   const start = reader.latin1(startBytes)
   const bound = reader.latin1(endBytes)
-  if (hasEnd ? bound <= start : endBytes > 0) return 'an end that is none'
+  if (hasEnd ? bound <= start : endBytes > 0) return 'invalid range end'
   const end = hasEnd ? bound : undefined
   const found: KvCheck[] = []
   let from = start
   for (let i = 0; i < count && !reader.failed; i++) {
     const check = readCheck(reader)
     const isNext = i === 0 ? check.key >= from : check.key > from
-    if (check.revision === 0 || !isNext || (end !== undefined && check.key >= end)) return 'keys that it cannot have'
+    if (check.revision === 0 || !isNext || (end !== undefined && check.key >= end)) return 'found keys must exist, ascend and lie inside the range'
     from = check.key
     found.push(check)
   }

@@ -1,12 +1,12 @@
 /**
- * The bytes of a transaction whose keys lie in one shard. `command.ts` calls it.
+ * Encodes a single-shard transaction.
  *
  *   0   1  format: 10
- *   1   1  flags: 1 it gives lifetimes
+ *   1   1  flags: 1 sets TTLs
  *   2   4  range epoch
  *   6   2  0
- *   8   6  with the flag: the moment from which lifetimes count, which the shard's leader fills in; otherwise 0
- *   14     what it does, see `transaction-codec.ts`
+ *   8   6  with flag 1: the start time of the TTLs, set by the leader; otherwise 0
+ *   14     read and write sets, see `transaction-codec.ts`
  */
 import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
@@ -32,7 +32,7 @@ export function encodeTransaction(command: Transaction): Uint8Array {
   return writer.finish()
 }
 
-/** Or what is wrong with it. */
+/** Returns the command or an error message. */
 export function decodeTransaction(bytes: Uint8Array): Transaction | string {
   const flags = bytes[1] as number
   if (flags > FLAG_LIFETIMES) return `unknown flags ${flags}`
@@ -42,12 +42,12 @@ export function decodeTransaction(bytes: Uint8Array): Transaction | string {
   const lifetimesFromMs = reader.u48()
   const transaction = readTransaction(reader)
   if (typeof transaction === 'string') return transaction
-  if (!isPadded || !reader.isComplete) return 'the length does not fit the contents'
+  if (!isPadded || !reader.isComplete) return 'the length does not match the contents'
   const { checks, ranges, operations } = transaction
   const hasLifetimes = flags === FLAG_LIFETIMES
-  if (givesLifetimes(operations) !== hasLifetimes) return 'the flag for lifetimes is wrong'
+  if (givesLifetimes(operations) !== hasLifetimes) return 'the TTL flag does not match the operations'
   if (hasLifetimes) return { kind: 'transaction', rangeEpoch, lifetimesFromMs, checks, ranges, operations }
-  if (lifetimesFromMs !== 0) return 'a moment for no lifetime'
+  if (lifetimesFromMs !== 0) return 'a start time requires a TTL'
   return { kind: 'transaction', rangeEpoch, checks, ranges, operations }
 }
 

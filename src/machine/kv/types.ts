@@ -1,9 +1,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import type { KvAttempt, KvHolder, KvPartName, KvPreparedPart } from './lock-types.ts'
 
-/**
- * The vocabulary of the key-value machine: operations, the commands that carry them through the log, and what comes back.
- */
+/** The operations, commands and results of the key-value state machine. */
 export type KvCondition =
   | { readonly kind: 'none' }
   | { readonly kind: 'absent' }
@@ -16,30 +14,30 @@ export type KvOperation =
       readonly key: Key
       readonly value: Uint8Array
       readonly condition: KvCondition
-      /** The record goes by itself so many seconds later; absent: it stays. */
+      /** Seconds until the key expires. Without it, the key does not expire. */
       readonly ttlSeconds?: number | undefined
     }
-  /** Gives a record a new lifetime, from now on, and leaves value and revision as they are. */
+  /** Sets a new TTL without changing the value or revision. */
   | { readonly kind: 'touch'; readonly key: Key; readonly condition: KvCondition; readonly ttlSeconds: number }
   | { readonly kind: 'delete'; readonly key: Key; readonly condition: KvCondition }
   | { readonly kind: 'get'; readonly key: Key }
 
 export type KvWrite = Exclude<KvOperation, { kind: 'get' }>
 
-/** What somebody has read and relies on: the revision that the key had, 0 where there was none. */
+/** An entry of a read set: the revision that was read, or 0 if the key was absent. */
 export interface KvCheck {
   readonly key: Key
   readonly revision: number
 }
 
-/** The same for a range: exactly these keys were there, ascending. So one that came since is noticed, like one that went or changed. */
+/** A range in a read set, with exactly the keys found, in order. Validation detects inserts, updates and deletes. */
 export interface KvRangeCheck {
   readonly start: Key
   readonly end: Key | undefined
   readonly found: readonly KvCheck[]
 }
 
-/** A transaction, or what one shard gets of it: the writes happen, in their order and all at once, if everything that was read is still so. */
+/** A transaction, or one shard's share of it. If the read set is valid, the writes are applied atomically in order. */
 export interface KvTransaction {
   readonly checks: readonly KvCheck[]
   readonly ranges: readonly KvRangeCheck[]
@@ -47,8 +45,8 @@ export interface KvTransaction {
 }
 
 /**
- * One log entry. `rangeEpoch` is the shard's range epoch that the sender routed by: if the shard has another one when the command is
- * applied, nothing happens and the result is `stale-epoch`.
+ * The payload of one log entry. `rangeEpoch` is the epoch by which the sender routed it. If the shard has another epoch
+ * when the entry is applied, the command has no effect and returns `stale-epoch`.
  */
 export type KvCommand =
   | {
@@ -56,10 +54,10 @@ export type KvCommand =
       readonly rangeEpoch: number
       readonly atomic: boolean
       readonly operations: readonly KvOperation[]
-      /** From when on lifetimes count. Only the shard's leader can say that: 0 until it has, and undefined where there are none. */
+      /** The start time of the TTLs: 0 until the leader sets it, and undefined if there are none. */
       readonly lifetimesFromMs?: number | undefined
     }
-  /** `lifetimesFromMs` as above. */
+  /** A single-shard transaction. */
   | ({
       readonly kind: 'transaction'
       readonly rangeEpoch: number
@@ -70,33 +68,33 @@ export type KvCommand =
       readonly rangeEpoch: number
       readonly start: Key
       readonly end: Key | undefined
-      /** Removes at most this many of the first keys in the range. */
+      /** The maximum number of keys to delete, from the start of the range. */
       readonly keysMax: number
     }
-  /** From a leader that found these records due at `clockMs`. Each goes if it is still due at the moment that is named. */
+  /** Proposed by the leader. Deletes each row whose stored expiry time still equals the given one. */
   | {
       readonly kind: 'expire'
       readonly rangeEpoch: number
       readonly clockMs: number
       readonly rows: readonly KvDue[]
     }
-  /** Changes nothing: each replica begins, or goes on, to keep what changes for those who watch. */
+  /** Starts or extends the retention of change history on every replica, for watches. Changes no data. */
   | { readonly kind: 'watched'; readonly rangeEpoch: number; readonly withPrevious: boolean }
 
-  /** From now on every write takes a revision above `revision`. For data that come from another time, of which others may know later revisions. */
+  /** Makes all later revisions exceed `revision`, for restored data whose clients may have seen higher revisions. */
   | { readonly kind: 'raise-revision'; readonly rangeEpoch: number; readonly revision: number }
 
-  /** A write that may arrive again. It happens once, and is then answered like the first time. */
+  /** An idempotent write. It is applied at most once, and retries receive the original result. */
   | {
       readonly kind: 'once'
       readonly rangeEpoch: number
       readonly once: KvOnce
-      /** The cluster's time when it was proposed. Only the shard's leader can say that: 0 until it has. */
+      /** The cluster time of the proposal; 0 until the leader sets it. */
       readonly proposedMs: number
       readonly command: KvRepeatable
     }
 
-  /** One part of an attempt at a transaction over several shards: locks what it has read and writes, and stages what it writes. `proposedMs` as above; the same below. */
+  /** The first phase of two-phase commit: validates the reads, takes locks and stores write intents. */
   | {
       readonly kind: 'prepare'
       readonly rangeEpoch: number
@@ -105,7 +103,7 @@ export type KvCommand =
       readonly proposedMs: number
       readonly transaction: KvTransaction
     }
-  /** To the shard of the home key: what becomes of the attempt. To commit, with what that shard has of it and all other parts; undefined: it is given up. What was decided before stays. */
+  /** Sent to the primary shard. Commits the attempt, or aborts it if `commit` is undefined. The first decision wins. */
   | {
       readonly kind: 'decide'
       readonly rangeEpoch: number
@@ -113,37 +111,40 @@ export type KvCommand =
       readonly proposedMs: number
       readonly commit: KvCommit | undefined
     }
-  /** Ends what a part holds, after the decision. */
+  /** Resolves a participant's intents and releases its locks after the decision. */
   | ({ readonly kind: 'finish'; readonly rangeEpoch: number; readonly isCommitted: boolean } & KvPartName)
 
-/** What is decided about when a transaction over several shards is to happen. */
+/** The payload of a commit decision. */
 export interface KvCommit {
-  /** In other shards. */
+  /** The prepared participants in other shards. */
   readonly parts: readonly KvPreparedPart[]
-  /** What the home key's shard has of it. */
+  /** The primary shard's read and write sets. */
   readonly transaction: KvTransaction
-  /** Of a request that may be repeated. `results`: of all of its operations; undefined for those that happen with this very command. */
+  /** Set for an idempotent request. `results` covers all its operations, with undefined for the primary shard's. */
   readonly once?:
     | (Omit<KvOnce, 'positions'> & { readonly results: readonly (KvOperationResult | undefined)[] })
     | undefined
 }
 
-/** What can be repeated. What it says of lifetimes counts from the moment when it was proposed. */
+/** The commands that can be made idempotent. Their TTLs start at the proposal time of the envelope. */
 export type KvRepeatable = KvCommand & { readonly kind: 'operations' | 'transaction' | 'delete-range' }
 
-/** How a repeated write is recognised. */
+/** The identity of an idempotent write. */
 export interface KvOnce {
-  /** What its caller calls it: printable ASCII. */
+  /** The caller's idempotency key, in printable ASCII. */
   readonly key: string
-  /** Of the whole request as it was asked for, and not of the part of it that this shard gets: another request with the same key is a mistake. */
+  /** A hash of the whole request across all shards, which detects reuse of the key for a different request. */
   readonly fingerprint: number
-  /** The cluster's time when the request began, as its sender knows it; 0 when he does not: then nothing happens, and he hears it. The same in each attempt that may have an effect. */
+  /**
+   * The sender's estimate of cluster time at the first attempt. It must be the same in every attempt that can take
+   * effect. If it is 0, the command has no effect and returns the shard's time.
+   */
   readonly askedMs: number
-  /** Of each operation that writes, how many in the request do so before it. Empty where all of it is one: for a range delete, and for what is atomic. */
+  /** The index of each write among all writes of the request. Empty for atomic commands and range deletes. */
   readonly positions: readonly number[]
 }
 
-/** A key whose record is, or was, to go at `dueMs`, by the cluster's clock; or the name of a side row that is. */
+/** An expiry index entry, possibly stale: a key or metadata row, and its expiry in cluster time. */
 export interface KvDue {
   readonly key: Key
   readonly dueMs: number
@@ -152,43 +153,43 @@ export interface KvDue {
 export type KvOperationResult =
   | { readonly kind: 'put'; readonly revision: number }
   | { readonly kind: 'delete'; readonly deleted: boolean; readonly revision: number }
-  /** `revision`: of the record, which has not changed; 0 when there is none. */
+  /** `revision` is the record's unchanged revision, or 0 if the key is absent. */
   | { readonly kind: 'touch'; readonly found: boolean; readonly revision: number }
   | { readonly kind: 'get'; readonly found: false }
   | { readonly kind: 'get'; readonly found: true; readonly value: Uint8Array; readonly revision: number }
-  /** The condition did not hold; the key's current revision, or undefined when it is absent. */
+  /** `revision` is the key's current revision, or undefined if it is absent. */
   | { readonly kind: 'condition-failed'; readonly revision: number | undefined }
 
 export type KvResult =
   | { readonly kind: 'operations'; readonly results: readonly KvOperationResult[] }
-  /** An atomic command, or a transaction, whose operation `index` failed its condition; nothing was changed. */
+  /** The condition of operation `index` failed in an atomic command. Nothing was changed. */
   | { readonly kind: 'aborted'; readonly index: number; readonly revision: number | undefined }
-  /** What a transaction had read is not so any more; nothing was changed. `index`: of the check, or behind all checks, of the range. */
+  /** Validation failed, and nothing was changed. `index` counts the keys of the read set, then its ranges. */
   | { readonly kind: 'conflict'; readonly index: number }
-  /** Also of `expire`. `next`: where what is left of a range begins, if something is; it is told to those who ask for it, as `range-deleted`. */
+  /** Also the result of `expire`. `next` is the resume key, which crosses the wire only in `range-deleted`. */
   | { readonly kind: 'delete-range'; readonly deleted: number; readonly more: boolean; readonly next?: Key }
-  /** The same for one that may be repeated. `next`: where what is left of the range begins; undefined when nothing is. */
+  /** The result of an idempotent range delete. `next` is the resume key, or undefined at the end of the key space. */
   | { readonly kind: 'range-deleted'; readonly deleted: number; readonly next: Key | undefined }
-  /** The idempotency key belongs to another request. Nothing was changed. */
+  /** The idempotency key was used for a different request. Nothing was changed. */
   | { readonly kind: 'key-reused' }
-  /** It was asked for so long ago, or at a time so far from the shard's, that nobody could tell whether it had happened before. Nothing was changed. `clockMs`: the time. */
+  /** The request's time is too far from the shard's `clockMs` to deduplicate it safely. Nothing was changed. */
   | { readonly kind: 'late'; readonly clockMs: number }
-  /** A transaction holds a key that the command is about. Nothing was changed; when the holder is done, it may happen. */
+  /** A transaction has locked a key. Nothing was changed, and the command can wait for the release. */
   | { readonly kind: 'locked'; readonly key: Key; readonly holder: KvHolder }
-  /** The same for a part of another transaction, which does not wait: it holds keys itself. */
+  /** A lock conflict of a cross-shard transaction. It holds locks itself, so waiting could deadlock. */
   | { readonly kind: 'busy'; readonly key: Key; readonly holder: KvHolder }
-  /** The shard takes no more locks for now: it holds as many as it can, or a snapshot of it is being taken. Nothing was changed. */
+  /** The lock table is full, or a snapshot is in progress. Nothing was changed. */
   | { readonly kind: 'locks-full' }
-  /** `results`: of the part's operations, without revisions: they get those when the transaction is finished. */
+  /** `number` is the prepare revision. The results have no revisions, because `finish` assigns them. */
   | { readonly kind: 'prepared'; readonly number: number; readonly results: readonly KvOperationResult[] }
-  /** `clockMs`: the shard's time. `results`: of the operations that happened with this very command. */
+  /** `clockMs` is the shard's time. `results` covers the operations that this command applied. */
   | {
       readonly kind: 'decided'
       readonly isCommitted: boolean
       readonly clockMs: number
       readonly results: readonly KvOperationResult[]
     }
-  /** `isHeld`: the part was held until now. `written`: what its records became. */
+  /** `isHeld` is true if this command released the locks. `written` lists the resulting revisions. */
   | { readonly kind: 'finished'; readonly isHeld: boolean; readonly written: readonly KvCheck[] }
   | { readonly kind: 'stale-epoch' }
   | { readonly kind: 'malformed'; readonly reason: string }
@@ -197,13 +198,12 @@ export type KvResult =
 export interface KvRecord {
   readonly revision: number
   readonly value: Uint8Array
-  /** When it goes by itself, by the cluster's clock; absent for records that stay. */
+  /** The expiry in cluster time, if the record has a TTL. */
   readonly dueMs?: number
 }
 
-/** What a write compares before it happens. */
+/** The read and write sets of a transaction, for early validation. */
 export interface Comparison {
   readonly checks: readonly KvCheck[]
-  /** Keys that it will write. */
   readonly written: readonly Key[]
 }

@@ -1,13 +1,13 @@
 /**
- * The bytes of a placement command. Rare and small, so they are MessagePack behind a format byte; changes of the map are in the plain
- * form of `shard-map`.
+ * Encodes placement commands. They are infrequent, so they use MessagePack after a format byte. Map changes use the
+ * plain encoding of `shard-map`.
  *
  *   0  1  format: 1
- *   1     [0, change]                                               change
- *         [1, count]                                                allocate-ids
+ *   1     [0, change]                                                                     change
+ *         [1, count]                                                                      allocate-ids
  *         [2, [[name, value], ...], expected version or null, by or null, atMs or null]   configure
- *         [3 to 6, ...]                                             operators, see operator-codec
- *         [7, ms]                                                   note-time
+ *         [3 to 6, ...]                                                                   see `operator-codec.ts`
+ *         [7, ms]                                                                         note-time
  */
 import { changeFromPlain, changeToPlain, foreignChange, isUnreadable, shown } from '../../../shard-map/index.ts'
 import { isCount, unreachable } from '../../base/index.ts'
@@ -16,10 +16,10 @@ import { foreignOperatorCommand, operatorCommandFromPlain, operatorCommandToPlai
 import type { JsonValue, PlacementCommand } from './types.ts'
 
 const FORMAT = 1
-/** The last of the kinds that `decodePlacementCommand` knows. */
+/** The highest command kind that this release supports. */
 const KIND_MAX = 7
 
-/** One allocation; a split needs a handful. */
+/** Far more than the few ids that a split needs. */
 export const IDS_PER_ALLOCATION_MAX = 100_000
 const SETTINGS_PER_COMMAND_MAX = 1000
 const NAME_CHARS_MAX = 200
@@ -59,7 +59,7 @@ function toPlain(command: PlacementCommand): readonly unknown[] {
   }
 }
 
-/** Why these bytes may be a command of another release; undefined where they are not. */
+/** Describes the part of a command that comes from a newer release, if any. */
 export function foreignPlacementCommand(bytes: Uint8Array): string | undefined {
   if (bytes[0] !== FORMAT) return `format ${bytes[0]}`
   const unpacked = unpack(bytes.subarray(1))
@@ -69,12 +69,12 @@ export function foreignPlacementCommand(bytes: Uint8Array): string | undefined {
   return isCount(kind) && kind > KIND_MAX ? `kind ${kind}` : foreignOperatorCommand(plain)
 }
 
-/** Never throws; whatever comes out keeps the limits. */
+/** Validates all limits and never throws. */
 export function decodePlacementCommand(bytes: Uint8Array): PlacementCommand | MalformedPlacementCommand {
   if (bytes[0] !== FORMAT) return malformed(`unknown format ${bytes[0]}`)
   const unpacked = unpack(bytes.subarray(1))
   if (!unpacked.ok) return malformed(unpacked.reason)
-  if (!Array.isArray(unpacked.value)) return malformed('a command is a list')
+  if (!Array.isArray(unpacked.value)) return malformed('a command must be an array')
   const [kind, first, second] = unpacked.value as unknown[]
   switch (kind) {
     case 0: {
@@ -82,7 +82,7 @@ export function decodePlacementCommand(bytes: Uint8Array): PlacementCommand | Ma
       return isUnreadable(change) ? malformed(change.unreadable) : { kind: 'change', change }
     }
     case 1: {
-      if (!isCount(first) || first < 1 || first > IDS_PER_ALLOCATION_MAX) return malformed(`${shown(first)} ids`)
+      if (!isCount(first) || first < 1 || first > IDS_PER_ALLOCATION_MAX) return malformed(`invalid id count ${shown(first)}`)
       return { kind: 'allocate-ids', count: first }
     }
     case 2:
@@ -91,25 +91,25 @@ export function decodePlacementCommand(bytes: Uint8Array): PlacementCommand | Ma
     case 4:
     case 5:
     case 6:
-      return operatorCommandFromPlain(unpacked.value) ?? malformed(`a command of kind ${kind} with wrong fields`)
+      return operatorCommandFromPlain(unpacked.value) ?? malformed(`a command of kind ${kind} has invalid fields`)
     case 7:
-      return isCount(first) ? { kind: 'note-time', ms: first } : malformed(`the time ${shown(first)}`)
+      return isCount(first) ? { kind: 'note-time', ms: first } : malformed(`invalid time ${shown(first)}`)
     default:
       return malformed(`unknown kind ${shown(kind)}`)
   }
 }
 
-/** Commands of before there was a history say neither who nor when. */
+/** Older commands have neither an author nor a time. */
 function configure(
   plain: unknown,
   expected: unknown,
   by: unknown,
   atMs: unknown,
 ): PlacementCommand | MalformedPlacementCommand {
-  if (!Array.isArray(plain) || plain.length > SETTINGS_PER_COMMAND_MAX) return malformed('settings are a short list')
-  if (expected !== null && !isCount(expected)) return malformed('the expected version is a number')
+  if (!Array.isArray(plain) || plain.length > SETTINGS_PER_COMMAND_MAX) return malformed('settings must be a bounded array')
+  if (expected !== null && !isCount(expected)) return malformed('the expected version must be an integer')
   const settings = readSettings(plain)
-  if (settings === undefined) return malformed('a setting has a dotted name and a JSON value')
+  if (settings === undefined) return malformed('a setting must have a dotted name and a JSON value')
   return {
     kind: 'configure',
     settings,
@@ -119,7 +119,7 @@ function configure(
   }
 }
 
-/** Pairs of name and value, undefined unless all of them are. */
+/** Decodes name-value pairs. Returns undefined if any is invalid. */
 export function readSettings(plain: readonly unknown[]): (readonly [string, JsonValue])[] | undefined {
   const settings: (readonly [string, JsonValue])[] = []
   for (const pair of plain) {

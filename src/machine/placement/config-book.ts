@@ -1,21 +1,21 @@
 /**
- * The settings of the cluster as the placement group keeps them: what holds now, its version, and who changed what lately. A part of the placement
- * machine: it changes only by commands. What a setting means, and which values are sane, is for the proposer and for the code that goes by it.
+ * The dynamic cluster settings in the placement state machine, with their version and history. Values are opaque here;
+ * the proposer validates them.
  */
 import { readSettings } from './command.ts'
 import type { ClusterConfig, ConfigChange, JsonValue, PlacementCommand, PlacementResult } from './types.ts'
 
-/** Changes that are remembered; the oldest are forgotten first. All of them are saved with each change of the machine. */
+/** The history is short because it is part of every saved state. */
 const HISTORY_MAX = 100
 const BY_CHARS_MAX = 200
 
 export class ConfigBook {
   #version = 0
   #settings: ReadonlyMap<string, JsonValue> = new Map()
-  /** The oldest first. */
+  /** Oldest first. */
   #history: readonly ConfigChange[] = []
 
-  /** The settings now; later ones are another object. */
+  /** An immutable view of the current settings. */
   get config(): ClusterConfig {
     return { version: this.#version, settings: this.#settings }
   }
@@ -30,7 +30,7 @@ export class ConfigBook {
     this.#history = history
   }
 
-  /** What changes nothing takes no version and no place in the history. */
+  /** A no-op neither increments the version nor enters the history. */
   apply(command: PlacementCommand & { kind: 'configure' }): PlacementResult {
     const { expectedVersion, by = '', atMs = 0 } = command
     if (expectedVersion !== undefined && expectedVersion !== this.#version) {
@@ -56,12 +56,12 @@ export class ConfigBook {
   }
 }
 
-/** Values are small documents; two spellings of one only cost a version. */
+/** Equal objects with a different property order count as changed, which only costs a version. */
 function isSame(a: JsonValue, b: JsonValue): boolean {
   return JSON.stringify(a) === JSON.stringify(b)
 }
 
-/** [[version, atMs, by, [name, ...], [value before or null, ...], [value or null, ...]], ...] */
+/** Layout: [[version, atMs, by, [[name, old value or null], ...], [[name, new value or null], ...]], ...] */
 export function configHistoryToPlain(history: readonly ConfigChange[]): readonly unknown[] {
   return history.map(({ version, atMs, by, settings }) => [
     version,
@@ -72,7 +72,7 @@ export function configHistoryToPlain(history: readonly ConfigChange[]): readonly
   ])
 }
 
-/** Undefined when it is none. A state of before there was a history has none. */
+/** Returns undefined for invalid input. An older state without a history yields an empty one. */
 export function configHistoryFromPlain(plain: unknown): ConfigChange[] | undefined {
   if (plain === undefined || plain === null) return []
   if (!Array.isArray(plain) || plain.length > HISTORY_MAX) return undefined

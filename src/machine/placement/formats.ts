@@ -1,6 +1,6 @@
 /**
- * The format in use, as group 1 keeps it: among the settings of the cluster. Every release applies a change of settings, keeps and hands on those that it does not understand, and lets
- * nobody change them. So the command that raises the format harms no replica of a release that knows nothing of formats, whether that runs beside this one or in its place.
+ * The cluster format version is stored as a cluster setting. Every release preserves and distributes unknown settings
+ * and rejects changes to them, so the upgrade command is safe for replicas that predate format versions.
  */
 import { FORMAT_FIRST, isCount } from '../../base/index.ts'
 import type { ClusterConfig, PlacementCommand } from './types.ts'
@@ -13,7 +13,7 @@ export function formatInUse({ settings }: ClusterConfig): number {
   return isCount(format) && format > FORMAT_FIRST ? format : FORMAT_FIRST
 }
 
-/** Refused where `config` is not the latest any more: so it never lowers what another leader has raised. */
+/** The command is conditional on the settings version, so it cannot lower a format that another leader has raised. */
 export function raiseFormat({ version }: ClusterConfig, format: number, atMs: number): PlacementCommand {
   return { kind: 'configure', settings: [[FORMATS_SETTING, format]], expectedVersion: version, by: BY, atMs }
 }

@@ -26,13 +26,12 @@ import type {
 import { RangeChanges } from './range-changes.ts'
 
 /**
- * The operators of the cluster: those that run, the last ones that ended, and the pauses of schedulers. A part of the placement machine: it
- * changes only by commands, and never decides what to do next.
+ * The replicated state of operators and scheduler pauses. It records progress; `src/placement` decides and executes.
  */
 
-/** Ended operators that are remembered; the oldest are forgotten first. All of them are saved with each change of the machine. */
+/** The history is short because it is part of every saved state. */
 const ENDED_MAX = 100
-/** Operators that run at once in one cluster. */
+/** The cluster-wide limit on concurrent operators. */
 const RUNNING_MAX = 1_000
 
 export interface SavedOperators {
@@ -40,12 +39,12 @@ export interface SavedOperators {
   readonly operators: readonly OperatorRecord[]
   readonly pauses: readonly (readonly [SchedulerName, number])[]
   readonly wantedLearners: readonly WantedLearner[]
-  /** Undefined in states of before there were any. */
+  /** Undefined in states saved by older releases. */
   readonly rangeChanges: readonly RangeChange[] | undefined
 }
 
 export class OperatorBook {
-  /** In the order of their ids. */
+  /** In id order. */
   readonly #running = new Map<number, OperatorRecord>()
   readonly #ended = new Map<number, OperatorRecord>()
   readonly #pauses = new Map<SchedulerName, number>()
@@ -77,12 +76,12 @@ export class OperatorBook {
     return this.#running
   }
 
-  /** The oldest end first. */
+  /** In order of completion. */
   get ended(): ReadonlyMap<number, OperatorRecord> {
     return this.#ended
   }
 
-  /** Until when each scheduler is paused, on the wall clock; also pauses that are over. */
+  /** The wall-clock end of each scheduler's pause, which may be in the past. */
   get pauses(): ReadonlyMap<SchedulerName, number> {
     return this.#pauses
   }
@@ -91,12 +90,12 @@ export class OperatorBook {
     return this.#wantedLearners
   }
 
-  /** When shards were last split or merged, as far as that matters. */
+  /** The most recent split or merge of each shard, for the merge cooldown. */
   get rangeChanges(): ReadonlyMap<ShardId, RangeChange> {
     return this.#rangeChanges.all
   }
 
-  /** `takeIds` hands out numbers that no shard and no replica has ever had. */
+  /** `takeIds` allocates unused shard and replica ids. */
   apply(command: OperatorCommand, map: ShardMap, takeIds: (count: number) => number): OperatorResult {
     switch (command.kind) {
       case 'start-operators': {
@@ -122,8 +121,8 @@ export class OperatorBook {
     map: ShardMap,
     takeIds: (count: number) => number,
   ): StartedOperator {
-    if (this.#running.size >= RUNNING_MAX) return { ok: false, message: `${RUNNING_MAX} operators run already` }
-    if (plan.steps.length === 0) return { ok: false, message: 'an operator has at least one step' }
+    if (this.#running.size >= RUNNING_MAX) return { ok: false, message: `${RUNNING_MAX} operators are already running` }
+    if (plan.steps.length === 0) return { ok: false, message: 'an operator must have at least one step' }
     const problem = isStoreOperator(plan) ? this.#storeConflict(plan) : this.#shardConflict(plan, map)
     if (problem !== undefined) return { ok: false, message: problem }
     const id = this.#nextId++
@@ -151,10 +150,10 @@ export class OperatorBook {
     for (const { id, plan: other } of this.#running.values()) {
       if (!isStoreOperator(other)) continue
       if ('store' in plan && 'store' in other && other.store === plan.store) {
-        return `operator ${id} (${other.kind}) is about store ${plan.store} already`
+        return `operator ${id} (${other.kind}) is already running for store ${plan.store}`
       }
       if ('group' in plan && 'group' in other && other.kind === plan.kind && other.group === plan.group) {
-        return `operator ${id} does the same already`
+        return `operator ${id} is already performing this task`
       }
     }
     return undefined
@@ -175,7 +174,7 @@ export class OperatorBook {
     const operator = this.#running.get(id)
     if (operator === undefined) return this.#notRunning(id)
     if (operator.steps[step]?.state !== 'running') {
-      return refused('operator-conflict', `step ${step} of operator ${id} is not the one that runs`)
+      return refused('operator-conflict', `step ${step} of operator ${id} is not the running step`)
     }
     const steps = operator.steps.map((record, place): StepRecord => {
       if (place === step) return { ...record, state: 'done', endedMs: atMs }
@@ -192,11 +191,11 @@ export class OperatorBook {
     if (operator === undefined) return this.#notRunning(id)
     if (outcome === 'finished') return this.#finishAfterAll(operator, atMs)
     if (operator.unwinding !== undefined && steps.length > 0) {
-      return refused('operator-conflict', `operator ${id} is on its way back already`)
+      return refused('operator-conflict', `operator ${id} is already rolling back`)
     }
     if (begun !== undefined && begun !== stepsBegun(operator))
-      return refused('operator-conflict', `operator ${id} has gone on meanwhile`)
-    // What it would still have done is not shown: it will not be done.
+      return refused('operator-conflict', `operator ${id} has advanced to another step`)
+    // Drop the steps that will now never run.
     const done = operator.steps
       .filter(({ state }) => state !== 'waiting')
       .map(
@@ -212,7 +211,7 @@ export class OperatorBook {
     return back.length === 0 ? this.#end(next, operator.unwinding ?? outcome, atMs) : this.#replace(next)
   }
 
-  /** What it was to do turned out to be done: it neither failed nor has anything to take back. */
+  /** Finishes an operator whose rollback found that it had already succeeded. */
   #finishAfterAll(operator: OperatorRecord, atMs: number): OperatorResult {
     const steps = operator.steps
       .filter(({ state }) => state !== 'waiting')
@@ -236,7 +235,7 @@ export class OperatorBook {
     return { kind: 'operator', operator: ended }
   }
 
-  /** A learner is wanted when an operator brought it that was to do no more than that; what came of it later ends the wish. */
+  /** Tracks learners that were added on purpose, so that repair keeps them until they are promoted or removed. */
   #noteLearners({ plan, state, steps }: OperatorRecord): void {
     if (isStoreOperator(plan)) return
     const { shard } = plan
@@ -264,7 +263,7 @@ export class OperatorBook {
       ? refused('operator-unknown', `there is no operator ${id}`)
       : refused(
           'operator-ended',
-          `operator ${id} has ${ended.state === 'cancelled' ? 'been ' : ''}${ended.state} already`,
+          `operator ${id} has already ${ended.state === 'cancelled' ? 'been ' : ''}${ended.state}`,
         )
   }
 }
@@ -281,7 +280,7 @@ function freshIds(plan: PlannedOperator, map: ShardMap, takeIds: (count: number)
     const cuts = 'keys' in step.at ? step.at.keys.length : 1
     const replicas = shardById(map, step.shard)?.replicas.length ?? 0
     const count = cuts * (1 + replicas)
-    assert(count > 0, 'a split makes at least one shard')
+    assert(count > 0, 'a split must create at least one shard')
     const first = takeIds(count)
     for (let i = 0; i < count; i++) ids.push(first + i)
   }
@@ -293,12 +292,12 @@ function reachedAfter(
   place: number,
   epoch: Epoch | undefined,
 ): readonly ReachedEpoch[] {
-  const step = present(steps[place], 'the step that is done').step
+  const step = present(steps[place], 'the completed step').step
   if (epoch === undefined || !('shard' in step)) return reached
   return [...reached.filter(({ shard }) => shard !== step.shard), { shard: step.shard, epoch }]
 }
 
-/** Of its way there or of its way back. */
+/** Counts both forward and rollback steps. */
 export function stepsBegun({ steps }: OperatorRecord): number {
   return steps.filter(({ state }) => state !== 'waiting').length
 }

@@ -1,17 +1,18 @@
 /**
- * Operators in the log and in the saved state of the placement machine, as plain lists that MessagePack carries.
+ * Encodes operator commands and saved operator state as plain arrays for MessagePack.
  *
- *   command  [3, [operator, ...], atMs]                        start-operators
- *            [4, id, step, [m, r] or null, atMs]               advance-operator
- *            [5, id, 0 failed or 1 cancelled or 2 finished, reason, [step, ...], atMs, steps begun]   unwind-operator
- *            [6, scheduler, untilMs or null]                   pause-scheduler
- *   saved    [next id, [record, ...], [[scheduler, untilMs], ...], [[shard, store], ...], [shard, 0 split or 1 merge, atMs, ...]]
- *   record   [id, operator, state, unwinding, [[step, state, startedMs or null, endedMs or null], ...], [[shard, m, r], ...], [fresh id, ...],
- *             createdMs, endedMs or null, error or null]
+ *   start-operators   [3, [operator, ...], atMs]
+ *   advance-operator  [4, id, step, [m, r] or null, atMs]
+ *   unwind-operator   [5, id, 0 failed or 1 cancelled or 2 finished, reason, [step, ...], atMs, steps begun]
+ *   pause-scheduler   [6, scheduler, untilMs or null]
+ *   saved             [next id, [record, ...], [[scheduler, untilMs], ...], [[shard, store], ...],
+ *                      [shard, 0 split or 1 merge, atMs, ...]]
+ *   record            [id, operator, state, unwinding, [[step, state, startedMs or null, endedMs or null], ...],
+ *                      [[shard, m, r], ...], [fresh id, ...], createdMs, endedMs or null, error or null]
  *
- * Operators and their steps are in the plain form of `shard-map`; states are their places in the lists below. Records of
- * versions before merges were carried out have [m, r] of the operator's only shard, or null, in the place of the epochs. States of
- * versions that did not note when shards were split or merged end before that; those versions do not look at what comes there.
+ * Operators and steps use the encoding of `shard-map`, and states are indexes into the lists below. Records from
+ * versions without merges have a single [m, r] or null instead of the epoch list. Versions without split and merge
+ * times omit the last element of the saved state, and ignore it when reading.
  */
 import {
   type Epoch,
@@ -66,7 +67,7 @@ export function operatorCommandToPlain(command: OperatorCommand): readonly unkno
   }
 }
 
-/** What of a command only a newer release knows; undefined where it is nothing of that sort. */
+/** Describes the part of an operator command that comes from a newer release, if any. */
 export function foreignOperatorCommand([kind, first, , , steps]: readonly unknown[]): string | undefined {
   switch (kind) {
     case 3:
@@ -80,18 +81,18 @@ export function foreignOperatorCommand([kind, first, , , steps]: readonly unknow
   }
 }
 
-/** The same for what a machine has saved. */
+/** Like `foreignOperatorCommand`, for saved state. */
 export function foreignSavedOperator(plain: unknown): string | undefined {
   const [, records] = Array.isArray(plain) ? (plain as unknown[]) : []
   return firstForeign(records, Number.MAX_SAFE_INTEGER, (record) => {
     const [, operator, , , steps] = Array.isArray(record) ? (record as unknown[]) : []
-    // Those of the way back are in the record only.
+    // Rollback steps appear only in the record, not in its plan.
     const stepOf = (each: unknown): string | undefined => foreignStep(Array.isArray(each) ? each[0] : undefined)
     return foreignOperator(operator) ?? firstForeign(steps, OPERATORS_PER_COMMAND_MAX, stepOf)
   })
 }
 
-/** Undefined when it is none. */
+/** Returns undefined for invalid input. */
 export function operatorCommandFromPlain(plain: readonly unknown[]): OperatorCommand | undefined {
   const [kind, first, second, third, fourth, fifth, sixth] = plain
   switch (kind) {
@@ -186,7 +187,7 @@ function readRecord(plain: unknown): OperatorRecord | undefined {
     return undefined
   if (reached === undefined || freshIds === undefined || !isCount(createdMs)) return undefined
   if (!isTime(endedMs) || !(error === null || isReason(error))) return undefined
-  // The executor counts on a step that runs.
+  // The executor requires a running operator to have a running step.
   if ((state === 'running') !== steps.some((each) => each.state === 'running')) return undefined
   return {
     id,

@@ -10,8 +10,8 @@ import type {
 } from '../../../shard-map/index.ts'
 
 /**
- * Operators as the placement group remembers them: what was planned, how far it has come, how it ended. Times are wall-clock milliseconds of
- * the driver that proposed the command, because the machine has no clock.
+ * Replicated operator records and their commands. The state machine has no clock, so times are wall-clock milliseconds
+ * supplied by the proposing driver.
  */
 export interface StepRecord {
   readonly step: OperatorStep | StoreStep
@@ -31,26 +31,26 @@ export interface OperatorRecord {
   readonly id: number
   readonly plan: PlannedOperator | StoreOperator
   readonly state: 'running' | OperatorEnd
-  /** It runs, and only to undo what it did: how it will end. */
+  /** Set during rollback to the state in which the operator will end. */
   readonly unwinding: 'failed' | 'cancelled' | undefined
   readonly steps: readonly StepRecord[]
-  /** Epochs of its shards as the last steps that are done left them; the leader of such a shard must have applied as much. */
+  /** The shards' epochs after the completed steps. A leader must have applied them before the next step. */
   readonly reached: readonly ReachedEpoch[]
-  /** Numbers for the shards and replicas that a split makes. */
+  /** Preallocated ids for the shards and replicas that a split creates. */
   readonly freshIds: readonly number[]
   readonly createdMs: number
   readonly endedMs: number | undefined
-  /** Why it failed or was cancelled. */
+  /** The reason for a failure or cancellation. */
   readonly error: string | undefined
 }
 
-/** A learner that somebody asked for and that therefore stays. */
+/** A manually added learner, which repair must not remove. */
 export interface WantedLearner {
   readonly shard: ShardId
   readonly store: StoreId
 }
 
-/** The last change of a shard's range that an operator made. */
+/** The last split or merge of a shard by an operator. */
 export interface RangeChange {
   readonly shard: ShardId
   readonly kind: 'split' | 'merge'
@@ -58,13 +58,13 @@ export interface RangeChange {
 }
 
 export type OperatorCommand =
-  /** Each is taken or refused by itself. */
+  /** Each operator is accepted or rejected independently. */
   | {
       readonly kind: 'start-operators'
       readonly operators: readonly (PlannedOperator | StoreOperator)[]
       readonly atMs: number
     }
-  /** The step is done; the next one begins, or the operator has finished. `reached` is the epoch of the step's shard then. */
+  /** Completes a step and starts the next, or finishes the operator. `reached` is the shard's resulting epoch. */
   | {
       readonly kind: 'advance-operator'
       readonly id: number
@@ -73,8 +73,8 @@ export type OperatorCommand =
       readonly atMs: number
     }
   /**
-   * The operator goes no further: `steps` are the way back. It ends at once when there are none. `finished` means that all was done after all, which
-   * only came out on the way back.
+   * Aborts an operator and appends the rollback `steps`. Without steps it ends immediately. The outcome `finished`
+   * means that the rollback found the work already complete.
    */
   | {
       readonly kind: 'unwind-operator'
@@ -84,12 +84,12 @@ export type OperatorCommand =
       readonly steps: readonly OperatorStep[]
       readonly atMs: number
       /**
-       * For how many begun steps `steps` is the way back. Where more have begun by now it would leave something behind, and is refused. Absent in logs of
-       * earlier releases.
+       * The number of started steps that the rollback covers. The command is rejected if more have started since.
+       * Absent in logs of older releases.
        */
       readonly begun?: number | undefined
     }
-  /** `untilMs` undefined lets it run again. */
+  /** An undefined `untilMs` resumes the scheduler. */
   | { readonly kind: 'pause-scheduler'; readonly scheduler: SchedulerName; readonly untilMs: number | undefined }
 
 export type OperatorRefusal = 'operator-unknown' | 'operator-conflict' | 'operator-ended'

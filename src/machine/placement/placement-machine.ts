@@ -1,7 +1,7 @@
 /**
- * The state machine of group 1: a thin shell over `shard-map`, plus the numbers for new shards and replicas and the settings of the
- * cluster. It decides nothing about placement; schedulers do, on the group's leader, and send what they decided through the log. It
- * keeps no records in the data store: everything is in its saved state.
+ * The state machine of group 1: the shard map, id allocation, cluster settings, operators and a checkpoint of cluster
+ * time. It only records decisions that the leader proposes. All of its data is in the saved state, not in the data
+ * store.
  */
 import {
   type Applied,
@@ -26,13 +26,18 @@ import { foreignSavedOperator, savedOperatorsFromPlain, savedOperatorsToPlain } 
 import type { OperatorCommand } from './operator-types.ts'
 import type { ClusterConfig, ConfigChange, PlacementResult } from './types.ts'
 
-/** The saved state is MessagePack: [format, map, next id, config version, [[name, value], ...], operators, history of the settings, time]; the time only once there is some. */
+/**
+ * The saved state is MessagePack: [format, map, next id, config version, [[name, value], ...], operators, settings
+ * history, time]. The time is omitted while it is 0.
+ */
 const STATE_FORMAT = 1
 
-/** Far more ids, and versions of the map and of the settings, than a placement driver gives out before somebody notices that others have not heard of it for long. */
+/**
+ * The jump in ids and versions after recovery. It far exceeds the number that lost entries could plausibly have used.
+ */
 const NUMBERS_SKIPPED = 2 ** 24
 
-/** 1 is the placement shard. */
+/** Id 1 is the placement shard. */
 const FIRST_ID = 2
 
 export class PlacementMachine implements StateMachine<PlacementResult> {
@@ -41,12 +46,12 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
   readonly #config = new ConfigBook()
   readonly #operators = new OperatorBook()
   #timeMs = 0
-  /** The bytes of the present state, until it changes: most turns of the loop ask again for the same. */
+  /** The encoded state, cached until the next change. */
   #saved: Uint8Array | undefined
-  /** The largest part of it, which operators on their way leave as it is. */
+  /** The encoded map. It is the largest component, and most operator steps leave it unchanged. */
   #packedMap: { readonly map: ShardMap; readonly bytes: Uint8Array } | undefined
 
-  /** The machine as `save` described it, or why the bytes describe none. */
+  /** Restores a machine from the output of `save`, or returns the reason why the bytes are invalid. */
   static restore(saved: Uint8Array): PlacementMachine | { readonly kind: 'malformed'; readonly reason: string } {
     const unpacked = unpack(saved)
     if (!unpacked.ok) return { kind: 'malformed', reason: unpacked.reason }
@@ -58,16 +63,16 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
     const settings = Array.isArray(settingsPlain) ? readSettings(settingsPlain) : undefined
     const history = configHistoryFromPlain(historyPlain)
     if (!isCount(nextId) || nextId < idsAbove(map) || !isCount(configVersion)) {
-      return { kind: 'malformed', reason: 'counters are damaged' }
+      return { kind: 'malformed', reason: 'the counters are corrupt' }
     }
-    if (!isCount(timeMs)) return { kind: 'malformed', reason: 'the time is damaged' }
+    if (!isCount(timeMs)) return { kind: 'malformed', reason: 'the time is corrupt' }
     if (settings === undefined || history === undefined) {
-      return { kind: 'malformed', reason: 'the settings are damaged' }
+      return { kind: 'malformed', reason: 'the settings are corrupt' }
     }
     const operators = savedOperatorsFromPlain(operatorsPlain)
     if (operators === undefined) {
       const foreign = foreignSavedOperator(operatorsPlain)
-      const reason = foreign === undefined ? 'the operators are damaged' : `${foreign} is unknown to this release`
+      const reason = foreign === undefined ? 'the operators are corrupt' : `${foreign} is unknown to this release`
       return { kind: 'malformed', reason }
     }
     const machine = new PlacementMachine()
@@ -79,7 +84,9 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
     return machine
   }
 
-  /** One that goes on from what others had heard of it, because nothing is left of its group: without operators. */
+  /**
+   * Rebuilds the machine from a cached map and settings after all replicas of group 1 are lost. Operators are dropped.
+   */
   static revive(map: ShardMap, { version, settings }: ClusterConfig): PlacementMachine {
     const machine = new PlacementMachine()
     machine.#map = map
@@ -89,27 +96,27 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
     return machine
   }
 
-  /** The current map; a later one is another object. */
+  /** The current map, which is immutable. */
   get map(): ShardMap {
     return this.#map
   }
 
-  /** The settings of the cluster; later ones are another object. */
+  /** An immutable view of the cluster settings. */
   get config(): ClusterConfig {
     return this.#config.config
   }
 
-  /** How far the cluster's time had come when it was noted last; 0 where nobody has needed it yet. */
+  /** The last checkpoint of cluster time, or 0 if it has never been used. */
   get timeMs(): number {
     return this.#timeMs
   }
 
-  /** What was changed of the settings lately, the oldest first. */
+  /** Recent settings changes, oldest first. */
   get configHistory(): readonly ConfigChange[] {
     return this.#config.history
   }
 
-  /** Operators and pauses; looked at, never changed, from outside. */
+  /** A read-only view of the operators and scheduler pauses. */
   get operators(): Omit<OperatorBook, 'apply' | 'restore'> {
     return this.#operators
   }
@@ -129,7 +136,7 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
     this.#saved = undefined
   }
 
-  /** Commands read nothing of the data store. */
+  /** Placement commands do not read the data store. */
   needs(): void {}
 
   apply(command: Uint8Array): PlacementResult {
@@ -189,7 +196,7 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
     if (!applied.ok) return { kind: 'refused', reason: applied.reason, message: applied.message }
     if (applied.map !== this.#map) {
       this.#map = applied.map
-      // Numbers that came into use without an allocation, as those of the bootstrap do, are taken all the same.
+      // Also reserve ids that were not allocated here, such as those of the bootstrap.
       this.#nextId = Math.max(this.#nextId, idsAbove(applied.map))
       this.#saved = undefined
     }
@@ -201,7 +208,7 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
     return { kind: 'ids', first: this.#takeIds(count), count }
   }
 
-  /** It never goes back, whatever a leader believes. */
+  /** The checkpoint never decreases, even if a leader proposes an earlier time. */
   #noteTime(ms: number): PlacementResult {
     if (ms > this.#timeMs) {
       this.#timeMs = ms
@@ -223,7 +230,7 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
   }
 }
 
-/** The smallest number above every id in a map, those of the placement shard's replicas included. */
+/** The smallest id above all shard and replica ids in the map, including the placement shard's. */
 function idsAbove(map: ShardMap): number {
   let highest = FIRST_ID - 1
   for (const shard of map.placement === undefined ? map.shards : [map.placement, ...map.shards]) {

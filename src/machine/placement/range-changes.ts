@@ -2,20 +2,19 @@ import { isStoreOperator, type ShardId } from '../../../shard-map/index.ts'
 import type { OperatorRecord, RangeChange } from './operator-types.ts'
 
 /**
- * When each shard was last split or merged, so that what was cut a short while ago is not joined again, whichever store leads group 1 by then: the history of
- * operators is far too short for that in a large cluster. A part of the operator book, which says what has ended; it has no clock, times come in the
- * commands. Kept in the order in which they were noted.
+ * Replicates the time of each shard's last split or merge, so that the merge cooldown survives a failover. The operator
+ * history is too short for this in a large cluster. Entries are kept in insertion order.
  */
 
-/** No setting lets a shard rest for longer. */
+/** The longest configurable cooldown. */
 const REMEMBERED_MS = 30 * 24 * 3_600_000
-/** As many as a map of the largest size has shards, about; the oldest are forgotten first. */
+/** Roughly the number of shards in a map of maximum size. The oldest entries are evicted first. */
 const SHARDS_MAX = 250_000
 
 export class RangeChanges {
   readonly #changes = new Map<ShardId, RangeChange>()
 
-  /** `ended` stands for what a state of before there were notes knew: the last operators. */
+  /** An older state has no such entries, so they are derived from its `ended` operators. */
   restore(saved: readonly RangeChange[] | undefined, ended: Iterable<OperatorRecord>): void {
     for (const change of saved ?? []) this.#changes.set(change.shard, change)
     if (saved === undefined) for (const operator of ended) this.note(operator)
@@ -25,7 +24,7 @@ export class RangeChanges {
     return this.#changes
   }
 
-  /** An operator has ended. */
+  /** Records an ended operator if it was a successful split or merge. */
   note(operator: OperatorRecord): void {
     const { plan, state, endedMs } = operator
     if (isStoreOperator(plan) || state !== 'finished' || endedMs === undefined) return
@@ -47,13 +46,13 @@ export class RangeChanges {
   }
 }
 
-/** The shards to which a split or merge gives another range; none for other operators. */
+/** The shards whose range an operator creates or changes. */
 export function rangesMadeBy({ plan, freshIds }: OperatorRecord): readonly ShardId[] {
   if (isStoreOperator(plan)) return []
   const [step] = plan.steps
   if (plan.kind === 'merge') return [plan.shard]
   if (plan.kind !== 'split' || step?.what !== 'split') return []
-  // Of the numbers that a split was given, the first of each cut is the new shard's.
+  // Each split key has a block of ids, which starts with the id of the new shard.
   const width = freshIds.length / ('keys' in step.at ? step.at.keys.length : 1)
   return [plan.shard, ...freshIds.filter((_, place) => place % width === 0)]
 }

@@ -1,50 +1,45 @@
 import type { MapChange, RefusalReason, RejectedReport } from '../../../shard-map/index.ts'
 import type { OperatorCommand, OperatorResult } from './operator-types.ts'
 
-/**
- * The vocabulary of the placement machine: the commands in the log of group 1, and what comes back.
- */
+/** The commands and results of the placement state machine. */
 export type JsonValue = null | boolean | number | string | readonly JsonValue[] | { readonly [name: string]: JsonValue }
 
 export type PlacementCommand =
   | OperatorCommand
   | { readonly kind: 'change'; readonly change: MapChange }
-  /** Numbers that no shard and no replica has ever had. */
+  /** Allocates unused shard and replica ids. */
   | { readonly kind: 'allocate-ids'; readonly count: number }
-  /** The cluster's time has come so far. Of format 2, see `FormatsInUse`. */
+  /** Checkpoints cluster time. Requires cluster format 2; see `FormatsInUse`. */
   | { readonly kind: 'note-time'; readonly ms: number }
-  /**
-   * Settings by dotted name, null removes one; all or nothing. `expectedVersion` refuses when somebody else changed the settings since they
-   * were read.
-   */
+  /** Atomically changes settings by dotted name; null removes one. `expectedVersion` makes it a compare-and-swap. */
   | {
       readonly kind: 'configure'
       readonly settings: readonly (readonly [name: string, value: JsonValue])[]
       readonly expectedVersion: number | undefined
-      /** For the history: who wants it, in a few words, and when, by the wall clock of its proposer. */
+      /** The author, for the history. `atMs` is the proposer's wall-clock time. */
       readonly by?: string
       readonly atMs?: number
     }
 
 export type PlacementResult =
   | OperatorResult
-  /** `rejected` are the reports of an update that the map did not take in; the others it did. */
+  /** `rejected` lists the shard reports that were not merged into the map. */
   | { readonly kind: 'applied'; readonly version: number; readonly rejected: readonly RejectedReport[] }
-  /** Nothing was changed. A second bootstrap ends here, as `already-bootstrapped`. */
+  /** Nothing was changed. A second bootstrap has the reason `already-bootstrapped`. */
   | { readonly kind: 'refused'; readonly reason: RefusalReason | 'config-conflict'; readonly message: string }
   | { readonly kind: 'ids'; readonly first: number; readonly count: number }
   | { readonly kind: 'configured'; readonly version: number }
   | { readonly kind: 'time-noted'; readonly ms: number }
   | { readonly kind: 'malformed'; readonly reason: string }
 
-/** Settings that the cluster as a whole has been given. */
+/** The dynamic cluster settings. */
 export interface ClusterConfig {
-  /** Grows with every change of a setting. */
+  /** Increases with every change. */
   readonly version: number
   readonly settings: ReadonlyMap<string, JsonValue>
 }
 
-/** What one version of the settings changed. Null: the cluster says nothing of this setting. */
+/** An entry of the settings history. Null means that the setting is not set. */
 export interface ConfigChange {
   readonly version: number
   readonly atMs: number
