@@ -16,6 +16,7 @@ export interface Problem {
   readonly code: string
   readonly retryable: boolean
   readonly outcome: string
+  readonly reason?: string
   readonly shard?: number
   readonly leader?: string
   readonly hint: string
@@ -39,6 +40,7 @@ export function problemOf(
     code: error.code,
     retryable: error.retryable,
     outcome: error.outcome,
+    ...(error.reason === undefined ? {} : { reason: error.reason }),
     ...(error.shard === undefined ? {} : { shard: error.shard }),
     ...(error.leader === undefined ? {} : { leader: error.leader }),
     hint: error.hint ?? meaning.cure,

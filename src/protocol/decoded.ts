@@ -4,6 +4,8 @@
  */
 export interface DecodeError {
   readonly message: string
+  /** Set if the input is not corrupt but comes from a newer release. */
+  readonly reason?: 'upgrade-required'
 }
 
 export type Decoded<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: DecodeError }

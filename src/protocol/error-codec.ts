@@ -4,7 +4,7 @@
  */
 import { type Shard, shardFromPlain, shardToPlain } from '../../shard-map/index.ts'
 import { isErrorCode } from './error-table.ts'
-import type { ErrorValue } from './errors.ts'
+import { ERROR_REASONS, type ErrorValue } from './errors.ts'
 import type { FieldReader } from './field-reader.ts'
 import { defined } from './heartbeat-codec.ts'
 import { lockToPlain, readLock } from './lock-codec.ts'
@@ -24,9 +24,15 @@ export function errorToPlain(error: ErrorValue): readonly unknown[] {
     error.revision === undefined ? false : error.revision,
     error.index ?? null,
     error.shards === undefined ? null : error.shards.map(shardToPlain),
-    // Older releases read no further, and ask again.
-    ...(error.lock === undefined ? [] : [lockToPlain(error.lock)]),
+    ...trailingFields(error),
   ]
+}
+
+/** Fields added after the first release. Older decoders ignore the ones that they do not know. */
+function trailingFields({ lock, reason }: ErrorValue): readonly unknown[] {
+  const plainLock = lock === undefined ? null : lockToPlain(lock)
+  if (reason !== undefined) return [plainLock, reason]
+  return plainLock === null ? [] : [plainLock]
 }
 
 export function readError(fields: FieldReader): ErrorValue {
@@ -41,6 +47,8 @@ export function readError(fields: FieldReader): ErrorValue {
   const index = fields.optional(() => fields.count())
   const shards = fields.optional(() => fields.any())
   const lock = fields.optional(() => fields.nested(readLock))
+  const reasonText = fields.optional(() => fields.text())
+  const reason = ERROR_REASONS.find((each) => each === reasonText)
   const known = isErrorCode(code)
   return {
     code: known ? code : 'UNAVAILABLE',
@@ -54,6 +62,7 @@ export function readError(fields: FieldReader): ErrorValue {
     ...(index === undefined ? {} : { index }),
     ...(shards === undefined ? {} : { shards: readShards(fields, shards) }),
     ...(lock === undefined ? {} : { lock }),
+    ...(reason === undefined ? {} : { reason }),
   }
 }
 

@@ -44,6 +44,16 @@ export type ErrorCode =
   | 'NOT_LEADER'
   | 'STALE_EPOCH'
 
+/**
+ * Machine-readable refinements of an error code. Older releases send none.
+ *
+ * - `upgrade-required`: a store does not support the request because it runs an older release.
+ * - `too-many-shards`: the resume token of a watch does not fit in an HTTP event id.
+ */
+export const ERROR_REASONS = ['upgrade-required', 'too-many-shards'] as const
+
+export type ErrorReason = (typeof ERROR_REASONS)[number]
+
 /** Whether the write happened: certainly not, certainly, or nobody can say yet. */
 export type Outcome = 'none' | 'applied' | 'unknown'
 
@@ -53,6 +63,7 @@ export interface ErrorValue {
   readonly message: string
   readonly outcome: Outcome
   readonly retryable: boolean
+  readonly reason?: ErrorReason
   readonly shard?: number
   /** The store that leads the shard, where the answerer knows. */
   readonly leader?: string
@@ -74,6 +85,7 @@ export class FlotillaError extends Error implements ErrorValue {
   readonly code: ErrorCode
   readonly outcome: Outcome
   readonly retryable: boolean
+  readonly reason?: ErrorReason
   readonly shard?: number
   readonly leader?: string
   readonly hint?: string
@@ -86,6 +98,7 @@ export class FlotillaError extends Error implements ErrorValue {
     this.code = value.code
     this.outcome = value.outcome
     this.retryable = value.retryable
+    if (value.reason !== undefined) this.reason = value.reason
     if (value.shard !== undefined) this.shard = value.shard
     if (value.leader !== undefined) this.leader = value.leader
     if (value.hint !== undefined) this.hint = value.hint

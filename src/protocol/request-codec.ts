@@ -299,7 +299,7 @@ function ofOneKey({ keys, consistency }: Request & { readonly kind: 'get' }): bo
 
 function decodeFields(reader: ByteReader, code: number): Decoded<Request> {
   const kind = KINDS[code]
-  if (kind === undefined) return undecodable(foreign(`kind ${code}`))
+  if (kind === undefined) return unsupported(`request kind ${code}`)
   switch (kind) {
     case 'write': {
       const request: Request = { kind, shard: reader.u48(), rangeEpoch: reader.u32(), command: reader.rest() }
@@ -315,13 +315,15 @@ function decodeFields(reader: ByteReader, code: number): Decoded<Request> {
       const fields = new FieldReader(unpacked.value)
       const request = readCold(kind, fields)
       if (!fields.failed && request !== undefined) return decoded(request)
-      return undecodable(fields.foreign ? foreign(`a ${kind} with a kind`) : `a ${kind} with wrong fields`)
+      return fields.foreign ? unsupported(`this variant of ${kind}`) : undecodable(`a ${kind} with wrong fields`)
     }
   }
 }
 
-function foreign(what: string): string {
-  return `${what} that only a newer release knows; upgrade this store`
+/** Released routers match the end of this message. */
+function unsupported(what: string): Decoded<never> {
+  const message = `${what} requires a newer release; upgrade this store`
+  return { ok: false, error: { message, reason: 'upgrade-required' } }
 }
 
 function complete(reader: ByteReader, request: Request): Decoded<Request> {

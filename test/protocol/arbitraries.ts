@@ -423,6 +423,7 @@ export const errorOf: fc.Arbitrary<ErrorValue> = fc.record(
     shard: u48,
     leader: fc.string(),
     hint: fc.string(),
+    reason: fc.constantFrom('upgrade-required', 'too-many-shards'),
     revision: fc.option(u53),
     index: fc.nat(999),
     shards,

@@ -260,22 +260,25 @@ test('what a newer version says is refused by name, or understood as far as poss
     ok: false,
     error: { message: 'request of unknown format 2' },
   })
-  const newer = 'only a newer release knows; upgrade this store'
-  assert.deepEqual(decodeRequest(Uint8Array.of(1, 100)), { ok: false, error: { message: `kind 100 that ${newer}` } })
+  const newer = decodeRequest(Uint8Array.of(1, 100))
+  assert(!newer.ok)
+  assert.equal(newer.error.reason, 'upgrade-required')
+  // Released routers match this suffix.
+  assert.match(newer.error.message, /100.*; upgrade this store$/)
   // An operator, and a kind of operator, that this release does not know; a field of the wrong type is damage as before.
   const operate = encodeRequest({
     kind: 'operate',
     request: { what: 'start', request: { kind: 'merge', shard: 7 }, dryRun: false },
   }).subarray(0, 2)
-  const refusal = (plain: unknown): string => {
+  const refusal = (plain: unknown): string | undefined => {
     const decoded = decodeRequest(Buffer.concat([operate, pack(plain)]))
     assert(!decoded.ok)
-    return decoded.error.message
+    return decoded.error.reason
   }
-  assert.equal(refusal([99]), `a operate with a kind that ${newer}`)
-  assert.equal(refusal([0, [99, 7, 's1'], false]), `a operate with a kind that ${newer}`)
-  assert.equal(refusal([0, ['x', 7], false]), 'a operate with wrong fields')
-  assert.equal(refusal([0, ['x', 99], [99]]), 'a operate with wrong fields')
+  assert.equal(refusal([99]), 'upgrade-required')
+  assert.equal(refusal([0, [99, 7, 's1'], false]), 'upgrade-required')
+  assert.equal(refusal([0, ['x', 7], false]), undefined)
+  assert.equal(refusal([0, ['x', 99], [99]]), undefined)
   assert.deepEqual(decodeReply(Uint8Array.of(1, 99)), { ok: false, error: { message: 'reply of unknown kind 99' } })
   const error = ['FROM_THE_FUTURE', 'words', 2, false, null, null, null, false, null, null, null, 'a field more']
   const decoded = decodeReply(Buffer.concat([Uint8Array.of(1, 3), pack(error)]))

@@ -28,7 +28,9 @@ test('a store that does not know a write or a watch is named, and the caller may
     const watch = await failure(clock, router.watch(ALL, { timeoutMs: 1_000 }).next())
     for (const { error } of [write, watch]) {
       assert.deepEqual([error.code, error.outcome, error.retryable], ['NOT_READY', 'none', true], message)
-      assert.match(error.message, /store s1 runs an older release/)
+      assert.equal(error.reason, 'upgrade-required')
+      // Released command lines match this fragment.
+      assert.match(error.message, /s1 .*older release/)
     }
   }
 })
@@ -37,4 +39,13 @@ test('a request that is wrong in every release is still called invalid', async (
   const { router, clock } = refusing('the request cannot be read: damaged write')
   const { error } = await failure(clock, router.put('a', new Uint8Array(1), NONE, {}))
   assert.deepEqual([error.code, error.retryable], ['INVALID_ARGUMENT', false])
+})
+
+test('the reason identifies an outdated store regardless of its message', async () => {
+  const request = decodeRequest(Uint8Array.of(1, 100))
+  assert(!request.ok && request.error.reason !== undefined)
+  const rejection = errorValue('INVALID_ARGUMENT', 'any text', { reason: request.error.reason })
+  const { router, clock } = makeRouter(() => ({ kind: 'error', error: rejection }))
+  const { error } = await failure(clock, router.put('a', new Uint8Array(1), NONE, {}))
+  assert.deepEqual([error.code, error.reason, error.retryable], ['NOT_READY', 'upgrade-required', true])
 })

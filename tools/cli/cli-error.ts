@@ -25,13 +25,23 @@ export class CliError extends Error {
   readonly next: readonly string[]
   /** What to do about it, in the words of the part that refused. */
   readonly hint: string | undefined
+  /** The `reason` of the gateway's problem document, if any. */
+  readonly reason: string | undefined
 
-  constructor(exitCode: ExitCode, code: string, message: string, next: readonly string[] = [], hint?: string) {
+  constructor(
+    exitCode: ExitCode,
+    code: string,
+    message: string,
+    next: readonly string[] = [],
+    hint?: string,
+    reason?: string,
+  ) {
     super(message)
     this.exitCode = exitCode
     this.code = code
     this.next = next
     this.hint = hint
+    this.reason = reason
   }
 }
 
@@ -53,6 +63,7 @@ export interface Problem {
   readonly detail: string
   readonly outcome: 'none' | 'applied' | 'unknown'
   readonly hint?: string
+  readonly reason?: string | undefined
 }
 
 /** What is not known, where an outcome is. `path`: of the request. */
@@ -72,7 +83,14 @@ function isOperating(path: string): boolean {
 
 export function errorOfProblem(problem: Problem, status: number, path: string): CliError {
   const sentence = `${printable(problem.detail)}${problem.outcome === 'unknown' ? unknownOutcome(path) : ''}`
-  return new CliError(exitCodeOf(problem, status), problem.code, sentence, nextOf(problem, path), problem.hint)
+  return new CliError(
+    exitCodeOf(problem, status),
+    problem.code,
+    sentence,
+    nextOf(problem, path),
+    problem.hint,
+    problem.reason,
+  )
 }
 
 function exitCodeOf({ code, outcome }: Problem, status: number): ExitCode {

@@ -276,7 +276,7 @@ function parseProblem({ headers, body }: Answer): Problem | undefined {
     const parsed = JSON.parse(body.toString('utf8')) as Partial<Problem> & { readonly title?: string }
     if (typeof parsed.code !== 'string') return undefined
     const detail = parsed.detail ?? parsed.title ?? 'the gateway gives no reason'
-    const problem = { code: parsed.code, detail, outcome: parsed.outcome ?? 'none' }
+    const problem = { code: parsed.code, detail, outcome: parsed.outcome ?? 'none', reason: parsed.reason }
     return parsed.hint === undefined ? problem : { ...problem, hint: parsed.hint }
   } catch {
     // An answer that claims to be a problem document and is none does not come from a gateway.

@@ -149,7 +149,8 @@ export class KeyStream {
 }
 
 function explained(error: CliError, { name }: ClusterConnection): CliError {
-  if (error.message.includes('more shards than'))
+  // Gateways up to 0.2.0 send no reason.
+  if (error.reason === 'too-many-shards' || error.message.includes('more shards than'))
     return new CliError(EXIT.failed, error.code, `the ${name} has too many shards for one mirror`, [
       'flotilla mirror FROM TO --prefix PREFIX    one for each of several prefixes',
     ])

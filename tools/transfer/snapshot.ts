@@ -49,8 +49,9 @@ async function request({ client }: Session, fields: object, untilMs: number | un
   return parseAnswer<SnapshotDocument>(body.toString('utf8'))
 }
 
-function isOlder({ code, message }: CliError): boolean {
-  return code === 'NOT_READY' && message.includes('older release')
+function isOlder({ code, reason, message }: CliError): boolean {
+  // Gateways up to 0.2.0 send no reason.
+  return code === 'NOT_READY' && (reason === 'upgrade-required' || message.includes('older release'))
 }
 
 /** Ignores operational errors, because an unclosed snapshot expires. */

@@ -23,6 +23,7 @@ export const problem = z
     code: z.string().describe('Stable; what programs should look at.'),
     retryable: z.boolean(),
     outcome: z.enum(['none', 'applied', 'unknown']).describe('Whether the write happened.'),
+    reason: z.string().optional().describe('A machine-readable refinement of `code`, such as `upgrade-required`.'),
     shard: z.int().optional(),
     leader: z.string().optional(),
     hint: z.string().optional(),

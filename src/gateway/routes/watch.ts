@@ -152,7 +152,8 @@ function spell(event: WatchEvent, keysOnly: boolean): string {
   const { type, key, token } = event
   if (token.length > TOKEN_CHARS_MAX) {
     const cure = 'Watch fewer keys at once, or use the client over NATS.'
-    throw refusal('INVALID_ARGUMENT', 'the watch covers more shards than one event id can name', cure)
+    const message = 'the watch covers more shards than one event id can name'
+    throw new FlotillaError(errorValue('INVALID_ARGUMENT', message, { reason: 'too-many-shards', hint: cure }))
   }
   return `id: ${token}\nevent: ${type}\ndata: ${key === undefined ? '{}' : dataOf(event, keysOnly)}\n\n`
 }

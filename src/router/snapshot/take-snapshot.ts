@@ -217,7 +217,11 @@ function refused({ view, refresher }: RoutingContext, store: StoreId, error: Err
       const what = `store ${store} runs an older release, which has no snapshots`
       return {
         ...refusal,
-        error: errorValue('NOT_READY', what, { retryable: false, hint: 'upgrade that store' }),
+        error: errorValue('NOT_READY', what, {
+          retryable: false,
+          reason: 'upgrade-required',
+          hint: 'upgrade that store',
+        }),
         isFinal: true,
       }
     }

@@ -71,6 +71,7 @@ export function acceptRemoteCall(incoming: IncomingRequest, nowMs: number): Remo
       error: {
         code: 'INVALID_ARGUMENT',
         message: `the request cannot be read: ${request.error.message}`,
+        ...(request.error.reason === undefined ? {} : { reason: request.error.reason }),
         outcome: 'none',
         retryable: false,
       },

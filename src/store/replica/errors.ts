@@ -118,7 +118,11 @@ export function diskFull(shard: number, stores: readonly StoreId[]): ErrorValue 
 
 /** The command comes from a newer release; `what` names its format. */
 export function unknownCommand(shard: number, what: string): ErrorValue {
-  return errorValue('INVALID_ARGUMENT', what, { shard, hint: 'upgrade stores before gateways and clients' })
+  return errorValue('INVALID_ARGUMENT', what, {
+    shard,
+    reason: 'upgrade-required',
+    hint: 'upgrade stores before gateways and clients',
+  })
 }
 
 export function overloaded(shard: number): ErrorValue {
