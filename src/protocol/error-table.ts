@@ -1,20 +1,20 @@
 /**
- * What every error code means: over HTTP, to a program that may try again, to the shell, and to the person who reads it. The one place
- * where a code meets a status or an exit code; the gateway, the command line and `flotilla explain CODE` all read it.
+ * The HTTP status, exit code, retry policy and documentation of every request error code. The gateway, `flotilla
+ * explain` and the error reference read this table.
  */
 import type { ErrorCode, ErrorValue } from './errors.ts'
 
 export interface ErrorMeaning {
   readonly httpStatus: number
-  /** Whether sending the same request again may succeed, unless the error itself says otherwise. */
+  /** Whether a retry of the same request may succeed. An individual error can override this. */
   readonly retryable: boolean
-  /** Of the command line, unless the outcome is unknown, which is always 6. */
+  /** The CLI exit code. An unknown outcome always exits with 6. */
   readonly exitCode: 1 | 2 | 3 | 4 | 5
-  /** One short line without a full stop; the title of an HTTP problem. */
+  /** The title of the HTTP problem document, without a full stop. */
   readonly title: string
-  /** One sentence: what happened. */
+  /** The causes of the error. */
   readonly explanation: string
-  /** One sentence: what to do, or which command to try next. */
+  /** The default hint: how to fix the error, or which command to run next. */
   readonly cure: string
 }
 
@@ -35,24 +35,24 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     2,
     'final',
     'The request is not valid',
-    'Something in the request is malformed or out of its range, and nothing was done.',
-    'Correct what the message names; /openapi.json and `flotilla help` describe every parameter.',
+    'A parameter or field is malformed or out of range. The request had no effect.',
+    'Correct the item named in the message; /openapi.json and `flotilla help` describe every parameter.',
   ),
   UNAUTHENTICATED: meaning(
     401,
     1,
     'final',
-    'A token is needed',
-    'This cluster asks for a token, and the request had none that it knows.',
+    'Authentication required',
+    'The cluster requires a token, and the request had no valid one.',
     'Pass --token, set FLOTILLA_TOKEN, or send the header Authorization: Bearer <token>.',
   ),
   PERMISSION_DENIED: meaning(
     403,
     1,
     'final',
-    'Not allowed',
-    'The token is known and does not allow this request.',
-    'Use a token with the right to do this, or ask on the machine itself for what only loopback may see.',
+    'Permission denied',
+    'The token is valid but does not permit this request.',
+    'Use a token with the required role and prefix. Send requests for loopback-only routes from the same machine.',
   ),
   KEY_NOT_FOUND: meaning(
     404,
@@ -60,7 +60,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     'final',
     'No such key',
     'The key does not exist.',
-    'Try `flotilla scan PREFIX` to see which keys do.',
+    'List existing keys with `flotilla scan PREFIX`.',
   ),
   SHARD_NOT_FOUND: meaning(
     404,
@@ -75,7 +75,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     3,
     'final',
     'No such store',
-    'The cluster knows no store with this id.',
+    'No store with this id is registered.',
     'Try `flotilla store ls`.',
   ),
   OPERATOR_NOT_FOUND: meaning(
@@ -83,7 +83,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     3,
     'final',
     'No such operator',
-    'No operator has this id, or it ended so long ago that it was forgotten.',
+    'No operator has this id, or it has been dropped from the history.',
     'Try `flotilla operator ls`.',
   ),
   SCHEDULER_NOT_FOUND: meaning(
@@ -99,7 +99,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'No such route',
-    'The gateway has nothing at this path.',
+    'The gateway has no route for this path.',
     'See /docs for all routes, and check that client and cluster have the same version.',
   ),
   METHOD_NOT_ALLOWED: meaning(
@@ -107,63 +107,63 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'Method not allowed',
-    'The path exists and does not answer to this method.',
-    'Use one of the methods in the header Allow.',
+    'The route does not support this HTTP method.',
+    'Use one of the methods in the Allow header.',
   ),
   REQUEST_TIMEOUT: meaning(
     408,
     1,
     'retry',
     'The request did not arrive in time',
-    'The head or the body of the request stalled, so the gateway stopped waiting for it.',
-    'Send the request without pauses; look at the network between client and gateway.',
+    'The gateway timed out while receiving the request headers or body.',
+    'Send the request without pauses, and check the network between client and gateway.',
   ),
   OPERATOR_CONFLICT: meaning(
     409,
     1,
     'final',
-    'In conflict with a running operator or the state of a store',
-    'Another operator works on the same shard, or the store is not in the state that this needs.',
+    'Conflict with a running operator or the state of a store',
+    'Another operator is changing the same shard, or the state of the store does not allow this request.',
     'Try `flotilla operator ls`, then wait for it with `flotilla operator wait ID` or cancel it.',
   ),
   TRANSACTION_CONFLICT: meaning(
     409,
     5,
     'retry',
-    'In conflict with another write',
-    'Something that the transaction had read was written by others before it could commit, and nothing of it was done.',
-    'Read again and repeat the whole transaction, with growing pauses; fewer keys in one transaction meet fewer others.',
+    'Transaction conflict',
+    'A concurrent write changed data that the transaction had read. The transaction had no effect.',
+    'Retry the whole transaction, including its reads, with backoff. Smaller transactions conflict less often.',
   ),
   PRECONDITION_FAILED: meaning(
     412,
     4,
     'final',
-    'The condition does not hold',
-    'The key is not at the revision, or not in the state, that the request demanded, and nothing was written.',
-    'Read the key again with `flotilla get KEY` and decide anew.',
+    'Precondition failed',
+    'The key does not have the required revision or state. Nothing was written.',
+    'Read the key again with `flotilla get KEY`, then retry if the write is still needed.',
   ),
   KEY_TOO_LARGE: meaning(
     413,
     1,
     'final',
     'Key too large',
-    'A key has 1 to 4,096 bytes.',
-    'Use a shorter key, a hash of the long one for instance.',
+    'A key must have 1 to 4,096 bytes.',
+    'Use a shorter key, such as a hash of the long one.',
   ),
   VALUE_TOO_LARGE: meaning(
     413,
     1,
     'final',
     'Value too large',
-    'A value is larger than this cluster allows, 1 MiB unless configured lower.',
-    'Cut the value into several keys; `flotilla config show gateway.limits` shows the limit.',
+    'The value exceeds the limit, which is 1 MiB unless configured lower.',
+    'Split the value across several keys; `flotilla config show gateway.limits` shows the limit.',
   ),
   BATCH_TOO_LARGE: meaning(
     413,
     1,
     'final',
     'Batch too large',
-    'A batch holds at most 1,000 operations and 4 MiB of keys and values, and brings back at most 64 MiB.',
+    'A batch is limited to 1,000 operations, 4 MiB of keys and values, and a 64 MiB response.',
     'Send several smaller batches.',
   ),
   CROSS_SHARD: meaning(
@@ -171,7 +171,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'Not possible across shards',
-    'Gateways of earlier releases say this of atomic batches and transactions whose keys lie in several shards.',
+    'Gateways of earlier releases return this for atomic batches and transactions that span several shards.',
     'Upgrade the gateway, or choose keys that share a shard: `flotilla shard lookup KEY`.',
   ),
   IDEMPOTENCY_KEY_REUSED: meaning(
@@ -180,38 +180,38 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     'final',
     'Idempotency key used for another request',
     'This idempotency key belongs to a different request.',
-    'Make a new idempotency key for every request that is not a retry.',
+    'Generate a new idempotency key for every request that is not a retry.',
   ),
   WATCH_COMPACTED: meaning(
     410,
     1,
     'final',
-    'The history asked for is gone',
-    'The resume token is older than the history that the cluster keeps.',
-    'Read the present state with a scan, then watch from now.',
+    'Watch history compacted',
+    'The resume token is older than the retained change history.',
+    'Read the current state again and start a new watch.',
   ),
   SNAPSHOT_LOST: meaning(
     410,
     1,
     'final',
-    'The snapshot is gone',
-    'A store that had a part of the snapshot has given it up: it was restarted, or nobody had read the snapshot for a minute.',
+    'Snapshot lost',
+    'A store released its part of the snapshot, because it restarted or the snapshot was unused for a minute.',
     'Take a new snapshot, and read it from the beginning.',
   ),
   OVERLOADED: meaning(
     429,
     5,
     'retry',
-    'Too much work at once',
-    'A queue that protects the cluster is full, and the request was not begun.',
-    'Send less at once and retry with growing pauses; `flotilla hot write` shows where the load is.',
+    'Overloaded',
+    'A queue or concurrency limit is full. The request was not started.',
+    'Reduce concurrency and retry with backoff; `flotilla hot write` shows where the load is.',
   ),
   HEADERS_TOO_LARGE: meaning(
     431,
     1,
     'final',
     'Headers too large',
-    'The head of the request is larger than 32 KiB.',
+    'The request line and headers exceed 32 KiB.',
     'Send fewer or shorter headers and cookies.',
   ),
   INTERNAL: meaning(
@@ -219,7 +219,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'Internal error',
-    'The program is wrong, not the request.',
+    'The request failed because of a bug in Flotilla.',
     'Please report it, with the output of `flotilla debug bundle`.',
   ),
   NO_LEADER: meaning(
@@ -227,39 +227,39 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     5,
     'retry',
     'The shard has no leader',
-    'The shard is between two leaders, which usually takes less than a few seconds.',
-    'Retry; if it stays, `flotilla status` shows which stores are missing.',
+    'The shard is electing a leader, which usually takes at most a few seconds.',
+    'Retry. If the error persists, `flotilla status` shows which stores are unreachable.',
   ),
   QUORUM_LOST: meaning(
     503,
     5,
     'retry',
     'The shard has no quorum',
-    'Most replicas of the shard do not answer, so it can neither write nor read safely.',
-    'Start the missing stores; `flotilla status` lists them. If they are lost for good, `flotilla recover plan` shows what is left, and docs/operations/recovery.md the way on.',
+    "A majority of the shard's replicas is unreachable, so writes and linearizable reads are unavailable.",
+    'Start the missing stores; `flotilla status` lists them. If they are permanently lost, run `flotilla recover plan` and see docs/operations/recovery.md.',
   ),
   DRAINING: meaning(
     503,
     5,
     'retry',
     'This store is shutting down',
-    'The store is stopping and takes no new requests.',
-    'Ask another store.',
+    'The store is stopping and accepts no new requests.',
+    'Send the request to another store.',
   ),
   NOT_READY: meaning(
     503,
     5,
     'retry',
     'Not ready',
-    'The store has started and cannot serve yet.',
-    'Retry, or see /readyz for the reasons.',
+    'The request cannot be served in the current state. The message names the cause: the store is starting, stopping or failing its readiness check; the cluster is not bootstrapped; a store must be upgraded, or a format upgrade is pending; cluster time is not available yet; a key is locked by an unresolved transaction; a replica is corrupt, lagging or being replaced; a split, merge, election, leadership transfer or membership change is in progress; change history for a watch is not retained yet; another snapshot is being taken; or a maintenance or recovery step could not complete.',
+    'Retry with backoff. If the error persists, check /readyz and `flotilla status`, and upgrade any store that the message names as outdated.',
   ),
   TIMEOUT: meaning(
     504,
     5,
     'retry',
-    'The deadline passed',
-    'The request was not answered before its deadline.',
+    'Deadline exceeded',
+    'The request did not complete before its deadline.',
     'If the outcome is unknown, read before you write again; otherwise retry, or raise --timeout.',
   ),
   DISK_FULL: meaning(
@@ -267,24 +267,24 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'Disk full',
-    'So many disks of the shard are nearly full that it takes no writes which grow data. Reads and deletes go on.',
-    'Free or add disk on the stores that the message names, or move replicas away with `flotilla shard move`.',
+    "Too many of the shard's disks are nearly full, so writes that add data are rejected. Reads and deletes still work.",
+    'Free or add disk space on the stores named in the message, or move replicas with `flotilla shard move`.',
   ),
   ABORTED: meaning(
     499,
     1,
     'final',
     'Aborted',
-    'The caller gave up the request through its signal.',
-    'Nothing, unless you want the answer after all.',
+    'The caller cancelled the request through its abort signal.',
+    'Send the request again if you still need its result.',
   ),
   CLOSED: meaning(
     503,
     1,
     'final',
     'Closed',
-    'The client or store was closed before the request ended.',
-    'Open a new one.',
+    'The client or store was closed before the request completed.',
+    'Open a new client or store.',
   ),
   STORE_LOCKED: meaning(
     503,
@@ -300,15 +300,15 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     'retry',
     'Unavailable',
     'No store of the cluster could be reached.',
-    'Check the endpoint with `flotilla ping`, and that the broker and the stores run.',
+    'Check the endpoint with `flotilla ping`, and check that the broker and the stores are running.',
   ),
   NOT_LEADER: meaning(
     503,
     5,
     'retry',
     'Not the leader',
-    'The store that was asked does not lead the shard.',
-    'Ask the leader; a router does so by itself.',
+    'The store that received the request does not lead the shard.',
+    'Send the request to the leader. Routers do this automatically.',
   ),
   STALE_EPOCH: meaning(
     503,
@@ -316,7 +316,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     'retry',
     'The shard has changed',
     'The request was routed by an outdated shard map.',
-    'Route again by the shards in the error; a router does so by itself.',
+    'Route the request using the shards in the error. Routers do this automatically.',
   ),
 }
 
@@ -324,7 +324,7 @@ export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(ERROR_TABLE, text)
 }
 
-/** The exit code of the command line for an error. */
+/** The CLI exit code for an error. */
 export function exitCodeOf(error: Pick<ErrorValue, 'code' | 'outcome'>): 1 | 2 | 3 | 4 | 5 | 6 {
   return error.outcome === 'unknown' ? 6 : ERROR_TABLE[error.code].exitCode
 }

@@ -33,6 +33,7 @@ export {
   raiseWithin,
   UNREAD,
 } from './positions.ts'
+export { isProcessErrorCode, PROCESS_ERRORS } from './process-errors.ts'
 export { decodeRaftMessage, encodeRaftMessage, type GroupMessage } from './raft-codec.ts'
 export { RECALLED, type Recalled } from './recall.ts'
 export type { GivenUpStore, RecoveryStep, ReplicaSurvey, StoreSurvey } from './recovery.ts'

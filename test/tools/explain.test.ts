@@ -1,7 +1,10 @@
 /** `flotilla explain`: every error code, and the decisions of the placement driver. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { ERROR_TABLE } from '../../src/protocol/index.ts'
+import type { BrokerListenErrorCode } from '../../src/broker/index.ts'
+import { ERROR_TABLE, PROCESS_ERRORS } from '../../src/protocol/index.ts'
+import type { DataStoreErrorCode, LogStoreErrorCode } from '../../src/storage/index.ts'
+import type { TransportErrorCode } from '../../src/transport/index.ts'
 import { type FakeGateway, sendJson, startFakeGateway } from './fake-gateway.ts'
 import { run } from './run.ts'
 
@@ -21,6 +24,18 @@ test('every error code has a meaning and a cure, in every form', async () => {
       assert.ok(table.includes(part), `${code}: ${part} is not shown`)
     assert.match((await run(['explain', code, '-o', 'csv'])).stdout, new RegExp(`\n${code},`))
   }
+})
+
+test('storage, transport and broker codes are explained', async () => {
+  // Fails to compile if one of these components gains an undocumented code.
+  type Code = DataStoreErrorCode | LogStoreErrorCode | TransportErrorCode | BrokerListenErrorCode
+  const documented: Record<Exclude<Code, keyof typeof ERROR_TABLE>, { readonly cure: string }> = PROCESS_ERRORS
+  for (const [code, { cure }] of Object.entries(documented)) {
+    const { exitCode, stdout } = await run(['explain', code])
+    const shown = JSON.parse(stdout)
+    assert.deepEqual([exitCode, shown.code, shown.cure, shown.httpStatus], [0, code, cure, null])
+  }
+  assert.match((await run(['explain', 'store-mismatch', '-o', 'raw'])).stdout, /^STORE_MISMATCH: /)
 })
 
 test('codes are understood as people type them', async () => {

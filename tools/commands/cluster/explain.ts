@@ -21,7 +21,7 @@ interface CodeMeaning {
   readonly title: string
   readonly explanation: string
   readonly cure: string
-  readonly httpStatus: number
+  readonly httpStatus: number | null
   readonly exitCode: number
   readonly retryable: boolean
 }
@@ -59,14 +59,26 @@ export function addExplain(parent: Command, registry: Registry): void {
     .addHelpText('after', examples('flotilla explain QUORUM_LOST', 'flotilla explain 7', 'flotilla explain s2 -o json'))
     .action(async (subject: string, _flags: object, command: Command) => {
       // Only this command pays for loading the table.
-      const { ERROR_TABLE, isErrorCode } = await import('../../../src/protocol/index.ts')
+      const { ERROR_TABLE, isErrorCode, isProcessErrorCode, PROCESS_ERRORS } = await import(
+        '../../../src/protocol/index.ts'
+      )
       const code = subject.toUpperCase().replaceAll('-', '_')
       if (isErrorCode(code)) {
         await explainCode(registry, command, { code, ...ERROR_TABLE[code] })
         return
       }
+      // A single lower-case word such as "damaged" is more likely a store id.
+      if (isProcessErrorCode(code) && (subject === code || code.includes('_'))) {
+        const meaning = { code, ...PROCESS_ERRORS[code], httpStatus: null, exitCode: 1, retryable: false }
+        await explainCode(registry, command, meaning)
+        return
+      }
       if (/^[A-Z][A-Z]*(_[A-Z]+)+$/.test(subject))
-        throw new UsageError(`there is no error code ${subject}`, subject, Object.keys(ERROR_TABLE))
+        throw new UsageError(
+          `there is no error code ${subject}`,
+          subject,
+          Object.keys({ ...ERROR_TABLE, ...PROCESS_ERRORS }),
+        )
       await explainDecisions(registry, command, subject)
     })
 }
@@ -79,11 +91,13 @@ function explainCode({ context }: Registry, command: Command, meaning: CodeMeani
     meaning.explanation,
     meaning.cure,
     '',
-    formatDetails([
-      ['over HTTP', meaning.httpStatus],
-      ['exit code', `${meaning.exitCode}; 6 where it is not known whether the write happened`],
-      ['the same again', retry],
-    ]),
+    meaning.httpStatus === null
+      ? 'This code appears in logs or when a process exits, never over HTTP.'
+      : formatDetails([
+          ['over HTTP', meaning.httpStatus],
+          ['exit code', `${meaning.exitCode}; 6 where it is not known whether the write happened`],
+          ['the same again', retry],
+        ]),
   ]
   return printResult(context, outputFormat(command.optsWithGlobals(), context, 'json'), {
     document: meaning,
