@@ -9,15 +9,20 @@ export {
   type MalformedCommand,
 } from './kv/command.ts'
 export { commandKeys, commandSpan } from './kv/command-keys.ts'
-export { isOvertaken } from './kv/comparison.ts'
-export { attemptOfRow, COMMITTED_KEPT_MS, decisionRow, decodeDecision } from './kv/decision.ts'
 export { KvMachine, type KvShard } from './kv/kv-machine.ts'
-export { holderBytes, readHolder, writeHolder } from './kv/lock-codec.ts'
-export type { LockTable, Met } from './kv/lock-table.ts'
-export type { KvAttempt, KvDecision, KvHolder, KvPartName, KvPreparedPart } from './kv/lock-types.ts'
-export { ATTEMPT_ID_CHARS } from './kv/lock-types.ts'
 export { decodeRecord, encodeRecord, RECORD_HEAD_BYTES, recordRevision } from './kv/record.ts'
-export { excessOf as transactionExcess } from './kv/transaction-codec.ts'
+export { isInvalidated } from './kv/txn/early-validation.ts'
+export { holderBytes, readHolder, writeHolder } from './kv/txn/lock-codec.ts'
+export type { LockConflict, LockTable } from './kv/txn/lock-table.ts'
+export type { KvAttempt, KvHolder, ParticipantId, PreparedParticipant, TransactionRecord } from './kv/txn/lock-types.ts'
+export { ATTEMPT_ID_CHARS } from './kv/txn/lock-types.ts'
+export { excessOf as transactionExcess } from './kv/txn/transaction-codec.ts'
+export {
+  attemptOfRow,
+  COMMIT_RETENTION_MS,
+  decodeTransactionRecord,
+  transactionRecordRow,
+} from './kv/txn/transaction-record.ts'
 export type {
   Comparison,
   KvCheck,

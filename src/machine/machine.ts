@@ -1,5 +1,5 @@
 import type { DataKey, KeyRange, LazyPut, LazyRow } from '../storage/index.ts'
-import type { LockTable } from './kv/lock-table.ts'
+import type { LockTable } from './kv/txn/lock-table.ts'
 import type { Comparison } from './kv/types.ts'
 
 /**
@@ -51,8 +51,8 @@ export interface MachineData {
   /** Starts or extends the retention of change history for watches, optionally with previous values. */
   keepChanges(withPrevious: boolean): void
   /** Writes a per-key metadata row, which is invisible to clients. */
-  putBeside(row: DataKey, value: Uint8Array): void
-  deleteBeside(row: DataKey): void
+  putMetadata(row: DataKey, value: Uint8Array): void
+  deleteMetadata(row: DataKey): void
   /** Writes a new intent row lazily, because it is usually deleted unread; see `DataStore.putLazily`. */
   putLazily(row: LazyRow): LazyPut
   deleteLazily(put: LazyPut): void

@@ -1,5 +1,5 @@
 import type { Shard } from '../../shard-map/index.ts'
-import type { Met } from '../machine/index.ts'
+import type { LockConflict } from '../machine/index.ts'
 
 /**
  * Every way a request can fail, as a value with a stable code, what became of the write, and the cure where there is one. The
@@ -76,7 +76,7 @@ export interface ErrorValue {
   /** STALE_EPOCH: the shards that now cover what was asked. */
   readonly shards?: readonly Shard[]
   /** NOT_READY: who holds a key. For routers, which see to it that he does not do so for ever. */
-  readonly lock?: Met
+  readonly lock?: LockConflict
 }
 
 /** The rejection of every public promise. */

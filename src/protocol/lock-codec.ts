@@ -8,7 +8,12 @@
  *       its answer                                [[lock, ...]]
  */
 import { LIMITS } from '../base/index.ts'
-import { ATTEMPT_ID_CHARS, type KvDecision, type KvPreparedPart, type Met } from '../machine/index.ts'
+import {
+  ATTEMPT_ID_CHARS,
+  type LockConflict,
+  type PreparedParticipant,
+  type TransactionRecord,
+} from '../machine/index.ts'
 import type { FieldReader } from './field-reader.ts'
 import type { DecisionRequest, LocksRequest, Reply } from './requests.ts'
 
@@ -16,11 +21,11 @@ import type { DecisionRequest, LocksRequest, Reply } from './requests.ts'
 const PART_MAX = 0xffff
 const MOMENT_MAX = 2 ** 48 - 1
 
-export function lockToPlain({ key, holder }: Met): readonly unknown[] {
+export function lockToPlain({ key, holder }: LockConflict): readonly unknown[] {
   return [key, holder.id, holder.home, holder.deadlineMs, holder.part, holder.number]
 }
 
-export function readLock(fields: FieldReader): Met {
+export function readLock(fields: FieldReader): LockConflict {
   const key = readBound(fields)
   const id = readAttemptId(fields)
   const home = readBound(fields)
@@ -61,12 +66,12 @@ export function readDecision(fields: FieldReader): Reply {
   const clockMs = fields.count()
   const isCommitted = fields.optional(() => fields.flag())
   const parts = fields.list(readPart)
-  let decision: KvDecision | undefined
+  let decision: TransactionRecord | undefined
   if (isCommitted !== undefined) decision = isCommitted ? { isCommitted, parts } : { isCommitted }
   return { kind: 'decision', clockMs, decision }
 }
 
-function readPart(fields: FieldReader): KvPreparedPart {
+function readPart(fields: FieldReader): PreparedParticipant {
   const part = upTo(PART_MAX, fields)
   const number = fields.count()
   const start = readBound(fields)

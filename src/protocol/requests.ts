@@ -10,7 +10,7 @@ import type {
   StoreInfo,
 } from '../../shard-map/index.ts'
 import type { DiskFigures, DiskState, TraceContext } from '../base/index.ts'
-import type { ClusterConfig, KvDecision, KvResult, Met } from '../machine/index.ts'
+import type { ClusterConfig, KvResult, LockConflict, TransactionRecord } from '../machine/index.ts'
 import type { ErrorValue } from './errors.ts'
 import type { Item } from './item.ts'
 import type { Life } from './life.ts'
@@ -289,9 +289,9 @@ export type Reply =
   | ViewItemsReply
   | { readonly kind: 'error'; readonly error: ErrorValue }
   /** `decision` is undefined when there is none, and then `clockMs` is the shard's time from before that was looked for: at the attempt's deadline or past it there will never be one. */
-  | { readonly kind: 'decision'; readonly clockMs: number; readonly decision: KvDecision | undefined }
+  | { readonly kind: 'decision'; readonly clockMs: number; readonly decision: TransactionRecord | undefined }
   /** Of each part of a transaction one of its keys. */
-  | { readonly kind: 'locks'; readonly locks: readonly Met[] }
+  | { readonly kind: 'locks'; readonly locks: readonly LockConflict[] }
   | { readonly kind: 'write'; readonly result: KvResult; readonly timing: RequestTiming; readonly epoch: Epoch }
   | {
       readonly kind: 'get'

@@ -1,6 +1,6 @@
 /** What every call of one router shares. */
 import type { Clock, Random, Tracer } from '../base/index.ts'
-import type { Met } from '../machine/index.ts'
+import type { LockConflict } from '../machine/index.ts'
 import type { Channel } from './channel.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { MapRefresher } from './map-refresher.ts'
@@ -19,5 +19,5 @@ export interface RoutingContext {
   readonly random: Random
   readonly contended: ContendedKeys
   /** A transaction of somebody else holds what a request is about: sees to it that this has an end. */
-  readonly meet: (lock: Met) => void
+  readonly meet: (lock: LockConflict) => void
 }

@@ -123,8 +123,8 @@ export class StateWatch {
       keepChanges: (withPrevious) => data.keepChanges(withPrevious),
       forgetDue: (key, dueMs) => data.forgetDue(key, dueMs),
       // Compared at the end, when replicas are.
-      putBeside: (row, value) => data.putBeside(row, value),
-      deleteBeside: (row) => data.deleteBeside(row),
+      putMetadata: (row, value) => data.putMetadata(row, value),
+      deleteMetadata: (row) => data.deleteMetadata(row),
       putLazily: (row) => data.putLazily(row),
       deleteLazily: (put) => data.deleteLazily(put),
     }

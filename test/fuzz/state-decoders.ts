@@ -28,11 +28,11 @@ import {
   pack,
   unpack,
 } from '../../src/machine/index.ts'
-import { decodeDecision, encodeDecision } from '../../src/machine/kv/decision.ts'
-import { newHold } from '../../src/machine/kv/hold.ts'
+import { decodeDedupRecord, encodeDedupRecord } from '../../src/machine/kv/idempotency/dedup-record.ts'
 import { encodeState } from '../../src/machine/kv/machine-state.ts'
-import { decodeOutcome, encodeOutcome } from '../../src/machine/kv/outcome.ts'
-import { decodeStaged, encodeStaged } from '../../src/machine/kv/staged.ts'
+import { newLockSet } from '../../src/machine/kv/txn/lock-set.ts'
+import { decodeTransactionRecord, encodeTransactionRecord } from '../../src/machine/kv/txn/transaction-record.ts'
+import { decodeIntent, encodeIntent } from '../../src/machine/kv/txn/write-intent.ts'
 import { decodePlacementCommand, encodePlacementCommand } from '../../src/machine/placement/command.ts'
 import type { Entry } from '../../src/raft/index.ts'
 import { readStamps, writeStamps } from '../../src/server/identity/stamps.ts'
@@ -158,7 +158,7 @@ function shardEntries(): Entry[] {
   return [4, 5].map((index) => ({ index, term: 3, type: index === 4 ? 'normal' : 'shard', data: BODY }))
 }
 
-const HOLD = newHold(
+const HOLD = newLockSet(
   { id: 'sixteen letters!', home: 'home', deadlineMs: 12_000, part: 1, number: 7 },
   new KeyMap([
     ['read', 'read'],
@@ -187,16 +187,16 @@ export const STATE_DECODERS: readonly Decoder[] = [
     covers: [
       'src/machine/kv/command.ts#decodeKvCommand',
       'src/machine/kv/expire-command.ts#decodeExpire',
-      'src/machine/kv/once-command.ts#decodeOnce',
+      'src/machine/kv/idempotency/envelope.ts#decodeOnce',
       'src/machine/kv/operation-codec.ts#readOperation',
-      'src/machine/kv/transaction-command.ts#decodeTransaction',
-      'src/machine/kv/transaction-codec.ts#readTransaction',
-      'src/machine/kv/part-commands.ts#decodePrepare',
-      'src/machine/kv/part-commands.ts#decodeDecide',
-      'src/machine/kv/part-commands.ts#decodeFinish',
-      'src/machine/kv/part-commands.ts#readParts',
-      'src/machine/kv/lock-codec.ts#readAttempt',
-      'src/machine/kv/lock-codec.ts#readSpan',
+      'src/machine/kv/txn/transaction-command.ts#decodeTransaction',
+      'src/machine/kv/txn/transaction-codec.ts#readTransaction',
+      'src/machine/kv/txn/two-phase-commands.ts#decodePrepare',
+      'src/machine/kv/txn/two-phase-commands.ts#decodeDecide',
+      'src/machine/kv/txn/two-phase-commands.ts#decodeFinish',
+      'src/machine/kv/txn/two-phase-commands.ts#readParts',
+      'src/machine/kv/txn/lock-codec.ts#readAttempt',
+      'src/machine/kv/txn/lock-codec.ts#readSpan',
     ],
     decode: (bytes) => {
       commandRangeEpoch(bytes)
@@ -206,11 +206,11 @@ export const STATE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'outcome',
-    covers: ['src/machine/kv/outcome.ts#decodeOutcome'],
-    decode: (bytes) => decodeOutcome(bytes) !== undefined,
+    covers: ['src/machine/kv/idempotency/dedup-record.ts#decodeOutcome'],
+    decode: (bytes) => decodeDedupRecord(bytes) !== undefined,
     seeds: [
-      encodeOutcome(7, { kind: 'operations', results: [{ kind: 'put', revision: 5 }] }, 9_000),
-      encodeOutcome(
+      encodeDedupRecord(7, { kind: 'operations', results: [{ kind: 'put', revision: 5 }] }, 9_000),
+      encodeDedupRecord(
         8,
         {
           kind: 'operations',
@@ -222,28 +222,31 @@ export const STATE_DECODERS: readonly Decoder[] = [
         },
         9_000,
       ),
-      encodeOutcome(9, { kind: 'range-deleted', deleted: 512, next: 'key\0' }, 9_000),
-      encodeOutcome(9, { kind: 'range-deleted', deleted: 0, next: undefined }, 9_000),
+      encodeDedupRecord(9, { kind: 'range-deleted', deleted: 512, next: 'key\0' }, 9_000),
+      encodeDedupRecord(9, { kind: 'range-deleted', deleted: 0, next: undefined }, 9_000),
     ],
     // It is asked only about what a machine has written.
     allows: (error) => error instanceof AssertionFailure,
   },
   {
     name: 'decision',
-    covers: ['src/machine/kv/decision.ts#decodeDecision'],
-    decode: (bytes) => decodeDecision(bytes) !== undefined,
+    covers: ['src/machine/kv/txn/transaction-record.ts#decodeDecision'],
+    decode: (bytes) => decodeTransactionRecord(bytes) !== undefined,
     seeds: [
-      encodeDecision({ isCommitted: false }, 9_000),
-      encodeDecision({ isCommitted: true, parts: [{ part: 1, number: 7, span: { start: 'a', end: 'b' } }] }, 9_000),
+      encodeTransactionRecord({ isCommitted: false }, 9_000),
+      encodeTransactionRecord(
+        { isCommitted: true, parts: [{ part: 1, number: 7, span: { start: 'a', end: 'b' } }] },
+        9_000,
+      ),
     ],
     // It is asked only about what a machine has written; the same below.
     allows: (error) => error instanceof AssertionFailure,
   },
   {
     name: 'staged write',
-    covers: ['src/machine/kv/staged.ts#decodeStaged'],
-    decode: (bytes) => decodeStaged(bytes) !== undefined,
-    seeds: [encodeStaged({ kind: 'delete' }), encodeStaged({ kind: 'put', record: encodeRecord(1, BODY) })],
+    covers: ['src/machine/kv/txn/write-intent.ts#decodeStaged'],
+    decode: (bytes) => decodeIntent(bytes) !== undefined,
+    seeds: [encodeIntent({ kind: 'delete' }), encodeIntent({ kind: 'put', record: encodeRecord(1, BODY) })],
     allows: (error) => error instanceof AssertionFailure,
   },
   {
@@ -268,8 +271,8 @@ export const STATE_DECODERS: readonly Decoder[] = [
     name: 'kv machine state',
     covers: [
       'src/machine/kv/machine-state.ts#readState',
-      'src/machine/kv/lock-codec.ts#readHolds',
-      'src/machine/kv/lock-codec.ts#readHolder',
+      'src/machine/kv/txn/lock-codec.ts#readHolds',
+      'src/machine/kv/txn/lock-codec.ts#readHolder',
     ],
     decode: (bytes) =>
       KvMachine.restore(bytes, { start: '', end: undefined, epoch: { range: 1 } }) instanceof KvMachine,

@@ -10,11 +10,11 @@ import type {
   KvCondition,
   KvOperation,
   KvOperationResult,
-  KvPreparedPart,
   KvRangeCheck,
   KvRepeatable,
   KvTransaction,
   KvWrite,
+  PreparedParticipant,
 } from '../../src/machine/index.ts'
 
 export const key: fc.Arbitrary<string> = fc.oneof(
@@ -142,7 +142,7 @@ export const attempt: fc.Arbitrary<KvAttempt> = fc.record({ id: text16, home: ke
 const number = fc.oneof(fc.nat(), fc.constant(Number.MAX_SAFE_INTEGER))
 const part = fc.nat(0xffff)
 const bound = fc.option(key, { nil: undefined })
-export const preparedPart: fc.Arbitrary<KvPreparedPart> = fc.record({
+export const preparedPart: fc.Arbitrary<PreparedParticipant> = fc.record({
   part,
   number,
   span: fc.record({ start: key, end: bound }),

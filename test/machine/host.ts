@@ -52,8 +52,8 @@ export class Data {
         this.due.delete(`${dueMs} ${key}`)
       },
       keepChanges: () => assert.fail('nobody watches'),
-      putBeside: put,
-      deleteBeside: remove,
+      putMetadata: put,
+      deleteMetadata: remove,
       putLazily: (row) => {
         put(row.name, row.encode())
         return { row }

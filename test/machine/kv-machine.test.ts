@@ -61,8 +61,8 @@ class Host {
       },
       forgetDue: () => assert.fail('nothing here has a lifetime'),
       keepChanges: (withPrevious) => this.watched.push(withPrevious),
-      putBeside: () => assert.fail('nothing here is repeated'),
-      deleteBeside: () => assert.fail('nothing here is repeated'),
+      putMetadata: () => assert.fail('nothing here is repeated'),
+      deleteMetadata: () => assert.fail('nothing here is repeated'),
       putLazily: () => assert.fail('nothing here is prepared'),
       deleteLazily: () => assert.fail('nothing here is prepared'),
     }

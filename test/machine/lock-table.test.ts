@@ -6,10 +6,10 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { KeyMap } from '../../src/base/index.ts'
 import { ByteReader } from '../../src/machine/index.ts'
-import { type KvHold, newHold } from '../../src/machine/kv/hold.ts'
-import { encodeHolds, holdBytes, readHolds } from '../../src/machine/kv/lock-codec.ts'
-import { cutHold, LockTable } from '../../src/machine/kv/lock-table.ts'
-import type { LockMode } from '../../src/machine/kv/lock-types.ts'
+import { encodeLockSets, lockSetBytes, readLockSets } from '../../src/machine/kv/txn/lock-codec.ts'
+import { type LockSet, newLockSet } from '../../src/machine/kv/txn/lock-set.ts'
+import { clipLockSet, LockTable } from '../../src/machine/kv/txn/lock-table.ts'
+import type { LockMode } from '../../src/machine/kv/txn/lock-types.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 const MODES: readonly LockMode[] = ['read', 'write']
@@ -19,7 +19,7 @@ const range = fc
   .tuple(bound, fc.option(bound, { nil: undefined }))
   .filter(([start, end]) => end === undefined || start < end)
   .map(([start, end]) => ({ start, end }))
-const hold: fc.Arbitrary<KvHold> = fc
+const hold: fc.Arbitrary<LockSet> = fc
   .record({
     id: fc.constantFrom('one', 'two', 'three').map(id),
     part: fc.integer({ min: 0, max: 2 }),
@@ -29,7 +29,7 @@ const hold: fc.Arbitrary<KvHold> = fc
   })
   .filter(({ keys, ranges }) => keys.length + ranges.length > 0)
   .map(({ id, part, number, keys, ranges }) =>
-    newHold({ id, home: 'home', deadlineMs: 10_000, part, number }, new KeyMap(keys), ranges),
+    newLockSet({ id, home: 'home', deadlineMs: 10_000, part, number }, new KeyMap(keys), ranges),
   )
 /** What is held under one name is added once. */
 const holds = fc.uniqueArray(hold, { selector: ({ holder: { id, part, number } }) => `${id}${part}/${number}` })
@@ -38,7 +38,7 @@ const has = ({ start, end }: { start: string; end: string | undefined }, key: st
   key >= start && (end === undefined || key < end)
 
 /** Whether a hold keeps others from reading or writing the key. */
-function blocks({ keys, ranges }: KvHold, key: string, mode: LockMode): boolean {
+function blocks({ keys, ranges }: LockSet, key: string, mode: LockMode): boolean {
   if (keys.get(key) === 'write') return true
   return mode === 'write' && (keys.get(key) === 'read' || ranges.some((range) => has(range, key)))
 }
@@ -69,13 +69,13 @@ test('whoever is in the way is found, for single keys and for ranges', () => {
 test('a table survives its bytes, and what is released is gone', () => {
   fc.assert(
     fc.property(holds, (all) => {
-      const bytes = encodeHolds(all)
+      const bytes = encodeLockSets(all)
       assert.equal(
         bytes.length,
-        all.reduce((sum, hold) => sum + holdBytes(hold), 2),
+        all.reduce((sum, hold) => sum + lockSetBytes(hold), 2),
       )
       const reader = new ByteReader(bytes)
-      const read = readHolds(reader)
+      const read = readLockSets(reader)
       assert.ok(reader.isComplete)
       assert.deepEqual(read, all)
       const table = new LockTable(read)
@@ -84,7 +84,7 @@ test('a table survives its bytes, and what is released is gone', () => {
         assert.equal(table.get(holder)?.holder.number, holder.number)
         table.release(holder)
         assert.equal(table.get(holder), undefined)
-        assert.equal(table.bytes, encodeHolds(table.holds).length)
+        assert.equal(table.bytes, encodeLockSets(table.holds).length)
         const left = all.slice(position + 1)
         for (const key of KEYS)
           assert.equal(
@@ -102,7 +102,7 @@ test('cut in two and joined again, a hold keeps out whom it kept out before, and
     fc.property(hold, bound, (hold, cut) => {
       const left = { start: '', end: cut }
       const right = { start: cut, end: undefined }
-      const parts = [left, right].map((side) => cutHold(hold, side))
+      const parts = [left, right].map((side) => clipLockSet(hold, side))
       for (const [position, side] of [left, right].entries())
         assert.ok((parts[position]?.keys.keys ?? []).every((key) => has(side, key)))
       const [one, other] = [new LockTable([hold]), new LockTable(parts.flatMap((part) => part ?? []))]

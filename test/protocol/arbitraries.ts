@@ -3,7 +3,7 @@
  */
 import fc from 'fast-check'
 import { DISK_STATES, LIMITS } from '../../src/base/index.ts'
-import type { KvOperationResult, KvResult, Met } from '../../src/machine/index.ts'
+import type { KvOperationResult, KvResult, LockConflict } from '../../src/machine/index.ts'
 import {
   type Change,
   ERROR_TABLE,
@@ -378,7 +378,7 @@ const operationResult: fc.Arbitrary<KvOperationResult> = fc.oneof(
 )
 
 const results = fc.array(operationResult, { maxLength: 5 })
-const lock: fc.Arbitrary<Met> = fc.record({
+const lock: fc.Arbitrary<LockConflict> = fc.record({
   key,
   holder: fc
     .record({ attempt, part: fc.nat(0xffff), number: u53 })

@@ -1,30 +1,36 @@
 /** What becomes of keys that somebody's transaction holds, step by step, before stores that say what a test wants: his part is finished as the shard of his home key has decided about it, and only so. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeKvCommand, type KvCommand, type KvDecision, type KvResult, type Met } from '../../src/machine/index.ts'
+import {
+  decodeKvCommand,
+  type KvCommand,
+  type KvResult,
+  type LockConflict,
+  type TransactionRecord,
+} from '../../src/machine/index.ts'
 import type { CommittedPart, Reply, Request } from '../../src/protocol/index.ts'
 import { answer, makeRouter, mapOf, TIMING } from './answering.ts'
 
 type Finish = KvCommand & { readonly kind: 'finish' }
 
 const HOLDER = { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 }
-const LOCK: Met = { key: 'x', holder: HOLDER }
+const LOCK: LockConflict = { key: 'x', holder: HOLDER }
 const SPAN = { start: 'x', end: 'x\0' }
-const ABORTED: KvDecision = { isCommitted: false }
+const ABORTED: TransactionRecord = { isCommitted: false }
 
 /** Two shards, the first of which has the home key. */
 class Scene {
-  decision: KvDecision | undefined
+  decision: TransactionRecord | undefined
   /** By the log of the home key's shard. */
   clockMs = 5_000
   /** What it decides when somebody wants the attempt to be given up. */
-  onGivingUp: KvDecision = ABORTED
+  onGivingUp: TransactionRecord = ABORTED
   givenUp = 0
   /** How often somebody wanted to know what is held. */
   asked = 0
   readonly finished: Finish[] = []
   /** What is held in each shard, in their order; undefined where it does not answer. */
-  readonly held: (readonly Met[] | undefined)[] = [[], []]
+  readonly held: (readonly LockConflict[] | undefined)[] = [[], []]
   readonly #made = makeRouter((request) => this.#answer(request))
 
   /** How the lock was ended; undefined if it was not. */
@@ -78,12 +84,12 @@ class Scene {
   }
 }
 
-function committed(...parts: readonly (readonly [part: number, number: number])[]): KvDecision {
+function committed(...parts: readonly (readonly [part: number, number: number])[]): TransactionRecord {
   return { isCommitted: true, parts: parts.map(([part, number]) => ({ part, number, span: SPAN })) }
 }
 
 test('of a committed attempt only those parts happen that the decision names, each under its number', async () => {
-  const cases: readonly (readonly [KvDecision, boolean])[] = [
+  const cases: readonly (readonly [TransactionRecord, boolean])[] = [
     [committed([1, 7]), true],
     [committed([0, 3], [1, 7]), true],
     [committed([1, 6]), false],
@@ -122,7 +128,10 @@ test('what is committed while somebody wants to give it up is finished as the de
 
 test('a part is over when no shard that may have its keys holds anything under its number', async () => {
   const part: CommittedPart = { id: HOLDER.id, part: 1, number: 7, span: { start: 'b', end: 'y' } }
-  const lockOf = (changed: Partial<Met['holder']>): Met => ({ key: 'x', holder: { ...HOLDER, ...changed } })
+  const lockOf = (changed: Partial<LockConflict['holder']>): LockConflict => ({
+    key: 'x',
+    holder: { ...HOLDER, ...changed },
+  })
   const scene = new Scene()
   scene.held[1] = [lockOf({ number: 8 }), lockOf({ part: 2 }), lockOf({ id: 'somebody else   ' })]
   assert.deepEqual(await scene.over(part), [7])

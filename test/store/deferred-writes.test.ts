@@ -1,7 +1,7 @@
 /** A deferrable write is held until another write arrives, a request depends on it, or a timeout expires. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Met } from '../../src/machine/index.ts'
+import type { LockConflict } from '../../src/machine/index.ts'
 import { type Call, LocalCall } from '../../src/store/replica/call.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { WaitingWrites } from '../../src/store/replica/waiting-writes.ts'
@@ -9,7 +9,10 @@ import { WriteBarrier } from '../../src/store/replica/write-barrier.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 import { bareLoop, stubReplica } from './bare-loop.ts'
 
-const LOCK: Met = { key: 'x', holder: { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 } }
+const LOCK: LockConflict = {
+  key: 'x',
+  holder: { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 },
+}
 
 function setUp() {
   const clock = new VirtualClock()

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FORMAT_LOCKS, KeyMap } from '../../src/base/index.ts'
-import { decisionRow, type Met } from '../../src/machine/index.ts'
-import { encodeDecision } from '../../src/machine/kv/decision.ts'
-import { newHold } from '../../src/machine/kv/hold.ts'
-import { LockTable } from '../../src/machine/kv/lock-table.ts'
+import { type LockConflict, transactionRecordRow } from '../../src/machine/index.ts'
+import { newLockSet } from '../../src/machine/kv/txn/lock-set.ts'
+import { LockTable } from '../../src/machine/kv/txn/lock-table.ts'
+import { encodeTransactionRecord } from '../../src/machine/kv/txn/transaction-record.ts'
 import type { CommittedPart } from '../../src/protocol/index.ts'
 import { RecentlyActive } from '../../src/store/turn/recently-active.ts'
 import { OrphanSweeper } from '../../src/store/upkeep/orphan-sweeper.ts'
@@ -15,7 +15,7 @@ const PART = { part: 1, number: 7, span: { start: 'x', end: 'y' } }
 class Scene {
   nowMs = 0
   readonly rows = new Map<string, Uint8Array>()
-  readonly settled: Met[] = []
+  readonly settled: LockConflict[] = []
   readonly asked: CommittedPart[] = []
   /** Identifies the participants that have been resolved. */
   over: readonly string[] = []
@@ -54,8 +54,8 @@ class Scene {
   }
 
   decide(id: string, isCommitted: boolean): { readonly key: string; readonly dueMs: number } {
-    const key = decisionRow({ id, home: 'a' })
-    this.rows.set(key, encodeDecision(isCommitted ? { isCommitted, parts: [PART] } : { isCommitted }, 10_000))
+    const key = transactionRecordRow({ id, home: 'a' })
+    this.rows.set(key, encodeTransactionRecord(isCommitted ? { isCommitted, parts: [PART] } : { isCommitted }, 10_000))
     return { key, dueMs: 10_000 }
   }
 }
@@ -79,7 +79,7 @@ test('a committed transaction record is kept while any participant holds locks',
 test('only the leader passes a lock older than one second to the resolver', () => {
   const scene = new Scene()
   const holder = { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 }
-  scene.locks = new LockTable([newHold(holder, new KeyMap([['x', 'write']]), [])])
+  scene.locks = new LockTable([newLockSet(holder, new KeyMap([['x', 'write']]), [])])
   const sweepAt = (nowMs: number): void => {
     scene.nowMs = nowMs
     scene.unfinished.sweep(nowMs)

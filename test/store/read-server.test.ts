@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KeyMap, PassedTime, silentTracer } from '../../src/base/index.ts'
-import { encodeRecord, type Met } from '../../src/machine/index.ts'
-import { newHold } from '../../src/machine/kv/hold.ts'
-import { LockTable } from '../../src/machine/kv/lock-table.ts'
-import type { LockMode } from '../../src/machine/kv/lock-types.ts'
+import { encodeRecord, type LockConflict } from '../../src/machine/index.ts'
+import { newLockSet } from '../../src/machine/kv/txn/lock-set.ts'
+import { LockTable } from '../../src/machine/kv/txn/lock-table.ts'
+import type { LockMode } from '../../src/machine/kv/txn/lock-types.ts'
 import type { Reply, Request } from '../../src/protocol/index.ts'
 import type { DataStore } from '../../src/storage/index.ts'
 import type { ContentionManager } from '../../src/store/contention/contention-manager.ts'
@@ -28,7 +28,7 @@ interface World {
   /** The mode in which a transaction has locked the key. */
   readonly held: LockMode
   /** Called if the read waits for the lock. */
-  readonly waits: (met: Met) => void
+  readonly waits: (met: LockConflict) => void
 }
 
 const VALUE = new Uint8Array([1, 2, 3])
@@ -38,7 +38,7 @@ const SUCCESSOR = { id: 9, start: 'u', end: undefined, epoch: { membership: 1, r
 /** Returns the response of a replica at range epoch 3 to a read routed with `rangeEpoch`. */
 async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about: Partial<World> = {}): Promise<Reply> {
   const { record = encodeRecord(4, VALUE), highMs, withLifetimes, consistency = 'linearizable', held } = about
-  const locks = held && new LockTable([newHold(HOLDER, new KeyMap([['t', held]]), [])])
+  const locks = held && new LockTable([newLockSet(HOLDER, new KeyMap([['t', held]]), [])])
   const replica = {
     group: 2,
     isLeader: about.isLeader ?? true,
@@ -70,7 +70,7 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     { low: () => undefined, high: () => highMs },
     {} as ChangePolls,
     {
-      waitForLock: (_replica: Replica, call: LocalCall, met: Met) => {
+      waitForLock: (_replica: Replica, call: LocalCall, met: LockConflict) => {
         about.waits?.(met)
         call.answer({ kind: 'done' })
       },
@@ -130,8 +130,8 @@ for (const kind of ['get', 'scan'] as const) {
 
 for (const kind of ['get', 'scan', 'list'] as const) {
   test(`a ${kind} of a write-locked key waits at the leader, and followers redirect it`, async () => {
-    const met: Met[] = []
-    const waits = (lock: Met): unknown => met.push(lock)
+    const met: LockConflict[] = []
+    const waits = (lock: LockConflict): unknown => met.push(lock)
     assert.equal((await answerTo(kind, 3, { held: 'write', waits })).kind, 'done')
     assert.deepEqual(met, [{ key: 't', holder: HOLDER }])
     const refusal = await answerTo(kind, 3, { held: 'write', isLeader: false, waits })

@@ -50,17 +50,18 @@ import {
 import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import type { TransactionStep } from '../machine.ts'
-import { decodeExpire, encodeExpire, FLAG_BESIDE, FORMAT_EXPIRE } from './expire-command.ts'
-import { decodeOnce, encodeOnce, FLAG_TRANSACTION, FORMAT_ONCE } from './once-command.ts'
+import { decodeExpire, encodeExpire, FLAG_METADATA, FORMAT_EXPIRE } from './expire-command.ts'
+import { decodeIdempotent, encodeIdempotent, FLAG_TRANSACTION, FORMAT_IDEMPOTENT } from './idempotency/envelope.ts'
 import {
   dataBytesOf,
+  limitExceeded,
   needsRecord,
   operationBytes,
   readOperation,
-  tooMuch,
   ttlOf,
   writeOperation,
 } from './operation-codec.ts'
+import { decodeTransaction, encodeTransaction, FLAG_TTL, FORMAT_TRANSACTION } from './txn/transaction-command.ts'
 import {
   decodeDecide,
   decodeFinish,
@@ -73,8 +74,7 @@ import {
   FORMAT_DECIDE,
   FORMAT_FINISH,
   FORMAT_PREPARE,
-} from './part-commands.ts'
-import { decodeTransaction, encodeTransaction, FLAG_LIFETIMES, FORMAT_TRANSACTION } from './transaction-command.ts'
+} from './txn/two-phase-commands.ts'
 import type { KvCommand, KvOperation, KvRepeatable, KvTransaction } from './types.ts'
 
 const FORMAT_OPERATIONS = 1
@@ -151,7 +151,7 @@ export function encodeKvCommand(command: KvCommand): Uint8Array {
         .u53(command.revision)
         .finish()
     case 'once':
-      return encodeOnce(command.rangeEpoch, command.once, command.proposedMs, encodeAsked(command.command))
+      return encodeIdempotent(command.rangeEpoch, command.once, command.proposedMs, encodeAsked(command.command))
     default:
       return unreachable(command)
   }
@@ -165,7 +165,7 @@ function encodeAsked(command: KvRepeatable): Uint8Array {
 
 function encodeOperations(command: KvCommand & { kind: 'operations' }): Uint8Array {
   const { operations } = command
-  if (operations.length > LIMITS.batchOpsMax) tooMuch(`${operations.length} operations`)
+  if (operations.length > LIMITS.batchOpsMax) limitExceeded(`${operations.length} operations`)
   let bytes = HEADER_BYTES
   let dataBytes = 0
   let reads = false
@@ -176,7 +176,7 @@ function encodeOperations(command: KvCommand & { kind: 'operations' }): Uint8Arr
     isLimited ||= ttlOf(operation) !== undefined
     reads ||= needsRecord(operation)
   }
-  if (dataBytes > LIMITS.batchBytesMax) tooMuch(`${dataBytes} bytes of keys and values`)
+  if (dataBytes > LIMITS.batchBytesMax) limitExceeded(`${dataBytes} bytes of keys and values`)
   const writer = new ByteWriter(isLimited ? bytes + LIFETIMES_FROM_BYTES : bytes)
     .u8(isLimited ? FORMAT_LIMITED_OPERATIONS : FORMAT_OPERATIONS)
     .u8((command.atomic ? FLAG_ATOMIC : 0) | (reads ? FLAG_READS : 0))
@@ -202,8 +202,8 @@ export function commandFormat(command: Uint8Array): number {
     case FORMAT_LIMITED_OPERATIONS:
       return FORMAT_LIFETIMES
     case FORMAT_EXPIRE:
-      return command[1] === FLAG_BESIDE ? FORMAT_OUTCOMES : FORMAT_LIFETIMES
-    case FORMAT_ONCE:
+      return command[1] === FLAG_METADATA ? FORMAT_OUTCOMES : FORMAT_LIFETIMES
+    case FORMAT_IDEMPOTENT:
       return command[1] === FLAG_TRANSACTION ? FORMAT_TRANSACTIONS : FORMAT_OUTCOMES
     case FORMAT_TRANSACTION:
       return FORMAT_TRANSACTIONS
@@ -224,20 +224,20 @@ export function commandFormat(command: Uint8Array): number {
 export function commandNeedsTime(command: Uint8Array): boolean {
   switch (command[0]) {
     case FORMAT_LIMITED_OPERATIONS:
-    case FORMAT_ONCE:
+    case FORMAT_IDEMPOTENT:
     case FORMAT_PREPARE:
       return true
     case FORMAT_DECIDE:
       return command[1] !== 0
     case FORMAT_TRANSACTION:
-      return command[1] === FLAG_LIFETIMES
+      return command[1] === FLAG_TTL
     default:
       return false
   }
 }
 
 /** The command with the moment from which its lifetimes count, where it has any. A copy: what its sender gave may be sent again, and must not change what is in a log by then. */
-export function withLifetimesFrom(command: Uint8Array, fromMs: number): Uint8Array {
+export function withClusterTime(command: Uint8Array, fromMs: number): Uint8Array {
   if (!commandNeedsTime(command) || command.length < LIFETIMES_FROM_AT + LIFETIMES_FROM_BYTES) return command
   const stamped = Buffer.from(command)
   stamped.writeUIntBE(fromMs, LIFETIMES_FROM_AT, LIFETIMES_FROM_BYTES)
@@ -298,9 +298,9 @@ export function transactionStepOf(command: Uint8Array): TransactionStep | undefi
 
 /** Whether it happens as a whole or not at all, so that nobody ever sees what it leaves in between. */
 export function isAtomicCommand(command: Uint8Array): boolean {
-  if (command[0] === FORMAT_ONCE) {
-    const decoded = decodeOnce(command)
-    return typeof decoded !== 'string' && isAtomicCommand(decoded.asked)
+  if (command[0] === FORMAT_IDEMPOTENT) {
+    const decoded = decodeIdempotent(command)
+    return typeof decoded !== 'string' && isAtomicCommand(decoded.inner)
   }
   if (command[0] === FORMAT_TRANSACTION || command[0] === FORMAT_DECIDE) return true
   const hasFlag = command[0] === FORMAT_OPERATIONS || command[0] === FORMAT_LIMITED_OPERATIONS
@@ -322,11 +322,11 @@ export function isForeignCommand(bytes: Uint8Array): boolean {
     case FORMAT_LIMITED_OPERATIONS:
       return flags > (FLAG_ATOMIC | FLAG_READS)
     case FORMAT_EXPIRE:
-      return flags > FLAG_BESIDE
-    case FORMAT_ONCE:
+      return flags > FLAG_METADATA
+    case FORMAT_IDEMPOTENT:
       return flags > FLAG_TRANSACTION
     case FORMAT_TRANSACTION:
-      return flags > FLAG_LIFETIMES
+      return flags > FLAG_TTL
     case FORMAT_RAISE_REVISION:
       return flags > 0
     case FORMAT_DELETE_RANGE:
@@ -358,7 +358,7 @@ export function decodeKvCommand(bytes: Uint8Array): KvCommand | MalformedCommand
       return orMalformed(decodeExpire(bytes))
     case FORMAT_WATCHED:
       return decodeWatched(bytes)
-    case FORMAT_ONCE:
+    case FORMAT_IDEMPOTENT:
       return decodeRepeatable(bytes)
     case FORMAT_TRANSACTION:
       return orMalformed(decodeTransaction(bytes))
@@ -443,10 +443,10 @@ function decodeRaise(bytes: Uint8Array): KvCommand | MalformedCommand {
 }
 
 function decodeRepeatable(bytes: Uint8Array): KvCommand | MalformedCommand {
-  const decoded = decodeOnce(bytes)
+  const decoded = decodeIdempotent(bytes)
   if (typeof decoded === 'string') return malformed(decoded)
   const { rangeEpoch, once, proposedMs } = decoded
-  const command = decodeKvCommand(decoded.asked)
+  const command = decodeKvCommand(decoded.inner)
   if (command.kind === 'malformed') return command
   if (command.kind !== 'operations' && command.kind !== 'transaction' && command.kind !== 'delete-range')
     return malformed(`${command.kind}, repeated`)

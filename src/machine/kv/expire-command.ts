@@ -18,7 +18,7 @@ import type { KvCommand, KvDue } from './types.ts'
 export const FORMAT_EXPIRE = 4
 const HEADER_BYTES = 14
 const ROW_HEADER_BYTES = 8
-export const FLAG_BESIDE = 1
+export const FLAG_METADATA = 1
 /** Escaping can double the length of a key, and the id of a deduplication record follows it. */
 const SIDE_ROW_CHARS_MAX = 2 * (LIMITS.keyBytesMax + 1) + 2 + 2 + LIMITS.idempotencyKeyCharsMax
 
@@ -26,20 +26,20 @@ type Expire = KvCommand & { kind: 'expire' }
 
 export function encodeExpire({ rangeEpoch, clockMs, rows }: Expire): Uint8Array {
   assert(rows.length <= LIMITS.expireKeysMax, `too many keys in an expire command: ${rows.length}`)
-  const hasBeside = rows.some(({ key }) => isSideRow(key))
+  const hasMetadata = rows.some(({ key }) => isSideRow(key))
   let bytes = HEADER_BYTES
-  for (const { key } of rows) bytes += ROW_HEADER_BYTES + key.length + (hasBeside && !isSideRow(key) ? 1 : 0)
+  for (const { key } of rows) bytes += ROW_HEADER_BYTES + key.length + (hasMetadata && !isSideRow(key) ? 1 : 0)
   const writer = new ByteWriter(bytes)
     .u8(FORMAT_EXPIRE)
-    .u8(hasBeside ? FLAG_BESIDE : 0)
+    .u8(hasMetadata ? FLAG_METADATA : 0)
     .u32(rangeEpoch)
     .u16(rows.length)
     .u48(clockMs)
   for (const { key, dueMs } of rows) {
-    const isBeside = isSideRow(key)
-    const name = isBeside ? key.slice(SIDE_ROWS.length) : key
+    const isMetadata = isSideRow(key)
+    const name = isMetadata ? key.slice(SIDE_ROWS.length) : key
     writer.u48(dueMs).u16(name.length)
-    if (hasBeside) writer.flag(isBeside)
+    if (hasMetadata) writer.flag(isMetadata)
     writer.latin1(name)
   }
   return writer.finish()
@@ -48,26 +48,26 @@ export function encodeExpire({ rangeEpoch, clockMs, rows }: Expire): Uint8Array 
 /** Returns the command or an error message. */
 export function decodeExpire(bytes: Uint8Array): Expire | string {
   const flags = bytes[1] as number
-  if (flags > FLAG_BESIDE) return `unknown flags ${flags}`
+  if (flags > FLAG_METADATA) return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const count = reader.u16()
   const clockMs = reader.u48()
   if (count > LIMITS.expireKeysMax) return `${count} keys, at most ${LIMITS.expireKeysMax}`
   const rows: KvDue[] = []
-  let hasBeside = false
+  let hasMetadata = false
   for (let i = 0; i < count; i++) {
     const dueMs = reader.u48()
     const keyBytes = reader.u16()
-    const isBeside = flags === FLAG_BESIDE && reader.flag()
-    if (keyBytes < 1 || keyBytes > (isBeside ? SIDE_ROW_CHARS_MAX : LIMITS.keyBytesMax))
+    const isMetadata = flags === FLAG_METADATA && reader.flag()
+    if (keyBytes < 1 || keyBytes > (isMetadata ? SIDE_ROW_CHARS_MAX : LIMITS.keyBytesMax))
       return `invalid key length ${keyBytes}`
     if (dueMs > clockMs) return `expiry time ${dueMs} is after the command time ${clockMs}`
-    hasBeside ||= isBeside
+    hasMetadata ||= isMetadata
     const name = reader.latin1(keyBytes)
-    rows.push({ key: isBeside ? SIDE_ROWS + name : name, dueMs })
+    rows.push({ key: isMetadata ? SIDE_ROWS + name : name, dueMs })
   }
-  if (hasBeside !== (flags === FLAG_BESIDE)) return 'the metadata flag does not match the rows'
+  if (hasMetadata !== (flags === FLAG_METADATA)) return 'the metadata flag does not match the rows'
   if (!reader.isComplete) return 'the length does not match the contents'
   return { kind: 'expire', rangeEpoch, clockMs, rows }
 }

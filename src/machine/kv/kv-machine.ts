@@ -13,7 +13,6 @@
  */
 import { isSideRow, KeyMap, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
 import type { MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
-import { brokenCheck, needRanges } from './checks.ts'
 import {
   commandFormat,
   commandNeedsTime,
@@ -22,21 +21,22 @@ import {
   decodeKvCommand,
   isForeignCommand,
   transactionStepOf,
-  withLifetimesFrom,
+  withClusterTime,
 } from './command.ts'
-import { comparisonOf } from './comparison.ts'
-import { decisionRow } from './decision.ts'
 import { type DecodedCommand, DecodedCommands } from './decoded-commands.ts'
-import type { KvHold } from './hold.ts'
-import { cutHold, LockTable, type Met } from './lock-table.ts'
+import { applyIdempotent, dedupRowsOf, type WriteExecutor } from './idempotency/apply.ts'
+import { dedupRow } from './idempotency/dedup-record.ts'
 import { encodeState, readState } from './machine-state.ts'
-import { deletable, obstacleToOperations, obstacleToTransaction } from './obstacles.ts'
-import { applyOnce, outcomeRowsOf, type Performer } from './once.ts'
 import { needsRecord } from './operation-codec.ts'
-import { outcomeRow } from './outcome.ts'
-import { Parts } from './parts.ts'
-import { recordDue } from './record.ts'
+import { recordExpiry } from './record.ts'
 import { RecordWriter } from './record-writer.ts'
+import { comparisonOf } from './txn/early-validation.ts'
+import { deletable, operationsConflict, transactionConflict } from './txn/lock-conflicts.ts'
+import type { LockSet } from './txn/lock-set.ts'
+import { clipLockSet, type LockConflict, LockTable } from './txn/lock-table.ts'
+import { Participant } from './txn/participant.ts'
+import { firstInvalidRead, needRanges } from './txn/read-set.ts'
+import { transactionRecordRow } from './txn/transaction-record.ts'
 import type { Comparison, KvCheck, KvCommand, KvOperation, KvRepeatable, KvResult, KvTransaction } from './types.ts'
 
 /** The fields of the shard descriptor that the machine needs. */
@@ -54,25 +54,28 @@ const UNSTAMPED: KvResult = { kind: 'malformed', reason: 'the leader has not set
 export class KvMachine implements StateMachine<KvResult> {
   readonly #shard: KvShard
   readonly #writer: RecordWriter
-  readonly #parts: Parts
+  readonly #participant: Participant
   #clockMs: number
   readonly #decoded = new DecodedCommands()
   /** Executes idempotent writes that have no deduplication record yet. */
-  readonly #performer: Performer = {
-    whole: (command, data) => this.#repeatable(command, data),
+  readonly #executor: WriteExecutor = {
+    whole: (command, data) => this.#write(command, data),
     single: (operation, data) => this.#writer.operation(operation, data),
     refusal: (operations) => {
-      const { locks } = this.#parts
-      const met = locks && obstacleToOperations(operations, locks)
-      return met && { kind: 'locked', ...met }
+      const { locks } = this.#participant
+      const conflict = locks && operationsConflict(operations, locks)
+      return conflict && { kind: 'locked', ...conflict }
     },
   }
 
   /** `holds` may extend beyond the shard after a split, and are clipped to its range. */
-  constructor(shard: KvShard, revision = 0, clockMs = 0, holds: readonly KvHold[] = []) {
+  constructor(shard: KvShard, revision = 0, clockMs = 0, holds: readonly LockSet[] = []) {
     this.#shard = shard
     this.#writer = new RecordWriter(revision)
-    this.#parts = new Parts(this.#writer, lockTableOf(holds.flatMap((hold) => cutHold(hold, shard) ?? [])))
+    this.#participant = new Participant(
+      this.#writer,
+      lockTableOf(holds.flatMap((hold) => clipLockSet(hold, shard) ?? [])),
+    )
     this.#clockMs = clockMs
   }
 
@@ -97,7 +100,7 @@ export class KvMachine implements StateMachine<KvResult> {
 
   /** Undefined while no locks are held. */
   get locks(): LockTable | undefined {
-    return this.#parts.locks
+    return this.#participant.locks
   }
 
   /** Merges a neighbour's state: takes the higher revision and clock, and the union of the locks. */
@@ -105,7 +108,7 @@ export class KvMachine implements StateMachine<KvResult> {
     const { revision, clockMs, holds } = present(readState(saved), "the merged shard's state in a supported format")
     this.#writer.revision = Math.max(this.#writer.revision, revision)
     this.#clockMs = Math.max(this.#clockMs, clockMs)
-    this.#parts.locks = lockTableOf([...(this.#parts.locks?.holds ?? []), ...holds])
+    this.#participant.locks = lockTableOf([...(this.#participant.locks?.holds ?? []), ...holds])
   }
 
   skipAhead(wallMs: number): void {
@@ -121,7 +124,7 @@ export class KvMachine implements StateMachine<KvResult> {
   }
 
   stamped(command: Uint8Array, lifetimesFromMs: number): Uint8Array {
-    return withLifetimesFrom(command, lifetimesFromMs)
+    return withClusterTime(command, lifetimesFromMs)
   }
 
   unknown(command: Uint8Array): string | undefined {
@@ -152,11 +155,11 @@ export class KvMachine implements StateMachine<KvResult> {
       this.#needs(decoded, needs)
       return
     }
-    for (const row of outcomeRowsOf(decoded)) if (row !== undefined) needs.keys.push(row)
-    const { command: asked } = decoded
+    for (const row of dedupRowsOf(decoded)) if (row !== undefined) needs.keys.push(row)
+    const { command: inner } = decoded
     // Include keys that the command writes before reading, because a retry skips writes that are already done.
-    if (asked.kind === 'operations') addReads(asked.operations, needs, true)
-    else this.#needs(asked, needs)
+    if (inner.kind === 'operations') addReads(inner.operations, needs, true)
+    else this.#needs(inner, needs)
   }
 
   #needs(decoded: Exclude<DecodedCommand, { kind: 'once' }>, needs: Needs): void {
@@ -177,13 +180,13 @@ export class KvMachine implements StateMachine<KvResult> {
         needTransaction(decoded.transaction, needs)
         return
       case 'decide':
-        needs.keys.push(decisionRow(decoded.attempt))
+        needs.keys.push(transactionRecordRow(decoded.attempt))
         if (decoded.commit !== undefined) needTransaction(decoded.commit.transaction, needs)
         if (decoded.commit?.once !== undefined)
-          needs.keys.push(outcomeRow(decoded.attempt.home, 0, decoded.commit.once.key))
+          needs.keys.push(dedupRow(decoded.attempt.home, 0, decoded.commit.once.key))
         return
       case 'finish':
-        this.#parts.needsOfFinish(decoded, needs)
+        this.#participant.needsOfFinish(decoded, needs)
         return
       case 'expire':
         // A key can have several expired index entries, but is fetched once.
@@ -206,12 +209,12 @@ export class KvMachine implements StateMachine<KvResult> {
       case 'delete-range':
       case 'operations':
       case 'transaction':
-        return this.#repeatable(decoded, data)
+        return this.#write(decoded, data)
       case 'prepare':
       case 'decide':
-        return this.#part(decoded, data)
+        return this.#twoPhaseStep(decoded, data)
       case 'finish':
-        return decoded.rangeEpoch === this.#shard.epoch.range ? this.#parts.finish(decoded, data) : STALE_EPOCH
+        return decoded.rangeEpoch === this.#shard.epoch.range ? this.#participant.finish(decoded, data) : STALE_EPOCH
       case 'expire':
         return this.#expire(decoded, data)
       case 'watched':
@@ -223,7 +226,7 @@ export class KvMachine implements StateMachine<KvResult> {
         this.#writer.revision = Math.max(this.#writer.revision, decoded.revision)
         return DONE
       case 'once':
-        return this.#once(decoded, data)
+        return this.#idempotentWrite(decoded, data)
       default:
         return unreachable(decoded)
     }
@@ -236,7 +239,7 @@ export class KvMachine implements StateMachine<KvResult> {
   saveLater(): () => Uint8Array {
     const { revision } = this.#writer
     const clockMs = this.#clockMs
-    const holds = this.#parts.locks?.holds
+    const holds = this.#participant.locks?.holds
     return () => encodeState(revision, clockMs, holds)
   }
 
@@ -246,7 +249,7 @@ export class KvMachine implements StateMachine<KvResult> {
   }
 
   /** Whether the command has the current range epoch and all of its keys are in the shard. */
-  #isMeant(command: KvRepeatable): boolean {
+  #isRoutedCorrectly(command: KvRepeatable): boolean {
     if (command.rangeEpoch !== this.#shard.epoch.range) return false
     if (command.kind === 'delete-range')
       return (command.end !== undefined && command.end <= command.start) || this.#coversRange(command)
@@ -266,17 +269,17 @@ export class KvMachine implements StateMachine<KvResult> {
     return range.start >= start && (end === undefined || (range.end !== undefined && range.end <= end))
   }
 
-  #once(repeatable: KvCommand & { kind: 'once' }, data: MachineData): KvResult {
+  #idempotentWrite(repeatable: KvCommand & { kind: 'once' }, data: MachineData): KvResult {
     const { command, proposedMs } = repeatable
-    if (!this.#isMeant(command)) return STALE_EPOCH
+    if (!this.#isRoutedCorrectly(command)) return STALE_EPOCH
     if (proposedMs === 0) return UNSTAMPED
-    this.#passed(proposedMs)
-    this.#writer.lifetimesFromMs = proposedMs
-    return applyOnce(repeatable, this.#clockMs, data, this.#performer)
+    this.#advanceClock(proposedMs)
+    this.#writer.ttlStartMs = proposedMs
+    return applyIdempotent(repeatable, this.#clockMs, data, this.#executor)
   }
 
   /** Applies `prepare` or `decide` of a two-phase commit. */
-  #part(command: KvCommand & { kind: 'prepare' | 'decide' }, data: MachineData): KvResult {
+  #twoPhaseStep(command: KvCommand & { kind: 'prepare' | 'decide' }, data: MachineData): KvResult {
     const { rangeEpoch, proposedMs, attempt } = command
     const transaction = command.kind === 'prepare' ? command.transaction : command.commit?.transaction
     if (rangeEpoch !== this.#shard.epoch.range) return STALE_EPOCH
@@ -284,30 +287,30 @@ export class KvMachine implements StateMachine<KvResult> {
     if (command.kind === 'decide' && !this.#covers(attempt.home)) return STALE_EPOCH
     // An abort does not require cluster time.
     if (proposedMs === 0 && transaction !== undefined) return UNSTAMPED
-    this.#passed(proposedMs)
-    this.#writer.lifetimesFromMs = proposedMs
-    if (command.kind === 'prepare') return this.#parts.prepare(command, this.#clockMs, data)
-    return this.#parts.decide(command, this.#clockMs, data)
+    this.#advanceClock(proposedMs)
+    this.#writer.ttlStartMs = proposedMs
+    if (command.kind === 'prepare') return this.#participant.prepare(command, this.#clockMs, data)
+    return this.#participant.decide(command, this.#clockMs, data)
   }
 
-  #repeatable(command: KvRepeatable, data: MachineData): KvResult {
-    if (!this.#isMeant(command)) return STALE_EPOCH
+  #write(command: KvRepeatable, data: MachineData): KvResult {
+    if (!this.#isRoutedCorrectly(command)) return STALE_EPOCH
     if (command.kind === 'delete-range') return this.#deleteRange(command, data)
-    const { locks } = this.#parts
-    const met = locks && obstacleTo(command, locks)
-    if (met !== undefined) return { kind: 'locked', ...met }
+    const { locks } = this.#participant
+    const conflict = locks && conflictWith(command, locks)
+    if (conflict !== undefined) return { kind: 'locked', ...conflict }
     const { lifetimesFromMs, operations } = command
     if (lifetimesFromMs !== undefined) {
       if (lifetimesFromMs === 0) return UNSTAMPED
-      this.#writer.lifetimesFromMs = lifetimesFromMs
-      this.#passed(lifetimesFromMs)
+      this.#writer.ttlStartMs = lifetimesFromMs
+      this.#advanceClock(lifetimesFromMs)
     }
     if (command.kind === 'transaction') return this.#transaction(command, data)
     return command.atomic ? this.#writer.atomic(operations, data) : this.#writer.each(operations, data)
   }
 
   #transaction(transaction: KvTransaction, data: MachineData): KvResult {
-    const index = brokenCheck(transaction, data)
+    const index = firstInvalidRead(transaction, data)
     return index === undefined ? this.#writer.atomic(transaction.operations, data) : { kind: 'conflict', index }
   }
 
@@ -315,12 +318,12 @@ export class KvMachine implements StateMachine<KvResult> {
     const { start, end, keysMax } = command
     if (end !== undefined && end <= start) return { kind: 'delete-range', deleted: 0, more: false }
     const keys = present(data.found[0], 'the keys of a range')
-    const { count: deleted, met } = deletable(command, keys, this.#parts.locks)
-    if (met !== undefined && deleted === 0) return { kind: 'locked', ...met }
+    const { count: deleted, conflict } = deletable(command, keys, this.#participant.locks)
+    if (conflict !== undefined && deleted === 0) return { kind: 'locked', ...conflict }
     for (let i = 0; i < deleted; i++) {
       data.delete(present(keys[i], `key ${i}`).key, this.#writer.nextRevision())
     }
-    if (met === undefined && keys.length <= keysMax) return { kind: 'delete-range', deleted, more: false }
+    if (conflict === undefined && keys.length <= keysMax) return { kind: 'delete-range', deleted, more: false }
     return { kind: 'delete-range', deleted, more: true, next: `${keys[deleted - 1]?.key}\0` }
   }
 
@@ -328,19 +331,19 @@ export class KvMachine implements StateMachine<KvResult> {
   #expire({ rangeEpoch, clockMs, rows }: KvCommand & { kind: 'expire' }, data: MachineData): KvResult {
     if (rangeEpoch !== this.#shard.epoch.range) return STALE_EPOCH
     for (const { key } of rows) if (!this.#covers(ownerOfRow(key))) return STALE_EPOCH
-    this.#passed(clockMs)
+    this.#advanceClock(clockMs)
     let deleted = 0
     let more = false
     for (const { key, dueMs } of rows) {
-      if (this.#parts.locks?.against(key, 'write') !== undefined) {
+      if (this.#participant.locks?.against(key, 'write') !== undefined) {
         more = true
         continue
       }
       const stored = data.get(key)
-      const isDue = stored !== undefined && recordDue(stored) === dueMs
+      const isDue = stored !== undefined && recordExpiry(stored) === dueMs
       data.forgetDue(key, dueMs)
       if (!isDue) continue
-      if (isSideRow(key)) data.deleteBeside(key)
+      if (isSideRow(key)) data.deleteMetadata(key)
       else data.delete(key, this.#writer.nextRevision(), true)
       deleted++
     }
@@ -348,19 +351,22 @@ export class KvMachine implements StateMachine<KvResult> {
   }
 
   /** Advances the shard's clock, which is monotonic even if cluster time is not. */
-  #passed(clockMs: number): void {
+  #advanceClock(clockMs: number): void {
     if (clockMs > this.#clockMs) this.#clockMs = clockMs
   }
 }
 
-function lockTableOf(holds: readonly KvHold[]): LockTable | undefined {
+function lockTableOf(holds: readonly LockSet[]): LockTable | undefined {
   return holds.length === 0 ? undefined : new LockTable(holds)
 }
 
-function obstacleTo(command: KvCommand & { kind: 'operations' | 'transaction' }, locks: LockTable): Met | undefined {
+function conflictWith(
+  command: KvCommand & { kind: 'operations' | 'transaction' },
+  locks: LockTable,
+): LockConflict | undefined {
   return command.kind === 'transaction'
-    ? obstacleToTransaction(command, locks)
-    : obstacleToOperations(command.operations, locks)
+    ? transactionConflict(command, locks)
+    : operationsConflict(command.operations, locks)
 }
 
 function needTransaction(transaction: KvTransaction, needs: Needs): void {

@@ -8,8 +8,8 @@
  */
 import { joinWords } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
-import type { KvHold } from './hold.ts'
-import { encodeHolds, readHolds } from './lock-codec.ts'
+import { encodeLockSets, readLockSets } from './txn/lock-codec.ts'
+import type { LockSet } from './txn/lock-set.ts'
 
 const FORMAT = 1
 const BYTES = 8
@@ -20,11 +20,11 @@ const FORMAT_LOCKS = 3
 export interface MachineState {
   readonly revision: number
   readonly clockMs: number
-  readonly holds: readonly KvHold[]
+  readonly holds: readonly LockSet[]
 }
 
-export function encodeState(revision: number, clockMs: number, holds: readonly KvHold[] | undefined): Uint8Array {
-  const locks = holds && encodeHolds(holds)
+export function encodeState(revision: number, clockMs: number, holds: readonly LockSet[] | undefined): Uint8Array {
+  const locks = holds && encodeLockSets(holds)
   const hasClock = clockMs !== 0 || locks !== undefined
   const saved = Buffer.allocUnsafe((hasClock ? BYTES_CLOCK : BYTES) + (locks?.length ?? 0))
   saved[0] = locks !== undefined ? FORMAT_LOCKS : hasClock ? FORMAT_CLOCK : FORMAT
@@ -42,6 +42,6 @@ export function readState(saved: Uint8Array): MachineState | undefined {
   if (format < FORMAT || format > FORMAT_LOCKS) return undefined
   const revision = joinWords(reader.u8() * 0x1_0000 + reader.u16(), reader.u32())
   const clockMs = format >= FORMAT_CLOCK ? reader.u48() : 0
-  const holds = format === FORMAT_LOCKS ? readHolds(reader) : []
+  const holds = format === FORMAT_LOCKS ? readLockSets(reader) : []
   return reader.isComplete && Number.isSafeInteger(revision) ? { revision, clockMs, holds } : undefined
 }

@@ -43,11 +43,11 @@ export function dataBytesOf(operation: KvOperation): number {
 /** How many bytes `writeOperation` will write. Invariant: key and value keep their limits. */
 export function operationBytes(operation: KvOperation): number {
   const keyBytes = operation.key.length
-  if (keyBytes < 1 || keyBytes > LIMITS.keyBytesMax) tooMuch(`a key of ${keyBytes} bytes`)
+  if (keyBytes < 1 || keyBytes > LIMITS.keyBytesMax) limitExceeded(`a key of ${keyBytes} bytes`)
   let bytes = 3 + keyBytes
   if (operation.kind === 'put') {
     const valueBytes = operation.value.length
-    if (valueBytes > LIMITS.valueBytesMax) tooMuch(`a value of ${valueBytes} bytes`)
+    if (valueBytes > LIMITS.valueBytesMax) limitExceeded(`a value of ${valueBytes} bytes`)
     bytes += 4 + valueBytes
   }
   if (ttlOf(operation) !== undefined) bytes += 4
@@ -56,7 +56,7 @@ export function operationBytes(operation: KvOperation): number {
 }
 
 /** The sender did not check a limit. */
-export function tooMuch(what: string): never {
+export function limitExceeded(what: string): never {
   throw new AssertionFailure(`a command with ${what}`)
 }
 

@@ -1,7 +1,7 @@
 /** Executes single-key operations and assigns revisions. The caller checks the range epoch and locks. */
 import { appended, assert, KeyMap, present, unreachable } from '../../base/index.ts'
 import type { MachineData } from '../machine.ts'
-import { currentRevision, decodeRecord, encodeLimitedRecord, encodeRecord, recordDue } from './record.ts'
+import { currentRevision, decodeRecord, encodeExpiringRecord, encodeRecord, recordExpiry } from './record.ts'
 import type { KvCondition, KvDue, KvOperation, KvOperationResult, KvResult } from './types.ts'
 
 const ABSENT: KvOperationResult = { kind: 'get', found: false }
@@ -25,7 +25,7 @@ export class RecordWriter {
   /** The revision of the last write, or 0. */
   revision: number
   /** The cluster time at which the TTLs of the current command start. */
-  lifetimesFromMs = 0
+  ttlStartMs = 0
 
   constructor(revision: number) {
     assert(Number.isSafeInteger(revision) && revision >= 0, `invalid revision ${revision}`)
@@ -126,7 +126,7 @@ export class RecordWriter {
 
   #record(revision: number, value: Uint8Array, ttlSeconds: number | undefined): Uint8Array {
     if (ttlSeconds === undefined) return encodeRecord(revision, value)
-    return encodeLimitedRecord(revision, value, this.lifetimesFromMs + 1000 * ttlSeconds)
+    return encodeExpiringRecord(revision, value, this.ttlStartMs + 1000 * ttlSeconds)
   }
 }
 
@@ -167,30 +167,30 @@ class StagedData implements MachineData {
     this.forgotten.push({ key, dueMs })
   }
 
-  putBeside(): never {
-    return nothingBeside()
+  putMetadata(): never {
+    return noMetadata()
   }
 
-  deleteBeside(): never {
-    return nothingBeside()
+  deleteMetadata(): never {
+    return noMetadata()
   }
 
   putLazily(): never {
-    return nothingBeside()
+    return noMetadata()
   }
 
   deleteLazily(): never {
-    return nothingBeside()
+    return noMetadata()
   }
 }
 
-function nothingBeside(): never {
+function noMetadata(): never {
   throw new Error('single-key operations must not write metadata rows')
 }
 
 /** Removes the expiry index entry of a record that is about to be replaced or deleted. */
 export function forgetDue(key: string, stored: Uint8Array | undefined, data: MachineData): void {
-  const dueMs = stored === undefined ? undefined : recordDue(stored)
+  const dueMs = stored === undefined ? undefined : recordExpiry(stored)
   if (dueMs !== undefined) data.forgetDue(key, dueMs)
 }
 

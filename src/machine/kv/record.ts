@@ -11,13 +11,13 @@ import { assert, joinWords, present } from '../../base/index.ts'
 import type { KvRecord } from './types.ts'
 
 const FORMAT = 1
-const FORMAT_LIMITED = 2
+const FORMAT_EXPIRING = 2
 const HEADER_BYTES = 8
-const LIMITED_HEADER_BYTES = 14
+const EXPIRING_HEADER_BYTES = 14
 /** A prefix of this length contains the whole header in either format. */
-export const RECORD_HEAD_BYTES = LIMITED_HEADER_BYTES
+export const RECORD_HEAD_BYTES = EXPIRING_HEADER_BYTES
 const U32 = 0x1_0000_0000
-const MOMENT_MAX = 2 ** 48 - 1
+const EXPIRY_MS_MAX = 2 ** 48 - 1
 
 /** The data store retains buffers of up to this size without copying them. */
 const PAGE_BYTES = 16 * 1024
@@ -50,13 +50,13 @@ export function encodeRecord(revision: number, value: Uint8Array): Uint8Array {
 }
 
 /** Encodes a record that expires at `dueMs`. */
-export function encodeLimitedRecord(revision: number, value: Uint8Array, dueMs: number): Uint8Array {
-  const record = newRecord(LIMITED_HEADER_BYTES + value.length)
-  record[0] = FORMAT_LIMITED
+export function encodeExpiringRecord(revision: number, value: Uint8Array, dueMs: number): Uint8Array {
+  const record = newRecord(EXPIRING_HEADER_BYTES + value.length)
+  record[0] = FORMAT_EXPIRING
   writeRevision(record, revision)
   // Clamp to 48 bits, which is about nine thousand years.
-  record.writeUIntBE(Math.min(dueMs, MOMENT_MAX), HEADER_BYTES, 6)
-  record.set(value, LIMITED_HEADER_BYTES)
+  record.writeUIntBE(Math.min(dueMs, EXPIRY_MS_MAX), HEADER_BYTES, 6)
+  record.set(value, EXPIRING_HEADER_BYTES)
   return record
 }
 
@@ -86,7 +86,7 @@ export function withRevision(record: Uint8Array, revision: number): Uint8Array {
 
 /** Returns the revision, or undefined if the bytes are not a valid record. */
 export function recordRevision(record: Uint8Array): number | undefined {
-  if (record.length < HEADER_BYTES || (record[0] !== FORMAT && !isLimited(record))) return undefined
+  if (record.length < HEADER_BYTES || (record[0] !== FORMAT && !hasExpiry(record))) return undefined
   const high = ((record[1] as number) << 16) | ((record[2] as number) << 8) | (record[3] as number)
   if (high > 0x1f_ffff) return undefined
   const low =
@@ -107,10 +107,10 @@ export function currentRevision(record: Uint8Array | undefined): number | undefi
 }
 
 /** The expiry time, or undefined if the record has no TTL or is invalid. */
-export function recordDue(record: Uint8Array): number | undefined {
-  if (!isLimited(record)) return undefined
+export function recordExpiry(record: Uint8Array): number | undefined {
+  if (!hasExpiry(record)) return undefined
   let dueMs = 0
-  for (let at = HEADER_BYTES; at < LIMITED_HEADER_BYTES; at++) dueMs = dueMs * 256 + (record[at] as number)
+  for (let at = HEADER_BYTES; at < EXPIRING_HEADER_BYTES; at++) dueMs = dueMs * 256 + (record[at] as number)
   return dueMs
 }
 
@@ -118,11 +118,11 @@ export function recordDue(record: Uint8Array): number | undefined {
 export function decodeRecord(record: Uint8Array): KvRecord | undefined {
   const revision = recordRevision(record)
   if (revision === undefined) return undefined
-  const dueMs = recordDue(record)
+  const dueMs = recordExpiry(record)
   if (dueMs === undefined) return { revision, value: record.subarray(HEADER_BYTES) }
-  return { revision, value: record.subarray(LIMITED_HEADER_BYTES), dueMs }
+  return { revision, value: record.subarray(EXPIRING_HEADER_BYTES), dueMs }
 }
 
-function isLimited(record: Uint8Array): boolean {
-  return record[0] === FORMAT_LIMITED && record.length >= LIMITED_HEADER_BYTES
+function hasExpiry(record: Uint8Array): boolean {
+  return record[0] === FORMAT_EXPIRING && record.length >= EXPIRING_HEADER_BYTES
 }

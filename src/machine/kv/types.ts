@@ -1,5 +1,5 @@
 import type { Key } from '../../../shard-map/index.ts'
-import type { KvAttempt, KvHolder, KvPartName, KvPreparedPart } from './lock-types.ts'
+import type { KvAttempt, KvHolder, ParticipantId, PreparedParticipant } from './txn/lock-types.ts'
 
 /** The operations, commands and results of the key-value state machine. */
 export type KvCondition =
@@ -112,12 +112,12 @@ export type KvCommand =
       readonly commit: KvCommit | undefined
     }
   /** Resolves a participant's intents and releases its locks after the decision. */
-  | ({ readonly kind: 'finish'; readonly rangeEpoch: number; readonly isCommitted: boolean } & KvPartName)
+  | ({ readonly kind: 'finish'; readonly rangeEpoch: number; readonly isCommitted: boolean } & ParticipantId)
 
 /** The payload of a commit decision. */
 export interface KvCommit {
   /** The prepared participants in other shards. */
-  readonly parts: readonly KvPreparedPart[]
+  readonly parts: readonly PreparedParticipant[]
   /** The primary shard's read and write sets. */
   readonly transaction: KvTransaction
   /** Set for an idempotent request. `results` covers all its operations, with undefined for the primary shard's. */

@@ -1,5 +1,5 @@
 /**
- * One attempt to commit a transaction over several shards. `src/machine/kv/parts.ts` says what the shards do with each step; this is who takes the steps:
+ * One attempt to commit a transaction over several shards. `src/machine/kv/txn/participant.ts` says what the shards do with each step; this is who takes the steps:
  *
  *  1. All shards but that of the home key prepare their parts, at once. Where shards have changed their ranges, a part is cut anew, and its pieces are parts of their own.
  *  2. When all of them have, the shard of the home key decides. Without an answer nobody knows what became of that, and nobody guesses: the same shard is asked to give the attempt up, and says what
@@ -10,16 +10,16 @@ import type { Key, Shard } from '../../../shard-map/index.ts'
 import { AssertionFailure, appended, extended, present } from '../../base/index.ts'
 import {
   ATTEMPT_ID_CHARS,
-  COMMITTED_KEPT_MS,
+  COMMIT_RETENTION_MS,
   encodeKvCommand,
   type KvAttempt,
   type KvCheck,
   type KvCommand,
   type KvCommit,
   type KvOperationResult,
-  type KvPartName,
   type KvResult,
   type KvTransaction,
+  type ParticipantId,
 } from '../../machine/index.ts'
 import { errorValue, FlotillaError, type KeySpan, type Reply, staleEpoch } from '../../protocol/index.ts'
 import type { Repetition } from '../repetition.ts'
@@ -61,7 +61,7 @@ export type Ending =
   | { readonly kind: 'again'; readonly why: string; readonly isMistimed: boolean; readonly key: Key | undefined }
 
 interface Prepared {
-  readonly name: KvPartName
+  readonly name: ParticipantId
   readonly piece: Piece
   readonly results: readonly KvOperationResult[]
   /** It happens with the decision, and is only held so that nobody else comes first. */
@@ -200,7 +200,7 @@ export class Attempt {
     })
     const result = answer?.result
     // A decision to commit may have come and gone while this machine slept.
-    const isSure = result?.kind === 'decided' && result.clockMs < attempt.deadlineMs + COMMITTED_KEPT_MS
+    const isSure = result?.kind === 'decided' && result.clockMs < attempt.deadlineMs + COMMIT_RETENTION_MS
     if (answer === undefined || !isSure) throw undecided()
     return answer
   }

@@ -1,7 +1,7 @@
 /** Ends what parts of a transaction hold, in all shards that have their keys by now. Called by the committer of a transaction, and by routers and stores that end those of others. */
 import type { Key, Shard } from '../../../shard-map/index.ts'
 import { AssertionFailure } from '../../base/index.ts'
-import { encodeKvCommand, type KvCheck, type KvPartName } from '../../machine/index.ts'
+import { encodeKvCommand, type KvCheck, type ParticipantId } from '../../machine/index.ts'
 import type { KeySpan, Reply, Request } from '../../protocol/index.ts'
 import { type CallTarget, RoutedCall } from '../routed-call.ts'
 import type { RoutingContext } from '../routing-context.ts'
@@ -11,7 +11,7 @@ import type { CallOptions } from '../types.ts'
 const OPTIONS: CallOptions = { timeoutMs: 5_000 }
 
 export interface PartToFinish {
-  readonly name: KvPartName
+  readonly name: ParticipantId
   readonly span: KeySpan
   readonly isCommitted: boolean
 }

@@ -4,7 +4,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { assert } from '../../base/index.ts'
-import { encodeKvCommand, type KvHolder, type KvPartName, type Met } from '../../machine/index.ts'
+import { encodeKvCommand, type KvHolder, type LockConflict, type ParticipantId } from '../../machine/index.ts'
 import {
   type CommittedPart,
   FlotillaError,
@@ -41,12 +41,12 @@ export class Settler implements LockSettler {
   }
 
   /** A request waits for it. */
-  meet(lock: Met): void {
+  meet(lock: LockConflict): void {
     this.#begin(lock, PATIENCE_MS)
   }
 
   /** It has been held for long. */
-  settle(lock: Met): void {
+  settle(lock: LockConflict): void {
     this.#begin(lock, 0)
   }
 
@@ -100,7 +100,7 @@ export class Settler implements LockSettler {
     }
   }
 
-  #begin(lock: Met, patienceMs: number): void {
+  #begin(lock: LockConflict, patienceMs: number): void {
     const name = `${nameOf(lock.holder)} ${lock.key}`
     if (this.#running.has(name) || this.#running.size >= RUNNING_MAX) return
     this.#running.add(name)
@@ -117,7 +117,7 @@ export class Settler implements LockSettler {
     void run()
   }
 
-  async #end({ key, holder }: Met, patienceMs: number): Promise<void> {
+  async #end({ key, holder }: LockConflict, patienceMs: number): Promise<void> {
     let isCommitted = await this.#verdict(holder)
     if (isCommitted === undefined) {
       const { clock } = this.#context()
@@ -179,6 +179,6 @@ export class Settler implements LockSettler {
   }
 }
 
-function nameOf({ id, part, number }: KvPartName): string {
+function nameOf({ id, part, number }: ParticipantId): string {
   return `${id}${part}/${number}`
 }

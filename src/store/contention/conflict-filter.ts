@@ -7,7 +7,7 @@
  * truncate the proposals that transactions wait for.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { type Comparison, isOvertaken, type StateMachine } from '../../machine/index.ts'
+import { type Comparison, isInvalidated, type StateMachine } from '../../machine/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 
 /** A read-set entry that can never pass validation again, and its position in the read set. */
@@ -68,7 +68,7 @@ export class ConflictFilter {
   }
 
   #invalidatedRead({ checks }: Comparison): InvalidatedRead | undefined {
-    const index = checks.findIndex((check) => isOvertaken(check, this.#data.peek(check.key)))
+    const index = checks.findIndex((check) => isInvalidated(check, this.#data.peek(check.key)))
     const check = checks[index]
     if (check === undefined) return undefined
     this.#uncontended = 0

@@ -14,7 +14,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import type { Met } from '../../machine/index.ts'
+import type { LockConflict } from '../../machine/index.ts'
 import type { Precedence } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
@@ -121,7 +121,7 @@ export class ContentionManager {
   }
 
   /** Parks a request that has hit a lock. Deferred writes are released, since one of them may resolve that lock. */
-  waitForLock(replica: Replica, call: Call, conflict: Met): void {
+  waitForLock(replica: Replica, call: Call, conflict: LockConflict): void {
     this.#locks.wait(replica, call, conflict)
     this.#deferred.release()
   }

@@ -8,7 +8,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock, Timer } from '../../base/index.ts'
-import { isOvertaken } from '../../machine/index.ts'
+import { isInvalidated } from '../../machine/index.ts'
 import type { Precedence } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
@@ -127,7 +127,7 @@ export class HotKeyQueue {
   /** Whether the key was overwritten or deleted after `revision`. */
   #isWritten(key: Key, revision: number): boolean {
     const record = this.#data.peek(key)
-    return record === null || isOvertaken({ key, revision }, record)
+    return record === null || isInvalidated({ key, revision }, record)
   }
 
   /** Removes waiters before handling them, because `handle` may queue them again synchronously. */

@@ -6,7 +6,7 @@
  * A parked request has had no effect and holds no locks here, and its wait is bounded, so it cannot deadlock.
  */
 import type { Clock, Timer } from '../../base/index.ts'
-import type { Met } from '../../machine/index.ts'
+import type { LockConflict } from '../../machine/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
 import { closing, locked } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -17,7 +17,7 @@ const WAIT_MS_MAX = 20
 interface Waiting {
   readonly replica: Replica
   readonly call: Call
-  readonly met: Met
+  readonly met: LockConflict
   readonly untilMs: number
 }
 
@@ -38,7 +38,7 @@ export class LockWaits {
     return this.#waiting.length === 0
   }
 
-  wait(replica: Replica, call: Call, met: Met): void {
+  wait(replica: Replica, call: Call, met: LockConflict): void {
     this.#waiting.push({ replica, call, met, untilMs: this.#clock.nowMs() + WAIT_MS_MAX })
     this.#timer ??= this.#clock.after(WAIT_MS_MAX, this.#sweep)
   }

@@ -1,6 +1,6 @@
 import type { Shard, StoreId } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
-import type { Met } from '../../machine/index.ts'
+import type { LockConflict } from '../../machine/index.ts'
 import { draining, type ErrorValue, errorValue, overloaded as overloadedError, timeout } from '../../protocol/index.ts'
 
 /**
@@ -75,7 +75,7 @@ export function frozenForMerge(shard: number, leader: StoreId): ErrorValue {
 }
 
 /** The request had no effect because of a lock conflict. The router should resolve `lock` and retry at `leader`. */
-export function locked(shard: number, leader: StoreId, lock: Met): ErrorValue {
+export function locked(shard: number, leader: StoreId, lock: LockConflict): ErrorValue {
   return { ...notReady(shard, 'the key is locked by an unresolved transaction'), leader, lock }
 }
 

@@ -67,11 +67,11 @@ export class AppliedView implements MachineData {
   }
 
   /** Per-key metadata rows are invisible to watches. */
-  putBeside(row: DataKey, value: Uint8Array): void {
+  putMetadata(row: DataKey, value: Uint8Array): void {
     this.#data.put(this.#group, row, value)
   }
 
-  deleteBeside(row: DataKey): void {
+  deleteMetadata(row: DataKey): void {
     this.#data.delete(this.#group, row)
   }
 

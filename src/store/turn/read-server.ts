@@ -1,5 +1,5 @@
 import { appended, type Clock, type ClusterTime, EMPTY_BYTES, extended, type PassedTime } from '../../base/index.ts'
-import { decisionRow, decodeDecision, type KvRecord, type Met } from '../../machine/index.ts'
+import { decodeTransactionRecord, type KvRecord, type LockConflict, transactionRecordRow } from '../../machine/index.ts'
 import type { DecisionRequest, Found, Item, ListRequest, Request } from '../../protocol/index.ts'
 import type { DataKey, DataStore, ScanOptions, ScanPage } from '../../storage/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
@@ -219,15 +219,15 @@ export class ReadServer {
     const run = (fetched: FetchedValues, offset: number): void => {
       const row = fetched[offset]
       if (replica.dataGeneration !== dataGeneration) answerError(call, replicaReplaced(replica.group))
-      else call.answer({ kind: 'decision', clockMs, decision: row && decodeDecision(row) })
+      else call.answer({ kind: 'decision', clockMs, decision: row && decodeTransactionRecord(row) })
     }
-    this.#fetcher.fetch([decisionRow(request)], run, (reason) =>
+    this.#fetcher.fetch([transactionRecordRow(request)], run, (reason) =>
       this.#rejectCorrupt(replica, dataGeneration, call, reason),
     )
   }
 
   /** Only the leader lets requests wait for locks, because it learns of their release first. */
-  #locked(replica: Replica, call: Call, met: Met): void {
+  #locked(replica: Replica, call: Call, met: LockConflict): void {
     if (replica.isLeader) this.#contention.waitForLock(replica, call, met)
     else answerError(call, notLeader(replica.group, replica.leaderStore))
   }
@@ -241,7 +241,7 @@ export class ReadServer {
     call: Call,
     request: PageRequest,
     unseen: number | undefined,
-    answer: (page: ScanPage, met: Met | undefined) => void,
+    answer: (page: ScanPage, met: LockConflict | undefined) => void,
   ): void {
     const { shard } = replica
     const start = request.start > shard.start ? request.start : shard.start

@@ -4,7 +4,7 @@
  * lock resolver, which contacts the other shards.
  */
 import { FORMAT_LOCKS, isSideRow, kindOfSideRow, SIDE_ROW_DECISION } from '../../base/index.ts'
-import { attemptOfRow, decodeDecision, type KvDue } from '../../machine/index.ts'
+import { attemptOfRow, decodeTransactionRecord, type KvDue } from '../../machine/index.ts'
 import type { CommittedPart, LockSettler } from '../../protocol/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import { isFullScanRound } from '../turn/recently-active.ts'
@@ -90,7 +90,7 @@ function isDecision(row: string): boolean {
 }
 
 function committedParts(row: string, stored: Uint8Array | undefined): readonly CommittedPart[] {
-  const decision = stored && decodeDecision(stored)
+  const decision = stored && decodeTransactionRecord(stored)
   if (decision?.isCommitted !== true) return []
   const { id } = attemptOfRow(row)
   return decision.parts.map((part) => ({ ...part, id }))

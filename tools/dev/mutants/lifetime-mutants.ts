@@ -6,7 +6,7 @@ export const LIFETIME_MUTANTS: readonly Mutant[] = [
     id: 'expire whatever the key has by now',
     area: 'machine',
     file: 'src/machine/kv/kv-machine.ts',
-    before: 'const isDue = stored !== undefined && recordDue(stored) === dueMs',
+    before: 'const isDue = stored !== undefined && recordExpiry(stored) === dueMs',
     after: 'const isDue = stored !== undefined',
     breaks: 'a key that was written or touched since stays',
   },

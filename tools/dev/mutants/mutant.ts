@@ -65,9 +65,9 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   checker: ['test/check', 'test/sim'],
   transactions: [
-    'test/machine/parts.test.ts',
+    'test/machine/participant.test.ts',
     'test/machine/lock-table.test.ts',
-    'test/machine/kept-records.test.ts',
+    'test/machine/cached-intents.test.ts',
     'test/store/contention.test.ts',
     'test/router/settler.test.ts',
     'test/store/read-server.test.ts',

@@ -7,10 +7,10 @@ export const ONCE_MUTANTS: readonly Mutant[] = [
   {
     id: 'write an outcome by the next entry',
     area: 'machine',
-    file: 'src/machine/kv/once.ts',
+    file: 'src/machine/kv/idempotency/apply.ts',
     before: `if (row !== undefined) ${PUT_OUTCOME}`,
     after: `if (row === undefined) return
-    const self = applyOnce as unknown as { waiting?: () => void }
+    const self = applyIdempotent as unknown as { waiting?: () => void }
     self.waiting?.()
     self.waiting = () => ${PUT_OUTCOME}`,
     breaks: 'what became of a write is known as soon as it has happened',
@@ -18,11 +18,11 @@ export const ONCE_MUTANTS: readonly Mutant[] = [
   {
     id: 'keep a thousand outcomes and no more',
     area: 'machine',
-    file: 'src/machine/kv/once.ts',
+    file: 'src/machine/kv/idempotency/apply.ts',
     before: `if (row !== undefined) ${PUT_OUTCOME}`,
     after: `if (row === undefined) return
     ${PUT_OUTCOME}
-    const self = applyOnce as unknown as { rows?: string[] }
+    const self = applyIdempotent as unknown as { rows?: string[] }
     self.rows ??= []
     if (self.rows.push(row) > 1000) data.deleteBeside(self.rows.shift() as string)`,
     breaks: 'an outcome is known for ten minutes, however many there are',
@@ -30,8 +30,8 @@ export const ONCE_MUTANTS: readonly Mutant[] = [
   {
     id: 'let a write count as new when its outcome may have gone',
     area: 'machine',
-    file: 'src/machine/kv/once.ts',
-    before: 'askedMs === 0 || askedMs + WELCOME_MS <= clockMs',
+    file: 'src/machine/kv/idempotency/apply.ts',
+    before: 'askedMs === 0 || askedMs + RETRY_WINDOW_MS <= clockMs',
     after: 'askedMs === 0',
     breaks: 'an attempt that arrives minutes later does nothing',
   },
@@ -39,7 +39,7 @@ export const ONCE_MUTANTS: readonly Mutant[] = [
     id: 'apply what may be repeated at another range epoch',
     area: 'machine',
     file: 'src/machine/kv/kv-machine.ts',
-    before: 'if (!this.#isMeant(command)) return STALE_EPOCH\n    if (proposedMs === 0)',
+    before: 'if (!this.#isRoutedCorrectly(command)) return STALE_EPOCH\n    if (proposedMs === 0)',
     after: 'if (proposedMs === 0)',
     breaks: 'behind a change of the shard a command does nothing, on every replica alike',
   },

@@ -5,15 +5,15 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'save the locks as they are at the flush',
     area: 'transactions',
-    file: 'src/machine/kv/lock-table.ts',
-    before: 'return this.#holds.slice()',
-    after: 'return this.#holds',
+    file: 'src/machine/kv/txn/lock-table.ts',
+    before: 'return this.#lockSets.slice()',
+    after: 'return this.#lockSets',
     breaks: 'a state record has the locks of its applied index',
   },
   {
     id: 'refuse without the log what has read a revision that is still to come here',
     area: 'transactions',
-    file: 'src/machine/kv/comparison.ts',
+    file: 'src/machine/kv/txn/early-validation.ts',
     before: '(recordRevision(record) ?? 0) > revision',
     after: 'recordRevision(record) !== revision',
     breaks: 'a conflict is one: followers show what their leader has not applied yet',
@@ -37,7 +37,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'let others write what a transaction has read',
     area: 'transactions',
-    file: 'src/machine/kv/lock-table.ts',
+    file: 'src/machine/kv/txn/lock-table.ts',
     before: "if (holder.id !== but && (mode === 'write' || keys.get(key) === 'write')) return holder",
     after: "if (holder.id !== but && (mode === undefined || keys.get(key) === 'write')) return holder",
     breaks: 'what was read is still so when the transaction happens: write skew',
@@ -45,7 +45,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'let others add to a range that was scanned',
     area: 'transactions',
-    file: 'src/machine/kv/lock-table.ts',
+    file: 'src/machine/kv/txn/lock-table.ts',
     before: 'if (holder.id !== but && ranges.some((range) => contains(range, key))) return holder',
     after: 'if (holder.id !== but && ranges.some(({ end }) => end === key)) return holder',
     breaks: 'a range has the keys that were found there: phantoms',
@@ -61,18 +61,18 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'forget that an attempt was given up',
     area: 'transactions',
-    file: 'src/machine/kv/parts.ts',
-    before: 'if (!isOver) data.putBeside(row, encodeDecision({ isCommitted: false }, attempt.deadlineMs))',
+    file: 'src/machine/kv/txn/participant.ts',
+    before: 'if (!isOver) data.putMetadata(row, encodeTransactionRecord({ isCommitted: false }, attempt.deadlineMs))',
     after: '',
     breaks: 'what was given up is never committed',
   },
   {
     id: 'commit after the deadline',
     area: 'transactions',
-    file: 'src/machine/kv/parts.ts',
-    before: 'const row = decisionRow(attempt)\n',
+    file: 'src/machine/kv/txn/participant.ts',
+    before: 'const row = transactionRecordRow(attempt)\n',
     // A deadline that has passed is refused in two places.
-    after: 'const row = decisionRow(attempt)\n    clockMs = Math.min(clockMs, attempt.deadlineMs - 1)\n',
+    after: 'const row = transactionRecordRow(attempt)\n    clockMs = Math.min(clockMs, attempt.deadlineMs - 1)\n',
     breaks: 'an attempt is over when its time is, whoever has forgotten it',
   },
   {
@@ -103,15 +103,15 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'lose the locks of a neighbour that is taken in',
     area: 'transactions',
     file: 'src/machine/kv/kv-machine.ts',
-    before: 'lockTableOf([...(this.#parts.locks?.holds ?? []), ...holds])',
+    before: 'lockTableOf([...(this.#participant.locks?.holds ?? []), ...holds])',
     after:
-      'lockTableOf([...(this.#parts.locks?.holds ?? holds)].slice(0, this.#parts.locks === undefined ? 0 : undefined))',
+      'lockTableOf([...(this.#participant.locks?.holds ?? holds)].slice(0, this.#participant.locks === undefined ? 0 : undefined))',
     breaks: 'locks go where their keys go',
   },
   {
     id: 'write with the revision of the moment of the preparation',
     area: 'transactions',
-    file: 'src/machine/kv/kept-record.ts',
+    file: 'src/machine/kv/txn/cached-intent.ts',
     before: 'writeRevision(this.#record, revision)',
     after: 'if (revision < 0) writeRevision(this.#record, revision)',
     breaks: 'who watches has not passed a change before it happens',
@@ -144,8 +144,9 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'finish a part in a shard that has changed its range since',
     area: 'transactions',
     file: 'src/machine/kv/kv-machine.ts',
-    before: 'return decoded.rangeEpoch === this.#shard.epoch.range ? this.#parts.finish(decoded, data) : STALE_EPOCH',
-    after: 'return this.#parts.finish(decoded, data)',
+    before:
+      'return decoded.rangeEpoch === this.#shard.epoch.range ? this.#participant.finish(decoded, data) : STALE_EPOCH',
+    after: 'return this.#participant.finish(decoded, data)',
     breaks: 'nothing is written behind the moment at which a neighbour takes the keys over',
   },
   {
@@ -159,7 +160,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'know a part by its attempt and place alone',
     area: 'transactions',
-    file: 'src/machine/kv/lock-table.ts',
+    file: 'src/machine/kv/txn/lock-table.ts',
     before: 'holder.part === part && holder.number === number',
     after: 'holder.part === part',
     breaks: 'what comes late about a part does not end the same part when it is prepared once more',
@@ -167,7 +168,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'let all parts of an attempt have one hold',
     area: 'transactions',
-    file: 'src/machine/kv/lock-table.ts',
+    file: 'src/machine/kv/txn/lock-table.ts',
     before: 'holder.part === part && holder.number === number',
     after: 'holder.id === id',
     breaks: 'a part that was given up does not end those that it was cut into',
@@ -175,7 +176,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'let all parts of an attempt have one row for what they write',
     area: 'transactions',
-    file: 'src/machine/kv/staged.ts',
+    file: 'src/machine/kv/txn/write-intent.ts',
     before: 'SIDE_ROW_STAGED, id + name',
     after: 'SIDE_ROW_STAGED, id + name.slice(0, 0)',
     breaks: 'a part that was given up does not take along what those write that it was cut into',

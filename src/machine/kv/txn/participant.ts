@@ -11,38 +11,38 @@
  * 2. An abort is kept until the attempt's deadline. After that, `decide` rejects a commit by the same replicated clock
  *    that expires the record.
  */
-import type { Key } from '../../../shard-map/index.ts'
-import { appended, LIMITS, NONE } from '../../base/index.ts'
-import type { MachineData, Needs } from '../machine.ts'
-import { brokenCheck } from './checks.ts'
-import { decisionRow, decodeDecision, encodeDecision } from './decision.ts'
-import { type KvHold, newHold } from './hold.ts'
-import { KeptRecord } from './kept-record.ts'
-import { holdBytes } from './lock-codec.ts'
+import type { Key } from '../../../../shard-map/index.ts'
+import { appended, LIMITS, NONE } from '../../../base/index.ts'
+import type { MachineData, Needs } from '../../machine.ts'
+import { isInRetryWindow, RETENTION_MS as DEDUP_RETENTION_MS } from '../idempotency/apply.ts'
+import { decodeDedupRecord, dedupRow, encodeDedupRecord } from '../idempotency/dedup-record.ts'
+import { currentRevision, recordExpiry, withRevision } from '../record.ts'
+import { forgetDue, type RecordWriter } from '../record-writer.ts'
+import type { KvCheck, KvCommand, KvCommit, KvOperationResult, KvResult, KvTransaction } from '../types.ts'
+import { CachedIntent } from './cached-intent.ts'
+import { lockSetBytes } from './lock-codec.ts'
+import { modesOf, transactionConflict } from './lock-conflicts.ts'
+import { type LockSet, newLockSet } from './lock-set.ts'
 import { LockTable } from './lock-table.ts'
-import type { KvAttempt, KvHolder, KvPartName } from './lock-types.ts'
-import { modesOf, obstacleToTransaction } from './obstacles.ts'
-import { isWelcome, KEPT_MS as OUTCOME_KEPT_MS } from './once.ts'
-import { decodeOutcome, encodeOutcome, outcomeRow } from './outcome.ts'
-import { currentRevision, recordDue, withRevision } from './record.ts'
-import { forgetDue, type RecordWriter } from './record-writer.ts'
-import { decodeStaged, encodeStaged, type StagedWrite, stagedRow } from './staged.ts'
-import type { KvCheck, KvCommand, KvCommit, KvOperationResult, KvResult, KvTransaction } from './types.ts'
+import type { KvAttempt, KvHolder, ParticipantId } from './lock-types.ts'
+import { firstInvalidRead } from './read-set.ts'
+import { decodeTransactionRecord, encodeTransactionRecord, transactionRecordRow } from './transaction-record.ts'
+import { decodeIntent, encodeIntent, intentRow, type WriteIntent } from './write-intent.ts'
 
 /**
  * Attempts last ten seconds. A much later deadline indicates a wrong clock and would retain its record for too long.
  */
 const AHEAD_MS_MAX = 60_000
 /** Intents are cached only if that takes little memory and the eligibility check is cheap. */
-const KEPT_RECORD_BYTES_MAX = 4096
-const KEPT_TABLE_BYTES_MAX = 16 * 1024
-const KEPT_CHECKS_MAX = 32
+const CACHED_RECORD_BYTES_MAX = 4096
+const CACHED_TABLE_BYTES_MAX = 16 * 1024
+const CACHED_CHECKS_MAX = 32
 
 type Prepare = KvCommand & { kind: 'prepare' }
 type Decide = KvCommand & { kind: 'decide' }
 type Finish = KvCommand & { kind: 'finish' }
 
-export class Parts {
+export class Participant {
   readonly #writer: RecordWriter
   /** Undefined while no locks are held, which is the usual case. */
   locks: LockTable | undefined
@@ -53,12 +53,12 @@ export class Parts {
   }
 
   prepare({ attempt, part, transaction }: Prepare, clockMs: number, data: MachineData): KvResult {
-    const held = this.locks?.holdOf(attempt.id, part)
+    const held = this.locks?.lockSetOf(attempt.id, part)
     if (held === undefined) {
-      const refusal = untimely(attempt, clockMs) ?? this.#busy(transaction, attempt)
+      const refusal = checkDeadline(attempt, clockMs) ?? this.#busy(transaction, attempt)
       if (refusal !== undefined) return refusal
     }
-    const broken = brokenCheck(transaction, data)
+    const broken = firstInvalidRead(transaction, data)
     if (broken !== undefined) return { kind: 'conflict', index: broken }
     const draft = this.#writer.draft(transaction.operations, data)
     if (draft.kind === 'aborted') return draft
@@ -68,58 +68,60 @@ export class Parts {
     const before = this.#writer.revision
     const { id, home, deadlineMs } = attempt
     const holder: KvHolder = { id, home, deadlineMs, part, number: before + 1 }
-    const hold = holdOf(holder, transaction)
-    if ((this.locks?.bytes ?? 0) + holdBytes(hold) > LIMITS.lockBytesMax) return { kind: 'locks-full' }
+    const lockSet = lockSetFor(holder, transaction)
+    if ((this.locks?.bytes ?? 0) + lockSetBytes(lockSet) > LIMITS.lockBytesMax) return { kind: 'locks-full' }
     this.#writer.nextRevision()
     this.locks ??= new LockTable()
-    this.locks.add(hold)
-    const keepsRecords = this.locks.bytes <= KEPT_TABLE_BYTES_MAX && transaction.checks.length <= KEPT_CHECKS_MAX
-    for (const written of hold.written) {
+    this.locks.add(lockSet)
+    const keepsRecords = this.locks.bytes <= CACHED_TABLE_BYTES_MAX && transaction.checks.length <= CACHED_CHECKS_MAX
+    for (const written of lockSet.written) {
       const { key } = written
       const drafted = draft.records.get(key)
       if (drafted === undefined) continue
-      const write = stagedOf(drafted, before)
-      const record = keepsRecords ? recordToKeep(key, write, transaction.checks, data) : undefined
-      if (record === undefined) data.putBeside(stagedRow(key, holder), encodeStaged(write))
-      else written.kept = new KeptRecord(key, holder, record, data)
+      const write = intentOf(drafted, before)
+      const record = keepsRecords ? recordToCache(key, write, transaction.checks, data) : undefined
+      if (record === undefined) data.putMetadata(intentRow(key, holder), encodeIntent(write))
+      else written.cached = new CachedIntent(key, holder, record, data)
     }
     return { kind: 'prepared', number: holder.number, results }
   }
 
   decide({ attempt, commit }: Decide, clockMs: number, data: MachineData): KvResult {
-    const row = decisionRow(attempt)
+    const row = transactionRecordRow(attempt)
     const stored = data.get(row)
-    const known = stored && decodeDecision(stored)
+    const known = stored && decodeTransactionRecord(stored)
     if (known !== undefined) return { kind: 'decided', isCommitted: known.isCommitted, clockMs, results: [] }
     const isOver = clockMs >= attempt.deadlineMs
     if (commit === undefined || isOver) {
-      if (!isOver) data.putBeside(row, encodeDecision({ isCommitted: false }, attempt.deadlineMs))
+      if (!isOver) data.putMetadata(row, encodeTransactionRecord({ isCommitted: false }, attempt.deadlineMs))
       return { kind: 'decided', isCommitted: false, clockMs, results: [] }
     }
     const { transaction, parts, once } = commit
     const refusal =
-      untimely(attempt, clockMs) ?? answerOfBefore(attempt, once, clockMs, data) ?? this.#busy(transaction, attempt)
+      checkDeadline(attempt, clockMs) ??
+      previousResult(attempt, once, clockMs, data) ??
+      this.#busy(transaction, attempt)
     if (refusal !== undefined) return refusal
-    const broken = brokenCheck(transaction, data)
+    const broken = firstInvalidRead(transaction, data)
     if (broken !== undefined) return { kind: 'conflict', index: broken }
     const result = this.#writer.atomic(transaction.operations, data)
     if (result.kind !== 'operations') return result
-    data.putBeside(row, encodeDecision({ isCommitted: true, parts }, attempt.deadlineMs))
+    data.putMetadata(row, encodeTransactionRecord({ isCommitted: true, parts }, attempt.deadlineMs))
     if (once !== undefined) {
       const own = result.results.values()
       const results = once.results.map((known) => known ?? own.next().value ?? NOTHING_READ)
-      const outcome = encodeOutcome(once.fingerprint, { kind: 'operations', results }, clockMs + OUTCOME_KEPT_MS)
-      data.putBeside(outcomeRow(attempt.home, 0, once.key), outcome)
+      const outcome = encodeDedupRecord(once.fingerprint, { kind: 'operations', results }, clockMs + DEDUP_RETENTION_MS)
+      data.putMetadata(dedupRow(attempt.home, 0, once.key), outcome)
     }
     return { kind: 'decided', isCommitted: true, clockMs, results: result.results }
   }
 
   finish(part: Finish, data: MachineData): KvResult {
-    const hold = this.locks?.get(part)
-    if (hold === undefined) return { kind: 'finished', isHeld: false, written: [] }
+    const lockSet = this.locks?.get(part)
+    if (lockSet === undefined) return { kind: 'finished', isHeld: false, written: [] }
     let written: KvCheck[] = []
-    for (const { key, kept } of hold.written) {
-      const revision = kept === undefined ? this.#finishRow(key, part, data) : this.#finishKept(kept, part, data)
+    for (const { key, cached } of lockSet.written) {
+      const revision = cached === undefined ? this.#finishRow(key, part, data) : this.#finishCached(cached, part, data)
       if (revision !== undefined) written = appended(written, { key, revision })
     }
     this.locks?.release(part)
@@ -131,44 +133,44 @@ export class Parts {
    * Declares the reads of `finish`, which come from the lock set. If there is none, an earlier entry that is not yet
    * applied may still create it.
    */
-  needsOfFinish(name: KvPartName, needs: Needs): void {
-    const hold = this.locks?.get(name)
-    if (hold === undefined) {
+  needsOfFinish(name: ParticipantId, needs: Needs): void {
+    const lockSet = this.locks?.get(name)
+    if (lockSet === undefined) {
       needs.isOfState = true
       return
     }
-    for (const { key, kept } of hold.written) {
-      if (kept === undefined) needs.keys.push(stagedRow(key, name))
-      if (kept === undefined || needs.wantsPrevious === true) needs.heads.push(key)
+    for (const { key, cached } of lockSet.written) {
+      if (cached === undefined) needs.keys.push(intentRow(key, name))
+      if (cached === undefined || needs.wantsPrevious === true) needs.heads.push(key)
     }
   }
 
   #busy(transaction: KvTransaction, { id }: KvAttempt): KvResult | undefined {
-    const met = this.locks && obstacleToTransaction(transaction, this.locks, id)
-    return met && { kind: 'busy', ...met }
+    const conflict = this.locks && transactionConflict(transaction, this.locks, id)
+    return conflict && { kind: 'busy', ...conflict }
   }
 
   /** Resolves a stored intent. Returns the key's revision if it was written. */
   #finishRow(key: Key, part: Finish, data: MachineData): number | undefined {
-    const row = stagedRow(key, part)
+    const row = intentRow(key, part)
     const staged = data.get(row)
     if (staged === undefined) return undefined
     const revision = part.isCommitted ? this.#write(key, staged, data) : undefined
-    data.deleteBeside(row)
+    data.deleteMetadata(row)
     return revision
   }
 
   /** Resolves a cached intent. */
-  #finishKept(kept: KeptRecord, part: Finish, data: MachineData): number | undefined {
+  #finishCached(cached: CachedIntent, part: Finish, data: MachineData): number | undefined {
     const revision = part.isCommitted ? this.#writer.nextRevision() : undefined
-    if (revision !== undefined) kept.commit(revision, data)
-    kept.unstage(data)
+    if (revision !== undefined) cached.commit(revision, data)
+    cached.unstage(data)
     return revision
   }
 
   /** Applies a committed intent to its key. */
   #write(key: Key, staged: Uint8Array, data: MachineData): number {
-    const write = decodeStaged(staged)
+    const write = decodeIntent(staged)
     forgetDue(key, data.get(key), data)
     if (write.kind === 'touch') {
       data.put(key, write.record)
@@ -185,17 +187,17 @@ export class Parts {
  * Returns the record to cache if `finish` will only have to put it: the locked key is known to have no expiry index
  * entry to remove. Replicas without the cache read the intent row and write the same data.
  */
-function recordToKeep(
+function recordToCache(
   key: Key,
-  write: StagedWrite,
+  write: WriteIntent,
   checks: readonly KvCheck[],
   data: MachineData,
 ): Uint8Array | undefined {
-  if (write.kind !== 'put' || write.record.length > KEPT_RECORD_BYTES_MAX) return undefined
+  if (write.kind !== 'put' || write.record.length > CACHED_RECORD_BYTES_MAX) return undefined
   for (const check of checks) {
     if (check.key !== key) continue
     const stored = data.get(key)
-    return stored === undefined || recordDue(stored) === undefined ? write.record : undefined
+    return stored === undefined || recordExpiry(stored) === undefined ? write.record : undefined
   }
   return undefined
 }
@@ -204,34 +206,34 @@ const NOTHING_READ: KvOperationResult = { kind: 'get', found: false }
 const WRITTEN: KvOperationResult = { kind: 'put', revision: 0 }
 
 /** For an idempotent commit, returns the stored result or a rejection. Returns undefined for a first attempt. */
-function answerOfBefore(
+function previousResult(
   { home }: KvAttempt,
   once: KvCommit['once'],
   clockMs: number,
   data: MachineData,
 ): KvResult | undefined {
   if (once === undefined) return undefined
-  if (!isWelcome(once.askedMs, clockMs)) return { kind: 'late', clockMs }
-  const stored = data.get(outcomeRow(home, 0, once.key))
+  if (!isInRetryWindow(once.askedMs, clockMs)) return { kind: 'late', clockMs }
+  const stored = data.get(dedupRow(home, 0, once.key))
   if (stored === undefined) return undefined
-  const { fingerprint, outcome } = decodeOutcome(stored)
+  const { fingerprint, outcome } = decodeDedupRecord(stored)
   return fingerprint === once.fingerprint ? outcome : { kind: 'key-reused' }
 }
 
 /** A put has a revision above `before`, whereas a touch keeps the record's old revision. */
-function stagedOf(written: Uint8Array | number, before: number): StagedWrite {
+function intentOf(written: Uint8Array | number, before: number): WriteIntent {
   if (typeof written === 'number') return { kind: 'delete' }
   return { kind: (currentRevision(written) ?? 0) > before ? 'put' : 'touch', record: written }
 }
 
 /** Rejects an attempt whose deadline has passed, or is implausibly far ahead of the shard's clock. */
-function untimely({ deadlineMs }: KvAttempt, clockMs: number): KvResult | undefined {
+function checkDeadline({ deadlineMs }: KvAttempt, clockMs: number): KvResult | undefined {
   return clockMs >= deadlineMs || deadlineMs > clockMs + AHEAD_MS_MAX ? { kind: 'late', clockMs } : undefined
 }
 
-function holdOf(holder: KvHolder, transaction: KvTransaction): KvHold {
+function lockSetFor(holder: KvHolder, transaction: KvTransaction): LockSet {
   const ranges = transaction.ranges.length === 0 ? NONE : transaction.ranges.map(({ start, end }) => ({ start, end }))
-  return newHold(holder, modesOf(transaction), ranges)
+  return newLockSet(holder, modesOf(transaction), ranges)
 }
 
 /** Revisions are assigned by `finish`, so prepare results have none. */

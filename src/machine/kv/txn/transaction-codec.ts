@@ -6,11 +6,11 @@
  *   each range  1 has an end, 2 length of start, 2 length of end, 2 number of keys found, start, end, keys
  *   operations  see `operation-codec.ts`
  */
-import { appended, LIMITS } from '../../base/index.ts'
-import type { ByteReader } from '../byte-reader.ts'
-import type { ByteWriter } from '../byte-writer.ts'
-import { dataBytesOf, operationBytes, readOperation, tooMuch, writeOperation } from './operation-codec.ts'
-import type { KvCheck, KvRangeCheck, KvTransaction, KvWrite } from './types.ts'
+import { appended, LIMITS } from '../../../base/index.ts'
+import type { ByteReader } from '../../byte-reader.ts'
+import type { ByteWriter } from '../../byte-writer.ts'
+import { dataBytesOf, limitExceeded, operationBytes, readOperation, writeOperation } from '../operation-codec.ts'
+import type { KvCheck, KvRangeCheck, KvTransaction, KvWrite } from '../types.ts'
 
 const HEADER_BYTES = 5
 const CHECK_BYTES = 10
@@ -21,7 +21,7 @@ const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 /** The encoded size. Asserts the limits, which the sender must have validated. */
 export function transactionBytes(transaction: KvTransaction): number {
   const reason = excessOf(transaction)
-  if (reason !== undefined) tooMuch(reason)
+  if (reason !== undefined) limitExceeded(reason)
   let bytes = HEADER_BYTES
   for (const { key } of transaction.checks) bytes += CHECK_BYTES + key.length
   for (const { start, end = '', found } of transaction.ranges) {
@@ -93,7 +93,7 @@ export function readTransaction(reader: ByteReader): KvTransaction | string {
 }
 
 function writeCheck(writer: ByteWriter, { key, revision }: KvCheck): void {
-  if (key.length < 1 || key.length > LIMITS.keyBytesMax) tooMuch(`a key of ${key.length} bytes`)
+  if (key.length < 1 || key.length > LIMITS.keyBytesMax) limitExceeded(`a key of ${key.length} bytes`)
   writer.u53(revision).u16(key.length).latin1(key)
 }
 
@@ -119,7 +119,8 @@ function readRange(reader: ByteReader): KvRangeCheck | string {
   for (let i = 0; i < count && !reader.failed; i++) {
     const check = readCheck(reader)
     const isNext = i === 0 ? check.key >= from : check.key > from
-    if (check.revision === 0 || !isNext || (end !== undefined && check.key >= end)) return 'found keys must exist, ascend and lie inside the range'
+    if (check.revision === 0 || !isNext || (end !== undefined && check.key >= end))
+      return 'found keys must exist, ascend and lie inside the range'
     from = check.key
     found.push(check)
   }

@@ -1,5 +1,5 @@
-import type { Key } from '../../../shard-map/index.ts'
-import type { KeyRange } from '../../storage/index.ts'
+import type { Key } from '../../../../shard-map/index.ts'
+import type { KeyRange } from '../../../storage/index.ts'
 
 /** One attempt to commit a cross-shard transaction. Shards treat each retry as a separate transaction. */
 export interface KvAttempt {
@@ -17,20 +17,20 @@ export const ATTEMPT_ID_CHARS = 16
  * Identifies a prepared participant. `part` is its index in the attempt, and `number` its prepare revision, which
  * distinguishes it from a delayed duplicate that prepares again after the locks were released.
  */
-export interface KvPartName {
+export interface ParticipantId {
   readonly id: string
   readonly part: number
   readonly number: number
 }
 
 /** The owner of a lock set. */
-export interface KvHolder extends KvAttempt, KvPartName {}
+export interface KvHolder extends KvAttempt, ParticipantId {}
 
 /** A read lock is shared and blocks writers. A write lock blocks readers and writers. */
 export type LockMode = 'read' | 'write'
 
 /** A participant as listed in the transaction record. */
-export interface KvPreparedPart {
+export interface PreparedParticipant {
   readonly part: number
   readonly number: number
   /** Covers all of the participant's locks, so that they can be found after splits and merges. */
@@ -38,6 +38,6 @@ export interface KvPreparedPart {
 }
 
 /** The contents of a transaction record. */
-export type KvDecision =
-  | { readonly isCommitted: true; readonly parts: readonly KvPreparedPart[] }
+export type TransactionRecord =
+  | { readonly isCommitted: true; readonly parts: readonly PreparedParticipant[] }
   | { readonly isCommitted: false }

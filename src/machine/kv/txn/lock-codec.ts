@@ -8,11 +8,11 @@
  *   attempt   16 id, 2 length of the primary key, primary key, 6 deadline
  *   span      1 has an end, 2 length of start, 2 length of end, start, end
  */
-import { KeyMap, LIMITS } from '../../base/index.ts'
-import type { KeyRange } from '../../storage/index.ts'
-import type { ByteReader } from '../byte-reader.ts'
-import { ByteWriter } from '../byte-writer.ts'
-import { type KvHold, newHold } from './hold.ts'
+import { KeyMap, LIMITS } from '../../../base/index.ts'
+import type { KeyRange } from '../../../storage/index.ts'
+import type { ByteReader } from '../../byte-reader.ts'
+import { ByteWriter } from '../../byte-writer.ts'
+import { type LockSet, newLockSet } from './lock-set.ts'
 import { ATTEMPT_ID_CHARS, type KvAttempt, type KvHolder, type LockMode } from './lock-types.ts'
 
 export const TABLE_BYTES = 2
@@ -27,22 +27,22 @@ const WRITE = 2
 const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 
 /** The encoded size of a lock set. */
-export function holdBytes({ holder, keys, ranges }: KvHold): number {
+export function lockSetBytes({ holder, keys, ranges }: LockSet): number {
   let bytes = holderBytes(holder) + HOLD_BYTES
   for (const key of keys.keys) bytes += KEY_BYTES + key.length
   for (const range of ranges) bytes += spanBytes(range)
   return bytes
 }
 
-export function encodeHolds(holds: readonly KvHold[]): Uint8Array {
+export function encodeLockSets(holds: readonly LockSet[]): Uint8Array {
   let bytes = TABLE_BYTES
-  for (const hold of holds) bytes += holdBytes(hold)
+  for (const hold of holds) bytes += lockSetBytes(hold)
   const writer = new ByteWriter(bytes).u16(holds.length)
-  for (const hold of holds) writeHold(writer, hold)
+  for (const hold of holds) writeLockSet(writer, hold)
   return writer.finish()
 }
 
-function writeHold(writer: ByteWriter, { holder, keys, ranges }: KvHold): void {
+function writeLockSet(writer: ByteWriter, { holder, keys, ranges }: LockSet): void {
   writeHolder(writer, holder).u32(keys.size)
   for (const [key, mode] of keys)
     writer
@@ -54,11 +54,11 @@ function writeHold(writer: ByteWriter, { holder, keys, ranges }: KvHold): void {
 }
 
 /** Like the other readers in this file, fails `reader` on invalid input. */
-export function readHolds(reader: ByteReader): readonly KvHold[] {
+export function readLockSets(reader: ByteReader): readonly LockSet[] {
   const count = reader.u16()
-  const holds: KvHold[] = []
+  const holds: LockSet[] = []
   for (let i = 0; i < count && !reader.failed; i++)
-    holds.push(newHold(readHolder(reader), readKeys(reader), readRanges(reader)))
+    holds.push(newLockSet(readHolder(reader), readKeys(reader), readRanges(reader)))
   return holds
 }
 

@@ -2,12 +2,12 @@
  * A write intent cached in memory, so that `finish` need not read its row. The row is encoded lazily, only if a flush,
  * a snapshot or a lock set without the cache needs it. `participant.ts` decides which intents to cache.
  */
-import type { Key } from '../../../shard-map/index.ts'
-import { present } from '../../base/index.ts'
-import type { LazyPut, LazyRow } from '../../storage/index.ts'
-import type { KvPartName } from './lock-types.ts'
-import { recordRevision, withRevision, writeRevision } from './record.ts'
-import { encodeStaged, stagedRow } from './staged.ts'
+import type { Key } from '../../../../shard-map/index.ts'
+import { present } from '../../../base/index.ts'
+import type { LazyPut, LazyRow } from '../../../storage/index.ts'
+import { recordRevision, withRevision, writeRevision } from '../record.ts'
+import type { ParticipantId } from './lock-types.ts'
+import { encodeIntent, intentRow } from './write-intent.ts'
 
 /** The subset of `MachineData` that an intent needs. */
 interface Data {
@@ -16,16 +16,16 @@ interface Data {
   deleteLazily(put: LazyPut): void
 }
 
-export class KeptRecord implements LazyRow {
+export class CachedIntent implements LazyRow {
   readonly #key: Key
-  readonly #part: KvPartName
+  readonly #part: ParticipantId
   readonly #record: Uint8Array
   /** The revision at prepare time. `commit` overwrites it in place, and the row may be encoded after that. */
   readonly #revision: number
   readonly #put: LazyPut
 
   /** Stages the intent and takes ownership of `record`. */
-  constructor(key: Key, part: KvPartName, record: Uint8Array, data: Data) {
+  constructor(key: Key, part: ParticipantId, record: Uint8Array, data: Data) {
     this.#key = key
     this.#part = part
     this.#record = record
@@ -34,7 +34,7 @@ export class KeptRecord implements LazyRow {
   }
 
   get name(): string {
-    return stagedRow(this.#key, this.#part)
+    return intentRow(this.#key, this.#part)
   }
 
   get bytes(): number {
@@ -42,7 +42,7 @@ export class KeptRecord implements LazyRow {
   }
 
   encode(): Uint8Array {
-    return encodeStaged({ kind: 'put', record: withRevision(this.#record, this.#revision) })
+    return encodeIntent({ kind: 'put', record: withRevision(this.#record, this.#revision) })
   }
 
   /** Assigns the final revision and stores the record under its key. */

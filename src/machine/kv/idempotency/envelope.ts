@@ -12,26 +12,23 @@
  *          positions, 2 bytes each, ascending; see `KvOnce.positions`
  *          the inner command, of format 1, 2, 3 or 10, with the same range epoch
  */
-import { assert, LIMITS } from '../../base/index.ts'
-import { ByteReader } from '../byte-reader.ts'
-import { ByteWriter } from '../byte-writer.ts'
-import { FORMAT_TRANSACTION } from './transaction-command.ts'
-import type { KvOnce } from './types.ts'
+import { assert, LIMITS } from '../../../base/index.ts'
+import { ByteReader } from '../../byte-reader.ts'
+import { ByteWriter } from '../../byte-writer.ts'
+import { FORMAT_TRANSACTION } from '../txn/transaction-command.ts'
+import type { KvOnce } from '../types.ts'
 
-export const FORMAT_ONCE = 9
+export const FORMAT_IDEMPOTENT = 9
 export const FLAG_TRANSACTION = 1
 const HEADER_BYTES = 30
 
 /** `inner` is the encoded command to wrap. */
-export function encodeOnce(rangeEpoch: number, once: KvOnce, proposedMs: number, asked: Uint8Array): Uint8Array {
+export function encodeIdempotent(rangeEpoch: number, once: KvOnce, proposedMs: number, inner: Uint8Array): Uint8Array {
   const { key, positions, askedMs, fingerprint } = once
-  assert(
-    key.length >= 1 && key.length <= LIMITS.idempotencyKeyCharsMax,
-    `invalid idempotency key length ${key.length}`,
-  )
-  const writer = new ByteWriter(HEADER_BYTES + key.length + 2 * positions.length + asked.length)
-    .u8(FORMAT_ONCE)
-    .u8(flagsFor(asked))
+  assert(key.length >= 1 && key.length <= LIMITS.idempotencyKeyCharsMax, `invalid idempotency key length ${key.length}`)
+  const writer = new ByteWriter(HEADER_BYTES + key.length + 2 * positions.length + inner.length)
+    .u8(FORMAT_IDEMPOTENT)
+    .u8(flagsFor(inner))
     .u32(rangeEpoch)
     .u16(positions.length)
     .u48(proposedMs)
@@ -40,18 +37,18 @@ export function encodeOnce(rangeEpoch: number, once: KvOnce, proposedMs: number,
     .u16(key.length)
     .latin1(key)
   for (const position of positions) writer.u16(position)
-  return writer.bytes(asked).finish()
+  return writer.bytes(inner).finish()
 }
 
-export interface DecodedOnce {
+export interface IdempotentEnvelope {
   readonly rangeEpoch: number
   readonly once: KvOnce
   readonly proposedMs: number
-  readonly asked: Uint8Array
+  readonly inner: Uint8Array
 }
 
 /** Returns the envelope or an error message. Does not decode the inner command. */
-export function decodeOnce(bytes: Uint8Array): DecodedOnce | string {
+export function decodeIdempotent(bytes: Uint8Array): IdempotentEnvelope | string {
   const flags = bytes[1] as number
   if (flags > FLAG_TRANSACTION) return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
@@ -70,11 +67,11 @@ export function decodeOnce(bytes: Uint8Array): DecodedOnce | string {
   if (reader.failed) return 'truncated input'
   if (positions.some((position, i) => i > 0 && position <= (positions[i - 1] as number)))
     return 'positions out of order'
-  const asked = reader.rest()
-  if (flags !== flagsFor(asked)) return 'the transaction flag does not match the inner command'
-  return { rangeEpoch, once: { key, fingerprint, askedMs, positions }, proposedMs, asked }
+  const inner = reader.rest()
+  if (flags !== flagsFor(inner)) return 'the transaction flag does not match the inner command'
+  return { rangeEpoch, once: { key, fingerprint, askedMs, positions }, proposedMs, inner }
 }
 
-function flagsFor(asked: Uint8Array): number {
-  return asked[0] === FORMAT_TRANSACTION ? FLAG_TRANSACTION : 0
+function flagsFor(inner: Uint8Array): number {
+  return inner[0] === FORMAT_TRANSACTION ? FLAG_TRANSACTION : 0
 }

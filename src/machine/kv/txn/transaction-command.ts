@@ -8,26 +8,26 @@
  *   8   6  with flag 1: the start time of the TTLs, set by the leader; otherwise 0
  *   14     read and write sets, see `transaction-codec.ts`
  */
-import { ByteReader } from '../byte-reader.ts'
-import { ByteWriter } from '../byte-writer.ts'
-import { ttlOf } from './operation-codec.ts'
+import { ByteReader } from '../../byte-reader.ts'
+import { ByteWriter } from '../../byte-writer.ts'
+import { ttlOf } from '../operation-codec.ts'
+import type { KvCommand, KvWrite } from '../types.ts'
 import { readTransaction, transactionBytes, writeTransaction } from './transaction-codec.ts'
-import type { KvCommand, KvWrite } from './types.ts'
 
 export const FORMAT_TRANSACTION = 10
-export const FLAG_LIFETIMES = 1
+export const FLAG_TTL = 1
 const HEADER_BYTES = 14
 
 type Transaction = KvCommand & { kind: 'transaction' }
 
 export function encodeTransaction(command: Transaction): Uint8Array {
-  const hasLifetimes = givesLifetimes(command.operations)
+  const hasTtl = setsTtl(command.operations)
   const writer = new ByteWriter(HEADER_BYTES + transactionBytes(command))
     .u8(FORMAT_TRANSACTION)
-    .u8(hasLifetimes ? FLAG_LIFETIMES : 0)
+    .u8(hasTtl ? FLAG_TTL : 0)
     .u32(command.rangeEpoch)
     .u16(0)
-    .u48(hasLifetimes ? (command.lifetimesFromMs ?? 0) : 0)
+    .u48(hasTtl ? (command.lifetimesFromMs ?? 0) : 0)
   writeTransaction(writer, command)
   return writer.finish()
 }
@@ -35,7 +35,7 @@ export function encodeTransaction(command: Transaction): Uint8Array {
 /** Returns the command or an error message. */
 export function decodeTransaction(bytes: Uint8Array): Transaction | string {
   const flags = bytes[1] as number
-  if (flags > FLAG_LIFETIMES) return `unknown flags ${flags}`
+  if (flags > FLAG_TTL) return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const isPadded = reader.u16() === 0
@@ -44,13 +44,13 @@ export function decodeTransaction(bytes: Uint8Array): Transaction | string {
   if (typeof transaction === 'string') return transaction
   if (!isPadded || !reader.isComplete) return 'the length does not match the contents'
   const { checks, ranges, operations } = transaction
-  const hasLifetimes = flags === FLAG_LIFETIMES
-  if (givesLifetimes(operations) !== hasLifetimes) return 'the TTL flag does not match the operations'
-  if (hasLifetimes) return { kind: 'transaction', rangeEpoch, lifetimesFromMs, checks, ranges, operations }
+  const hasTtl = flags === FLAG_TTL
+  if (setsTtl(operations) !== hasTtl) return 'the TTL flag does not match the operations'
+  if (hasTtl) return { kind: 'transaction', rangeEpoch, lifetimesFromMs, checks, ranges, operations }
   if (lifetimesFromMs !== 0) return 'a start time requires a TTL'
   return { kind: 'transaction', rangeEpoch, checks, ranges, operations }
 }
 
-function givesLifetimes(operations: readonly KvWrite[]): boolean {
+function setsTtl(operations: readonly KvWrite[]): boolean {
   return operations.some((operation) => ttlOf(operation) !== undefined)
 }

@@ -2,10 +2,10 @@
  * Early validation on the shard leader. Revisions never repeat, so a transaction that has read an overwritten revision
  * is certain to fail and can be rejected without a log entry.
  */
-import { decodeKvCommand, transactionOf, transactionStepOf } from './command.ts'
-import { recordRevision } from './record.ts'
+import { decodeKvCommand, transactionOf, transactionStepOf } from '../command.ts'
+import { recordRevision } from '../record.ts'
+import type { Comparison, KvCheck, KvTransaction } from '../types.ts'
 import { FORMAT_TRANSACTION } from './transaction-command.ts'
-import type { Comparison, KvCheck, KvTransaction } from './types.ts'
 
 /**
  * Returns undefined for a command without reads, and for an idempotent one, whose retry must get the original result.
@@ -19,7 +19,7 @@ export function comparisonOf(command: Uint8Array): Comparison | undefined {
 /**
  * Whether the record is newer than the revision read. If the key was or is absent, only applying the entry can decide.
  */
-export function isOvertaken({ revision }: KvCheck, record: Uint8Array | null | undefined): boolean {
+export function isInvalidated({ revision }: KvCheck, record: Uint8Array | null | undefined): boolean {
   return revision > 0 && record instanceof Uint8Array && (recordRevision(record) ?? 0) > revision
 }
 

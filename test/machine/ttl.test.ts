@@ -63,8 +63,8 @@ class Host {
       forgetDue: (key, dueMs) => {
         this.rows.delete(`${dueMs} ${key}`)
       },
-      putBeside: () => assert.fail('nothing here is repeated'),
-      deleteBeside: () => assert.fail('nothing here is repeated'),
+      putMetadata: () => assert.fail('nothing here is repeated'),
+      deleteMetadata: () => assert.fail('nothing here is repeated'),
       putLazily: () => assert.fail('nothing here is prepared'),
       deleteLazily: () => assert.fail('nothing here is prepared'),
     }

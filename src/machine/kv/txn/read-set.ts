@@ -2,10 +2,10 @@
  * Read-set validation for optimistic transactions. A key that was absent may have been created and deleted since the
  * read. That is harmless: serializability only requires all reads to be valid at the commit point.
  */
-import { assert, present } from '../../base/index.ts'
-import type { MachineData, Needs } from '../machine.ts'
-import { currentRevision } from './record.ts'
-import type { KvCheck, KvRangeCheck, KvTransaction } from './types.ts'
+import { assert, present } from '../../../base/index.ts'
+import type { MachineData, Needs } from '../../machine.ts'
+import { currentRevision } from '../record.ts'
+import type { KvCheck, KvRangeCheck, KvTransaction } from '../types.ts'
 
 type Read = Pick<KvTransaction, 'checks' | 'ranges'>
 
@@ -16,16 +16,17 @@ export function needRanges({ ranges }: Read, needs: Needs): void {
 }
 
 /** Returns the index of the first invalidated read, if any. `data` must contain the keys and exactly these ranges. */
-export function brokenCheck({ checks, ranges }: Read, data: MachineData): number | undefined {
+export function firstInvalidRead({ checks, ranges }: Read, data: MachineData): number | undefined {
   for (let index = 0; index < checks.length; index++) {
     const { key, revision } = checks[index] as KvCheck
     if ((currentRevision(data.get(key)) ?? 0) !== revision) return index
   }
-  return ranges.length === 0 ? undefined : brokenRange(ranges, checks.length, data)
+  return ranges.length === 0 ? undefined : firstInvalidRange(ranges, checks.length, data)
 }
 
-function brokenRange(ranges: readonly KvRangeCheck[], firstIndex: number, data: MachineData): number | undefined {
-  if (data.found.length !== ranges.length) assert(false, `expected ${ranges.length} fetched ranges, but got ${data.found.length}`)
+function firstInvalidRange(ranges: readonly KvRangeCheck[], firstIndex: number, data: MachineData): number | undefined {
+  if (data.found.length !== ranges.length)
+    assert(false, `expected ${ranges.length} fetched ranges, but got ${data.found.length}`)
   const broken = ranges.findIndex((range, position) => !isSame(range, present(data.found[position], 'a range')))
   return broken < 0 ? undefined : firstIndex + broken
 }

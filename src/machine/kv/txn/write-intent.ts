@@ -5,17 +5,17 @@
  *   id      16 attempt id, 2 participant, 7 prepare revision
  *   value   1 kind (16 put with the next revision, 17 touch with the same revision, 18 delete), record
  */
-import { AssertionFailure, SIDE_ROW_STAGED, sideRowOf } from '../../base/index.ts'
-import type { KvPartName } from './lock-types.ts'
+import { AssertionFailure, SIDE_ROW_STAGED, sideRowOf } from '../../../base/index.ts'
+import type { ParticipantId } from './lock-types.ts'
 
 /** These must differ from the record formats. The data store treats any value that starts with 2 as having a TTL. */
 const NEXT_REVISION = 16
 const SAME_REVISION = 17
 const DELETED = 18
 
-export type StagedWrite = { readonly kind: 'put' | 'touch'; readonly record: Uint8Array } | { readonly kind: 'delete' }
+export type WriteIntent = { readonly kind: 'put' | 'touch'; readonly record: Uint8Array } | { readonly kind: 'delete' }
 
-export function stagedRow(key: string, { id, part, number }: KvPartName): string {
+export function intentRow(key: string, { id, part, number }: ParticipantId): string {
   const high = Math.floor(number / 0x1_0000_0000)
   // biome-ignore format: a line for each field
   const name = String.fromCharCode(
@@ -26,7 +26,7 @@ export function stagedRow(key: string, { id, part, number }: KvPartName): string
   return sideRowOf(key, SIDE_ROW_STAGED, id + name)
 }
 
-export function encodeStaged(write: StagedWrite): Uint8Array {
+export function encodeIntent(write: WriteIntent): Uint8Array {
   if (write.kind === 'delete') return Uint8Array.of(DELETED)
   const row = Buffer.allocUnsafe(1 + write.record.length)
   row[0] = write.kind === 'put' ? NEXT_REVISION : SAME_REVISION
@@ -34,7 +34,7 @@ export function encodeStaged(write: StagedWrite): Uint8Array {
   return row
 }
 
-export function decodeStaged(row: Uint8Array): StagedWrite {
+export function decodeIntent(row: Uint8Array): WriteIntent {
   switch (row[0]) {
     case NEXT_REVISION:
       return { kind: 'put', record: row.subarray(1) }

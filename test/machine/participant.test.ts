@@ -14,15 +14,15 @@ import {
   type KvCommand,
   type KvHolder,
   KvMachine,
-  type KvPreparedPart,
   type KvRangeCheck,
   type KvResult,
   type KvTransaction,
   type KvWrite,
   type MachineData,
   type Needs,
+  type PreparedParticipant,
 } from '../../src/machine/index.ts'
-import { decisionRow, decodeDecision } from '../../src/machine/kv/decision.ts'
+import { decodeTransactionRecord, transactionRecordRow } from '../../src/machine/kv/txn/transaction-record.ts'
 import { checkNamedOnce, foundIn, headOf } from './found-in.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
@@ -75,9 +75,9 @@ class Cluster {
         return heads.has(key) ? headOf(stored) : stored
       },
       put,
-      putBeside: put,
+      putMetadata: put,
       delete: remove,
-      deleteBeside: remove,
+      deleteMetadata: remove,
       putLazily: (row) => {
         put(row.name, row.encode())
         return { row }
@@ -134,7 +134,7 @@ interface Attempt extends KvAttempt {
   /** Values of the keys that it relies on, as they were read. */
   readonly read: ReadonlyMap<string, string | undefined>
   /** Keys of other shards than the home key's that are prepared, by part. */
-  readonly parts: (KvPreparedPart & {
+  readonly parts: (PreparedParticipant & {
     readonly keys: readonly string[]
     readonly ranges: readonly KvRangeCheck[]
   })[]
@@ -182,7 +182,7 @@ class Story {
     this.#compare()
     assert.deepEqual(this.cluster.holders, [])
     const rows = [...this.cluster.data.keys()].filter(isSideRow)
-    const left = rows.filter((row) => !this.#attempts.some((attempt) => decisionRow(attempt) === row))
+    const left = rows.filter((row) => !this.#attempts.some((attempt) => transactionRecordRow(attempt) === row))
     assert.deepEqual(left, [], 'nothing lies ready any more')
   }
 
@@ -358,10 +358,10 @@ class Story {
     const { holder, key } = met
     const { id, home, deadlineMs, part, number } = holder
     const clockMs = this.cluster.shardOf(home).machine.clockMs
-    const stored = this.cluster.data.get(decisionRow(holder))
+    const stored = this.cluster.data.get(transactionRecordRow(holder))
     let isCommitted = false
     if (stored !== undefined) {
-      const decision = decodeDecision(stored)
+      const decision = decodeTransactionRecord(stored)
       isCommitted = decision.isCommitted && decision.parts.some((each) => each.part === part && each.number === number)
     } else if (clockMs < deadlineMs) {
       const { range } = this.cluster.shardOf(home).epoch
@@ -402,7 +402,7 @@ class Story {
   /** The leader of a home key's shard has decisions deleted that are due. */
   #forget(): void {
     for (const attempt of this.#attempts) {
-      const row = decisionRow(attempt)
+      const row = transactionRecordRow(attempt)
       const stored = this.cluster.data.get(row)
       const dueMs = stored && decodeRecord(stored)?.dueMs
       if (dueMs === undefined || dueMs > this.#clockMs) continue
@@ -535,7 +535,7 @@ test('behind a change of the shard none of the steps does anything', () => {
     { kind: 'decide', rangeEpoch: 1, attempt, proposedMs: 5_000, commit: { parts: [], transaction } },
     { kind: 'decide', rangeEpoch: 1, attempt, proposedMs: 0, commit: undefined },
     { kind: 'finish', rangeEpoch: 1, isCommitted: true, id: attempt.id, part: 0, number },
-    { kind: 'expire', rangeEpoch: 1, clockMs: LASTS_MS, rows: [{ key: decisionRow(other), dueMs: LASTS_MS }] },
+    { kind: 'expire', rangeEpoch: 1, clockMs: LASTS_MS, rows: [{ key: transactionRecordRow(other), dueMs: LASTS_MS }] },
   ]
   const rows = new Map(cluster.data)
   cluster.split('h')

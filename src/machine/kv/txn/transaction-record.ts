@@ -10,21 +10,21 @@
  * An abort is kept until the attempt's deadline, after which `decide` rejects any commit. A commit is kept for another
  * `COMMITTED_KEPT_MS`, and the shard leader deletes it only after all participants have released their locks.
  */
-import { ownerOfRow, present, SIDE_ROW_DECISION, sideRowOf } from '../../base/index.ts'
-import { ByteReader } from '../byte-reader.ts'
-import { ByteWriter } from '../byte-writer.ts'
-import { ATTEMPT_ID_CHARS, type KvAttempt, type KvDecision } from './lock-types.ts'
-import { partsBytes, readParts, writeParts } from './part-commands.ts'
-import { decodeRecord, encodeLimitedRecord } from './record.ts'
+import { ownerOfRow, present, SIDE_ROW_DECISION, sideRowOf } from '../../../base/index.ts'
+import { ByteReader } from '../../byte-reader.ts'
+import { ByteWriter } from '../../byte-writer.ts'
+import { decodeRecord, encodeExpiringRecord } from '../record.ts'
+import { ATTEMPT_ID_CHARS, type KvAttempt, type TransactionRecord } from './lock-types.ts'
+import { partsBytes, readParts, writeParts } from './two-phase-commands.ts'
 
 /**
  * Part of the format, because all replicas must use the same value. If a coordinator finds no record this long after
  * the deadline, the outcome is unknown.
  */
-export const COMMITTED_KEPT_MS = 10 * 60_000
+export const COMMIT_RETENTION_MS = 10 * 60_000
 const HEADER_BYTES = 3
 
-export function decisionRow({ id, home }: Pick<KvAttempt, 'id' | 'home'>): string {
+export function transactionRecordRow({ id, home }: Pick<KvAttempt, 'id' | 'home'>): string {
   return sideRowOf(home, SIDE_ROW_DECISION, id)
 }
 
@@ -33,15 +33,15 @@ export function attemptOfRow(row: string): Pick<KvAttempt, 'id' | 'home'> {
   return { id: row.slice(-ATTEMPT_ID_CHARS), home: ownerOfRow(row) }
 }
 
-export function encodeDecision(decision: KvDecision, deadlineMs: number): Uint8Array {
+export function encodeTransactionRecord(decision: TransactionRecord, deadlineMs: number): Uint8Array {
   const parts = decision.isCommitted ? decision.parts : []
   const writer = new ByteWriter(HEADER_BYTES + partsBytes(parts)).flag(decision.isCommitted).u16(parts.length)
   writeParts(writer, parts)
-  return encodeLimitedRecord(1, writer.finish(), deadlineMs + (decision.isCommitted ? COMMITTED_KEPT_MS : 0))
+  return encodeExpiringRecord(1, writer.finish(), deadlineMs + (decision.isCommitted ? COMMIT_RETENTION_MS : 0))
 }
 
 /** Decodes a transaction record. Asserts on undetected corruption, because continuing would make replicas diverge. */
-export function decodeDecision(row: Uint8Array): KvDecision {
+export function decodeTransactionRecord(row: Uint8Array): TransactionRecord {
   const reader = new ByteReader(present(decodeRecord(row), 'a transaction record in a supported format').value)
   const isCommitted = reader.flag()
   const parts = readParts(reader, reader.u16())

@@ -2,35 +2,35 @@
  * The locks that cross-shard transactions hold in a shard between `prepare` and `finish`. The table is replicated state
  * and exists only while it is non-empty.
  */
-import type { Key } from '../../../shard-map/index.ts'
-import { assert, KeyMap, present, removeAt } from '../../base/index.ts'
-import type { KeyRange } from '../../storage/index.ts'
-import { type KvHold, newHold } from './hold.ts'
-import { holdBytes, TABLE_BYTES } from './lock-codec.ts'
-import type { KvHolder, KvPartName, LockMode } from './lock-types.ts'
+import type { Key } from '../../../../shard-map/index.ts'
+import { assert, KeyMap, present, removeAt } from '../../../base/index.ts'
+import type { KeyRange } from '../../../storage/index.ts'
+import { lockSetBytes, TABLE_BYTES } from './lock-codec.ts'
+import { type LockSet, newLockSet } from './lock-set.ts'
+import type { KvHolder, LockMode, ParticipantId } from './lock-types.ts'
 
 /** A locked key that blocks a request, and the holder of its lock. */
-export interface Met {
+export interface LockConflict {
   readonly key: Key
   readonly holder: KvHolder
 }
 
 export class LockTable {
   /** Oldest first. */
-  readonly #holds: KvHold[] = []
-  readonly #byAttempt = new KeyMap<KvHold[]>()
-  readonly #byKey = new KeyMap<KvHold[]>()
+  readonly #lockSets: LockSet[] = []
+  readonly #byAttempt = new KeyMap<LockSet[]>()
+  readonly #byKey = new KeyMap<LockSet[]>()
   /** Lock sets with ranges. They are rare, and are scanned linearly for each key. */
-  readonly #ranged = new Set<KvHold>()
+  readonly #ranged = new Set<LockSet>()
   /** The encoded size of the table. */
   #bytes = TABLE_BYTES
 
-  constructor(holds: Iterable<KvHold> = []) {
-    for (const hold of holds) this.add(hold)
+  constructor(holds: Iterable<LockSet> = []) {
+    for (const lockSet of holds) this.add(lockSet)
   }
 
   get isEmpty(): boolean {
-    return this.#holds.length === 0
+    return this.#lockSets.length === 0
   }
 
   get bytes(): number {
@@ -38,49 +38,49 @@ export class LockTable {
   }
 
   /** A shallow copy, oldest first. Lock sets are immutable. */
-  get holds(): readonly KvHold[] {
-    return this.#holds.slice()
+  get holds(): readonly LockSet[] {
+    return this.#lockSets.slice()
   }
 
   /** Every holder, with one of its locked keys. */
-  get all(): readonly Met[] {
-    return this.#holds.map(({ holder, keys, ranges }) => {
+  get all(): readonly LockConflict[] {
+    return this.#lockSets.map(({ holder, keys, ranges }) => {
       const [key = ranges[0]?.start ?? ''] = keys.keys
       return { key, holder }
     })
   }
 
   /** Adds a lock set. After a merge, two sets of the same holder are combined. */
-  add(hold: KvHold): void {
-    const before = this.get(hold.holder)
+  add(lockSet: LockSet): void {
+    const before = this.get(lockSet.holder)
     if (before !== undefined) this.#remove(before)
-    const joined = before === undefined ? hold : join(before, hold)
+    const joined = before === undefined ? lockSet : join(before, lockSet)
     if (joined.ranges.length > 0) this.#ranged.add(joined)
-    this.#holds.push(joined)
-    this.#bytes += holdBytes(joined)
+    this.#lockSets.push(joined)
+    this.#bytes += lockSetBytes(joined)
     enter(this.#byAttempt, joined.holder.id, joined)
     for (const key of joined.keys.keys) enter(this.#byKey, key, joined)
   }
 
   /** Finds a participant's lock set regardless of its prepare revision. */
-  holdOf(id: string, part: number): KvHold | undefined {
+  lockSetOf(id: string, part: number): LockSet | undefined {
     const holds = this.#byAttempt.get(id)
-    if (holds !== undefined) for (const hold of holds) if (hold.holder.part === part) return hold
+    if (holds !== undefined) for (const lockSet of holds) if (lockSet.holder.part === part) return lockSet
     return undefined
   }
 
-  get({ id, part, number }: KvPartName): KvHold | undefined {
+  get({ id, part, number }: ParticipantId): LockSet | undefined {
     const holds = this.#byAttempt.get(id)
     if (holds === undefined) return undefined
-    for (const hold of holds) {
-      const { holder } = hold
-      if (holder.part === part && holder.number === number) return hold
+    for (const lockSet of holds) {
+      const { holder } = lockSet
+      if (holder.part === part && holder.number === number) return lockSet
     }
     return undefined
   }
 
   /** Releases a lock set, which must exist. */
-  release(part: KvPartName): void {
+  release(part: ParticipantId): void {
     this.#remove(present(this.get(part), 'the lock set to release'))
   }
 
@@ -102,7 +102,7 @@ export class LockTable {
     return this.#ranged.size > 0
   }
 
-  againstAny(keys: readonly Key[], mode: LockMode): Met | undefined {
+  againstAny(keys: readonly Key[], mode: LockMode): LockConflict | undefined {
     for (const key of keys) {
       const holder = this.against(key, mode)
       if (holder !== undefined) return { key, holder }
@@ -111,62 +111,62 @@ export class LockTable {
   }
 
   /** Returns all conflicts in a range in key order, including locks on keys that do not exist. */
-  within(range: KeyRange, mode: LockMode, but?: string): readonly Met[] {
-    const met: Met[] = []
-    for (const { holder, keys, ranges } of this.#holds) {
+  within(range: KeyRange, mode: LockMode, but?: string): readonly LockConflict[] {
+    const conflicts: LockConflict[] = []
+    for (const { holder, keys, ranges } of this.#lockSets) {
       if (holder.id === but) continue
       for (const [key, held] of keys)
-        if ((mode === 'write' || held === 'write') && contains(range, key)) met.push({ key, holder })
+        if ((mode === 'write' || held === 'write') && contains(range, key)) conflicts.push({ key, holder })
       if (mode === 'read') continue
       for (const { start, end } of ranges) {
         const key = start > range.start ? start : range.start
-        if (contains(range, key) && (end === undefined || key < end)) met.push({ key, holder })
+        if (contains(range, key) && (end === undefined || key < end)) conflicts.push({ key, holder })
       }
     }
-    return met.sort((one, other) => (one.key < other.key ? -1 : one.key > other.key ? 1 : 0))
+    return conflicts.sort((one, other) => (one.key < other.key ? -1 : one.key > other.key ? 1 : 0))
   }
 
-  #remove(hold: KvHold): void {
-    if (hold.ranges.length > 0) this.#ranged.delete(hold)
-    const place = this.#holds.indexOf(hold)
+  #remove(lockSet: LockSet): void {
+    if (lockSet.ranges.length > 0) this.#ranged.delete(lockSet)
+    const place = this.#lockSets.indexOf(lockSet)
     assert(place >= 0, 'the lock set is not in the table')
-    removeAt(this.#holds, place)
-    this.#bytes -= holdBytes(hold)
-    leave(this.#byAttempt, hold.holder.id, hold)
-    for (const key of hold.keys.keys) leave(this.#byKey, key, hold)
+    removeAt(this.#lockSets, place)
+    this.#bytes -= lockSetBytes(lockSet)
+    leave(this.#byAttempt, lockSet.holder.id, lockSet)
+    for (const key of lockSet.keys.keys) leave(this.#byKey, key, lockSet)
   }
 }
 
 /** Clips a lock set to a shard's range. Returns undefined if nothing remains. */
-export function cutHold({ holder, keys, ranges }: KvHold, shard: KeyRange): KvHold | undefined {
+export function clipLockSet({ holder, keys, ranges }: LockSet, shard: KeyRange): LockSet | undefined {
   const kept = new KeyMap([...keys].filter(([key]) => contains(shard, key)))
-  const parts = ranges.flatMap((range) => cutRange(range, shard) ?? [])
-  return kept.size === 0 && parts.length === 0 ? undefined : newHold(holder, kept, parts)
+  const parts = ranges.flatMap((range) => clipRange(range, shard) ?? [])
+  return kept.size === 0 && parts.length === 0 ? undefined : newLockSet(holder, kept, parts)
 }
 
-function cutRange(range: KeyRange, shard: KeyRange): KeyRange | undefined {
+function clipRange(range: KeyRange, shard: KeyRange): KeyRange | undefined {
   const start = range.start > shard.start ? range.start : shard.start
   const end = shard.end === undefined || (range.end !== undefined && range.end < shard.end) ? range.end : shard.end
   return end === undefined || start < end ? { start, end } : undefined
 }
 
-function join(one: KvHold, other: KvHold): KvHold {
-  return newHold(one.holder, new KeyMap([...one.keys, ...other.keys]), [...one.ranges, ...other.ranges])
+function join(one: LockSet, other: LockSet): LockSet {
+  return newLockSet(one.holder, new KeyMap([...one.keys, ...other.keys]), [...one.ranges, ...other.ranges])
 }
 
 function contains({ start, end }: KeyRange, key: Key): boolean {
   return key >= start && (end === undefined || key < end)
 }
 
-function enter(index: KeyMap<KvHold[]>, name: string, hold: KvHold): void {
+function enter(index: KeyMap<LockSet[]>, name: string, lockSet: LockSet): void {
   const others = index.get(name)
-  if (others === undefined) index.set(name, [hold])
-  else others.push(hold)
+  if (others === undefined) index.set(name, [lockSet])
+  else others.push(lockSet)
 }
 
-function leave(index: KeyMap<KvHold[]>, name: string, hold: KvHold): void {
+function leave(index: KeyMap<LockSet[]>, name: string, lockSet: LockSet): void {
   const holds = present(index.delete(name), 'the index entry of a lock set')
   if (holds.length === 1) return
-  removeAt(holds, holds.indexOf(hold))
+  removeAt(holds, holds.indexOf(lockSet))
   index.set(name, holds)
 }

@@ -7,24 +7,24 @@
  * attempt, and is rejected if its record could have expired. A retry is therefore never mistaken for a first attempt,
  * regardless of machine clocks.
  */
-import type { MachineData } from '../machine.ts'
-import { decodeOutcome, encodeOutcome, type Outcome, outcomeRow } from './outcome.ts'
-import type { KvCommand, KvOperation, KvOperationResult, KvRepeatable, KvResult } from './types.ts'
+import type { MachineData } from '../../machine.ts'
+import type { KvCommand, KvOperation, KvOperationResult, KvRepeatable, KvResult } from '../types.ts'
+import { decodeDedupRecord, dedupRow, encodeDedupRecord, type StoredResult } from './dedup-record.ts'
 
 /**
  * The time after the first attempt during which a write is accepted. This and the retention period are part of the
  * format, because all replicas must use the same values.
  */
-const WELCOME_MS = 10 * 60_000
+const RETRY_WINDOW_MS = 10 * 60_000
 /** The retention of deduplication records. The extra minute allows for a router's inexact estimate of cluster time. */
-export const KEPT_MS = 11 * 60_000
+export const RETENTION_MS = 11 * 60_000
 /** The maximum by which a sender's time may be ahead of the shard's. */
-const AHEAD_MS_MAX = KEPT_MS - WELCOME_MS
+const AHEAD_MS_MAX = RETENTION_MS - RETRY_WINDOW_MS
 
-type Repeatable = KvCommand & { readonly kind: 'once' }
+type IdempotentCommand = KvCommand & { readonly kind: 'once' }
 
 /** Executes commands and operations that are not duplicates. */
-export interface Performer {
+export interface WriteExecutor {
   whole(command: KvRepeatable, data: MachineData): KvResult
   single(operation: KvOperation, data: MachineData): KvOperationResult
   /** Returns the lock conflict that blocks these operations, if any, without changing state. */
@@ -36,56 +36,61 @@ const KEY_REUSED: KvResult = { kind: 'key-reused' }
 /**
  * The names of a command's deduplication rows: one if it is atomic, otherwise one per operation, undefined for reads.
  */
-export function outcomeRowsOf({ command, once }: Repeatable): readonly (string | undefined)[] {
-  if (command.kind === 'delete-range') return [outcomeRow(command.start, 0, once.key)]
+export function dedupRowsOf({ command, once }: IdempotentCommand): readonly (string | undefined)[] {
+  if (command.kind === 'delete-range') return [dedupRow(command.start, 0, once.key)]
   const { operations } = command
   if (command.kind === 'transaction' || command.atomic) {
     // A command without writes only looks up the result stored at its first key.
     const home = operations.find(isWrite) ?? operations[0]
-    return home === undefined ? [] : [outcomeRow(home.key, 0, once.key)]
+    return home === undefined ? [] : [dedupRow(home.key, 0, once.key)]
   }
   let writes = 0
   return operations.map((operation) =>
-    isWrite(operation) ? outcomeRow(operation.key, once.positions[writes++] ?? 0, once.key) : undefined,
+    isWrite(operation) ? dedupRow(operation.key, once.positions[writes++] ?? 0, once.key) : undefined,
   )
 }
 
 /** Whether the request is recent enough that a missing deduplication record proves that it has not been applied. */
-export function isWelcome(askedMs: number, clockMs: number): boolean {
-  const isOld = askedMs === 0 || askedMs + WELCOME_MS <= clockMs
+export function isInRetryWindow(askedMs: number, clockMs: number): boolean {
+  const isOld = askedMs === 0 || askedMs + RETRY_WINDOW_MS <= clockMs
   return !isOld && askedMs <= clockMs + AHEAD_MS_MAX
 }
 
-export function applyOnce(repeatable: Repeatable, clockMs: number, data: MachineData, performer: Performer): KvResult {
+export function applyIdempotent(
+  repeatable: IdempotentCommand,
+  clockMs: number,
+  data: MachineData,
+  executor: WriteExecutor,
+): KvResult {
   const { command, once } = repeatable
   const { askedMs, fingerprint } = once
-  if (!isWelcome(askedMs, clockMs)) return { kind: 'late', clockMs }
-  const rows = outcomeRowsOf(repeatable)
-  const outcomes: (Outcome | undefined)[] = []
+  if (!isInRetryWindow(askedMs, clockMs)) return { kind: 'late', clockMs }
+  const rows = dedupRowsOf(repeatable)
+  const outcomes: (StoredResult | undefined)[] = []
   for (const row of rows) {
     const stored = row === undefined ? undefined : data.get(row)
-    const remembered = stored && decodeOutcome(stored)
+    const remembered = stored && decodeDedupRecord(stored)
     if (remembered !== undefined && remembered.fingerprint !== fingerprint) return KEY_REUSED
     outcomes.push(remembered?.outcome)
   }
-  const remember = (row: string | undefined, outcome: Outcome): void => {
-    if (row !== undefined) data.putBeside(row, encodeOutcome(fingerprint, outcome, clockMs + KEPT_MS))
+  const remember = (row: string | undefined, outcome: StoredResult): void => {
+    if (row !== undefined) data.putMetadata(row, encodeDedupRecord(fingerprint, outcome, clockMs + RETENTION_MS))
   }
   if (command.kind === 'operations' && !command.atomic) {
-    const refusal = performer.refusal(command.operations.filter((_, i) => outcomes[i] === undefined))
+    const refusal = executor.refusal(command.operations.filter((_, i) => outcomes[i] === undefined))
     if (refusal !== undefined) return refusal
     const results = command.operations.map((operation, i) => {
       const known = outcomes[i]
       if (known?.kind === 'operations' && known.results[0] !== undefined) return known.results[0]
-      const result = performer.single(operation, data)
+      const result = executor.single(operation, data)
       if (result.kind !== 'condition-failed') remember(rows[i], { kind: 'operations', results: [result] })
       return result
     })
     return { kind: 'operations', results }
   }
   const [known] = outcomes
-  if (known !== undefined) return answeredAgain(command, known, data, performer)
-  const result = resultOf(command, performer.whole(command, data))
+  if (known !== undefined) return replayResult(command, known, data, executor)
+  const result = resultOf(command, executor.whole(command, data))
   const hasEffect = command.kind === 'delete-range' || command.operations.some(isWrite)
   if (hasEffect && (result.kind === 'operations' || result.kind === 'range-deleted')) remember(rows[0], result)
   return result
@@ -95,16 +100,21 @@ export function applyOnce(repeatable: Repeatable, clockMs: number, data: Machine
  * Returns the stored write results and repeats the reads against current data. A lookup-only command has different
  * operations from the original, and receives the stored result unchanged.
  */
-function answeredAgain(command: KvRepeatable, known: Outcome, data: MachineData, performer: Performer): KvResult {
+function replayResult(
+  command: KvRepeatable,
+  known: StoredResult,
+  data: MachineData,
+  executor: WriteExecutor,
+): KvResult {
   if (command.kind !== 'operations' || known.kind !== 'operations') return known
   const { operations } = command
   const isSame = known.results.every((result, i) => (result.kind === 'get') === (operations[i]?.kind === 'get'))
   if (!isSame || operations.length !== known.results.length) return known
-  const refusal = performer.refusal(operations.filter(({ kind }) => kind === 'get'))
+  const refusal = executor.refusal(operations.filter(({ kind }) => kind === 'get'))
   if (refusal !== undefined) return refusal
   const results = known.results.map((result, i) => {
     const operation = operations[i]
-    return operation?.kind === 'get' && result.kind === 'get' ? performer.single(operation, data) : result
+    return operation?.kind === 'get' && result.kind === 'get' ? executor.single(operation, data) : result
   })
   return { kind: 'operations', results }
 }

@@ -11,14 +11,14 @@
  *               0 operations:    2 count, results in the stored form of `result-codec.ts`
  *               1 range delete:  4 deleted, 1 has more, 2 length of the resume key, resume key
  */
-import { present, SIDE_ROW_OUTCOME, sideRowOf } from '../../base/index.ts'
-import { ByteReader } from '../byte-reader.ts'
-import { ByteWriter } from '../byte-writer.ts'
-import { decodeRecord, encodeLimitedRecord } from './record.ts'
-import type { KvOperationResult, KvResult } from './types.ts'
+import { present, SIDE_ROW_OUTCOME, sideRowOf } from '../../../base/index.ts'
+import { ByteReader } from '../../byte-reader.ts'
+import { ByteWriter } from '../../byte-writer.ts'
+import { decodeRecord, encodeExpiringRecord } from '../record.ts'
+import type { KvOperationResult, KvResult } from '../types.ts'
 
 /** The stored result. It omits values that were read; a retry reads them again. */
-export type Outcome = KvResult & { readonly kind: 'operations' | 'range-deleted' }
+export type StoredResult = KvResult & { readonly kind: 'operations' | 'range-deleted' }
 
 const KINDS = ['put', 'delete', 'touch', 'get'] as const
 const OPERATIONS = 0
@@ -27,16 +27,16 @@ const HEAD_BYTES = 3
 const RESULT_BYTES = 10
 const RANGE_BYTES = 8
 
-export function outcomeRow(key: string, position: number, idempotencyKey: string): string {
+export function dedupRow(key: string, position: number, idempotencyKey: string): string {
   const id = String.fromCharCode(position >>> 8, position & 0xff) + idempotencyKey
   return sideRowOf(key, SIDE_ROW_OUTCOME, id)
 }
 
-export function encodeOutcome(fingerprint: number, outcome: Outcome, dueMs: number): Uint8Array {
-  return encodeLimitedRecord(fingerprint, outcomeBytes(outcome), dueMs)
+export function encodeDedupRecord(fingerprint: number, outcome: StoredResult, dueMs: number): Uint8Array {
+  return encodeExpiringRecord(fingerprint, outcomeBytes(outcome), dueMs)
 }
 
-function outcomeBytes(outcome: Outcome): Uint8Array {
+function outcomeBytes(outcome: StoredResult): Uint8Array {
   if (outcome.kind === 'range-deleted') {
     const { deleted, next } = outcome
     return new ByteWriter(RANGE_BYTES + (next?.length ?? 0))
@@ -72,13 +72,13 @@ function writeResult(writer: ByteWriter, result: KvOperationResult): void {
   }
 }
 
-export interface Remembered {
+export interface DedupRecord {
   readonly fingerprint: number
-  readonly outcome: Outcome
+  readonly outcome: StoredResult
 }
 
 /** Decodes a deduplication record. Asserts on undetected corruption, because continuing would make replicas diverge. */
-export function decodeOutcome(row: Uint8Array): Remembered {
+export function decodeDedupRecord(row: Uint8Array): DedupRecord {
   const { revision, value } = present(decodeRecord(row), 'a deduplication record in a supported format')
   const reader = new ByteReader(value)
   const outcome = reader.u8() === RANGE ? readRange(reader) : readResults(reader)
@@ -88,14 +88,14 @@ export function decodeOutcome(row: Uint8Array): Remembered {
   )
 }
 
-function readRange(reader: ByteReader): Outcome {
+function readRange(reader: ByteReader): StoredResult {
   const deleted = reader.u32()
   const isOpen = reader.flag()
   const next = reader.latin1(reader.u16())
   return { kind: 'range-deleted', deleted, next: isOpen ? next : undefined }
 }
 
-function readResults(reader: ByteReader): Outcome {
+function readResults(reader: ByteReader): StoredResult {
   const count = reader.u16()
   const results: KvOperationResult[] = []
   for (let i = 0; i < count && !reader.failed; i++) results.push(readResult(reader))

@@ -25,13 +25,13 @@
  *   8   8   prepare revision
  *   16  16  attempt id
  */
-import { LIMITS } from '../../base/index.ts'
-import { ByteReader } from '../byte-reader.ts'
-import { ByteWriter } from '../byte-writer.ts'
+import { LIMITS } from '../../../base/index.ts'
+import { ByteReader } from '../../byte-reader.ts'
+import { ByteWriter } from '../../byte-writer.ts'
+import type { KvCommand, KvCommit, KvOperationResult } from '../types.ts'
 import { attemptBytes, readAttempt, readSpan, spanBytes, writeAttempt, writeSpan } from './lock-codec.ts'
-import { ATTEMPT_ID_CHARS, type KvPreparedPart } from './lock-types.ts'
+import { ATTEMPT_ID_CHARS, type PreparedParticipant } from './lock-types.ts'
 import { readTransaction, transactionBytes, writeTransaction } from './transaction-codec.ts'
-import type { KvCommand, KvCommit, KvOperationResult } from './types.ts'
 
 export const FORMAT_PREPARE = 5
 export const FORMAT_DECIDE = 6
@@ -177,16 +177,16 @@ function readOnce(reader: ByteReader): Once {
 }
 
 /** The encoded size of a participant list. */
-export function partsBytes(parts: readonly KvPreparedPart[]): number {
+export function partsBytes(parts: readonly PreparedParticipant[]): number {
   return parts.reduce((bytes, { span }) => bytes + PART_BYTES + spanBytes(span), 0)
 }
 
-export function writeParts(writer: ByteWriter, parts: readonly KvPreparedPart[]): void {
+export function writeParts(writer: ByteWriter, parts: readonly PreparedParticipant[]): void {
   for (const { part, number, span } of parts) writeSpan(writer.u16(part).u53(number), span)
 }
 
-export function readParts(reader: ByteReader, count: number): readonly KvPreparedPart[] {
-  const parts: KvPreparedPart[] = []
+export function readParts(reader: ByteReader, count: number): readonly PreparedParticipant[] {
+  const parts: PreparedParticipant[] = []
   for (let i = 0; i < count && !reader.failed; i++)
     parts.push({ part: reader.u16(), number: reader.u53(), span: readSpan(reader) })
   return parts

@@ -1,9 +1,9 @@
 /** Finds the locks that conflict with a command before it is applied. */
-import { KeyMap } from '../../base/index.ts'
-import type { FoundKey } from '../machine.ts'
-import type { LockTable, Met } from './lock-table.ts'
+import { KeyMap } from '../../../base/index.ts'
+import type { FoundKey } from '../../machine.ts'
+import type { KvCommand, KvOperation, KvTransaction } from '../types.ts'
+import type { LockConflict, LockTable } from './lock-table.ts'
 import type { LockMode } from './lock-types.ts'
-import type { KvCommand, KvOperation, KvTransaction } from './types.ts'
 
 /** The lock mode for each key in the read and write sets. Ranges are locked separately. */
 export function modesOf({ checks, operations }: KvTransaction): KeyMap<LockMode> {
@@ -14,7 +14,11 @@ export function modesOf({ checks, operations }: KvTransaction): KeyMap<LockMode>
 }
 
 /** Returns a lock that conflicts with the transaction's reads or writes, ignoring locks of the attempt `but`. */
-export function obstacleToTransaction(transaction: KvTransaction, locks: LockTable, but?: string): Met | undefined {
+export function transactionConflict(
+  transaction: KvTransaction,
+  locks: LockTable,
+  but?: string,
+): LockConflict | undefined {
   // Conflicts are rare, so filter before building the mode map.
   if (locks.hasAny(transaction.checks) || locks.hasAny(transaction.operations)) {
     for (const [key, mode] of modesOf(transaction)) {
@@ -23,13 +27,13 @@ export function obstacleToTransaction(transaction: KvTransaction, locks: LockTab
     }
   }
   for (const range of transaction.ranges) {
-    const [met] = locks.within(range, 'read', but)
-    if (met !== undefined) return met
+    const [conflict] = locks.within(range, 'read', but)
+    if (conflict !== undefined) return conflict
   }
   return undefined
 }
 
-export function obstacleToOperations(operations: readonly KvOperation[], locks: LockTable): Met | undefined {
+export function operationsConflict(operations: readonly KvOperation[], locks: LockTable): LockConflict | undefined {
   for (const { kind, key } of operations) {
     const holder = locks.against(key, kind === 'get' ? 'read' : 'write')
     if (holder !== undefined) return { key, holder }
@@ -42,11 +46,11 @@ export function deletable(
   { start, end, keysMax }: KvCommand & { readonly kind: 'delete-range' },
   found: readonly FoundKey[],
   locks: LockTable | undefined,
-): { readonly count: number; readonly met: Met | undefined } {
+): { readonly count: number; readonly conflict: LockConflict | undefined } {
   const count = Math.min(found.length, keysMax)
-  const [met] = locks?.within({ start, end }, 'write') ?? []
-  if (met === undefined) return { count, met }
-  const free = found.findIndex(({ key }) => key >= met.key)
+  const [conflict] = locks?.within({ start, end }, 'write') ?? []
+  if (conflict === undefined) return { count, conflict }
+  const free = found.findIndex(({ key }) => key >= conflict.key)
   const isBeyond = found.length > keysMax && (free < 0 || free >= count)
-  return isBeyond ? { count, met: undefined } : { count: free < 0 ? count : free, met }
+  return isBeyond ? { count, conflict: undefined } : { count: free < 0 ? count : free, conflict }
 }

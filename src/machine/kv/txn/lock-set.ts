@@ -1,12 +1,12 @@
 /** The locks of one participant, held from `prepare` to `finish`. See `lock-table.ts` and `lock-codec.ts`. */
-import type { Key } from '../../../shard-map/index.ts'
-import { appended, type KeyMap, sortBy } from '../../base/index.ts'
-import type { KeyRange } from '../../storage/index.ts'
-import type { KeptRecord } from './kept-record.ts'
+import type { Key } from '../../../../shard-map/index.ts'
+import { appended, type KeyMap, sortBy } from '../../../base/index.ts'
+import type { KeyRange } from '../../../storage/index.ts'
+import type { CachedIntent } from './cached-intent.ts'
 import type { KvHolder, LockMode } from './lock-types.ts'
 
 /** All locks of a set are released by one entry. The persisted fields are immutable. */
-export interface KvHold {
+export interface LockSet {
   readonly holder: KvHolder
   readonly keys: KeyMap<LockMode>
   /** Read-locked ranges. They block all writes, including inserts. */
@@ -18,14 +18,14 @@ export interface KvHold {
 export interface WrittenKey {
   readonly key: Key
   /** The cached intent, which saves `finish` a read. Absent after a restart, split or merge. */
-  kept: KeptRecord | undefined
+  cached: CachedIntent | undefined
 }
 
-export function newHold(holder: KvHolder, keys: KeyMap<LockMode>, ranges: readonly KeyRange[]): KvHold {
+export function newLockSet(holder: KvHolder, keys: KeyMap<LockMode>, ranges: readonly KeyRange[]): LockSet {
   let written: WrittenKey[] = []
   for (let i = 0; i < keys.size; i++) {
     const key = keys.keys[i] as Key
-    if (keys.values[i] === 'write') written = appended(written, { key, kept: undefined })
+    if (keys.values[i] === 'write') written = appended(written, { key, cached: undefined })
   }
   return { holder, keys, ranges, written: sortBy(written, keyOf) }
 }
