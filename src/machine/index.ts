@@ -11,6 +11,14 @@ export {
 export { commandKeys, commandSpan } from './kv/command-keys.ts'
 export { KvMachine, type KvShard } from './kv/kv-machine.ts'
 export { decodeRecord, encodeRecord, RECORD_HEAD_BYTES, recordRevision } from './kv/record.ts'
+export {
+  rangeResultBytes,
+  readRangeResult,
+  readWireResults,
+  wireResultsBytes,
+  writeRangeResult,
+  writeWireResults,
+} from './kv/result-codec.ts'
 export { isInvalidated } from './kv/txn/early-validation.ts'
 export { holderBytes, readHolder, writeHolder } from './kv/txn/lock-codec.ts'
 export type { LockConflict, LockTable } from './kv/txn/lock-table.ts'

@@ -29,10 +29,15 @@ import {
   type ByteWriter,
   holderBytes,
   type KvCheck,
-  type KvOperationResult,
   type KvResult,
+  rangeResultBytes,
   readHolder,
+  readRangeResult,
+  readWireResults,
+  wireResultsBytes,
   writeHolder,
+  writeRangeResult,
+  writeWireResults,
 } from '../machine/index.ts'
 
 const REASON_CHARS_MAX = 500
@@ -40,7 +45,7 @@ const REASON_CHARS_MAX = 500
 export function kvResultBytes(result: KvResult): number {
   switch (result.kind) {
     case 'operations':
-      return 1 + resultsBytes(result.results)
+      return 1 + wireResultsBytes(result.results)
     case 'aborted':
       return 12
     case 'delete-range':
@@ -50,7 +55,7 @@ export function kvResultBytes(result: KvResult): number {
     case 'malformed':
       return 3 + Math.min(result.reason.length, REASON_CHARS_MAX)
     case 'range-deleted':
-      return 8 + (result.next?.length ?? 0)
+      return 1 + rangeResultBytes(result)
     case 'key-reused':
       return 1
     case 'late':
@@ -58,9 +63,9 @@ export function kvResultBytes(result: KvResult): number {
     case 'conflict':
       return 3
     case 'prepared':
-      return 9 + resultsBytes(result.results)
+      return 9 + wireResultsBytes(result.results)
     case 'decided':
-      return 10 + resultsBytes(result.results)
+      return 10 + wireResultsBytes(result.results)
     case 'finished':
       return result.written.reduce((bytes, { key }) => bytes + 10 + key.length, 6)
     case 'busy':
@@ -73,30 +78,10 @@ export function kvResultBytes(result: KvResult): number {
   }
 }
 
-function resultsBytes(results: readonly KvOperationResult[]): number {
-  return results.reduce((bytes, result) => bytes + operationResultBytes(result), 2)
-}
-
-function operationResultBytes(result: KvOperationResult): number {
-  switch (result.kind) {
-    case 'put':
-      return 9
-    case 'delete':
-    case 'touch':
-      return 10
-    case 'get':
-      return result.found ? 13 + result.value.length : 1
-    case 'condition-failed':
-      return result.revision === undefined ? 1 : 9
-    default:
-      return unreachable(result)
-  }
-}
-
 export function writeKvResult(writer: ByteWriter, result: KvResult): void {
   switch (result.kind) {
     case 'operations':
-      writeResults(writer.u8(0), result.results)
+      writeWireResults(writer.u8(0), result.results)
       return
     case 'aborted':
       writer
@@ -116,16 +101,9 @@ export function writeKvResult(writer: ByteWriter, result: KvResult): void {
       writer.u8(4).u16(reason.length).latin1(reason)
       return
     }
-    case 'range-deleted': {
-      const { deleted, next } = result
-      writer
-        .u8(5)
-        .u32(deleted)
-        .flag(next !== undefined)
-        .u16(next?.length ?? 0)
-        .latin1(next ?? '')
+    case 'range-deleted':
+      writeRangeResult(writer.u8(5), result)
       return
-    }
     case 'key-reused':
       writer.u8(6)
       return
@@ -155,10 +133,10 @@ type PartResult = KvResult & {
 function writePartResult(writer: ByteWriter, result: PartResult): void {
   switch (result.kind) {
     case 'prepared':
-      writeResults(writer.u8(9).u53(result.number), result.results)
+      writeWireResults(writer.u8(9).u53(result.number), result.results)
       return
     case 'decided':
-      writeResults(writer.u8(10).flag(result.isCommitted).u53(result.clockMs), result.results)
+      writeWireResults(writer.u8(10).flag(result.isCommitted).u53(result.clockMs), result.results)
       return
     case 'finished':
       writer.u8(11).flag(result.isHeld).u32(result.written.length)
@@ -180,40 +158,11 @@ function writePartResult(writer: ByteWriter, result: PartResult): void {
   }
 }
 
-function writeResults(writer: ByteWriter, results: readonly KvOperationResult[]): void {
-  writer.u16(results.length)
-  for (const result of results) writeOperationResult(writer, result)
-}
-
-function writeOperationResult(writer: ByteWriter, result: KvOperationResult): void {
-  switch (result.kind) {
-    case 'put':
-      writer.u8(0).u53(result.revision)
-      return
-    case 'delete':
-      writer.u8(1).flag(result.deleted).u53(result.revision)
-      return
-    case 'touch':
-      writer.u8(6).flag(result.found).u53(result.revision)
-      return
-    case 'get':
-      if (result.found) writer.u8(3).u53(result.revision).u32(result.value.length).bytes(result.value)
-      else writer.u8(2)
-      return
-    case 'condition-failed':
-      if (result.revision === undefined) writer.u8(4)
-      else writer.u8(5).u53(result.revision)
-      return
-    default:
-      unreachable(result)
-  }
-}
-
 /** Marks the reader as failed when there is no result; what it answers then means nothing. */
 export function readKvResult(reader: ByteReader): KvResult {
   switch (reader.u8()) {
     case 0:
-      return { kind: 'operations', results: readResults(reader) }
+      return { kind: 'operations', results: readWireResults(reader) }
     case 1: {
       const index = reader.u16()
       const exists = reader.flag()
@@ -227,13 +176,8 @@ export function readKvResult(reader: ByteReader): KvResult {
       return { kind: 'stale-epoch' }
     case 4:
       return { kind: 'malformed', reason: reader.latin1(reader.u16()) }
-    case 5: {
-      const deleted = reader.u32()
-      const isLeft = reader.flag()
-      const next = reader.latin1(reader.u16())
-      if (!isLeft && next !== '') reader.fail()
-      return { kind: 'range-deleted', deleted, next: isLeft ? next : undefined }
-    }
+    case 5:
+      return readRangeResult(reader)
     case 6:
       return { kind: 'key-reused' }
     case 7:
@@ -241,9 +185,9 @@ export function readKvResult(reader: ByteReader): KvResult {
     case 8:
       return { kind: 'conflict', index: reader.u16() }
     case 9:
-      return { kind: 'prepared', number: reader.u53(), results: readResults(reader) }
+      return { kind: 'prepared', number: reader.u53(), results: readWireResults(reader) }
     case 10:
-      return { kind: 'decided', isCommitted: reader.flag(), clockMs: reader.u53(), results: readResults(reader) }
+      return { kind: 'decided', isCommitted: reader.flag(), clockMs: reader.u53(), results: readWireResults(reader) }
     case 11:
       return { kind: 'finished', isHeld: reader.flag(), written: readWritten(reader) }
     case 12:
@@ -258,13 +202,6 @@ export function readKvResult(reader: ByteReader): KvResult {
   }
 }
 
-function readResults(reader: ByteReader): readonly KvOperationResult[] {
-  const count = reader.u16()
-  let results: KvOperationResult[] = []
-  for (let i = 0; i < count && !reader.failed; i++) results = appended(results, readOperationResult(reader))
-  return results
-}
-
 function readWritten(reader: ByteReader): readonly KvCheck[] {
   const count = reader.u32()
   let written: KvCheck[] = []
@@ -273,28 +210,4 @@ function readWritten(reader: ByteReader): readonly KvCheck[] {
     written = appended(written, { key: reader.latin1(reader.u16()), revision })
   }
   return written
-}
-
-function readOperationResult(reader: ByteReader): KvOperationResult {
-  switch (reader.u8()) {
-    case 0:
-      return { kind: 'put', revision: reader.u53() }
-    case 1:
-      return { kind: 'delete', deleted: reader.flag(), revision: reader.u53() }
-    case 2:
-      return { kind: 'get', found: false }
-    case 3: {
-      const revision = reader.u53()
-      return { kind: 'get', found: true, value: reader.bytes(reader.u32()), revision }
-    }
-    case 4:
-      return { kind: 'condition-failed', revision: undefined }
-    case 5:
-      return { kind: 'condition-failed', revision: reader.u53() }
-    case 6:
-      return { kind: 'touch', found: reader.flag(), revision: reader.u53() }
-    default:
-      reader.fail()
-      return { kind: 'get', found: false }
-  }
 }

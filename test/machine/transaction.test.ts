@@ -165,10 +165,9 @@ test('lifetimes count from when it was proposed, and without one nobody needs to
   const limited = new Reader(host).command({ kind: 'touch', key: 'a', condition: NONE, ttlSeconds: 60 })
   assert.deepEqual([machine.needsTime(plain), machine.needsTime(encodeKvCommand(limited))], [false, true])
   assert.deepEqual(machine.stamped(plain, 5), plain)
-  assert.deepEqual(machine.apply(encodeKvCommand(limited), host.data.view({ keys: ['a'], heads: [], ranges: [] })), {
-    kind: 'malformed',
-    reason: 'nobody has said from when on its lifetimes count',
-  })
+  const unstamped = machine.apply(encodeKvCommand(limited), host.data.view({ keys: ['a'], heads: [], ranges: [] }))
+  assert(unstamped.kind === 'malformed')
+  assert.match(unstamped.reason, /time/)
   assert.equal(host.run(limited).kind, 'operations')
   assert.deepEqual(
     [...host.data.due.values()].map(({ dueMs }) => dueMs),

@@ -27,7 +27,7 @@ import { type DecodedCommand, DecodedCommands } from './decoded-commands.ts'
 import { applyIdempotent, dedupRowsOf, type WriteExecutor } from './idempotency/apply.ts'
 import { dedupRow } from './idempotency/dedup-record.ts'
 import { encodeState, readState } from './machine-state.ts'
-import { needsRecord } from './operation-codec.ts'
+import { needsRecord, specOf } from './operation-table.ts'
 import { recordExpiry } from './record.ts'
 import { RecordWriter } from './record-writer.ts'
 import { comparisonOf } from './txn/early-validation.ts'
@@ -408,11 +408,11 @@ function addReads(
   const compared = new Set(checks.map(({ key }) => key))
   const written = new Set<string>()
   for (const operation of operations) {
-    const { kind, key } = operation
+    const { key } = operation
     if (written.has(key)) continue
-    if (kind === 'get' || kind === 'touch') whole.add(key)
+    if (specOf(operation).reads === 'record') whole.add(key)
     else if (needsRecord(operation)) compared.add(key)
-    if (kind === 'put' && operation.condition.kind === 'none' && !isRepeated) written.add(key)
+    else if (!isRepeated) written.add(key)
   }
   for (const key of whole) keys.push(key)
   for (const key of compared) if (!whole.has(key)) heads.push(key)

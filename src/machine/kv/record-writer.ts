@@ -1,6 +1,7 @@
 /** Executes single-key operations and assigns revisions. The caller checks the range epoch and locks. */
 import { appended, assert, KeyMap, present, unreachable } from '../../base/index.ts'
 import type { MachineData } from '../machine.ts'
+import { isConditional } from './operation-table.ts'
 import { currentRevision, decodeRecord, encodeExpiringRecord, encodeRecord, recordExpiry } from './record.ts'
 import type { KvCondition, KvDue, KvOperation, KvOperationResult, KvResult } from './types.ts'
 
@@ -192,10 +193,6 @@ function noMetadata(): never {
 export function forgetDue(key: string, stored: Uint8Array | undefined, data: MachineData): void {
   const dueMs = stored === undefined ? undefined : recordExpiry(stored)
   if (dueMs !== undefined) data.forgetDue(key, dueMs)
-}
-
-function isConditional(operation: KvOperation): boolean {
-  return operation.kind !== 'get' && operation.condition.kind !== 'none'
 }
 
 function holds(condition: KvCondition, current: number | undefined): boolean {

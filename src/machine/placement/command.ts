@@ -82,7 +82,8 @@ export function decodePlacementCommand(bytes: Uint8Array): PlacementCommand | Ma
       return isUnreadable(change) ? malformed(change.unreadable) : { kind: 'change', change }
     }
     case 1: {
-      if (!isCount(first) || first < 1 || first > IDS_PER_ALLOCATION_MAX) return malformed(`invalid id count ${shown(first)}`)
+      if (!isCount(first) || first < 1 || first > IDS_PER_ALLOCATION_MAX)
+        return malformed(`invalid id count ${shown(first)}`)
       return { kind: 'allocate-ids', count: first }
     }
     case 2:
@@ -106,7 +107,8 @@ function configure(
   by: unknown,
   atMs: unknown,
 ): PlacementCommand | MalformedPlacementCommand {
-  if (!Array.isArray(plain) || plain.length > SETTINGS_PER_COMMAND_MAX) return malformed('settings must be a bounded array')
+  if (!Array.isArray(plain) || plain.length > SETTINGS_PER_COMMAND_MAX)
+    return malformed('settings must be a bounded array')
   if (expected !== null && !isCount(expected)) return malformed('the expected version must be an integer')
   const settings = readSettings(plain)
   if (settings === undefined) return malformed('a setting must have a dotted name and a JSON value')

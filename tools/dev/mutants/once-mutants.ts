@@ -1,7 +1,7 @@
 /** Bugs planted in writes that may be repeated: what is remembered of them, for how long, and what counts as an answer. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
-const PUT_OUTCOME = 'data.putBeside(row, encodeOutcome(fingerprint, outcome, clockMs + KEPT_MS))'
+const PUT_OUTCOME = 'data.putMetadata(row, encodeDedupRecord(fingerprint, outcome, clockMs + RETENTION_MS))'
 
 export const ONCE_MUTANTS: readonly Mutant[] = [
   {
@@ -24,7 +24,7 @@ export const ONCE_MUTANTS: readonly Mutant[] = [
     ${PUT_OUTCOME}
     const self = applyIdempotent as unknown as { rows?: string[] }
     self.rows ??= []
-    if (self.rows.push(row) > 1000) data.deleteBeside(self.rows.shift() as string)`,
+    if (self.rows.push(row) > 1000) data.deleteMetadata(self.rows.shift() as string)`,
     breaks: 'an outcome is known for ten minutes, however many there are',
   },
   {

@@ -8,6 +8,7 @@
  * regardless of machine clocks.
  */
 import type { MachineData } from '../../machine.ts'
+import { isWrite } from '../operation-table.ts'
 import type { KvCommand, KvOperation, KvOperationResult, KvRepeatable, KvResult } from '../types.ts'
 import { decodeDedupRecord, dedupRow, encodeDedupRecord, type StoredResult } from './dedup-record.ts'
 
@@ -124,8 +125,4 @@ function resultOf(command: KvRepeatable, result: KvResult): KvResult {
   if (command.kind !== 'delete-range' || result.kind !== 'delete-range') return result
   const { deleted, next = command.end } = result
   return { kind: 'range-deleted', deleted, next }
-}
-
-function isWrite({ kind }: KvOperation): boolean {
-  return kind !== 'get'
 }

@@ -1,6 +1,7 @@
 /** Finds the locks that conflict with a command before it is applied. */
 import { KeyMap } from '../../../base/index.ts'
 import type { FoundKey } from '../../machine.ts'
+import { isWrite } from '../operation-table.ts'
 import type { KvCommand, KvOperation, KvTransaction } from '../types.ts'
 import type { LockConflict, LockTable } from './lock-table.ts'
 import type { LockMode } from './lock-types.ts'
@@ -34,8 +35,9 @@ export function transactionConflict(
 }
 
 export function operationsConflict(operations: readonly KvOperation[], locks: LockTable): LockConflict | undefined {
-  for (const { kind, key } of operations) {
-    const holder = locks.against(key, kind === 'get' ? 'read' : 'write')
+  for (const operation of operations) {
+    const { key } = operation
+    const holder = locks.against(key, isWrite(operation) ? 'write' : 'read')
     if (holder !== undefined) return { key, holder }
   }
   return undefined

@@ -14,7 +14,7 @@
 import type { Key } from '../../../../shard-map/index.ts'
 import { appended, LIMITS, NONE } from '../../../base/index.ts'
 import type { MachineData, Needs } from '../../machine.ts'
-import { isInRetryWindow, RETENTION_MS as DEDUP_RETENTION_MS } from '../idempotency/apply.ts'
+import { RETENTION_MS as DEDUP_RETENTION_MS, isInRetryWindow } from '../idempotency/apply.ts'
 import { decodeDedupRecord, dedupRow, encodeDedupRecord } from '../idempotency/dedup-record.ts'
 import { currentRevision, recordExpiry, withRevision } from '../record.ts'
 import { forgetDue, type RecordWriter } from '../record-writer.ts'

@@ -9,7 +9,8 @@
 import { appended, LIMITS } from '../../../base/index.ts'
 import type { ByteReader } from '../../byte-reader.ts'
 import type { ByteWriter } from '../../byte-writer.ts'
-import { dataBytesOf, limitExceeded, operationBytes, readOperation, writeOperation } from '../operation-codec.ts'
+import { limitExceeded, operationBytes, readOperation, writeOperation } from '../operation-codec.ts'
+import { dataBytesOf } from '../operation-table.ts'
 import type { KvCheck, KvRangeCheck, KvTransaction, KvWrite } from '../types.ts'
 
 const HEADER_BYTES = 5

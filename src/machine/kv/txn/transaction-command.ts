@@ -10,7 +10,7 @@
  */
 import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
-import { ttlOf } from '../operation-codec.ts'
+import { ttlOf } from '../operation-table.ts'
 import type { KvCommand, KvWrite } from '../types.ts'
 import { readTransaction, transactionBytes, writeTransaction } from './transaction-codec.ts'
 

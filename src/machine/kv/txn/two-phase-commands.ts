@@ -28,6 +28,7 @@
 import { LIMITS } from '../../../base/index.ts'
 import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
+import { readSummary, summaryCodeOf } from '../result-codec.ts'
 import type { KvCommand, KvCommit, KvOperationResult } from '../types.ts'
 import { attemptBytes, readAttempt, readSpan, spanBytes, writeAttempt, writeSpan } from './lock-codec.ts'
 import { ATTEMPT_ID_CHARS, type PreparedParticipant } from './lock-types.ts'
@@ -42,16 +43,6 @@ const HEADER_BYTES = 14
 const PART_BYTES = 10
 const FINISH_BYTES = 32
 
-/** What becomes of the operations of a request that may be repeated: the first happen with the decision, and the others have happened elsewhere. */
-const ONCE_RESULTS: readonly (KvOperationResult | undefined)[] = [
-  undefined,
-  { kind: 'put', revision: 0 },
-  { kind: 'delete', deleted: true, revision: 0 },
-  { kind: 'delete', deleted: false, revision: 0 },
-  { kind: 'touch', found: true, revision: 0 },
-  { kind: 'touch', found: false, revision: 0 },
-  { kind: 'get', found: false },
-]
 const ONCE_BYTES = 6 + 8 + 2 + 2
 
 type Prepare = KvCommand & { kind: 'prepare' }
@@ -150,14 +141,7 @@ type Once = NonNullable<KvCommit['once']>
 
 function writeOnce(writer: ByteWriter, { askedMs, fingerprint, key, results }: Once): void {
   writer.u48(askedMs).u53(fingerprint).u16(key.length).latin1(key).u16(results.length)
-  for (const result of results) writer.u8(ONCE_RESULTS.findIndex((each) => isAlike(each, result)))
-}
-
-/** But for revisions. */
-function isAlike(one: KvOperationResult | undefined, other: KvOperationResult | undefined): boolean {
-  if (one?.kind !== other?.kind) return false
-  if (one?.kind === 'delete' && other?.kind === 'delete') return one.deleted === other.deleted
-  return one?.kind !== 'touch' || other?.kind !== 'touch' || one.found === other.found
+  for (const result of results) writer.u8(summaryCodeOf(result))
 }
 
 function readOnce(reader: ByteReader): Once {
@@ -168,11 +152,7 @@ function readOnce(reader: ByteReader): Once {
   const key = reader.latin1(keyChars)
   const count = reader.u16()
   const results: (KvOperationResult | undefined)[] = []
-  for (let i = 0; i < count && !reader.failed; i++) {
-    const code = reader.u8()
-    if (code >= ONCE_RESULTS.length) reader.fail()
-    results.push(ONCE_RESULTS[code])
-  }
+  for (let i = 0; i < count && !reader.failed; i++) results.push(readSummary(reader))
   return { askedMs, fingerprint, key, results }
 }
 
