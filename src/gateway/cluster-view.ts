@@ -7,6 +7,7 @@ import type { Shard, ShardMap, StoreInfo } from '../../shard-map/index.ts'
 import type { PlacementStatus, ShardDescription } from '../protocol/index.ts'
 import type { CallOptions } from '../router/index.ts'
 import { allShards, withFeeds } from './cluster-health.ts'
+import { withNetwork } from './cluster-network.ts'
 import { statusShape, storeShape } from './cluster-shapes.ts'
 import type { StatusDocument, StoreDocument } from './documents/index.ts'
 import type { Exchange } from './exchange.ts'
@@ -54,7 +55,7 @@ export function viewStores(exchange: Exchange, view: ClusterView): Promise<Store
   return Promise.all(view.map.stores.map((info) => viewStore(exchange, view, info)))
 }
 
-export async function viewStatus(exchange: Exchange, { version, feeds }: GatewayOptions): Promise<StatusDocument> {
+export async function viewStatus(exchange: Exchange, options: GatewayOptions): Promise<StatusDocument> {
   const view = await viewCluster(exchange)
   const [stores, shards, operators] = await Promise.all([
     viewStores(exchange, view),
@@ -63,8 +64,8 @@ export async function viewStatus(exchange: Exchange, { version, feeds }: Gateway
       ? undefined
       : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
   ])
-  const status = statusShape(version, view.map, stores, shards, view.placement, runningOf(operators))
-  return withFeeds(status, feeds?.() ?? [])
+  const status = statusShape(options.version, view.map, stores, shards, view.placement, runningOf(operators))
+  return withFeeds(await withNetwork(exchange, status, stores, options), options.feeds?.() ?? [])
 }
 
 /** An orderly hand-over leaves a shard without a leader for some milliseconds. That is no news, so shards that had one a moment ago are looked at again. */

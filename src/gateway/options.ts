@@ -6,7 +6,7 @@ import type { Clock, EventSink, Logger, Random, Tracer } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
 import type { AccessToken } from './access.ts'
 import type { DebugPort } from './debug-port.ts'
-import type { FeedDocument } from './documents/index.ts'
+import type { FeedDocument, StoreNetworkDocument } from './documents/index.ts'
 import type { EventsPort, Recall, RpcLogPort } from './history-port.ts'
 import type { SettingsPort } from './settings-port.ts'
 import type { SlowPort } from './slow-request.ts'
@@ -71,6 +71,8 @@ export interface GatewayOptions {
   readonly version: string
   /** The commit of the build. */
   readonly commit?: string
+  /** The network as this process sees it. */
+  readonly network?: () => Omit<StoreNetworkDocument, 'store'> | undefined
   readonly feeds?: () => readonly FeedDocument[]
   readonly readiness: () => Readiness
   readonly clock: Clock

@@ -4,6 +4,6 @@
  */
 
 /** The order is the format: append only. `write-parts`: how long a write waited for what, if it was slow. */
-export const RECALLED = ['write-parts', 'slow', 'events', 'history'] as const
+export const RECALLED = ['write-parts', 'slow', 'events', 'history', 'network'] as const
 
 export type Recalled = (typeof RECALLED)[number]

@@ -204,6 +204,7 @@ async function openFace(parts: {
     hasStore: false,
     version: VERSION,
     commit: COMMIT,
+    network: () => transport.selector?.report(),
     feeds,
     readiness: () => {
       const reasons = notReady()

@@ -118,12 +118,15 @@ async function openGateway(served: Served, faceSettings: ReturnType<typeof gatew
   const history = eventsPort(processEvents)
   settings.follow((now) => adjust(around, node, now))
   const slow = await remember({ config, around, node, settings, metrics, read: () => readStore(metered), history })
+  const network = () => node.store.options.transport.selector?.report()
+  recollection.add('network', async () => network())
   const opened = await startGateway({
     ...faceSettings,
     router: node.router,
     storeId: config.store.id,
     version: VERSION,
     commit: COMMIT,
+    network,
     feeds,
     readiness: () => {
       const reasons = phase.isStopping ? ['the store is stopping'] : node.notReady()

@@ -12,7 +12,11 @@ export function openClientProcess(process: SimulatedProcess, network: Network, s
     const wire = network.connect(process, name)
     for (const channel of channels) wireOf[channel] = wire
   }
-  const transport = new FrameTransport({ clusterId: CLUSTER_ID, address: name, incarnation: '', clock, random }, wireOf)
+  const transport = new FrameTransport(
+    { clusterId: CLUSTER_ID, address: name, incarnation: '', clock, random },
+    wireOf,
+    network.brokerPort('client', wireOf),
+  )
   let next = random.below(stores.length)
   return createRouter({
     clock,

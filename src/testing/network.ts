@@ -3,10 +3,12 @@
  * subject) and, where a run asks for it, worse ones: frames repeated and out of order, which no broker does and which must not harm safety
  * either. Connections are `SimulatedWire`s under the real `FrameTransport`; nothing above the `Wire` port is simulated.
  */
+
 import { crc32 } from 'node:zlib'
 import { LIMITS, type SeededRandom } from '../base/index.ts'
-import type { Wire } from '../transport/index.ts'
+import type { BrokerPort, Wire } from '../transport/index.ts'
 import type { FaultCounts } from './fault-counts.ts'
+import type { Hosts } from './hosts.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { Timeline } from './timeline.ts'
 
@@ -55,6 +57,8 @@ export type FrameObserver = (fate: 'sent' | 'lost' | 'cut', from: string, to: st
 
 export class Network {
   faults: NetworkFaults = CALM_NETWORK
+  /** Undefined for a single broker that every process reaches. */
+  hosts: Hosts | undefined
   observe: FrameObserver = () => {}
   readonly #timeline: Timeline
   readonly #random: SeededRandom
@@ -81,6 +85,31 @@ export class Network {
     this.#wires.add(wire)
     if (this.#isUp) wire.setOpen(true)
     return wire
+  }
+
+  /** Attaches a process's connections to a random broker. Returns undefined if there is only one. */
+  brokerPort(role: BrokerPort['role'], connections: readonly SimulatedWire[]): BrokerPort | undefined {
+    const [main] = connections
+    if (this.hosts === undefined || main === undefined) return undefined
+    const brokers = Array.from({ length: this.hosts.count }, (_, host) => String(host))
+    const first = this.#random.below(brokers.length)
+    for (const wire of connections) wire.broker = first
+    return {
+      role,
+      list: () => brokers,
+      current: () => (main.isOpen ? String(main.broker) : undefined),
+      activity: () => main.received,
+      probe: (broker) => Object.assign(this.connect(main.process, main.address), { broker: Number(broker) }),
+      moveTo: (broker) => {
+        this.#counts.add('broker-switch')
+        for (const wire of new Set(connections)) {
+          wire.setOpen(false)
+          wire.broker = Number(broker)
+          // The handshake takes three round trips.
+          this.#reconnect(wire, 1_000 + Math.min(1_000_000, 3 * (this.hosts?.latencyUs(wire, wire) ?? 0)))
+        }
+      },
+    }
   }
 
   /** The broker ends: all connections are lost, and all frames under way. */
@@ -124,6 +153,7 @@ export class Network {
     this.faults = CALM_NETWORK
     this.#cuts.clear()
     this.#clogs.clear()
+    this.hosts?.heal()
     this.startBroker()
   }
 
@@ -202,12 +232,14 @@ export class Network {
     dueUs: number,
     detail: number,
   ): void {
+    const latencyUs = this.hosts?.latencyUs(wire, receiver) ?? 0
+    if (latencyUs === Number.POSITIVE_INFINITY) return
     const { run: sentOn } = wire
     const { run: receivedOn } = receiver
     receiver.pendingBytes += bytes.length
     if (receiver.isOpen && receiver.pendingBytes > this.faults.pendingBytesMax) this.#drop(receiver, 'slow-consumer')
     receiver.process.arrival(
-      dueUs - this.#timeline.nowUs,
+      dueUs + latencyUs - this.#timeline.nowUs,
       () => {
         // A connection that was lost meanwhile, on either side, takes what was under way with it; so does a cut.
         if (receiver.run !== receivedOn) return
@@ -217,6 +249,7 @@ export class Network {
           this.#counts.add('frame-cut')
           return
         }
+        receiver.received++
         deliver(bytes)
       },
       detail,
@@ -252,6 +285,9 @@ export class SimulatedWire implements Wire {
   pendingBytes = 0
   /** The latest run that the broker ended, and with it the frames that were under way. */
   lostRun = -1
+  /** The host of its broker. */
+  broker = 0
+  received = 0
 
   constructor(network: Network, process: SimulatedProcess, address: string) {
     this.#network = network

@@ -16,6 +16,7 @@ import {
   type Verdict,
 } from './check/index.ts'
 import { compareReplicas, hasSettled } from './compare-replicas.ts'
+import { runHostNemesis } from './host-nemesis.ts'
 import { insist } from './insist.ts'
 import { heldKeys, lastTransactions } from './last-transactions.ts'
 import { hasStopped, runningMerges } from './merge-nemesis.ts'
@@ -76,6 +77,7 @@ async function endure(world: World, faultMs: number): Promise<void> {
   world.network.faults = plan.network
   for (const store of world.stores) store.disk.speed = plan.disk
   runNemesis(world, () => !world.hasFaults)
+  if (world.network.hosts !== undefined) void runHostNemesis(world, world.network.hosts)
   await world.sleep(faultMs)
   world.hasFaults = false
 }

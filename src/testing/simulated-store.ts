@@ -123,6 +123,7 @@ export class SimulatedStore {
           return new FrameTransport(
             { clusterId: CLUSTER_ID, address: id, incarnation, clock, random, ...instance },
             wires,
+            this.#network.brokerPort('store', wires),
           )
         },
         shared: {
@@ -131,7 +132,11 @@ export class SimulatedStore {
           openAsker: async () => {
             const address = `asks-${process.number}`
             const wires = this.#connect(process, address, CONNECTIONS.client)
-            return new FrameTransport({ clusterId: CLUSTER_ID, address, incarnation: '', clock, random }, wires)
+            return new FrameTransport(
+              { clusterId: CLUSTER_ID, address, incarnation: '', clock, random },
+              wires,
+              this.#network.brokerPort('client', wires),
+            )
           },
         },
       },

@@ -7,6 +7,8 @@ export interface WorldWishes {
   readonly stores?: number | undefined
   readonly shards?: number | undefined
   readonly clients?: number | undefined
+  /** Above 1, processes are spread over this many hosts with a broker each, and host faults are injected. */
+  readonly brokers?: number | undefined
 }
 
 export interface SimulationOptions extends WorldWishes {

@@ -7,6 +7,7 @@ import type { StoreSettings } from './simulated-store.ts'
 import type { WorldWishes } from './simulation.ts'
 
 export interface WorldSettings {
+  readonly brokers: number
   readonly seed: number
   readonly cluster: StoreSettings
   readonly clients: number
@@ -48,6 +49,7 @@ export function drawWorld(seed: number, wishes: WorldWishes): WorldSettings {
       segmentBytes: random.between(4 * 1024, 64 * 1024),
       overlayBytes: random.between(2 * 1024, 256 * 1024),
     },
+    brokers: wishes.brokers ?? 1,
     clients: wishes.clients ?? drawnClients,
     clientProcesses: random.between(0, 2),
     watchers: new SeededRandom(seed, 'watchers').between(0, 3),

@@ -2,6 +2,7 @@
  * One simulated world: time, network, disks, stores, clients, and what goes wrong between them. It composes and keeps the books; what happens
  * in which order is `scenario.ts`, what is right is `check/`.
  */
+
 import { type Key, locate, PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import { AssertionFailure, type EventRecord, SeededRandom } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
@@ -12,6 +13,7 @@ import { type DiskCopy, SimulatedDisk } from './disk.ts'
 import { FaultCounts } from './fault-counts.ts'
 import type { FaultPlan } from './fault-plan.ts'
 import { frameLines } from './frame-lines.ts'
+import { Hosts } from './hosts.ts'
 import type { RunningStore } from './lease-watch.ts'
 import { Network } from './network.ts'
 import { Recorder } from './recorder.ts'
@@ -71,6 +73,7 @@ export class World {
       (message, group) => this.fail(message, group),
     )
     this.network = new Network(this.timeline, new SeededRandom(seed, 'network'), this.counts)
+    if (settings.brokers > 1) this.network.hosts = new Hosts(settings.brokers, settings.cluster.bootstrap.stores)
     this.network.observe = (fate, from, to, bytes) => {
       const { nowUs } = this.timeline
       this.trace.add(() => frameLines(nowUs, fate, from, to, bytes))

@@ -4,6 +4,7 @@
  *
  * Life: `connecting -> open <-> reconnecting -> closed`; open means that all its wires are.
  */
+
 import { assert, type Clock, LIMITS, type Logger, type Random, silentLogger, type Timer } from '../base/index.ts'
 import { CHANNELS, type Channel, CONTROL, channelOfLane, REQUEST } from './channels.ts'
 import { Counters } from './counters.ts'
@@ -15,6 +16,8 @@ import { Peers } from './peers.ts'
 import { PendingRequests, type RequestDone } from './pending-requests.ts'
 import { type Admit, Receiver } from './receiver.ts'
 import { sealWires } from './sealed-wire.ts'
+import type { BrokerPort } from './selection/broker-port.ts'
+import { BrokerSelector } from './selection/broker-selector.ts'
 import { Sender } from './sender.ts'
 import { chanceSession } from './session.ts'
 import { checkId, noteSubjectOf, subjectOf, wordSubjectOf } from './subject.ts'
@@ -69,6 +72,7 @@ export class FrameTransport implements Transport {
   readonly #peers: Peers
   readonly #sender: Sender
   readonly #receiver: Receiver
+  readonly selector: BrokerSelector | undefined
   readonly #wasOpen: boolean[]
   #state: Transport['state'] = 'connecting'
   #closing: Promise<void> | undefined
@@ -83,7 +87,7 @@ export class FrameTransport implements Transport {
   #refused: { readonly done: RequestDone; readonly why: RequestFailure }[] = []
 
   /** `wires`: one per channel, in the order of CHANNELS. Throws TransportError `BAD_ID`, and `BAD_OPTIONS` for keys of no use. */
-  constructor(options: TransportOptions, wires: readonly Wire[]) {
+  constructor(options: TransportOptions, wires: readonly Wire[], brokers?: BrokerPort) {
     checkTransportOptions(options)
     const { clusterId, address, incarnation, clock, random } = options
     this.address = address
@@ -121,6 +125,12 @@ export class FrameTransport implements Transport {
         if (this.#state !== 'closed') this.#receiver.handlers?.onWord?.(word)
       })
     }
+    // A ping without the cluster key is ignored, and not counted as a malformed frame.
+    const secure = (wire: Wire): Wire => (seal && sealWires([wire], seal, () => {})[0]) ?? wire
+    const main = secure(wires[CONTROL] as Wire)
+    this.selector =
+      brokers &&
+      new BrokerSelector({ clusterId, address, clock, session, secure, main, port: brokers, logger: this.#logger })
     for (const wire of new Set(this.#wires)) wire.watch(() => this.#onWireChange())
     this.#onWireChange()
   }
@@ -232,7 +242,7 @@ export class FrameTransport implements Transport {
     this.#deadlineTimer?.cancel()
     this.#upkeepTimer?.cancel()
     this.#pending.settleAll('closed')
-    await Promise.all([...new Set(this.#wires)].map((wire) => wire.close()))
+    await Promise.all([this.selector, ...new Set(this.#wires)].map((part) => part?.close()))
   }
 
   /** Tells everybody who may wait for an answer, or ask next. */
@@ -383,6 +393,7 @@ export class FrameTransport implements Transport {
       if (nowMs - newestMs < TRANSPORT_LIMITS.calmAfterMs) isCalm = false
       const silentMs = nowMs - Math.max(stream.heardMs, oldestMs, this.#openedMs)
       if (silentMs < TRANSPORT_LIMITS.silenceCheckMs) continue
+      if (stream.unansweredProbes > 0) this.selector?.suspect()
       if (stream.unansweredProbes < TRANSPORT_LIMITS.unansweredProbesMax) {
         stream.unansweredProbes++
         isCalm = false

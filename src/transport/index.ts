@@ -22,6 +22,7 @@ export type { NatsTls } from './nats/open-socket.ts'
 export { type Destination, openPublisher, type Publisher } from './nats/publisher.ts'
 export { DeliveryError, type OutgoingMessage } from './nats/reply-inbox.ts'
 export type { Admission } from './peer.ts'
+export type { BrokerPort } from './selection/broker-port.ts'
 export { sessionStamp, stampedSession } from './session.ts'
 export type {
   IncomingRequest,

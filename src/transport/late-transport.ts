@@ -43,6 +43,10 @@ export class LateTransport implements Transport {
     else if (this.#handlers !== undefined) real.start(this.#handlers)
   }
 
+  get selector(): Transport['selector'] {
+    return this.#real?.selector
+  }
+
   get state(): Transport['state'] {
     return this.#real?.state ?? (this.#isClosed ? 'closed' : 'connecting')
   }

@@ -5,6 +5,7 @@
  *
  * Life: `connecting -> open <-> reconnecting -> closed`. It reconnects for ever.
  */
+import type { NetworkMonitor } from './selection/broker-port.ts'
 
 /** Lanes have separate connections, so that bulk data never delays liveness. */
 export type Lane = 'control' | 'raft' | 'bulk'
@@ -71,6 +72,8 @@ export interface TransportStats {
 }
 
 export interface Transport {
+  /** Absent for transports without a broker. */
+  readonly selector?: NetworkMonitor | undefined
   readonly address: PeerAddress
   readonly state: 'connecting' | 'open' | 'reconnecting' | 'closed'
   /**

@@ -2,7 +2,7 @@
  * All stores side by side.
  */
 import { allStores } from '../api/cluster.ts'
-import type { Store } from '../api/shapes.ts'
+import type { Status, Store } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { type Child, h } from '../dom/node.ts'
@@ -13,18 +13,33 @@ import { Palette } from '../parts/palette.ts'
 import { card, heading, labelList, shown, storeLink, storeState } from '../parts/pieces.ts'
 import { type Column, type Sorting, table } from '../parts/table.ts'
 
+const NETWORK_COLUMNS: readonly Column<NonNullable<Status['network']>[number]>[] = [
+  { name: 'From', cell: ({ store }) => visible(store) },
+  { name: 'Broker', cell: ({ broker }) => (broker === null ? 'none' : h('code', visible(broker))) },
+  { name: 'Broker round trip', cell: ({ brokerRttMs }) => known(brokerRttMs, (ms) => `${ms} ms`), isNumber: true },
+  { name: 'Switches', cell: ({ switches }) => switches, isNumber: true },
+  {
+    name: 'Peers',
+    cell: ({ peers }) =>
+      peers.map(({ store, rttMs }) => `${visible(store)} ${rttMs === null ? 'unreachable' : `${rttMs} ms`}`).join(', '),
+  },
+]
+
 export function openStores(context: Context): Page {
   const stores = new Loaded(context, 'stores', () => allStores(context.client))
+  const status = new Loaded(context, 'status', () => context.client.json<Status>('admin/status'))
   const sorting: Sorting = { column: 'Store', descending: false }
   return {
     title: 'Stores',
-    refresh: () => stores.load(),
+    refresh: async () => void (await Promise.all([stores.load(), status.load()])),
     render: () => [
       heading('Stores'),
       shown(stores, (all) => {
         const palette = new Palette(all.map(({ id }) => id))
         return card(undefined, table(columns(palette), all, { label: 'Stores', key: ({ id }) => id, sorting }))
       }),
+      status.value?.network &&
+        card('Network', table(NETWORK_COLUMNS, status.value.network, { label: 'Network', key: ({ store }) => store })),
     ],
   }
 }

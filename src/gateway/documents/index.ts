@@ -38,3 +38,4 @@ export type SettingDocument = Given<typeof schemas.setting>
 export type RecoveryDocument = Given<typeof schemas.recovery>
 export type HeatMapDocument = Given<typeof schemas.heatMap>
 export type FeedDocument = Given<typeof schemas.feed>
+export type StoreNetworkDocument = Given<typeof schemas.storeNetwork>

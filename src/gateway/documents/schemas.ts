@@ -453,6 +453,19 @@ export const feed = z
   })
   .meta({ id: 'Feed' })
 
+export const storeNetwork = z
+  .object({
+    store: z.string(),
+    broker: z.string().nullable().describe('The host and port of its broker; null if none responds.'),
+    brokerRttMs: z.number().nullable(),
+    brokers: z.int().describe('The number of brokers that it knows.'),
+    switches: z.int().describe('How often it has switched brokers since it started.'),
+    peers: z
+      .array(z.object({ store: z.string(), reachable: z.boolean(), rttMs: z.number().nullable() }))
+      .describe('The stores that have answered its pings in the last ten minutes.'),
+  })
+  .meta({ id: 'StoreNetwork' })
+
 export const status = z
   .looseObject({
     health: z.string().describe('One sentence that names who and what is missing.'),
@@ -468,6 +481,11 @@ export const status = z
     leaders: z.record(z.string(), z.int()),
     operators: z.object({ running: z.int().nullable().describe('Null while the placement driver does not answer.') }),
     placement: z.object({ leader: z.string().nullable(), term: z.int().nullable() }),
+    isolated: z
+      .boolean()
+      .optional()
+      .describe('True if this process is cut off, so that its view says nothing about the cluster.'),
+    network: z.array(storeNetwork).optional().describe('Of each store that responds and runs 0.3.0 or later.'),
     feeds: z.array(feed).optional().describe('Present if feeds are configured.'),
   })
   .meta({ id: 'Status' })

@@ -29,7 +29,7 @@ export interface LivenessOptions {
   readonly clock: Clock
   readonly passed: PassedTime
   readonly random: Random
-  readonly transport: Pick<Transport, 'send' | 'isAbsent' | 'isTaken' | 'joinFramesTo'>
+  readonly transport: Pick<Transport, 'send' | 'isAbsent' | 'isTaken' | 'joinFramesTo' | 'selector'>
   readonly replicas: ReadonlyMap<number, Replica>
   readonly electionMs: number
   readonly tickMs: number
@@ -43,6 +43,12 @@ export interface LivenessOptions {
 }
 
 const ASK_EVERY_MS = 200
+/**
+ * A lease has gaps unless the request interval, the round trip and the delay of the response fit into its 425 ms. With
+ * a peer beyond this round-trip time, a store responds at once and requests twice as often. The duration of a lease
+ * never changes, so its safety does not depend on what other stores measure or which release they run.
+ */
+const DISTANT_RTT_MS = 20
 /** An answer waits for the next question when that is soon. */
 const ANSWER_WAITS_MS = ASK_EVERY_MS / 2
 /** There may be thousands of groups to look at, and a new one has heartbeats until then. */
@@ -77,6 +83,7 @@ export class StoreLiveness {
   #peersMs = Number.NEGATIVE_INFINITY
   /** When they were found, by the number of groups. */
   #groups = 0
+  #askEveryMs = ASK_EVERY_MS
   #havePeersChanged = false
   #answeredMs = Number.NEGATIVE_INFINITY
 
@@ -131,7 +138,7 @@ export class StoreLiveness {
   /** For how long a tick would find nothing to do: until the next question is due, or support ends. */
   restMs(nowMs: number): number {
     if (this.#hasNews || this.#bound.size > 0) return 0
-    return Math.max(0, Math.min(this.#askedMs + ASK_EVERY_MS - nowMs, this.#table.restMs()))
+    return Math.max(0, Math.min(this.#askedMs + this.#askEveryMs - nowMs, this.#table.restMs()))
   }
 
   /** Before the replicas of the store are ticked. */
@@ -140,11 +147,12 @@ export class StoreLiveness {
     this.#expire()
     for (const store of this.#table.takeLapsed()) this.#unwatchAll(store)
     this.#forget(nowMs)
-    if ((this.#hasNews || nowMs - this.#askedMs >= ASK_EVERY_MS) && !this.#options.isStuck()) this.#ask(nowMs)
+    if ((this.#hasNews || nowMs - this.#askedMs >= this.#askEveryMs) && !this.#options.isStuck()) this.#ask(nowMs)
   }
 
   /** A store that has died deserves no patience, and the broker can tell it from one that is late. */
   async #lookFor(store: StoreId): Promise<void> {
+    this.#options.transport.selector?.suspect()
     if ((await this.#options.transport.isTaken(store)) === false && this.#table.gone(store)) this.#gone.add(store)
   }
 
@@ -231,13 +239,19 @@ export class StoreLiveness {
     const asked = told.length === 0 ? this.#peers : new Set([...this.#peers, ...told])
     if (asked.size === 0) return
     const ask = this.#table.ask()
+    this.#askEveryMs = ASK_EVERY_MS
     for (const peer of asked) {
+      if (this.#isDistant(peer)) this.#askEveryMs = ASK_EVERY_MS / 2
       const ended = told.includes(peer) ? this.#endings.tell(peer, ask.id) : []
       this.#send(peer, { kind: 'exchange', ask, answer: this.#answers.get(peer), ended })
       // Again each time, because its process may be another one.
       this.#send(peer, FRAMES)
       this.#answers.delete(peer)
     }
+  }
+
+  #isDistant(store: StoreId): boolean {
+    return (this.#options.transport.selector?.rttMs(store) ?? 0) > DISTANT_RTT_MS
   }
 
   #findPeers(nowMs: number): void {
@@ -279,6 +293,8 @@ export class StoreLiveness {
       this.#answers.set(from, answer)
       // It travels with our own question when that is due anyway, or will be soon.
       if (nowMs - this.#askedMs >= ANSWER_WAITS_MS && !this.#options.isStuck()) this.#ask(nowMs)
+      else if (this.#isDistant(from) && !this.#options.isStuck())
+        this.#send(from, { kind: 'exchange', ask: undefined, answer, ended: [] })
     }
   }
 

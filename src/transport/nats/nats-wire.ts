@@ -21,6 +21,10 @@ const RETRY_MS = 200
 const RETRY_JITTER_MS = 200
 /** A server that is there lets us in long before; then the next is tried beside it. */
 const PATIENCE_MS = 250
+/** Servers in random order are raced this far apart, so a distant one loses against a near one. */
+const RACE_MS = 25
+/** The head start of a selected server. It covers a TLS handshake at the longest supported round trip. */
+const WANTED_MS = 1_000
 /** What a closing connection gets to send its last bytes. */
 const CLOSE_GRACE_MS = 500
 /** The broker's word that nobody listens comes in a round trip. */
@@ -43,6 +47,10 @@ export interface NatsWireOptions {
   readonly onVain?: (why: string) => void
   /** Receives the subject of each denied publish, which is then not logged. */
   readonly onDenied?: (subject: string) => void
+  /** Called after each connect, before the wire opens. */
+  readonly onConnected?: (server: BrokerServer) => void
+  /** Restricts the wire to this server. */
+  readonly only?: BrokerServer
 }
 
 export class NatsWire implements Wire {
@@ -55,6 +63,10 @@ export class NatsWire implements Wire {
   readonly #closing = new AbortController()
   readonly #flushes = new Set<(isFlushed: boolean) => void>()
   #client: Client | undefined
+  #broker: string | undefined
+  /** The broker that `moveTo` has asked for. */
+  #wanted: BrokerServer | undefined
+  #searching = new AbortController()
   #isOpen = false
   #payloadBytesMax: number = LIMITS.frameBytesMax
   #onChange: (() => void) | undefined
@@ -88,6 +100,28 @@ export class NatsWire implements Wire {
   /** The client's connection while the wire is open. */
   get connection(): NatsConnection | undefined {
     return this.#isOpen ? this.#client?.connection : undefined
+  }
+
+  get servers(): readonly BrokerServer[] {
+    return this.#servers.inTurn()
+  }
+
+  /** The `host:port` of the broker while the wire is open. */
+  get broker(): string | undefined {
+    return this.#isOpen ? this.#broker : undefined
+  }
+
+  get bytesRead(): number {
+    return this.#client?.socket.socket?.bytesRead ?? 0
+  }
+
+  /** Reconnects to this server, or to any other if it does not respond. */
+  moveTo(server: BrokerServer): void {
+    if (this.#client !== undefined && this.#broker === hostPort(server)) return
+    this.#wanted = server
+    this.#searching.abort()
+    this.#client?.socket.disconnect()
+    this.#setOpen(false)
   }
 
   get payloadBytesMax(): number {
@@ -153,6 +187,7 @@ export class NatsWire implements Wire {
 
   async close(): Promise<void> {
     this.#closing.abort()
+    this.#searching.abort()
     this.#letProcessEnd()
     const connection = this.#client?.connection
     this.#client = undefined
@@ -172,31 +207,36 @@ export class NatsWire implements Wire {
     while (!this.#isClosed) {
       this.#keepProcess()
       const session = await this.#search()
-      if (session === undefined) return
+      if (session === undefined) continue
       const sinceMs = this.#clock.nowMs()
       await this.#use(session)
       // Who is let in and thrown out again must not ask without a pause.
-      if (this.#clock.nowMs() - sinceMs < RETRY_MS) await this.#pause()
+      if (this.#wanted === undefined && this.#clock.nowMs() - sinceMs < RETRY_MS) await this.#pause()
     }
   }
 
   /** Until a server lets us in, or we are closed. */
   async #search(): Promise<NatsSession | undefined> {
-    const { connection } = this.#options
-    const servers = this.#servers.inTurn()
+    const { connection, only } = this.#options
+    const wanted = this.#wanted
+    const servers = only === undefined ? this.#servers.inTurn(wanted) : [only]
+    const staggerMs = connection.random === undefined ? PATIENCE_MS : RACE_MS
+    this.#wanted = undefined
+    this.#searching = new AbortController()
+    const { signal } = this.#searching
     const session = await searchInTurn(
       servers,
       (server, signal) => openSession(server, connection, this.#clock, signal),
       {
         clock: this.#clock,
-        patienceMs: PATIENCE_MS,
+        patienceMs: wanted === undefined ? staggerMs : WANTED_MS,
         retryMs: () => this.#retryMs(),
         onVain: (failures) => this.#onVain(explainAll(servers, failures)),
-        signal: this.#closing.signal,
+        signal,
         discard: (late) => void late.client.connection.close(),
       },
     )
-    if (!this.#isClosed) return session
+    if (!signal.aborted) return session
     await session?.client.connection.close()
     return undefined
   }
@@ -211,6 +251,8 @@ export class NatsWire implements Wire {
   async #use({ client, server, mayIntroduce }: NatsSession): Promise<void> {
     const { connection } = client
     this.#client = client
+    this.#broker = hostPort(server)
+    this.#options.onConnected?.(server)
     this.#letProcessEnd()
     this.#servers.passOn(server)
     for (const subject of this.#subscriptions.keys()) this.#subscribeOn(client, subject)
@@ -228,6 +270,7 @@ export class NatsWire implements Wire {
     if (this.#isClosed) return
     this.#client = undefined
     this.#setOpen(false)
+    if (this.#wanted !== undefined) return
     const why = error === undefined ? undefined : explainNatsError(error)
     this.#complain('warn', 'lost the connection to the broker', why instanceof TransportError ? why : AFTER_LOSS)
   }

@@ -1,13 +1,17 @@
 /** Opens a transport over NATS: nats-server, a cluster of them, or the embedded broker. */
+
 import { present, silentLogger } from '../../base/index.ts'
 import { CHANNELS, CONTROL, channelName } from '../channels.ts'
 import { CONNECTIONS } from '../connections.ts'
 import { checkTransportOptions, FrameTransport, type TransportOptions } from '../frame-transport.ts'
+import type { BrokerPort } from '../selection/broker-port.ts'
 import type { Transport } from '../transport.ts'
+import { hostPort } from './broker-address.ts'
 import { Complaints } from './complaints.ts'
 import { answerDiscovery } from './discovery.ts'
 import { type NatsServerOptions, shownServers, toConnectionOptions } from './nats-options.ts'
 import { NatsWire } from './nats-wire.ts'
+import type { BrokerServer } from './server-list.ts'
 
 export interface NatsTransportOptions extends TransportOptions, NatsServerOptions {
   /**
@@ -37,11 +41,15 @@ export async function openNatsTransport(options: NatsTransportOptions): Promise<
   for (const channels of connections) {
     const what = channels.length === CHANNELS.length ? 'all' : channels.map(channelName).join('+')
     const connection = await toConnectionOptions(options, `flotilla ${options.clusterId} ${role} ${address} ${what}`)
-    const wire = new NatsWire({ connection, servers: shown, clock, logger, complaints })
+    // The other connections follow the main one, because only its broker is known to reach the peers.
+    const onConnected = (server: BrokerServer): void => {
+      if (wire === wires[0] && wire.servers.length > 1) for (const other of wires.slice(1)) other.moveTo(server)
+    }
+    const wire: NatsWire = new NatsWire({ connection, servers: shown, clock, logger, complaints, onConnected })
     wires.push(wire)
     for (const channel of channels) wireOf[channel] = wire
   }
-  const transport = new FrameTransport(options, wireOf)
+  const transport = new FrameTransport(options, wireOf, await brokerPort(options, present(wires[0], 'main wire')))
   if (role === 'store') answerDiscovery(present(wireOf[CONTROL], 'control wire'), options.clusterId, address)
   const failure = await new Promise<Error | undefined>((resolve) => {
     const timer = clock.after(options.startWaitMsMax ?? START_WAIT_MS_DEFAULT, () => resolve(undefined))
@@ -57,4 +65,28 @@ export async function openNatsTransport(options: NatsTransportOptions): Promise<
   if (failure === undefined) return transport
   await transport.close()
   throw failure
+}
+
+async function brokerPort(options: NatsTransportOptions, main: NatsWire): Promise<BrokerPort> {
+  const { clusterId, role, address, clock } = options
+  const connection = await toConnectionOptions(options, `flotilla ${clusterId} ${role} ${address} probe`)
+  // Remembered, because a broker stops announcing a server when its route is cut.
+  const probed = new Map<string, BrokerServer>()
+  return {
+    role,
+    list: () => main.servers.map(hostPort),
+    current: () => main.broker,
+    activity: () => main.bytesRead,
+    probe(broker) {
+      const only = present(
+        main.servers.find((server) => hostPort(server) === broker),
+        'a listed broker',
+      )
+      const wire = new NatsWire({ connection, servers: broker, clock, logger: silentLogger, only })
+      probed.set(broker, only)
+      void wire.connect()
+      return wire
+    },
+    moveTo: (broker) => main.moveTo(present(probed.get(broker), 'a probed broker')),
+  }
 }

@@ -21,9 +21,9 @@ export class ServerList {
   }
 
   /** All of them, once each, the configured ones first. */
-  inTurn(): BrokerServer[] {
+  inTurn(first?: BrokerServer): BrokerServer[] {
     const unique = new Map<string, BrokerServer>()
-    for (const server of [...this.#configured, ...this.#told]) {
+    for (const server of [...(first === undefined ? [] : [first]), ...this.#configured, ...this.#told]) {
       const name = hostPort(server)
       if (!unique.has(name)) unique.set(name, server)
     }

@@ -1,11 +1,23 @@
-/** `flotilla status`: the cluster at a glance. */
+/** `flotilla status`: a summary of the cluster's health. */
 import type { Command } from 'commander'
-import type { StatusDocument } from '../../../src/gateway/documents/index.ts'
-import { type Column, EXIT, formatDetails, known, printable, wrapFor } from '../../cli/index.ts'
+import type { StatusDocument, StoreNetworkDocument } from '../../../src/gateway/documents/index.ts'
+import {
+  CliError,
+  type Column,
+  EXIT,
+  formatDetails,
+  formatTable,
+  known,
+  parseAnswer,
+  printable,
+  type Session,
+  wrapFor,
+  write,
+} from '../../cli/index.ts'
 import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
-/** Stores of 0.1.0 do not say what to do, nor who is missing. */
+/** Release 0.1.0 reports neither advice nor the missing stores. */
 type Status = Older<Omit<StatusDocument, 'stores'>, 'next'> & {
   readonly stores: Older<StatusDocument['stores'], 'missing'>
 }
@@ -29,14 +41,14 @@ const COLUMNS: readonly Column<Status>[] = [
 export function addStatus(parent: Command, registry: Registry): void {
   parent
     .command('status')
-    .description('show the cluster at a glance: what is missing, and what to do; exit code 5 when it is not whole')
+    .description('show the health of the cluster; the exit code is 5 if it is degraded')
     .addHelpText(
       'after',
       examples('flotilla status', 'flotilla status -e http://127.0.0.1:8081', 'flotilla status -o json | jq .ok'),
     )
     .action((_flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
-        const { document, text } = await session.getJson<Status>('/admin/status')
+        const { document, text } = await fetchStatus(session)
         await session.print({
           document,
           items: [document],
@@ -48,6 +60,38 @@ export function addStatus(parent: Command, registry: Registry): void {
       }),
     )
 }
+
+/** An isolated store knows nothing about the cluster, so the other endpoints are tried too. */
+async function fetchStatus(session: Session): Promise<{ readonly document: Status; readonly text: string }> {
+  const first = await session.getJson<Status>('/admin/status')
+  if (first.document.isolated !== true || session.endpoints.length === 1) return first
+  const attempts = session.endpoints.map(async (endpoint) => {
+    const text = (await session.clientAt(endpoint).send({ method: 'GET', path: '/admin/status' })).body.toString('utf8')
+    const document = parseAnswer<Status>(text)
+    if (document.isolated === true) throw new CliError(EXIT.unavailable, 'UNAVAILABLE', document.health)
+    return { endpoint, document, text }
+  })
+  const other = await Promise.any(attempts).catch(() => undefined)
+  if (other === undefined) return first
+  await write(
+    session.context.stderr,
+    `warning: ${printable(first.document.health)}; showing the status from ${other.endpoint}\n`,
+  )
+  return other
+}
+
+const NETWORK_COLUMNS: readonly Column<StoreNetworkDocument>[] = [
+  { name: 'store', value: ({ store }) => store },
+  {
+    name: 'broker',
+    value: ({ broker, brokerRttMs }) => (broker === null ? 'none' : `${broker} (${brokerRttMs ?? '?'} ms)`),
+  },
+  {
+    name: 'peers',
+    value: ({ peers }) =>
+      peers.map(({ store, rttMs }) => `${store} ${rttMs === null ? 'unreachable' : `${rttMs} ms`}`).join(', '),
+  },
+]
 
 function statusTable(status: Status): string {
   const { stores, shards, placement, operators } = status
@@ -71,7 +115,8 @@ function statusTable(status: Status): string {
     ['version', printable(status.version)],
   ])
   const next = status.next ? `\n${printable(status.next)}` : ''
-  return `${printable(status.health)}${next}\n\n${details}`
+  const network = status.network?.length ? `\n\n${formatTable(status.network, NETWORK_COLUMNS)}` : ''
+  return `${printable(status.health)}${next}${status.isolated === true ? '' : `\n\n${details}`}${network}`
 }
 
 const LISTED_MAX = 20

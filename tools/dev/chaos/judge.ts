@@ -43,7 +43,7 @@ export async function becomesLive(scene: Scene, bounds: ShardBounds): Promise<nu
 }
 
 /** Reads every key through every gateway into the history, so that a lost write shows in it. */
-export async function readEverything(scene: Scene, keys: readonly string[]): Promise<void> {
+export async function readEverything(scene: RecordedRun, keys: readonly string[]): Promise<void> {
   await Promise.all(
     scene.cluster.ids.flatMap((id) =>
       Array.from({ length: READERS_PER_STORE }, async (_, reader) => {
@@ -65,7 +65,7 @@ export async function readEverything(scene: Scene, keys: readonly string[]): Pro
 }
 
 /** The same for lists that only grow, which are judged apart. */
-export async function readLists(scene: Scene, keys: readonly string[]): Promise<void> {
+export async function readLists(scene: RecordedRun, keys: readonly string[]): Promise<void> {
   await Promise.all(
     scene.cluster.ids.map(async (id) => {
       const target = readerAt(scene, id)
@@ -78,7 +78,7 @@ export async function readLists(scene: Scene, keys: readonly string[]): Promise<
   )
 }
 
-function readerAt(scene: Scene, id: string): HttpTarget {
+function readerAt(scene: RecordedRun, id: string): HttpTarget {
   return new HttpTarget({
     address: () => scene.cluster.address(id),
     timeoutMs: ATTEMPT_MS,
@@ -162,7 +162,7 @@ export function judgeLogs(scene: Scene): void {
 }
 
 /** Judges what clients saw; answers a line per checker. */
-export function judgeHistory(scene: Scene): readonly string[] {
+export function judgeHistory(scene: RecordedRun): readonly string[] {
   const { operations, staleReads, pages } = scene.recorder
   const startedMs = performance.now()
   const isOver = (): boolean => performance.now() - startedMs > CHECK_MS_MAX
@@ -206,3 +206,6 @@ export async function readinessIsTrue(scene: Scene): Promise<void> {
     }
   }
 }
+
+/** What the history checks need of a run. */
+type RecordedRun = Pick<Scene, 'recorder' | 'fail'> & { readonly cluster: Pick<Scene['cluster'], 'ids' | 'address'> }

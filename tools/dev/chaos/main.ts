@@ -1,9 +1,12 @@
 /** The command line of chaos, `npm run chaos -- --minutes 5 --seed 7`: reads flags and calls `runChaos`. The exit code is 1 when something failed, 2 for bad flags. */
+
 import { randomInt } from 'node:crypto'
 import { Command, CommanderError } from 'commander'
 import { findNatsServer, NATS_SERVER_ABSENT } from '../cluster/nats-server.ts'
 import type { Fault } from './fault.ts'
 import { FAULTS } from './faults.ts'
+import { missingRequirement, runScenarios } from './hosts/run-scenarios.ts'
+import { SCENARIOS } from './hosts/scenarios.ts'
 import { type ChaosOptions, runChaos } from './run.ts'
 
 const USAGE_EXIT = 2
@@ -17,6 +20,7 @@ interface Flags {
   readonly clients: string
   readonly broker: string
   readonly faults?: string
+  readonly scenarios?: string
 }
 
 const program = new Command()
@@ -29,6 +33,10 @@ const program = new Command()
   .option('--clients <number>', '1 to 200', '12')
   .option('--broker <kind>', 'nats (nats-server, must be installed) or embedded', 'nats')
   .option('--faults <names>', `some of ${FAULTS.map(({ name }) => name).join(', ')} (default: all)`)
+  .option(
+    '--scenarios <names>',
+    `instead, run three-host scenarios: all, or some of ${Object.keys(SCENARIOS).join(', ')}`,
+  )
   .addHelpText(
     'after',
     '\nThe seed repeats what is chosen, not when processes do what: a failure may need several runs to show again.',
@@ -40,7 +48,12 @@ process.stdout.on('error', () => {})
 
 try {
   program.parse()
-  const failures = await runChaos(optionsOf(program.opts<Flags>()))
+  const flags = program.opts<Flags>()
+  const options = optionsOf(flags)
+  const failures =
+    flags.scenarios === undefined
+      ? await runChaos(options)
+      : runScenarios(chosenScenarios(flags.scenarios), options.seed)
   process.exitCode = failures.length === 0 ? 0 : 1
 } catch (error) {
   if (!(error instanceof CommanderError)) throw error
@@ -81,4 +94,14 @@ function chosenFaults(names: string): readonly Fault[] {
     const fault = FAULTS.find((candidate) => candidate.name === name.trim())
     return fault ?? program.error(`there is no fault ${name}; there are ${FAULTS.map((each) => each.name).join(', ')}`)
   })
+}
+
+function chosenScenarios(list: string): readonly string[] {
+  const known = Object.keys(SCENARIOS)
+  const names = list === 'all' ? known : list.split(',')
+  if (!names.every((name) => known.includes(name)))
+    program.error(`--scenarios must be all, or some of ${known.join(', ')}`)
+  const missing = missingRequirement()
+  if (missing !== undefined) program.error(missing)
+  return names
 }

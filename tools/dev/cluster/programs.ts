@@ -25,8 +25,12 @@ export function storeCommand(configFile: string): string[] {
 
 /** The command that runs a gateway without a store. */
 export function gatewayCommand(configFile: string): string[] {
+  return cliCommand('gateway', '-c', configFile)
+}
+
+export function cliCommand(...args: readonly string[]): string[] {
   const program = runsBuild() ? [BUILT] : ['--import', 'tsx', path.join(ROOT, 'tools', 'flotilla.ts')]
-  return [process.execPath, ...program, 'gateway', '-c', configFile]
+  return [process.execPath, ...program, ...args]
 }
 
 function runsBuild(): boolean {

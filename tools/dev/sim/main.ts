@@ -27,6 +27,7 @@ Many seeds, each with its own mix of faults:
   --markdown          print the figures as a section for test/sim/RESULTS.md
 
 What is simulated (drawn from the seed where absent):
+  --brokers N         hosts with a broker each; above 1, adds faults between hosts (1)
   --ticks T           how long faults go on, in ticks of 50 virtual ms (1200)
   --stores S          1 to 9
   --shards H          at first
@@ -59,6 +60,7 @@ async function main(words: readonly string[]): Promise<number> {
         'seed-seconds': { type: 'string', default: '120' },
         first: { type: 'boolean', default: false },
         markdown: { type: 'boolean', default: false },
+        brokers: { type: 'string' },
         ticks: { type: 'string' },
         stores: { type: 'string' },
         shards: { type: 'string' },
@@ -76,6 +78,7 @@ async function main(words: readonly string[]): Promise<number> {
       stores: whole('stores', values.stores, 1, 9),
       shards: whole('shards', values.shards, 1, 64),
       clients: whole('clients', values.clients, 1, 256),
+      brokers: whole('brokers', values.brokers, 1, 9),
       faults: families(values.faults),
     }
     const seed = whole('seed', values.seed, 0, Number.MAX_SAFE_INTEGER)

@@ -46,9 +46,9 @@ export function describeLoss({ seed, reason }: { seed: number; reason: string },
   return `\nFAILURE of seed ${seed}: ${reason}, commit ${commit()}\nreplay: npm run sim -- ${replayWords(job)}\n`
 }
 
-function replayWords({ seed, ticks, stores, shards, clients, faults }: SeedJob): string {
+function replayWords({ seed, ticks, stores, shards, clients, brokers, faults }: SeedJob): string {
   const words = [`--seed ${seed}`]
-  for (const [name, value] of Object.entries({ ticks, stores, shards, clients }))
+  for (const [name, value] of Object.entries({ ticks, stores, shards, clients, brokers }))
     if (value !== undefined) words.push(`--${name} ${value}`)
   if (faults !== undefined) words.push(`--faults ${faults.join(',') || 'none'}`)
   return words.join(' ')

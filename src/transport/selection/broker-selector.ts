@@ -1,0 +1,226 @@
+/**
+ * Keeps a process on a broker that responds, reaches the most stores, and is near.
+ *
+ * Normally a store only pings its peers every two seconds. When a peer falls silent, the selector starts a survey: it
+ * opens a probe connection to every broker and compares them in rounds. Evidence is counted in rounds rather than in
+ * time, and is always relative to another broker, so a stalled process or a dead store causes no move.
+ */
+import { type Logger, type Timer, untilBeat } from '../../base/index.ts'
+import type { Wire } from '../wire.ts'
+import type { BrokerPort, NetworkMonitor, NetworkReport } from './broker-port.ts'
+import { Path, type PathOwner } from './path.ts'
+import { type BrokerView, bestOf, isNearer, type Proposal, propose } from './policy.ts'
+
+export interface SelectorOptions extends PathOwner {
+  readonly port: BrokerPort
+  readonly main: Wire
+  /** Adds frame authentication to a probe. */
+  readonly secure: (wire: Wire) => Wire
+  readonly session: number
+  readonly logger: Logger
+}
+
+const ROUND_MS = 200
+const IDLE_ROUND_MS = 2_000
+/** A response counts for this many ping intervals. */
+const FRESH_INTERVALS = 2.5
+/** A broker is abandoned after this many rounds without a byte from it. */
+const SILENT_ROUNDS = 3
+/** A survey ends after this many rounds without a trigger or a proposal. */
+const SURVEY_ROUNDS = 15
+/** The pause between surveys while a store or the nearest broker is unreachable, and otherwise. */
+const RESURVEY_MS = 10_000
+const IDLE_RESURVEY_MS = 300_000
+/** The delay before returning to a nearer broker. It doubles with each forced move in quick succession. */
+const HOLD_MS_MIN = 10_000
+const HOLD_MS_MAX = 300_000
+const FORGET_MS = 600_000
+const PROBES_MAX = 9
+/** Every store answers a ping, so the ping interval grows by one round for each this many stores. */
+const STORES_PER_ROUND = 16
+
+export class BrokerSelector implements NetworkMonitor {
+  readonly #options: SelectorOptions
+  readonly #main: Path
+  /** Empty outside a survey. */
+  readonly #probes = new Map<string, Path>()
+  #timer: Timer | undefined
+  #round = 0
+  #surveyEndRound = 0
+  #surveyedMs = Number.NEGATIVE_INFINITY
+  #activity = 0
+  #silentRounds = 0
+  #proposal: Proposal | undefined
+  #proposalRounds = 0
+  #nearestMs = Number.POSITIVE_INFINITY
+  #forcedMs = Number.NEGATIVE_INFINITY
+  #holdMs = HOLD_MS_MIN
+  #brokers = 0
+  #switches = 0
+
+  constructor(options: SelectorOptions) {
+    this.#options = options
+    this.#main = new Path(options, `${options.session}`, options.main)
+    if (options.port.role === 'store') this.#main.answerPings(() => this.#proposal !== undefined)
+    this.#timer = options.clock.after(ROUND_MS, () => this.#tick())
+  }
+
+  suspect(): void {
+    const wasSurveying = this.#probes.size > 0
+    if (this.#timer === undefined || !this.#survey() || wasSurveying) return
+    this.#timer.cancel()
+    this.#send()
+  }
+
+  rttMs(store: string): number {
+    return this.#main.stores.get(store)?.rttMs ?? 0
+  }
+
+  report(): NetworkReport {
+    const { port } = this.#options
+    const sinceMs = this.#freshSinceMs(IDLE_ROUND_MS)
+    const rounded = ({ lastMs, rttMs }: Path['broker']): number | null =>
+      lastMs < sinceMs ? null : Math.round(rttMs * 10) / 10
+    const peers = [...this.#main.stores].map(([store, each]) => ({
+      store,
+      reachable: each.lastMs >= sinceMs,
+      rttMs: rounded(each),
+    }))
+    return {
+      broker: this.#silentRounds > 0 ? null : (port.current() ?? null),
+      brokerRttMs: rounded(this.#main.broker),
+      brokers: this.#brokers,
+      switches: this.#switches,
+      peers: peers.sort((a, b) => (a.store < b.store ? -1 : 1)),
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    await this.#endSurvey()
+  }
+
+  #tick(): void {
+    const { port, clock } = this.#options
+    const current = port.current()
+    const nowMs = clock.nowMs()
+    this.#round++
+    this.#brokers = Math.max(this.#brokers, port.list().length)
+    this.#silentRounds = current !== undefined && port.activity() === this.#activity ? this.#silentRounds + 1 : 0
+    for (const [store, { lastMs }] of this.#main.stores) if (nowMs - lastMs > FORGET_MS) this.#main.stores.delete(store)
+    if (this.#probes.size === 0) {
+      if (this.#silentRounds > 0 || nowMs - this.#surveyedMs >= this.#resurveyMs()) this.#survey()
+    } else if (this.#round >= this.#surveyEndRound) void this.#endSurvey()
+    else if (current !== undefined) this.#evaluate(current)
+    this.#send()
+  }
+
+  #send(): void {
+    const { port, clock } = this.#options
+    const isSurveying = this.#probes.size > 0
+    const withPing = (isSurveying || port.role === 'store') && this.#round % this.#pingRounds === 0
+    this.#activity = port.activity()
+    for (const path of [this.#main, ...this.#probes.values()]) path.send(withPing)
+    // Aligned with the store's other timers, but never too soon for a response.
+    const beatMs = untilBeat(clock, IDLE_ROUND_MS)
+    const idleMs = beatMs < IDLE_ROUND_MS / 2 ? beatMs + IDLE_ROUND_MS / 2 : beatMs
+    this.#timer = clock.after(isSurveying ? ROUND_MS : idleMs, () => this.#tick())
+  }
+
+  #resurveyMs(): number {
+    const { broker, stores } = this.#main
+    const isStoreMissing =
+      this.#options.port.role === 'store' && this.#main.reached(this.#freshSinceMs(IDLE_ROUND_MS)).length < stores.size
+    return isStoreMissing || isNearer(this.#nearestMs, broker.rttMs) ? RESURVEY_MS : IDLE_RESURVEY_MS
+  }
+
+  /** Starts or extends a survey. Returns false if there is no choice of broker. */
+  #survey(): boolean {
+    const { port, secure, session } = this.#options
+    const brokers = port.list().slice(0, PROBES_MAX)
+    if (brokers.length < 2) return false
+    this.#surveyEndRound = this.#round + SURVEY_ROUNDS * this.#pingRounds
+    if (this.#probes.size > 0) return true
+    for (const [index, broker] of brokers.entries())
+      this.#probes.set(
+        broker,
+        new Path(this.#options, `${session}-${this.#round}-${index}`, secure(port.probe(broker))),
+      )
+    return true
+  }
+
+  async #endSurvey(): Promise<void> {
+    const probes = [...this.#probes.values()]
+    this.#probes.clear()
+    this.#proposal = undefined
+    this.#surveyedMs = this.#options.clock.nowMs()
+    await Promise.all(probes.map(({ wire }) => wire.close()))
+  }
+
+  #evaluate(broker: string): void {
+    const { address, port, clock } = this.#options
+    const sinceMs = this.#freshSinceMs(ROUND_MS)
+    const views = [...this.#probes].flatMap(([name, path]): BrokerView[] => {
+      const isResponding = clock.nowMs() - path.broker.lastMs <= FRESH_INTERVALS * ROUND_MS
+      return isResponding ? [{ broker: name, rttMs: path.broker.rttMs, stores: path.reached(sinceMs).sort() }] : []
+    })
+    this.#nearestMs = Math.min(this.#nearestMs, ...views.map(({ rttMs }) => rttMs))
+    const others = views.filter((view) => view.broker !== broker)
+    const fallback = this.#silentRounds >= SILENT_ROUNDS ? bestOf(others) : undefined
+    if (fallback !== undefined) {
+      this.#move(fallback.broker, 'broker-silent')
+      return
+    }
+    // The probe counts too, so that a backlog on the main connection is not blamed on its broker.
+    const probe = views.find((view) => view.broker === broker)
+    const stores = [...new Set([...this.#main.reached(sinceMs), ...(probe?.stores ?? [])])].sort()
+    const current = { broker, stores, rttMs: probe?.rttMs ?? 0 }
+    this.#consider(propose({ self: port.role === 'store' ? address : undefined, current, others }), sinceMs)
+  }
+
+  #consider(proposal: Proposal | undefined, sinceMs: number): void {
+    const { address, port, clock } = this.#options
+    const isOptional = proposal?.reason === 'nearer'
+    if (proposal === undefined || (isOptional && clock.nowMs() < this.#forcedMs + this.#holdMs)) {
+      this.#proposal = undefined
+      return
+    }
+    // Two stores could each reach the other's present broker but not its next one, so they move one at a time.
+    const mustYield =
+      isOptional &&
+      port.role === 'store' &&
+      this.#main.reached(sinceMs).some((store) => store < address && this.#main.stores.get(store)?.isMoving)
+    this.#proposalRounds = proposal.reason === this.#proposal?.reason && !mustYield ? this.#proposalRounds + 1 : 1
+    this.#proposal = proposal
+    this.#survey()
+    if (this.#proposalRounds >= proposal.rounds * this.#pingRounds) this.#move(proposal.broker, proposal.reason)
+  }
+
+  #move(to: string, reason: Proposal['reason'] | 'broker-silent'): void {
+    const { port, logger, clock } = this.#options
+    logger.log(reason === 'nearer' ? 'info' : 'warn', 'switching to another broker', {
+      from: port.current(),
+      to,
+      reason,
+    })
+    if (reason !== 'nearer') {
+      this.#holdMs =
+        clock.nowMs() - this.#forcedMs < 2 * HOLD_MS_MAX ? Math.min(HOLD_MS_MAX, 2 * this.#holdMs) : HOLD_MS_MIN
+      this.#forcedMs = clock.nowMs()
+    }
+    this.#switches++
+    this.#silentRounds = 0
+    this.#proposal = undefined
+    this.#survey()
+    port.moveTo(to)
+  }
+
+  get #pingRounds(): number {
+    return 1 + Math.floor(this.#main.stores.size / STORES_PER_ROUND)
+  }
+
+  #freshSinceMs(roundMs: number): number {
+    return this.#options.clock.nowMs() - FRESH_INTERVALS * roundMs * this.#pingRounds
+  }
+}

@@ -1,0 +1,34 @@
+/** Measures an outage as the longest time for which one of several series had no success. */
+const PROBE_EVERY_MS = 150
+
+export class OutageMeter {
+  readonly #lastMs = new Map<string, number>()
+  readonly #timers: NodeJS.Timeout[] = []
+  #longest = { series: '', ms: 0 }
+
+  /** Records a success. The first call starts the series. */
+  succeeded(series: string): void {
+    const nowMs = performance.now()
+    const ms = nowMs - (this.#lastMs.get(series) ?? nowMs)
+    if (ms > this.#longest.ms) this.#longest = { series, ms }
+    this.#lastMs.set(series, nowMs)
+  }
+
+  /** Starts an attempt at a fixed interval, whether or not the previous one has finished. */
+  probe(series: string, attempt: () => Promise<unknown>): void {
+    this.succeeded(series)
+    const run = () =>
+      attempt().then(
+        () => this.succeeded(series),
+        () => {},
+      )
+    this.#timers.push(setInterval(run, PROBE_EVERY_MS))
+  }
+
+  /** An outage that is still going on counts up to now. */
+  stop(): { readonly series: string; readonly ms: number } {
+    for (const timer of this.#timers) clearInterval(timer)
+    for (const series of this.#lastMs.keys()) this.succeeded(series)
+    return this.#longest
+  }
+}

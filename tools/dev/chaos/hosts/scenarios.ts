@@ -1,0 +1,202 @@
+/** The three-host scenarios. Each injects a fault, returns what it measured, and throws if it misses its target. */
+import assert from 'node:assert/strict'
+import { execFile, spawn } from 'node:child_process'
+import { randomBytes, randomUUID } from 'node:crypto'
+import { availableParallelism } from 'node:os'
+import { setTimeout as delay } from 'node:timers/promises'
+import { connect } from '../../../../src/server/index.ts'
+import { poll } from '../../cluster/poll.ts'
+import { cliCommand } from '../../cluster/programs.ts'
+import { type Deployment, WAIT_MS } from './deployment.ts'
+import { touches } from './links.ts'
+import { OutageMeter } from './outage-meter.ts'
+
+type Client = Awaited<ReturnType<typeof connect>>
+
+export interface Stage {
+  readonly deployment: Deployment
+  /** The gateways of stores a, b and c, the storeless gateway on a's host, and a native client on b's host. */
+  readonly clients: Readonly<Record<'a' | 'b' | 'c' | 'gateway' | 'native', Client>>
+  /** One key in each shard. */
+  readonly keys: readonly Uint8Array[]
+}
+
+export interface Scenario {
+  /** The broker to which the processes of a host connect first. By default, that of their own host. */
+  readonly firstBroker?: (host: number) => number
+  run(stage: Stage): Promise<string>
+}
+
+const FAULT_MS = 8_000
+const STEADY_MS = 20_000
+const RTT_MS = 150
+/** Two fsyncs, the relays' timers and the processing in five processes. */
+const PROCESSING_MS = 30
+
+export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  'silent-host': {
+    firstBroker: () => 2,
+    run: (stage) => outage(stage, 2_000, ({ links }) => links.drop(touches(2)), 'c'),
+  },
+  'frozen-broker': {
+    firstBroker: () => 2,
+    run: (stage) => outage(stage, 2_000, ({ processes }) => processes.get('nats-c')?.signal('SIGSTOP')),
+  },
+  'partial-partition': {
+    run: (stage) => outage(stage, 5_000, ({ links }) => links.drop((link) => touches(0)(link) && touches(1)(link))),
+  },
+  'cut-routes': { run: (stage) => outage(stage, 5_000, ({ links }) => links.drop(({ kind }) => kind === 'route')) },
+  'long-round-trip': { firstBroker: (host) => (host + 1) % 3, run: longRoundTrip },
+  'isolated-gateway': { run: isolatedGateway },
+  'isolated-status': { run: isolatedStatus },
+  'packet-loss': {
+    firstBroker: (host) => Math.min(host, 1),
+    run: ({ deployment }) =>
+      withoutFlapping(deployment, async () => {
+        deployment.links.drop(({ from, to }) => from !== to, 5)
+        await delay(STEADY_MS)
+      }),
+  },
+  'cpu-saturation': {
+    run: ({ deployment }) =>
+      withoutFlapping(deployment, async () => {
+        const spin = `for (const end = Date.now() + ${STEADY_MS}; Date.now() < end; );`
+        for (let count = 0; count < 4 * availableParallelism(); count++) spawn(process.execPath, ['-e', spin])
+        await delay(STEADY_MS)
+      }),
+  },
+  'slow-snapshot': { run: slowSnapshot },
+}
+
+/** Writes to every shard through every client, except one that the fault cuts off. */
+async function outage(
+  { deployment, clients, keys }: Stage,
+  targetMs: number,
+  inject: (deployment: Deployment) => unknown,
+  lost?: string,
+): Promise<string> {
+  const meter = new OutageMeter()
+  for (const [name, client] of Object.entries(clients).filter(([name]) => name !== lost))
+    for (const [shard, key] of keys.entries()) meter.probe(`${name}, shard ${shard}`, () => client.put(key, 'x'))
+  await delay(500)
+  inject(deployment)
+  await delay(FAULT_MS)
+  return verdict(meter, targetMs)
+}
+
+function verdict(meter: OutageMeter, targetMs: number): string {
+  const { series, ms } = meter.stop()
+  const result = `longest outage ${Math.round(ms)} ms (${series}); target ${targetMs} ms`
+  assert.ok(ms <= targetMs, result)
+  return result
+}
+
+async function longRoundTrip({ deployment, clients, keys }: Stage): Promise<string> {
+  deployment.links.delayMs = RTT_MS / 2
+  await poll('every store uses its own broker', WAIT_MS, async () => {
+    const { network = [] } = await deployment.status('a')
+    return (
+      network.length === 3 && network.every(({ broker }, host) => deployment.servers(host)[host] === `nats://${broker}`)
+    )
+  })
+  await delay(3_000)
+  const medians: number[] = []
+  for (const client of Object.values(clients)) {
+    medians.push(...(await Promise.all(keys.map((key) => medianMs(() => client.put(key, 'x'))))))
+    const value = randomUUID()
+    await (await client.lock('lock', { ttl: 15 })).release()
+    await client.put('idempotent', value, { idempotencyKey: value, ttl: 60 })
+    await client.transact(async (tx) => {
+      await Promise.all(keys.map((key) => tx.get(key)))
+      for (const key of keys) tx.put(key, value)
+    })
+    const snapshot = await client.snapshot()
+    for (const found of await snapshot.getMany(keys)) assert.equal(Buffer.from(found ?? '').toString(), value)
+    await snapshot.close()
+  }
+  const result = `all features work; a write takes ${Math.min(...medians)} to ${Math.max(...medians)} ms`
+  assert.ok(Math.max(...medians) <= 2 * RTT_MS + PROCESSING_MS, result)
+  return result
+}
+
+async function medianMs(work: () => Promise<unknown>): Promise<number> {
+  const times: number[] = []
+  while (times.length < 5) {
+    const startedMs = performance.now()
+    await work()
+    times.push(Math.round(performance.now() - startedMs))
+  }
+  return times.sort((a, b) => a - b)[2] ?? 0
+}
+
+/** Separate clients write, hold a lock and watch, so that none of them learns of the fault from another. */
+async function isolatedGateway({ deployment, clients }: Stage): Promise<string> {
+  const open = () => connect(deployment.ids.map((id) => deployment.url(id)).join())
+  const [writer, holder, watcher] = await Promise.all([open(), open(), open()])
+  const meter = new OutageMeter()
+  const lock = await holder.lock('lock', { ttl: 15 })
+  const signal = AbortSignal.timeout(STEADY_MS)
+  for (const series of ['sequential writes', 'watch']) meter.succeeded(series)
+  meter.probe('writes through b', () => clients.b.put('watched', 'x'))
+  const writing = async (): Promise<void> => {
+    for (; !signal.aborted; await delay(50))
+      await writer.put('written', 'x', { signal }).then(
+        () => meter.succeeded('sequential writes'),
+        () => {},
+      )
+  }
+  const watching = async (): Promise<void> => {
+    for await (const { type } of watcher.watch({ prefix: 'watched', signal }))
+      if (type === 'put') meter.succeeded('watch')
+  }
+  const finished = Promise.allSettled([writing(), watching()])
+  await delay(1_000)
+  deployment.links.drop(touches(0))
+  await finished
+  const result = verdict(meter, 5_000)
+  assert.ok(!lock.signal.aborted && (await clients.b.get('lock')) !== undefined, 'the lock was lost')
+  return `${result}; the lock was kept`
+}
+
+async function isolatedStatus({ deployment }: Stage): Promise<string> {
+  deployment.links.drop(touches(0))
+  await delay(3_000)
+  const { isolated, next } = await deployment.status('a')
+  assert.ok(isolated === true && !next?.includes('recover'), `${next}`)
+  const [program = '', ...args] = cliCommand('status', '-e', deployment.ids.map((id) => deployment.url(id)).join())
+  const output = await new Promise<string>((resolve) => execFile(program, args, (_, stdout) => resolve(stdout)))
+  assert.deepEqual(JSON.parse(output).stores.missing, ['a'])
+  return 'the store reports its isolation, and the CLI shows the status of the majority'
+}
+
+async function slowSnapshot({ deployment, clients }: Stage): Promise<string> {
+  for (let index = 0; index < 100; index++) await clients.a.put(`big/${index}`, randomBytes(100_000))
+  const { id, leader } = await deployment.request<{ id: number; leader: string }>('a', '/admin/shards/lookup?key=big/0')
+  const store = leader === 'c' ? 'b' : 'c'
+  await deployment.request('a', `/admin/shards/${id}/remove-replica?wait=30s`, { store })
+  return await withoutFlapping(deployment, async () => {
+    deployment.links.bytesPerSecond = 1_000_000
+    await deployment.request('a', `/admin/shards/${id}/add-replica?wait=50s`, { store })
+    assert.ok(
+      deployment.processes.get(store)?.lines.some((line) => line.includes('snapshot_installed')),
+      'no snapshot was installed',
+    )
+  })
+}
+
+async function withoutFlapping(deployment: Deployment, disturb: () => Promise<void>): Promise<string> {
+  const count = async () => {
+    const terms = (await deployment.shards()).reduce((sum, { term }) => sum + (term ?? Number.NaN), 0)
+    const { network = [] } = await deployment.status('a')
+    assert.ok(network.length === 3 && Number.isFinite(terms))
+    return { terms, switches: network.reduce((sum, { switches }) => sum + switches, 0) }
+  }
+  const read = () => poll('every shard reports its term', WAIT_MS, count)
+  const before = await read()
+  await disturb()
+  deployment.links.heal()
+  const after = await read()
+  const result = `${after.terms - before.terms} elections, ${after.switches - before.switches} broker switches`
+  assert.ok(after.terms === before.terms && after.switches === before.switches, result)
+  return result
+}
