@@ -16,7 +16,10 @@ const LOOK_MS = 1_000
 const ASK_MS_MAX = 1_000
 /** As stores judge it: a moment without a broker, or without an answer, is nothing. */
 const DISCONNECTED_MS_MAX = 2_000
-const SILENCE_MS_MAX = 5_000
+const SILENCE_MS_MAX = 3_000
+/** If the placement driver is this slow, other stores are probed, so that its loss is not taken for isolation. */
+const PROBE_AFTER_MS = 500
+const PROBED_STORES = 3
 
 export interface ContactOptions {
   readonly clock: Clock
@@ -91,8 +94,16 @@ export class ClusterContact {
     this.#listen(clock.nowMs())
     if (transport.state !== 'open') return
     if (!this.#hasMap && !(await this.#findStores())) return
+    const probe = clock.after(PROBE_AFTER_MS, () => this.#probeStores(admin))
     await Promise.all([this.#askForMap(admin), this.#askForSettings(admin, settings)])
+    probe.cancel()
     this.#listen(clock.nowMs())
+  }
+
+  /** Any response counts as contact, so the results are ignored. */
+  #probeStores(admin: AdminRouter): void {
+    const stores = new Set(Array.from({ length: PROBED_STORES }, () => this.anyStore()))
+    for (const store of stores) admin.recall(store, 'network', null, { timeoutMs: ASK_MS_MAX }).catch(() => {})
   }
 
   async #findStores(): Promise<boolean> {

@@ -275,8 +275,8 @@ test('the silence of a leader that is cut off counts from the last answer, not f
     support.answeredMs = clock.nowMs()
   }
   assert.deepEqual(asked, [], 'a store that is supported need not ask who hears it')
-  assert.deepEqual(pass(3, false), [])
+  assert.deepEqual(pass(2, false), [])
   replica.isLeader = false
-  assert.deepEqual(pass(2, false), [], 'that it no longer leads is no reason by itself')
-  assert.deepEqual(pass(0.05, false), ['no other store has answered for 5 s'])
+  assert.deepEqual(pass(1, false), [], 'that it no longer leads is no reason by itself')
+  assert.deepEqual(pass(0.05, false), ['no other store has answered for 3 s'])
 })

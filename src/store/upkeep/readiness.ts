@@ -43,10 +43,10 @@ const LOOK_MS = 1_000
 const EAGER_LOOK_MS = 50
 /** For each of them that is still awaited, because each costs a look. */
 const AWAITED_LOOK_MS = 0.1
-/** Two heartbeats in a row may be lost, or find that their leader has died. */
-const SILENCE_MS_MAX = 5_000
+/** Longer than a broker switch, and short enough for clients to leave an isolated store within five seconds. */
+const SILENCE_MS_MAX = 3_000
 /** After so much silence others are asked whether they hear this store; its heartbeats are answered every second. */
-const ASK_AFTER_MS = 2_500
+const ASK_AFTER_MS = 1_250
 const ASKED_AT_ONCE = 3
 const ANSWER_TIMEOUT_MS = 2_000
 /** A connection that moves to another server of the broker is back sooner. */

@@ -171,7 +171,9 @@ async function isolatedStatus({ deployment }: Stage): Promise<string> {
 
 async function slowSnapshot({ deployment, clients }: Stage): Promise<string> {
   for (let index = 0; index < 100; index++) await clients.a.put(`big/${index}`, randomBytes(100_000))
-  const { id, leader } = await deployment.request<{ id: number; leader: string }>('a', '/admin/shards/lookup?key=big/0')
+  const {
+    shard: { id, leader },
+  } = await deployment.request<{ shard: { id: number; leader: string } }>('a', '/admin/shards/lookup?key=big/0')
   const store = leader === 'c' ? 'b' : 'c'
   await deployment.request('a', `/admin/shards/${id}/remove-replica?wait=30s`, { store })
   return await withoutFlapping(deployment, async () => {
