@@ -170,18 +170,19 @@ async function isolatedStatus({ deployment }: Stage): Promise<string> {
 }
 
 async function slowSnapshot({ deployment, clients }: Stage): Promise<string> {
+  await deployment.processes.get('c')?.kill()
+  await delay(3_000)
   for (let index = 0; index < 100; index++) await clients.a.put(`big/${index}`, randomBytes(100_000))
-  const {
-    shard: { id, leader },
-  } = await deployment.request<{ shard: { id: number; leader: string } }>('a', '/admin/shards/lookup?key=big/0')
-  const store = leader === 'c' ? 'b' : 'c'
-  await deployment.request('a', `/admin/shards/${id}/remove-replica?wait=30s`, { store })
+  const { shard } = await deployment.request<{ shard: { id: number } }>('a', '/admin/shards/lookup?key=big/0')
+  await deployment.request('a', `/admin/shards/${shard.id}/compact?wait=30s`, {})
   return await withoutFlapping(deployment, async () => {
     deployment.links.bytesPerSecond = 1_000_000
-    await deployment.request('a', `/admin/shards/${id}/add-replica?wait=50s`, { store })
-    assert.ok(
-      deployment.processes.get(store)?.lines.some((line) => line.includes('snapshot_installed')),
-      'no snapshot was installed',
+    deployment.links.refuses = ({ kind, from, to }) => kind === 'client' && from === 2 && to !== 2
+    deployment.startStore('c')
+    await poll('c starts', WAIT_MS, () => deployment.request('c', '/livez'))
+    deployment.links.refuses = () => false
+    await poll('c installs a snapshot', WAIT_MS, () =>
+      deployment.processes.get('c')?.lines.some((line) => line.includes('snapshot_installed')),
     )
   })
 }
@@ -190,7 +191,10 @@ async function withoutFlapping(deployment: Deployment, disturb: () => Promise<vo
   const count = async () => {
     const terms = (await deployment.shards()).reduce((sum, { term }) => sum + (term ?? Number.NaN), 0)
     const { network = [] } = await deployment.status('a')
-    assert.ok(network.length === 3 && Number.isFinite(terms))
+    assert.ok(
+      network.length === deployment.ids.filter((id) => deployment.processes.get(id)?.isRunning).length &&
+        Number.isFinite(terms),
+    )
     return { terms, switches: network.reduce((sum, { switches }) => sum + switches, 0) }
   }
   const read = () => poll('every shard reports its term', WAIT_MS, count)
