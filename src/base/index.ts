@@ -1,5 +1,4 @@
 /** The ground floor: assertions, bytes, limits, and the ports through which the world enters. Imports nothing. */
-export { Alternatives, type Tried } from './alternatives.ts'
 export { AssertionFailure, assert, present, unreachable } from './assert.ts'
 export {
   bytesToLatin1,

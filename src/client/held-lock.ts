@@ -31,6 +31,7 @@ const TOUCHES = 3
 const REQUEST_MS_MAX = 10_000
 /** A request that failed is repeated after this part of a life. */
 const RETRIES = 12
+const RETRY_MS_MAX = 500
 
 export class HeldLock implements Lock {
   readonly token: number
@@ -109,7 +110,7 @@ export class HeldLock implements Lock {
     } catch (error) {
       if (isCertain(error)) this.end(error.code === 'CLOSED' ? 'the client is closed' : 'somebody else has its key')
       // Whatever else happened, there may be time for another request.
-      else this.#touchMs = nowMs() + (ttlSeconds * 1000) / RETRIES
+      else this.#touchMs = nowMs() + Math.min(RETRY_MS_MAX, (ttlSeconds * 1000) / RETRIES)
     }
     this.#isTouching = false
     // The answer may have waited for a process that stood still.

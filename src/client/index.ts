@@ -1,5 +1,5 @@
 /** The public client, over a router or over HTTP. */
-export { HttpClient } from './http-client.ts'
+export { HttpClient } from './http/http-client.ts'
 export { decodeLock } from './lock-value.ts'
 export { RouterClient } from './router-client.ts'
 export type { ClientWorld } from './transactions.ts'

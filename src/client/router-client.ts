@@ -1,61 +1,27 @@
+/** The client over a router, which sends requests directly to the stores. Used in-process and over NATS. */
 import type { Key, ShardId } from '../../shard-map/index.ts'
-import { LIMITS, present, type TraceContext } from '../base/index.ts'
-import type { KvOperationResult } from '../machine/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
-import type { BatchItemAnswer, GetAnswer, Router } from '../router/index.ts'
-import { invalid, toKey, toList, toOneRange, toRange, toValue, toWatchedRange } from './arguments.ts'
-import { entryOf, ownBytes } from './entries.ts'
-import { Locks } from './locks.ts'
-import { toCondition, toOperations, toTtl } from './operations.ts'
-import { type Call, toCallOptions } from './options.ts'
-import { type ClientTracing, tracedCall } from './request-trace.ts'
-import { RouterSnapshot } from './router-snapshot.ts'
-import { type ClientWorld, Transactions } from './transactions.ts'
-import { isRepeatable, toTxn } from './txn.ts'
+import { LIMITS, type TraceContext } from '../base/index.ts'
+import type { KvOperation, KvOperationResult } from '../machine/index.ts'
+import { FlotillaError, type Found } from '../protocol/index.ts'
 import type {
-  BatchOperation,
-  BatchResult,
-  Bytes,
-  Client,
-  EntryOf,
-  Lock,
-  LockOptions,
-  PutOptions,
-  ReadOptions,
-  RepeatableOptions,
-  RequestOptions,
-  ScanOptions,
-  Snapshot,
-  SnapshotOptions,
-  TouchOptions,
-  TransactOptions,
-  Tx,
-  TxnOptions,
+  BatchItemAnswer,
+  GetAnswer,
+  Router,
+  ScanAnswer,
+  ScanRequest,
   TxnRequest,
-  TxnResult,
-  WatchEvent,
-  WatchOptions,
-  WriteOptions,
-} from './types.ts'
+  WatchRequest,
+} from '../router/index.ts'
+import type { Backend, CallContext, Operation, ScanRange, SnapshotReader } from './backend.ts'
+import { BaseClient } from './base-client.ts'
+import { entryOf, ownBytes } from './entries.ts'
+import { type ClientTracing, tracedCall } from './request-trace.ts'
+import type { ClientWorld } from './transactions.ts'
+import type { BatchResult, EntryOf, TxnResult, WatchEvent } from './types.ts'
 import { WatchIterator } from './watch-iterator.ts'
 
-/**
- * The client over a router: straight to the leaders' stores, no HTTP in between. Used in the store's own process and over NATS.
- */
-export class RouterClient implements Client {
-  readonly #router: Router
-  readonly #close: () => Promise<void>
-  readonly #tracing: ClientTracing | undefined
-  readonly #locks: Locks | undefined
-  readonly #transactions: Transactions | undefined
-  /** How closing goes, once it has begun. */
-  #closed: Promise<void> | undefined
-
-  readonly #newKey: (() => string) | undefined
-
-  /**
-   * `close` ends what was opened for this client. Without `tracing` nothing is traced that begins here; without `world` it takes no locks and runs no functions as transactions. `newKey` makes a name for each write that has none, so that it can be repeated.
-   */
+export class RouterClient extends BaseClient {
+  /** `close` releases the resources opened for this client. Without `tracing`, its calls start no spans. */
   constructor(
     router: Router,
     close: () => Promise<void>,
@@ -63,182 +29,143 @@ export class RouterClient implements Client {
     world?: ClientWorld,
     newKey?: () => string,
   ) {
+    super(new RouterBackend(router, close, tracing), { world, newKey })
+  }
+}
+
+class RouterBackend implements Backend {
+  readonly close: () => Promise<void>
+  readonly #router: Router
+  readonly #tracing: ClientTracing | undefined
+
+  constructor(router: Router, close: () => Promise<void>, tracing: ClientTracing | undefined) {
     this.#router = router
-    this.#newKey = newKey
-    this.#close = close
+    this.close = close
     this.#tracing = tracing
-    this.#locks = world && new Locks(this, world)
-    this.#transactions = world && new Transactions(this, world)
   }
 
-  async get(key: Bytes, options: ReadOptions = {}): Promise<Uint8Array | undefined> {
-    this.#check()
-    const { found } = await this.#read('get', toKey(key), options, false)
-    return found === undefined ? undefined : ownBytes(found.value)
+  async get(key: Key, call: CallContext): Promise<Uint8Array | undefined> {
+    return copyValue((await this.#read(key, call, false)).found)
   }
 
-  async getEntry(key: Bytes, options: ReadOptions = {}): Promise<EntryOf | undefined> {
-    this.#check()
-    const name = toKey(key)
-    const { found } = await this.#read('getEntry', name, options, true)
-    return found === undefined ? undefined : entryOf(name, found)
+  async getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined> {
+    const { found } = await this.#read(key, call, true)
+    return found && entryOf(key, found)
   }
 
-  async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<(Uint8Array | undefined)[]> {
-    this.#check()
-    const names = toList(keys, 'keys', LIMITS.batchOpsMax).map(toKey)
-    const call = toCallOptions('getMany', options)
-    const { consistency = 'linearizable' } = options
-    if (names.length === 0) return []
-    const found = await this.#traced('getMany', options, (trace) =>
-      this.#router.getMany(names, { ...call, ...trace, consistency }),
+  async getMany(keys: readonly Key[], call: CallContext): Promise<(Uint8Array | undefined)[]> {
+    const { limits, consistency } = call
+    const found = await this.#traced('getMany', call, (trace) =>
+      this.#router.getMany(keys, { ...limits, ...trace, consistency }),
     )
-    return found.map((entry) => (entry === undefined ? undefined : ownBytes(entry.value)))
+    return found.map(copyValue)
   }
 
-  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<{ readonly revision: number }> {
-    this.#check()
-    const call = toCallOptions('put', options)
-    const { idempotencyKey = this.#newKey?.() } = options
-    const [name, bytes, condition] = [toKey(key), toValue(value), toCondition(options)]
-    const { result, served } = await this.#traced('put', options, (trace) =>
-      this.#router.put(name, bytes, condition, { ...call, ...trace, idempotencyKey, ttlSeconds: options.ttl }),
+  async put({ key, value, condition, ttlSeconds }: Operation<'put'>, call: CallContext): Promise<{ revision: number }> {
+    const { limits, idempotencyKey } = call
+    const { result, served } = await this.#traced('put', call, (trace) =>
+      this.#router.put(key, value, condition, { ...limits, ...trace, idempotencyKey, ttlSeconds }),
     )
     if (result.kind === 'put') return { revision: result.revision }
     throw preconditionFailed(result, served.shard)
   }
 
-  async touch(key: Bytes, options: TouchOptions): Promise<boolean> {
-    this.#check()
-    const call = toCallOptions('touch', options)
-    const { idempotencyKey = this.#newKey?.() } = options
-    const [name, ttl, condition] = [toKey(key), toTtl(options), toCondition(options)]
-    const { result, served } = await this.#traced('touch', options, (trace) =>
-      this.#router.touch(name, ttl, condition, { ...call, ...trace, idempotencyKey }),
+  async touch({ key, ttlSeconds, condition }: Operation<'touch'>, call: CallContext): Promise<boolean> {
+    const { limits, idempotencyKey } = call
+    const { result, served } = await this.#traced('touch', call, (trace) =>
+      this.#router.touch(key, ttlSeconds, condition, { ...limits, ...trace, idempotencyKey }),
     )
     if (result.kind === 'touch') return result.found
     throw preconditionFailed(result, served.shard)
   }
 
-  async del(key: Bytes, options: WriteOptions = {}): Promise<boolean> {
-    this.#check()
-    const call = toCallOptions('del', options)
-    const { idempotencyKey = this.#newKey?.() } = options
-    const [name, condition] = [toKey(key), toCondition(options)]
-    const { result, served } = await this.#traced('del', options, (trace) =>
-      this.#router.delete(name, condition, { ...call, ...trace, idempotencyKey }),
+  async delete({ key, condition }: Operation<'delete'>, call: CallContext): Promise<boolean> {
+    const { limits, idempotencyKey } = call
+    const { result, served } = await this.#traced('del', call, (trace) =>
+      this.#router.delete(key, condition, { ...limits, ...trace, idempotencyKey }),
     )
     if (result.kind === 'delete') return result.deleted
     throw preconditionFailed(result, served.shard)
   }
 
-  async batch(
-    operations: readonly BatchOperation[],
-    options: RepeatableOptions & { readonly atomic?: boolean } = {},
-  ): Promise<BatchResult[]> {
-    this.#check()
-    const call = toCallOptions('batch', options)
-    const { idempotencyKey = this.#newKey?.() } = options
-    const parsed = toOperations(operations)
-    const answers = await this.#traced('batch', options, (trace) =>
-      this.#router.batch(parsed, { ...call, ...trace, idempotencyKey, atomic: options.atomic ?? false }),
+  async batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]> {
+    const { limits, idempotencyKey } = call
+    const answers = await this.#traced('batch', call, (trace) =>
+      this.#router.batch(operations, { ...limits, ...trace, idempotencyKey, atomic }),
     )
     return answers.map(fromAnswer)
   }
 
-  async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
-    this.#check()
-    const call = toCallOptions('txn', options)
-    const parsed = toTxn(request)
-    const { idempotencyKey = isRepeatable(parsed) ? this.#newKey?.() : undefined } = options
-    const { succeeded, results } = await this.#traced('txn', options, (trace) =>
-      this.#router.txn(parsed, { ...call, ...trace, idempotencyKey, revisions: options.revisions }),
+  async txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
+    const { limits, idempotencyKey } = call
+    const { succeeded, results } = await this.#traced('txn', call, (trace) =>
+      this.#router.txn(request, { ...limits, ...trace, idempotencyKey, revisions }),
     )
     return { succeeded, results: results.map(fromResult) }
   }
 
-  async transact<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions = {}): Promise<T> {
-    this.#check()
-    return await present(this.#transactions, 'what this client needs for transactions').run(run, options)
+  scan(range: ScanRange, call: CallContext): AsyncIterable<EntryOf[]> {
+    const { limits, consistency } = call
+    return pages(range, (page) =>
+      this.#traced('scan', call, (trace) =>
+        this.#router.scan({ ...page, consistency, withLifetimes: true }, { ...limits, ...trace }),
+      ),
+    )
   }
 
-  async *scan(options: ScanOptions = {}): AsyncIterableIterator<EntryOf> {
-    this.#check()
-    const call = toCallOptions('scan', options)
-    let { start, end } = toRange(options)
-    const { reverse = false, limit = Number.POSITIVE_INFINITY, consistency = 'linearizable' } = options
-    let left = limit
-    while (left > 0) {
-      const asked = {
-        start,
-        end,
-        reverse,
-        keysOnly: false,
-        itemsMax: Math.min(left, LIMITS.scanPageItemsMax),
-        consistency,
-        withLifetimes: true,
-      }
-      const page = await this.#traced('scan', options, (trace) => this.#router.scan(asked, { ...call, ...trace }))
-      for (const item of page.items) yield entryOf(item.key, item)
-      left -= page.items.length
-      if (page.next === undefined) return
-      if (reverse) end = page.next
-      else start = page.next
+  async snapshot(bounds: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader> {
+    const snapshot = await this.#traced('snapshot', call, () => this.#router.snapshot(bounds, call.limits))
+    return {
+      id: snapshot.id,
+      getMany: async (keys, { limits }) => (await snapshot.getMany(keys, limits)).map(copyValue),
+      scan: (range, { limits }) => pages(range, (page) => snapshot.scan(page, limits)),
+      close: () => snapshot.close(),
     }
   }
 
-  async snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
-    this.#check()
-    const call = toCallOptions('snapshot', options)
-    const range = toOneRange(options)
-    return new RouterSnapshot(await this.#traced('snapshot', options, () => this.#router.snapshot(range, call)))
-  }
-
-  watch(options: WatchOptions = {}): AsyncIterableIterator<WatchEvent> {
+  watch(begin: () => readonly [WatchRequest, CallContext]): AsyncIterableIterator<WatchEvent> {
     return new WatchIterator(() => {
-      this.#check()
-      const call = toCallOptions('watch', options)
-      const { from, initial = false, previous = false } = options
-      return this.#router.watch({ ...toWatchedRange(options), from, initial, previous }, call)
+      const [request, { limits }] = begin()
+      return this.#router.watch(request, limits)
     })
   }
 
-  async lock(key: Bytes, options: LockOptions): Promise<Lock> {
-    this.#check()
-    return await present(this.#locks, 'what this client needs for locks').take(key, options)
-  }
-
-  close(): Promise<void> {
-    this.#locks?.close()
-    this.#closed ??= this.#close()
-    return this.#closed
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close()
-  }
-
-  #read(name: Call, key: Key, options: ReadOptions, withLifetimes: boolean): Promise<GetAnswer> {
-    const call = toCallOptions(name, options)
-    const { consistency = 'linearizable' } = options
-    return this.#traced('get', options, (trace) =>
-      this.#router.get(key, { ...call, ...trace, consistency, withLifetimes }),
+  #read(key: Key, call: CallContext, withLifetimes: boolean): Promise<GetAnswer> {
+    const { limits, consistency } = call
+    return this.#traced('get', call, (trace) =>
+      this.#router.get(key, { ...limits, ...trace, consistency, withLifetimes }),
     )
   }
 
   #traced<T>(
     operation: string,
-    { traceparent }: RequestOptions,
-    call: (trace: { readonly trace?: TraceContext | undefined }) => Promise<T>,
+    { traceparent }: CallContext,
+    run: (trace: { readonly trace?: TraceContext | undefined }) => Promise<T>,
   ): Promise<T> {
     const tracing = this.#tracing
-    if (tracing === undefined || !tracing.tracer.isOn) return call({})
-    return tracedCall(tracing, operation, traceparent, (trace) => call({ trace }))
+    if (tracing === undefined || !tracing.tracer.isOn) return run({})
+    return tracedCall(tracing, operation, traceparent, (trace) => run({ trace }))
   }
+}
 
-  #check(): void {
-    if (this.#closed !== undefined) throw invalid('CLOSED', 'the client is closed')
+async function* pages(
+  range: ScanRange,
+  read: (page: Omit<ScanRequest, 'consistency'>) => Promise<ScanAnswer>,
+): AsyncGenerator<EntryOf[]> {
+  const { reverse } = range
+  let { start, end, limit: left } = range
+  while (left > 0) {
+    const page = await read({ start, end, reverse, keysOnly: false, itemsMax: Math.min(left, LIMITS.scanPageItemsMax) })
+    yield page.items.map((item) => entryOf(item.key, item))
+    left -= page.items.length
+    if (page.next === undefined) return
+    if (reverse) end = page.next
+    else start = page.next
   }
+}
+
+function copyValue(found: Found | undefined): Uint8Array | undefined {
+  return found && ownBytes(found.value)
 }
 
 function fromAnswer(answer: BatchItemAnswer): BatchResult {

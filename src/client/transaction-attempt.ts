@@ -2,7 +2,7 @@
 import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, extended, LIMITS, latin1ToBytes, present } from '../base/index.ts'
 import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
-import { checkOperation, refuseStrangeFields, toCallOptions } from './options.ts'
+import { checkOperation, refuseAborted, refuseStrangeFields, toCallOptions } from './options.ts'
 import { SeenRange } from './seen-range.ts'
 import type { BatchOperation, Bytes, Client, RequestOptions, ScanOptions, Tx, TxnCondition } from './types.ts'
 
@@ -61,11 +61,13 @@ export class Attempt implements Tx {
     this.#ranges.push(range)
     let left = limit
     try {
+      const { signal } = this.#options()
       for await (const [name, value] of this.#merged(range, options)) {
         this.#check()
         range.reach(name)
         if (value === undefined) continue
         yield { key: new Uint8Array(latin1ToBytes(name)), value: new Uint8Array(value) }
+        refuseAborted(signal)
         if (--left === 0) return
       }
     } catch (error) {

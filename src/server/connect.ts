@@ -1,11 +1,10 @@
-import { setTimeout } from 'node:timers/promises'
 import { type Client, HttpClient, RouterClient } from '../client/index.ts'
+import { type ClientTls, NodeWire } from '../http-node/index.ts'
 import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
 import { createRouter } from '../router/index.ts'
 import { discoverCluster, openNatsTransport, TransportError, type TransportErrorCode } from '../transport/index.ts'
 import { checkOptions } from './check-options.ts'
 import { withoutCredentials } from './config/address.ts'
-import { type ClientTls, httpsFetch } from './https-fetch.ts'
 import { withoutUndefined } from './nats-credentials.ts'
 import { readTextFile } from './read-text-file.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
@@ -31,6 +30,8 @@ export interface ConnectOptions {
    * stores a small row for each write, for some minutes.
    */
   readonly exactlyOnce?: boolean
+  /** HTTP only. Limits concurrent requests; further calls queue. Defaults to 64. Watches do not count. */
+  readonly maxConnections?: number
 }
 
 /** PEM texts, or the paths of files with them: one of the two for each. */
@@ -97,7 +98,13 @@ function explained(error: unknown): unknown {
  * INVALID_ARGUMENT.
  */
 export async function connect(url: string, options: ConnectOptions = {}): Promise<Client> {
-  checkOptions('connect', options, { ...NATS_OPTIONS, token: 'string', tls: 'object', exactlyOnce: 'boolean' })
+  checkOptions('connect', options, {
+    ...NATS_OPTIONS,
+    token: 'string',
+    tls: 'object',
+    exactlyOnce: 'boolean',
+    maxConnections: 'number',
+  })
   checkOptions('tls', options.tls ?? {}, TLS_OPTIONS)
   if (/^https?:\/\//.test(url)) return await connectOverHttp(url, options)
   if (!/^(nats|tls):\/\//i.test(url)) {
@@ -119,18 +126,11 @@ async function connectOverHttp(text: string, options: ConnectOptions): Promise<C
   // A secret that is passed is meant: it must not be left out in silence.
   const misplaced = NATS_NAMES.find((name) => options[name] !== undefined)
   if (misplaced !== undefined) throw refused(`${misplaced} is for nats:// addresses; a gateway takes token and tls`)
-  const { token, tls } = options
-  const wire = tls === undefined ? undefined : httpsFetch(toHttpsTls(urls, tls))
-  const world = newClientWorld()
-  return new HttpClient(urls, {
-    token,
-    wire,
-    clock: systemClock,
-    pause: (delayMs) => setTimeout(delayMs),
-    awaited: world.awaited,
-    world,
-    newKey: newKeyOf(options),
-  })
+  const { token, tls, maxConnections } = options
+  if (maxConnections !== undefined && !(Number.isSafeInteger(maxConnections) && maxConnections >= 1))
+    throw refused(`maxConnections must be a positive integer, but is ${maxConnections}`)
+  const wire = tls === undefined ? undefined : new NodeWire(toHttpsTls(urls, tls))
+  return new HttpClient(urls, { token, wire, maxConnections, world: newClientWorld(), newKey: newKeyOf(options) })
 }
 
 function newKeyOf({ exactlyOnce }: ConnectOptions): (() => string) | undefined {
@@ -167,6 +167,8 @@ function readPem(name: string, file: string): string {
 }
 
 async function connectOverNats(url: string, options: ConnectOptions): Promise<Client> {
+  if (options.maxConnections !== undefined)
+    throw refused('maxConnections applies only to http:// and https:// addresses')
   const servers = url.split(',').map((server) => server.trim())
   const { user, password, token, nkey, creds, clusterKey, tls } = options
   const broker = {

@@ -4,8 +4,9 @@ import http from 'node:http'
 import net, { type AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { type Client, HttpClient } from '../../src/client/index.ts'
+import { fetchWire } from '../../src/http/index.ts'
 import { connect } from '../../src/index.ts'
-import { type Harness, realClock, startHarness } from './harness.ts'
+import { type Harness, startHarness } from './harness.ts'
 
 /** Takes connections and requests, and never says a word. */
 async function startSilent(t: TestContext): Promise<{ readonly url: string; readonly received: () => string }> {
@@ -61,15 +62,14 @@ test('a gateway that is gone is passed over, also when it had answered a moment 
         throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } })
       return new Response(null, { status: url.endsWith('/readyz') ? 200 : 204, headers: { 'flotilla-revision': '1' } })
     },
-    close: () => {},
   }
-  const client = new HttpClient(['http://one', 'http://two'], { clock: realClock, wire })
+  const client = new HttpClient(['http://one', 'http://two'], { wire: fetchWire(wire.fetch) })
   await client.put('k', 'v')
   assert.deepEqual(asked.splice(0), ['GET http://one/readyz', 'PUT http://one/kv'])
   isGone = true
   await client.put('k', 'v')
   await client.put('k', 'v')
-  const search = ['GET http://one/readyz', 'GET http://two/readyz']
+  const search = ['GET http://two/readyz']
   assert.deepEqual(asked, ['PUT http://one/kv', ...search, 'PUT http://two/kv', 'PUT http://two/kv'])
 })
 
@@ -93,9 +93,8 @@ test('a write with an idempotency key is sent until somebody answers; then a ref
       const body = next < 400 ? null : JSON.stringify({ code: 'IDEMPOTENCY_KEY_REUSED', outcome: 'none' })
       return new Response(body, { status: next, headers: { 'flotilla-revision': '7' } })
     },
-    close: () => {},
   }
-  const client = new HttpClient('http://one', { clock: realClock, awaited: realClock, wire, newKey: () => 'made' })
+  const client = new HttpClient('http://one', { wire: fetchWire(wire.fetch), newKey: () => 'made' })
   // Timers of a test's clock keep no process alive.
   const alive = setInterval(() => {}, 1_000)
   try {
@@ -123,9 +122,8 @@ test('an answer that leaves the outcome open is no end for a write with an idemp
       const [status, body] = said.shift() ?? [204, '']
       return new Response(body === '' ? null : body, { status, headers: { 'flotilla-revision': '7' } })
     },
-    close: () => {},
   }
-  const client = new HttpClient('http://one', { clock: realClock, awaited: realClock, wire })
+  const client = new HttpClient('http://one', { wire: fetchWire(wire.fetch) })
   const named = { idempotencyKey: 'k' }
   const alive = setInterval(() => {}, 1_000)
   try {
@@ -169,9 +167,8 @@ test('a write with an idempotency key does not wait for a gateway that has falle
       if (isWrite && isOne && asked.length > 1) await new Promise((resolve) => setTimeout(resolve, 1_500))
       return new Response(null, { status: isWrite ? 204 : 200, headers: { 'flotilla-revision': '7' } })
     },
-    close: () => {},
   }
-  const client = new HttpClient(['http://one', 'http://two'], { clock: realClock, awaited: realClock, wire })
+  const client = new HttpClient(['http://one', 'http://two'], { wire: fetchWire(wire.fetch) })
   const options = { idempotencyKey: 'k', timeout: 4_000 }
   const alive = setInterval(() => {}, 1_000)
   try {

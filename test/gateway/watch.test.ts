@@ -5,6 +5,7 @@ import http from 'node:http'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { HttpClient, RouterClient, type WatchEvent, type WatchOptions } from '../../src/client/index.ts'
+import { fetchWire } from '../../src/http/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import type { WatchEvent as RoutedEvent } from '../../src/router/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -211,7 +212,7 @@ test('over HTTP a watch goes on behind the last event when its connection ends, 
     if (event !== undefined) watch.say(event)
     watch.fail(event === undefined ? failure('WATCH_COMPACTED', false) : failure('NO_LEADER', true))
   }
-  const client = new HttpClient(`http://${h.gateway.address}`, { pause: () => delay(5) })
+  const client = new HttpClient(`http://${h.gateway.address}`)
   const heard: string[] = []
   const listening = (async () => {
     for await (const { token } of client.watch()) heard.push(token)
@@ -269,7 +270,7 @@ test('a client does not ask for ever whoever answers with something else', async
     if (++asked > 100) throw new Error('it asks again and again')
     return new Response('<p>Welcome to our network!</p>', { headers: { 'content-type': 'text/html' } })
   }
-  const client = new HttpClient('http://portal', { wire: { fetch, close: () => {} } })
+  const client = new HttpClient('http://portal', { wire: fetchWire(fetch) })
   await assert.rejects(client.watch().next(), { code: 'UNAVAILABLE' })
   assert.equal(asked, 1)
   await client.close()

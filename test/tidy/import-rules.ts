@@ -32,7 +32,9 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   store: { uses: ['base', 'shard-map', 'raft', 'machine', 'protocol', 'storage'], types: ['transport'] },
   placement: { uses: ['base', 'shard-map', 'machine', 'protocol', 'store'], types: ['transport'] },
   router: { uses: ['base', 'shard-map', 'machine', 'protocol'], types: ['transport'] },
-  client: { uses: ['base', 'protocol'], types: ['shard-map', 'machine', 'router'] },
+  http: { uses: [], types: ['base'] },
+  'http-node': { uses: ['http'] },
+  client: { uses: ['base', 'protocol', 'http'], types: ['shard-map', 'machine', 'router'] },
   gateway: { uses: ['base', 'shard-map', 'protocol'], types: ['router'] },
   observe: { uses: ['base'] },
   /** Runs in browsers, so it has nothing below it; of the gateway it knows the types of its documents. */
@@ -51,6 +53,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'placement',
       'router',
       'client',
+      'http-node',
       'gateway',
       'observe',
     ],
@@ -67,7 +70,20 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   /** `src/index.ts`, what applications import. */
   src: { uses: ['server', 'client', 'protocol', 'observe'], types: ['base'] },
   tools: {
-    uses: ['base', 'shard-map', 'protocol', 'broker', 'storage', 'observe', 'gateway', 'router', 'server', 'testing'],
+    uses: [
+      'base',
+      'shard-map',
+      'protocol',
+      'broker',
+      'storage',
+      'observe',
+      'gateway',
+      'router',
+      'server',
+      'testing',
+      'http',
+      'http-node',
+    ],
   },
   bench: { uses: ['src', 'base', 'storage', 'broker', 'transport', 'observe'], types: ['raft'] },
 }
@@ -80,6 +96,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   'classic-level': ['storage', 'tools'], // tools: the migration ledger
   'abstract-level': ['storage', 'level'], // storage: LevelDB below; level: the same interface above
   piscina: ['storage'],
+  'eventsource-parser': ['http'],
   hono: ['gateway'],
   zod: ['server', 'gateway'], // the schema of the configuration; the schemas of the OpenAPI document
   yaml: ['server', 'tools'], // reading configuration; writing that of the demo's stores

@@ -17,22 +17,8 @@ export async function* streamEvents(
   after: string | undefined,
   signal?: AbortSignal,
 ): AsyncGenerator<StreamedEvent> {
-  const headers = { Accept: 'text/event-stream', ...(after === undefined ? {} : { 'Last-Event-ID': after }) }
-  let id: string | undefined
-  let type = 'message'
-  for await (const line of client.lines({
-    method: 'GET',
-    path,
-    headers,
-    ...(signal === undefined ? {} : { signal }),
-  })) {
-    if (line.startsWith('id: ')) id = line.slice(4)
-    if (line.startsWith('event: ')) type = line.slice(7)
-    if (!line.startsWith('data: ')) continue
-    const data = line.slice(6)
-    // The end of a stream says why in an event that nobody goes on from.
-    if (type === 'failed') throw errorOfProblem(JSON.parse(data) as Problem, 503, path)
-    yield { id, type, data }
-    id = undefined
+  for await (const event of client.events(path, after, signal)) {
+    if (event.type === 'failed') throw errorOfProblem(JSON.parse(event.data) as Problem, 503, path)
+    yield event
   }
 }

@@ -33,5 +33,5 @@ export {
   Session,
 } from './session.ts'
 export { shellWord } from './shell-word.ts'
-export { type Endpoint, readClientFile, readClientTls, Wire } from './wire.ts'
+export { readClientFile, readClientTls } from './tls-files.ts'
 export { wrapFor } from './wrap.ts'

@@ -6,7 +6,7 @@ import { CliError, EXIT, UsageError } from './cli-error.ts'
 import { type Context, write } from './context.ts'
 import { HttpClient, type HttpClientOptions } from './http-client.ts'
 import { type Column, csvHeader, csvLine, FORMATS, type Format, formatJson } from './output.ts'
-import { type ClientTls, type Endpoint, readClientTls } from './wire.ts'
+import { type ClientTls, readClientTls } from './tls-files.ts'
 
 /** As commander delivers them. */
 export interface GlobalFlags {
@@ -82,7 +82,7 @@ export class Session {
 
   /** The gateways that were named, as `http://host:port` or `https://host:port`. */
   get endpoints(): readonly string[] {
-    return this.#options.endpoints.map(({ text }) => text)
+    return this.#options.endpoints
   }
 
   /** A connection of its own, to one gateway and no other. */
@@ -187,7 +187,7 @@ export function parseWhole(what: string, text: string, min: number, max: number)
 }
 
 /** `name`: of the flag or argument, for people. */
-function parseEndpoints(name: string, text: string): Endpoint[] {
+function parseEndpoints(name: string, text: string): string[] {
   const endpoints = text
     .split(',')
     .map((part) => part.trim())
@@ -195,10 +195,10 @@ function parseEndpoints(name: string, text: string): Endpoint[] {
     .map((part) => parseEndpoint(name, part))
   if (endpoints.length === 0) throw new UsageError(`${name} is empty; expected http://host:port`)
   // One that is named twice is still one.
-  return [...new Map(endpoints.map((endpoint) => [endpoint.text, endpoint])).values()]
+  return [...new Set(endpoints)]
 }
 
-function parseEndpoint(name: string, text: string): Endpoint {
+function parseEndpoint(name: string, text: string): string {
   const refused = (why: string): UsageError => new UsageError(`${name} ${JSON.stringify(text)} ${why}`)
   let url: URL
   try {
@@ -216,7 +216,5 @@ function parseEndpoint(name: string, text: string): Endpoint {
   if (url.pathname !== '/' || url.search !== '' || url.hash !== '') {
     throw refused('has a path; expected http://host:port')
   }
-  const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
-  const port = url.port === '' ? (isTls ? 443 : 80) : Number(url.port)
-  return { host, port, isTls, text: url.origin }
+  return url.origin
 }

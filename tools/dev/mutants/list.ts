@@ -1,5 +1,6 @@
 /** All planted bugs, area by area: what `npm run mutants` goes through, and what its test counts and applies. */
 
+import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
@@ -25,6 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FORMAT_MUTANTS,
   ...WATCH_MUTANTS,
   ...LOCK_MUTANTS,
+  ...CLIENT_MUTANTS,
   ...ONCE_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...SNAPSHOT_MUTANTS,

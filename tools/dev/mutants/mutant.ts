@@ -32,6 +32,7 @@ export type Area =
   | 'checker'
   | 'formats and time'
   | 'locks'
+  | 'client'
   | 'transactions'
   | 'snapshots'
   | 'transfer'
@@ -63,6 +64,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/router/watch.test.ts',
     'test/router/watch-rules.test.ts',
   ],
+  client: ['test/client'],
   checker: ['test/check', 'test/sim'],
   transactions: [
     'test/machine/participant.test.ts',

@@ -1,9 +1,9 @@
 /** What a client says to a gateway in JSON, and what it hears. Keys and values travel in base64, so that all bytes do. */
-import { latin1ToBytes, utf8Encode } from '../base/index.ts'
-import type { KvOperation } from '../machine/index.ts'
-import { type ErrorValue, FlotillaError } from '../protocol/index.ts'
-import type { TxnRequest } from '../router/index.ts'
-import type { BatchResult, EntryOf } from './types.ts'
+import { latin1ToBytes, utf8Encode } from '../../base/index.ts'
+import type { KvOperation } from '../../machine/index.ts'
+import type { TxnRequest } from '../../router/index.ts'
+import type { BatchResult, EntryOf } from '../types.ts'
+import { problemError } from './requests.ts'
 
 export interface JsonItem {
   readonly key: string
@@ -16,6 +16,10 @@ export interface JsonItem {
 
 export function base64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64')
+}
+
+export function bytesOf(text: string, encoding: string | undefined): Uint8Array {
+  return encoding === 'base64' ? new Uint8Array(Buffer.from(text, 'base64')) : utf8Encode(text)
 }
 
 export function toJsonOperation(operation: KvOperation): object {
@@ -65,11 +69,8 @@ function toJsonKey(key: string): { readonly key: string; readonly keyEncoding: s
 
 export function fromJsonItem(item: JsonItem): EntryOf {
   return {
-    key: item.keyEncoding === 'base64' ? new Uint8Array(Buffer.from(item.key, 'base64')) : utf8Encode(item.key),
-    value:
-      item.encoding === 'base64'
-        ? new Uint8Array(Buffer.from(item.value ?? '', 'base64'))
-        : utf8Encode(item.value ?? ''),
+    key: bytesOf(item.key, item.keyEncoding),
+    value: bytesOf(item.value ?? '', item.encoding),
     revision: item.revision,
     ...(item.expiresIn === undefined ? {} : { expiresIn: item.expiresIn }),
   }
@@ -79,10 +80,7 @@ export function fromJsonItem(item: JsonItem): EntryOf {
 export type JsonResult = Record<string, unknown> & { readonly ok: boolean }
 
 export function fromJsonResult(result: JsonResult): BatchResult {
-  if (!result.ok) {
-    const error = result.error as ErrorValue & { detail?: string }
-    return { ok: false, error: new FlotillaError({ ...error, message: error.detail ?? error.code }) }
-  }
+  if (!result.ok) return { ok: false, error: problemError(result.error) }
   const { revision, value, encoding, found, deleted } = result as {
     revision?: number
     value?: string
@@ -93,9 +91,7 @@ export function fromJsonResult(result: JsonResult): BatchResult {
   return {
     ok: true,
     ...(revision === undefined ? {} : { revision }),
-    ...(value === undefined
-      ? {}
-      : { value: encoding === 'base64' ? new Uint8Array(Buffer.from(value, 'base64')) : utf8Encode(value) }),
+    ...(value === undefined ? {} : { value: bytesOf(value, encoding) }),
     ...(found === undefined ? {} : { found }),
     ...(deleted === undefined ? {} : { deleted }),
   }

@@ -1,0 +1,49 @@
+/** The port between `BaseClient` and its two transports, a router and HTTP. All arguments are already validated. */
+import type { Key } from '../../shard-map/index.ts'
+import type { KvOperation } from '../machine/index.ts'
+import type { Consistency } from '../protocol/index.ts'
+import type { TxnRequest, WatchRequest } from '../router/index.ts'
+import type { BatchResult, EntryOf, TxnResult, WatchEvent } from './types.ts'
+
+export interface CallContext {
+  readonly limits: { readonly timeoutMs?: number; readonly signal?: AbortSignal }
+  readonly traceparent: string | undefined
+  readonly consistency: Consistency
+  readonly idempotencyKey: string | undefined
+  /** True if the client generated the key, so the application cannot reuse it for a retry. */
+  readonly isKeyGenerated: boolean
+}
+
+export type Operation<Kind extends KvOperation['kind']> = Extract<KvOperation, { readonly kind: Kind }>
+
+export interface ScanRange {
+  readonly start: Key
+  readonly end: Key | undefined
+  readonly reverse: boolean
+  readonly limit: number
+}
+
+/** The reads that live data and snapshots have in common. */
+export interface Reader {
+  getMany(keys: readonly Key[], call: CallContext): Promise<(Uint8Array | undefined)[]>
+  /** Fetches each page on demand. */
+  scan(range: ScanRange, call: CallContext): AsyncIterable<readonly EntryOf[]>
+  close(): Promise<void>
+}
+
+export interface SnapshotReader extends Reader {
+  readonly id: string
+}
+
+export interface Backend extends Reader {
+  get(key: Key, call: CallContext): Promise<Uint8Array | undefined>
+  getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined>
+  put(operation: Operation<'put'>, call: CallContext): Promise<{ readonly revision: number }>
+  touch(operation: Operation<'touch'>, call: CallContext): Promise<boolean>
+  delete(operation: Operation<'delete'>, call: CallContext): Promise<boolean>
+  batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]>
+  txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult>
+  snapshot(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader>
+  /** `begin` must be called in the iterator's first step, so that validation errors reject that step. */
+  watch(begin: () => readonly [WatchRequest, CallContext]): AsyncIterableIterator<WatchEvent>
+}

@@ -1,0 +1,199 @@
+/** The implementation of `Client`. It validates arguments and adds locks and transactions on top of a `Backend`. */
+import { LIMITS, present } from '../base/index.ts'
+import { invalid, toKey, toList, toOneRange, toRange, toValue, toWatchedRange } from './arguments.ts'
+import type { Backend, CallContext, Reader, SnapshotReader } from './backend.ts'
+import { Locks } from './locks.ts'
+import { toCondition, toOperations, toTtl } from './operations.ts'
+import { type Call, refuseAborted, toCallOptions } from './options.ts'
+import { type ClientWorld, Transactions } from './transactions.ts'
+import { isRepeatable, toTxn } from './txn.ts'
+import type {
+  BatchOperation,
+  BatchResult,
+  Bytes,
+  Client,
+  EntryOf,
+  Lock,
+  LockOptions,
+  PutOptions,
+  ReadOptions,
+  RepeatableOptions,
+  ScanOptions,
+  Snapshot,
+  SnapshotOptions,
+  TouchOptions,
+  TransactOptions,
+  Tx,
+  TxnOptions,
+  TxnRequest,
+  TxnResult,
+  WatchEvent,
+  WatchOptions,
+  WriteOptions,
+} from './types.ts'
+
+export interface BaseClientOptions {
+  /** Required for `lock` and `transact`. */
+  readonly world?: ClientWorld | undefined
+  /** Generates an idempotency key for each write that has none. */
+  readonly newKey?: (() => string) | undefined
+}
+
+export class BaseClient implements Client {
+  readonly #backend: Backend
+  readonly #locks: Locks | undefined
+  readonly #transactions: Transactions | undefined
+  readonly #newKey: (() => string) | undefined
+  #closing: Promise<void> | undefined
+
+  constructor(backend: Backend, { world, newKey }: BaseClientOptions) {
+    this.#backend = backend
+    this.#newKey = newKey
+    this.#locks = world && new Locks(this, world)
+    this.#transactions = world && new Transactions(this, world)
+  }
+
+  async get(key: Bytes, options: ReadOptions = {}): Promise<Uint8Array | undefined> {
+    const call = this.#begin('get', options)
+    return await this.#backend.get(toKey(key), call)
+  }
+
+  async getEntry(key: Bytes, options: ReadOptions = {}): Promise<EntryOf | undefined> {
+    const call = this.#begin('getEntry', options)
+    return await this.#backend.getEntry(toKey(key), call)
+  }
+
+  async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<(Uint8Array | undefined)[]> {
+    return await getMany(this.#backend, keys, this.#begin('getMany', options))
+  }
+
+  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<{ readonly revision: number }> {
+    const call = this.#begin('put', options, true)
+    return await this.#backend.put(
+      { kind: 'put', key: toKey(key), value: toValue(value), condition: toCondition(options), ttlSeconds: options.ttl },
+      call,
+    )
+  }
+
+  async touch(key: Bytes, options: TouchOptions): Promise<boolean> {
+    const call = this.#begin('touch', options, true)
+    return await this.#backend.touch(
+      { kind: 'touch', key: toKey(key), ttlSeconds: toTtl(options), condition: toCondition(options) },
+      call,
+    )
+  }
+
+  async del(key: Bytes, options: WriteOptions = {}): Promise<boolean> {
+    const call = this.#begin('del', options, true)
+    return await this.#backend.delete({ kind: 'delete', key: toKey(key), condition: toCondition(options) }, call)
+  }
+
+  async batch(
+    operations: readonly BatchOperation[],
+    options: RepeatableOptions & { readonly atomic?: boolean } = {},
+  ): Promise<BatchResult[]> {
+    const call = this.#begin('batch', options, true)
+    return await this.#backend.batch(toOperations(operations), options.atomic ?? false, call)
+  }
+
+  async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
+    this.#checkOpen()
+    const parsed = toTxn(request)
+    const call = this.#begin('txn', options, isRepeatable(parsed))
+    return await this.#backend.txn(parsed, options.revisions, call)
+  }
+
+  async transact<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions = {}): Promise<T> {
+    this.#checkOpen()
+    return await present(this.#transactions, 'the transaction runner of this client').run(run, options)
+  }
+
+  scan(options: ScanOptions = {}): AsyncIterableIterator<EntryOf> {
+    return scan(this.#backend, options, () => this.#begin('scan', options))
+  }
+
+  async snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
+    const call = this.#begin('snapshot', options)
+    return this.#snapshotOf(await this.#backend.snapshot(toOneRange(options), call))
+  }
+
+  watch(options: WatchOptions = {}): AsyncIterableIterator<WatchEvent> {
+    return this.#backend.watch(() => {
+      const call = this.#begin('watch', options)
+      const { from, initial = false, previous = false } = options
+      return [{ ...toWatchedRange(options), from, initial, previous }, call]
+    })
+  }
+
+  async lock(key: Bytes, options: LockOptions): Promise<Lock> {
+    this.#checkOpen()
+    return await present(this.#locks, 'the lock manager of this client').take(key, options)
+  }
+
+  close(): Promise<void> {
+    this.#locks?.close()
+    this.#closing ??= this.#backend.close()
+    return this.#closing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  #snapshotOf(reader: SnapshotReader): Snapshot {
+    let closing: Promise<void> | undefined
+    const begin = (name: Call, options: ReadOptions): CallContext => {
+      if (closing !== undefined) throw invalid('CLOSED', 'the snapshot is closed')
+      return this.#begin(name, options)
+    }
+    const close = (): Promise<void> => {
+      closing ??= reader.close()
+      return closing
+    }
+    return {
+      id: reader.id,
+      get: async (key, options = {}) => (await getMany(reader, [key], begin('get', options)))[0],
+      getMany: async (keys, options = {}) => await getMany(reader, keys, begin('getMany', options)),
+      scan: (options = {}) => scan(reader, options, () => begin('scan', options)),
+      close,
+      [Symbol.asyncDispose]: close,
+    }
+  }
+
+  #begin(name: Call, options: ReadOptions & RepeatableOptions, takesKey = false): CallContext {
+    this.#checkOpen()
+    const limits = toCallOptions(name, options)
+    const {
+      traceparent,
+      consistency = 'linearizable',
+      idempotencyKey = takesKey ? this.#newKey?.() : undefined,
+    } = options
+    return {
+      limits,
+      traceparent,
+      consistency,
+      idempotencyKey,
+      isKeyGenerated: idempotencyKey !== options.idempotencyKey,
+    }
+  }
+
+  #checkOpen(): void {
+    if (this.#closing !== undefined) throw invalid('CLOSED', 'the client is closed')
+  }
+}
+
+async function getMany(reader: Reader, keys: readonly Bytes[], call: CallContext): Promise<(Uint8Array | undefined)[]> {
+  const names = toList(keys, 'keys', LIMITS.batchOpsMax).map(toKey)
+  return names.length === 0 ? [] : await reader.getMany(names, call)
+}
+
+async function* scan(reader: Reader, options: ScanOptions, begin: () => CallContext): AsyncGenerator<EntryOf, void> {
+  const call = begin()
+  const { reverse = false, limit = Number.POSITIVE_INFINITY } = options
+  for await (const page of reader.scan({ ...toRange(options), reverse, limit }, call)) {
+    for (const entry of page) {
+      yield entry
+      refuseAborted(call.limits.signal)
+    }
+  }
+}

@@ -1,0 +1,94 @@
+/** A watch over server-sent events. When a connection ends, it resumes after the last event, on any healthy gateway. */
+import {
+  type HttpTransport,
+  NoResponseError,
+  type ServerEvent,
+  StreamRejectedError,
+  sleep,
+  webTimers,
+} from '../../http/index.ts'
+import { FlotillaError } from '../../protocol/index.ts'
+import { invalid } from '../arguments.ts'
+import { refuseAborted } from '../options.ts'
+import type { WatchEvent } from '../types.ts'
+import { bytesOf } from './documents.ts'
+import { problemError, responseError, transportError } from './requests.ts'
+
+interface HttpWatch {
+  readonly path: string
+  readonly from: string | undefined
+  /** Limits the wait for each connection's response. */
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
+  /** How many streams may end before the first event. */
+  readonly startAttempts: number
+}
+
+const FIRST_RETRY_MS = 200
+const RETRY_MS = 1_000
+/** An established watch survives an outage of at least about a minute. */
+const ATTEMPTS_MAX = 60
+/** A healthy watch receives an event at least every 10 s. */
+const SILENCE_MS = 30_000
+
+export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch): AsyncGenerator<WatchEvent> {
+  const { path, timeoutMs, signal } = watch
+  let lastEventId = watch.from
+  let hasStarted = false
+  for (let attempts = 1; ; attempts++) {
+    let failure: unknown
+    try {
+      for await (const message of transport.events({ path, lastEventId, timeoutMs, signal, silenceMs: SILENCE_MS })) {
+        if (message.type === 'failed') throw problemError(JSON.parse(message.data))
+        if (message.id === undefined) continue
+        const event = eventOf(message)
+        attempts = 0
+        hasStarted = true
+        lastEventId = message.id
+        yield event
+      }
+    } catch (error) {
+      // Handled below, where closing and aborting take precedence.
+      failure = error
+    }
+    if (transport.closed.aborted) throw invalid('CLOSED', 'the client is closed')
+    refuseAborted(signal)
+    const error = watchError(failure)
+    // The transport has already tried every gateway if it could not open a stream.
+    const wasOpen = !(failure instanceof NoResponseError || failure instanceof StreamRejectedError)
+    const mayRetry = hasStarted ? attempts < ATTEMPTS_MAX : wasOpen && attempts < watch.startAttempts
+    if (!error.retryable || !mayRetry) throw error
+    await sleep(webTimers, attempts === 0 ? FIRST_RETRY_MS : RETRY_MS, signal, transport.closed)
+  }
+}
+
+function watchError(cause: unknown): FlotillaError {
+  if (cause instanceof FlotillaError) return cause
+  if (cause instanceof NoResponseError) return transportError(cause)
+  if (cause instanceof StreamRejectedError) return responseError(cause.response, false)
+  const message = 'the event stream ended unexpectedly'
+  return new FlotillaError({ code: 'UNAVAILABLE', message, outcome: 'none', retryable: true }, { cause })
+}
+
+interface JsonChange {
+  readonly key?: string
+  readonly keyEncoding?: string
+  readonly value?: string
+  readonly encoding?: string
+  readonly revision?: number
+  readonly previous?: { readonly value: string; readonly encoding: string }
+  readonly expired?: true
+}
+
+function eventOf({ id: token = '', type, data }: ServerEvent): WatchEvent {
+  const { key, keyEncoding, value, encoding, revision = 0, previous, expired } = JSON.parse(data) as JsonChange
+  if (key === undefined) return { type, token } as WatchEvent
+  const change = {
+    key: bytesOf(key, keyEncoding),
+    revision,
+    ...(previous === undefined ? {} : { previous: bytesOf(previous.value, previous.encoding) }),
+    token,
+  }
+  if (type === 'put') return { type, value: bytesOf(value ?? '', encoding), ...change }
+  return { type: 'delete', ...change, ...(expired === undefined ? {} : { expired }) }
+}

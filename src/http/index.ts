@@ -1,0 +1,16 @@
+/** The HTTP transport that the SDK and the CLI share. It uses only web-standard APIs. */
+export { onAbort } from './abort.ts'
+export { fetchWire } from './fetch-wire.ts'
+export {
+  type FailedAttempt,
+  GRACE_MS,
+  type HttpRequest,
+  HttpResponse,
+  isUnavailable,
+  NoResponseError,
+  StreamRejectedError,
+  type Verdict,
+} from './messages.ts'
+export { sleep, type Timers, webTimers } from './timers.ts'
+export { HttpTransport, type ServerEvent } from './transport.ts'
+export { type HttpWire, isHandshakeFailure, WireError, type WireRequest, type WireResponse } from './wire.ts'

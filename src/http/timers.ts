@@ -1,0 +1,25 @@
+/** The transport's source of time. */
+import type { Clock } from '../base/index.ts'
+import { onAbort } from './abort.ts'
+
+export type Timers = Pick<Clock, 'nowMs' | 'after'>
+
+/** These timers keep the process alive, so each must be cancelled when its request ends. */
+export const webTimers: Timers = {
+  nowMs: () => performance.now(),
+  after(delayMs, run) {
+    // biome-ignore lint/style/noRestrictedGlobals: this is the clock adapter for web-standard runtimes.
+    const timer = setTimeout(run, delayMs)
+    return { cancel: () => clearTimeout(timer) }
+  },
+}
+
+/** Resolves after the delay, or as soon as one of the signals aborts. */
+export async function sleep(timers: Timers, delayMs: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
+  const cleanups: (() => void)[] = []
+  await new Promise<void>((resolve) => {
+    const timer = timers.after(delayMs, resolve)
+    cleanups.push(() => timer.cancel(), ...signals.map((signal) => onAbort(signal, resolve)))
+  })
+  for (const cleanup of cleanups) cleanup()
+}

@@ -1,0 +1,352 @@
+/**
+ * Sends requests to a set of interchangeable gateways, with bounded concurrency and failover.
+ *
+ * Reads are hedged. A write goes to one gateway that is known to be responsive, and moves to another only if it
+ * certainly had no effect: it was never sent, or the gateway rejected it with outcome `none`.
+ */
+import { createParser } from 'eventsource-parser'
+import { onAbort } from './abort.ts'
+import { EndpointHealth } from './endpoint-health.ts'
+import { hedge } from './hedge.ts'
+import {
+  type FailedAttempt,
+  GRACE_MS,
+  type HttpRequest,
+  HttpResponse,
+  isUnavailable,
+  NoResponseError,
+  StreamRejectedError,
+  type Unhealthy,
+  type Verdict,
+} from './messages.ts'
+import { RequestPool } from './request-pool.ts'
+import type { Timers } from './timers.ts'
+import { type HttpWire, WireError, type WireResponse } from './wire.ts'
+
+export interface HttpTransportOptions {
+  /** Base URLs, in order of preference. At least one. */
+  readonly endpoints: readonly string[]
+  readonly wire: HttpWire
+  readonly timers: Timers
+  readonly token: string | undefined
+  /** Limits concurrent requests. Event streams and their readiness probes are not counted. */
+  readonly maxConnections: number
+}
+
+export interface ServerEvent {
+  readonly id: string | undefined
+  readonly type: string
+  readonly data: string
+}
+
+export interface StreamRequest {
+  readonly path: string
+  readonly lastEventId: string | undefined
+  /** Limits the wait for the response headers. */
+  readonly timeoutMs: number
+  /** Ends the stream if nothing arrives for this long. */
+  readonly silenceMs?: number
+  readonly signal?: AbortSignal | undefined
+}
+
+interface OpenStream {
+  readonly endpoint: string
+  readonly chunks: AsyncIterable<Uint8Array>
+  readonly controller: AbortController
+}
+
+type Attempt = HttpResponse | FailedAttempt
+
+/** A read is hedged after this fraction of its timeout. */
+const HEDGE_SHARES = 5
+const GATEWAY_TIMEOUT_MS_MAX = 60_000
+/** With less time left, resending a rejected write would mostly turn a definite failure into an unknown outcome. */
+const RESEND_MS_MIN = 250
+/** With the grace period, the timeout allows for a new connection to a distant gateway. */
+const PROBE: HttpRequest = { method: 'GET', path: '/readyz', isWrite: false, timeoutMs: 500 }
+const PROBE_HEDGE_MS = 1_000
+
+export class HttpTransport {
+  readonly #wire: HttpWire
+  readonly #timers: Timers
+  readonly #authorization: Readonly<Record<string, string>>
+  readonly #pool: RequestPool
+  readonly #health: EndpointHealth
+  readonly #closing = new AbortController()
+
+  constructor({ endpoints, wire, timers, token, maxConnections }: HttpTransportOptions) {
+    this.#wire = wire
+    this.#timers = timers
+    this.#authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
+    this.#pool = new RequestPool(maxConnections, timers)
+    const bases = [...new Set(endpoints.map((url) => url.replace(/\/+$/, '')))]
+    this.#health = new EndpointHealth(bases, timers, (endpoint, controller) => this.#probe(endpoint, controller))
+  }
+
+  /** Aborts when the transport is closed. */
+  get closed(): AbortSignal {
+    return this.#closing.signal
+  }
+
+  /** Resolves with a response of any status. Rejects with `NoResponseError` if there is none. */
+  async send(request: HttpRequest): Promise<HttpResponse> {
+    const deadlineMs = this.#timers.nowMs() + request.timeoutMs
+    if (!(await this.#pool.acquire(request.timeoutMs, request.signal))) throw this.#error(request, [])
+    try {
+      if (request.isWrite) return await this.#write(request, deadlineMs)
+      return this.#lastResponse(request, await this.#read(request, this.#health.order, deadlineMs))
+    } finally {
+      this.#pool.release()
+    }
+  }
+
+  /**
+   * Yields the server-sent events of one connection. Ends normally when the connection is lost, the gateway becomes
+   * unhealthy or the signal aborts; the caller may then resume from the last id. Rejects with `NoResponseError` or
+   * `StreamRejectedError` if no stream can be opened.
+   */
+  async *events(request: StreamRequest): AsyncGenerator<ServerEvent> {
+    const ended = new AbortController()
+    const end = (): void => ended.abort()
+    const cleanups = [end, onAbort(request.signal, end), onAbort(this.closed, end)]
+    try {
+      const stream = await this.#openStream(request, ended.signal)
+      this.#health.promote(stream.endpoint)
+      cleanups.push(
+        onAbort(ended.signal, () => stream.controller.abort()),
+        this.#health.monitor(stream.endpoint, end),
+      )
+      yield* this.#parse(stream, request.silenceMs)
+    } catch (error) {
+      if (!(error instanceof WireError || ended.signal.aborted)) throw error
+    } finally {
+      for (const cleanup of cleanups) cleanup()
+    }
+  }
+
+  /** Ends all event streams and closes the wire. */
+  close(): void {
+    this.#closing.abort()
+    this.#wire.close()
+  }
+
+  #read(
+    request: HttpRequest,
+    endpoints: readonly string[],
+    deadlineMs: number,
+    hedgeMs = this.#hedgeMs(request),
+  ): Promise<Attempt[]> {
+    return hedge(
+      this.#timers,
+      endpoints,
+      hedgeMs,
+      (endpoint, controller) => this.#attempt(endpoint, request, deadlineMs, controller, readResponse),
+      (attempt) => this.#record(request, attempt) === 'served',
+    )
+  }
+
+  async #write(request: HttpRequest, deadlineMs: number): Promise<HttpResponse> {
+    const attempts: Attempt[] = []
+    do {
+      const untried = this.#health.order.filter((each) => !attempts.some(({ endpoint }) => endpoint === each))
+      if (untried.length === 0) break
+      const endpoint = await this.#chooseForWrite(request, untried, deadlineMs)
+      if (typeof endpoint !== 'string') return this.#lastResponse(request, [...attempts, ...endpoint])
+      const controller = new AbortController()
+      const stopMonitor = this.#health.monitor(endpoint, (state) => {
+        if (request.abandonIf?.includes(state) === true) controller.abort(`gateway ${state}`)
+      })
+      const attempt = await this.#attempt(endpoint, request, deadlineMs, controller, readResponse).finally(stopMonitor)
+      if (this.#record(request, attempt) !== 'rejected') {
+        if (attempt instanceof HttpResponse) return attempt
+        throw this.#error(request, [attempt], 'unknown')
+      }
+      attempts.push(attempt)
+    } while (deadlineMs - this.#timers.nowMs() > (attempts.some(isResponse) ? RESEND_MS_MIN : 0))
+    return this.#lastResponse(request, attempts)
+  }
+
+  /**
+   * A hung gateway would swallow the write, so an untrusted one is probed first. If none is ready, any that responds
+   * will do, since it may still serve some shards. Returns the failed probes if none responds.
+   */
+  async #chooseForWrite(
+    request: HttpRequest,
+    untried: readonly string[],
+    deadlineMs: number,
+  ): Promise<string | Attempt[]> {
+    const { trusted } = this.#health
+    if (trusted !== undefined && untried.includes(trusted)) return trusted
+    // Leave half of the remaining time for the write itself.
+    const untilMs = (this.#timers.nowMs() + deadlineMs) / 2
+    const hedgeMs = Math.min(PROBE_HEDGE_MS, this.#hedgeMs(request))
+    const probes = await this.#read({ ...PROBE, signal: request.signal }, untried, untilMs, hedgeMs)
+    const chosen = probes.findLast(isResponse)?.endpoint
+    if (chosen !== undefined) this.#health.promote(chosen)
+    return chosen ?? probes
+  }
+
+  async #probe(endpoint: string, controller: AbortController): Promise<Unhealthy | 'ready'> {
+    const deadlineMs = this.#timers.nowMs() + PROBE.timeoutMs
+    const attempt = await this.#attempt(
+      endpoint,
+      { ...PROBE, signal: this.closed },
+      deadlineMs,
+      controller,
+      readResponse,
+    )
+    if (!isResponse(attempt)) return 'unresponsive'
+    // A proxy may hide the route with 401 or 404, which says nothing against the gateway.
+    if (!isUnavailable(attempt.status)) return 'ready'
+    return attempt.json?.code === 'NOT_READY' ? 'not-ready' : 'unresponsive'
+  }
+
+  async #openStream({ path, lastEventId, timeoutMs }: StreamRequest, signal: AbortSignal): Promise<OpenStream> {
+    const headers = {
+      accept: 'text/event-stream',
+      ...(lastEventId === undefined ? {} : { 'last-event-id': lastEventId }),
+    }
+    const request = { method: 'GET', path, headers, isWrite: false, timeoutMs, signal }
+    const results = await hedge(
+      this.#timers,
+      this.#health.order,
+      this.#hedgeMs(request),
+      (endpoint, controller) =>
+        this.#attempt(
+          endpoint,
+          request,
+          this.#timers.nowMs() + timeoutMs,
+          controller,
+          async (_, response): Promise<OpenStream | HttpResponse> =>
+            response.status === 200
+              ? { endpoint, controller, chunks: response.body }
+              : await readResponse(endpoint, response),
+        ),
+      (result) => 'chunks' in result || this.#record(request, result) === 'served',
+    )
+    const attempts: Attempt[] = []
+    for (const result of results) {
+      if ('chunks' in result) return result
+      attempts.push(result)
+    }
+    throw new StreamRejectedError(this.#lastResponse(request, attempts))
+  }
+
+  async *#parse(
+    { endpoint, chunks, controller }: OpenStream,
+    silenceMs: number | undefined,
+  ): AsyncGenerator<ServerEvent> {
+    const events: ServerEvent[] = []
+    const parser = createParser({
+      onEvent: ({ id, event = 'message', data }) => events.push({ id, type: event, data }),
+    })
+    const decoder = new TextDecoder()
+    const iterator = chunks[Symbol.asyncIterator]()
+    const onSilence = (): void => {
+      this.#health.demote(endpoint)
+      controller.abort()
+    }
+    for (;;) {
+      // The timer runs only while reading, so a slow consumer does not count as a silent gateway.
+      const timer = silenceMs === undefined ? undefined : this.#timers.after(silenceMs, onSilence)
+      const chunk = await iterator.next().finally(() => timer?.cancel())
+      if (chunk.done === true) return this.#health.demote(endpoint)
+      parser.feed(decoder.decode(chunk.value, { stream: true }))
+      for (const event of events.splice(0)) {
+        if (controller.signal.aborted) return
+        if (event.type === 'failed') this.#health.demote(endpoint)
+        yield event
+      }
+    }
+  }
+
+  async #attempt<Result>(
+    endpoint: string,
+    request: HttpRequest,
+    deadlineMs: number,
+    controller: AbortController,
+    consume: (endpoint: string, response: WireResponse) => Promise<Result>,
+  ): Promise<Result | FailedAttempt> {
+    if (request.signal?.aborted === true) return { endpoint, reason: 'aborted', isTimeout: false, maybeSent: false }
+    const { method, path, body } = request
+    const { signal } = controller
+    const leftMs = Math.max(1, Math.ceil(deadlineMs - this.#timers.nowMs()))
+    const timeout = { 'flotilla-timeout-ms': String(Math.min(leftMs, GATEWAY_TIMEOUT_MS_MAX)) }
+    const headers = { ...timeout, ...this.#authorization, ...request.headers }
+    const timer = this.#timers.after(leftMs + GRACE_MS, () => controller.abort('timed out'))
+    const unsubscribe = onAbort(request.signal, () => controller.abort('aborted'))
+    try {
+      return await consume(endpoint, await this.#wire.request({ endpoint, method, path, headers, body, signal }))
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error
+      const reason = signal.aborted ? String(signal.reason) : error.message
+      return {
+        endpoint,
+        reason,
+        isTimeout: signal.reason === 'timed out',
+        maybeSent: error.maybeSent,
+        cause: error.cause,
+      }
+    } finally {
+      timer.cancel()
+      unsubscribe()
+    }
+  }
+
+  /** Classifies an attempt and updates the endpoint order. */
+  #record(request: HttpRequest, attempt: Attempt): Verdict {
+    const verdict = verdictOf(request, attempt)
+    if (verdict === 'served') this.#health.promote(attempt.endpoint)
+    else if (request.signal?.aborted !== true) this.#health.demote(attempt.endpoint)
+    return verdict
+  }
+
+  #hedgeMs({ timeoutMs }: HttpRequest): number {
+    return timeoutMs / Math.max(HEDGE_SHARES, this.#health.order.length)
+  }
+
+  /** An error response is more informative than a connection failure. No attempt may have had an effect. */
+  #lastResponse(request: HttpRequest, attempts: readonly Attempt[]): HttpResponse {
+    const response = attempts.findLast(isResponse)
+    if (response !== undefined && request.signal?.aborted !== true) return response
+    throw this.#error(
+      request,
+      attempts.filter((attempt): attempt is FailedAttempt => !isResponse(attempt)),
+    )
+  }
+
+  #error(
+    { signal }: HttpRequest,
+    attempts: readonly FailedAttempt[],
+    outcome: 'none' | 'unknown' = 'none',
+  ): NoResponseError {
+    if (signal?.aborted === true) return new NoResponseError('ABORTED', outcome, attempts)
+    if (this.closed.aborted) return new NoResponseError('CLOSED', outcome, attempts)
+    const isTimeout = attempts.length === 0 || attempts.some((attempt) => attempt.isTimeout)
+    return new NoResponseError(isTimeout ? 'TIMEOUT' : 'UNAVAILABLE', outcome, attempts)
+  }
+}
+
+function isResponse(attempt: Attempt): attempt is HttpResponse {
+  return attempt instanceof HttpResponse
+}
+
+function verdictOf({ classify }: HttpRequest, attempt: Attempt): Verdict {
+  if (!isResponse(attempt)) return attempt.maybeSent ? 'failed' : 'rejected'
+  if (attempt.ok) return classify?.(attempt) ?? 'served'
+  if (!isUnavailable(attempt.status)) return 'served'
+  // Only a gateway can promise that nothing happened. A proxy's error page does not.
+  return attempt.json?.outcome === 'none' ? 'rejected' : 'failed'
+}
+
+async function readResponse(endpoint: string, { status, headers, body }: WireResponse): Promise<HttpResponse> {
+  const chunks: Uint8Array[] = []
+  for await (const chunk of body) chunks.push(chunk)
+  const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0))
+  let offset = 0
+  for (const chunk of chunks) {
+    bytes.set(chunk, offset)
+    offset += chunk.length
+  }
+  return new HttpResponse(endpoint, status, headers, bytes)
+}

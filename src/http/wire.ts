@@ -1,0 +1,43 @@
+/** The port for one HTTP exchange. Its adapters are `fetchWire` and, in `src/http-node/`, `NodeWire`. */
+export interface HttpWire {
+  /** Resolves when the response headers arrive. Both this promise and the body reject with `WireError`. */
+  request(request: WireRequest): Promise<WireResponse>
+  close(): void
+}
+
+export interface WireRequest {
+  /** The gateway's base URL, without a trailing slash. */
+  readonly endpoint: string
+  readonly method: string
+  readonly path: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: Uint8Array | undefined
+  /** Aborts the exchange, including the response body. */
+  readonly signal: AbortSignal
+}
+
+export interface WireResponse {
+  readonly status: number
+  /** Names are lower-case. */
+  readonly headers: Readonly<Record<string, string | undefined>>
+  readonly body: AsyncIterable<Uint8Array>
+}
+
+export class WireError extends Error {
+  /** False only if the server certainly has not processed the request. */
+  readonly maybeSent: boolean
+
+  /** `reason` is a system error code such as `ECONNREFUSED`, if there is one. */
+  constructor(reason: string, maybeSent: boolean, cause?: unknown) {
+    super(reason, { cause })
+    this.maybeSent = maybeSent
+  }
+}
+
+/** Certificate verification failures on either side. Other TLS errors can also occur after the request was sent. */
+const HANDSHAKE_FAILURE =
+  /^(CERT_|UNABLE_TO_|ERR_TLS_CERT_|INVALID_(CA|PURPOSE)$)|SELF_SIGNED_CERT|_ALERT_(.*CERTIFICATE|UNKNOWN_CA)/
+
+export function isHandshakeFailure(code: string): boolean {
+  return HANDSHAKE_FAILURE.test(code)
+}

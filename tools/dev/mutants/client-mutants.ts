@@ -1,0 +1,61 @@
+/** Mutants of the HTTP client's retry and outcome rules. See `mutant.ts`. */
+import type { Mutant } from './mutant.ts'
+
+export const CLIENT_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'resend a write after a proxy error',
+    area: 'client',
+    file: 'src/http/transport.ts',
+    before: "attempt.json?.outcome === 'none'",
+    after: "attempt.json?.outcome !== 'unknown'",
+    breaks: 'a write with an unknown outcome is not resent',
+  },
+  {
+    id: 'resend a write after a broken connection',
+    area: 'client',
+    file: 'src/http/transport.ts',
+    before: "attempt.maybeSent ? 'failed' : 'rejected'",
+    after: "'rejected'",
+    breaks: 'a write with an unknown outcome is not resent',
+  },
+  {
+    id: 'treat an unreachable host as a failure to connect',
+    area: 'client',
+    file: 'src/http/fetch-wire.ts',
+    before: " && syscall !== 'read'",
+    after: '',
+    breaks: 'a write with an unknown outcome is not resent',
+  },
+  {
+    id: 'resend a partially applied batch',
+    area: 'client',
+    file: 'src/client/http/http-client.ts',
+    before: 'results.every(({ error })',
+    after: 'results.some(({ error })',
+    breaks: 'a write is applied at most once',
+  },
+  {
+    id: 'bisect a coalesced batch of unknown outcome',
+    area: 'client',
+    file: 'src/client/http/coalescer.ts',
+    before: "error.outcome === 'none' && ",
+    after: '',
+    breaks: 'a write with an unknown outcome is not resent',
+  },
+  {
+    id: 'send a cancelled operation',
+    area: 'client',
+    file: 'src/client/http/coalescer.ts',
+    before: 'this.isSent = !this.#isSettled',
+    after: 'this.isSent = true',
+    breaks: 'a write with outcome none is never applied',
+  },
+  {
+    id: 'report outcome none for an aborted operation in a batch',
+    area: 'client',
+    file: 'src/client/http/coalescer.ts',
+    before: "? 'unknown' : 'none'",
+    after: "? 'none' : 'none'",
+    breaks: 'a write with outcome none is never applied',
+  },
+]
