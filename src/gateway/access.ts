@@ -60,11 +60,14 @@ export class Grant {
 
   /** Throws PERMISSION_DENIED unless every key of `[start, end)` is covered; `end` undefined means that there is no upper bound. */
   requireRange(start: Key, end: Key | undefined): void {
-    if (this.#ranges === undefined) return
-    const isCovered = this.#ranges.some(
+    if (!this.coversRange(start, end)) throw outOfScope('the token does not cover this range of keys')
+  }
+
+  coversRange(start: Key, end: Key | undefined): boolean {
+    if (this.#ranges === undefined) return true
+    return this.#ranges.some(
       (range) => start >= range.start && (range.end === undefined || (end !== undefined && end <= range.end)),
     )
-    if (!isCovered) throw outOfScope('the token does not cover this range of keys')
   }
 }
 

@@ -13,7 +13,7 @@ import type { RouteDefinition } from './route-definition.ts'
 import type { Services } from './services.ts'
 
 const EXPOSED_HEADERS =
-  'ETag, Request-Id, Flotilla-Shard, Flotilla-Epoch, Flotilla-Leader, Flotilla-Revision, Flotilla-Deleted, Flotilla-Staleness-Ms, Flotilla-Missing-Stores, Server-Timing, Retry-After, Location, traceparent'
+  'ETag, Request-Id, Flotilla-Shard, Flotilla-Epoch, Flotilla-Leader, Flotilla-Revision, Flotilla-Deleted, Flotilla-Warning, Flotilla-Staleness-Ms, Flotilla-Missing-Stores, Server-Timing, Retry-After, Location, traceparent'
 const ALLOWED_HEADERS =
   'Authorization, Content-Type, Accept, If-Match, If-None-Match, Request-Id, Flotilla-Timeout-Ms, Idempotency-Key, Last-Event-ID, traceparent'
 const OVERLOAD_CURE = 'Try again after a moment, or use another store.'

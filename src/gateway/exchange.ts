@@ -337,6 +337,8 @@ export class Exchange implements BodySink, CallWitness {
     this.limiter?.withdraw()
     this.limiter = undefined
     this.#headers.push('Content-Type', contentType, 'Cache-Control', NOT_STORED)
+    // By default, nginx holds a response back until its buffer is full.
+    this.#headers.push('X-Accel-Buffering', 'no')
     this.#stream = this.carrier.stream(status, this.#headers, this.services.isDraining())
   }
 

@@ -15,11 +15,18 @@ const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 const NO_PARAMETERS: ReadonlyMap<string, Key> = new Map()
 
 export class Query {
+  readonly #text: string
   readonly #parameters: ReadonlyMap<string, Key>
 
   /** Throws INVALID_ARGUMENT when an escape is malformed or a name appears twice. */
   constructor(text: string) {
     this.#parameters = text === '' ? NO_PARAMETERS : parse(text)
+    this.#text = text
+  }
+
+  /** The query as a form decoder reads it. */
+  withPlusAsSpace(): Query {
+    return this.#text.includes('+') ? new Query(this.#text.replaceAll('+', '%20')) : this
   }
 
   has(name: string): boolean {

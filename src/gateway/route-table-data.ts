@@ -332,7 +332,7 @@ export function rangeRoutes(): RouteDefinition[] {
         {
           status: 200,
           description: 'A page, or lines; a stream that fails ends with a line that holds an error',
-          headers: ['Flotilla-Staleness-Ms'],
+          headers: ['Flotilla-Staleness-Ms', 'Flotilla-Warning'],
           content: [
             { type: JSON_TYPE, schema: schemas.page },
             { type: LINES_TYPE, schema: schemas.streamLine },

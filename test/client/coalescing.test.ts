@@ -50,8 +50,8 @@ test('20,000 concurrent calls get their own results from few requests', async (t
 
 test('a failed condition or a denied key fails only its own operation', async (t) => {
   const token = 'a-token-that-is-long-enough'
-  const hash = `sha256:${createHash('sha256').update(token).digest('hex')}`
-  const h = await startHarness(t, { tokens: [{ name: 'app', role: 'write', prefixes: ['a'], hash }] })
+  const digest = createHash('sha256').update(token).digest()
+  const h = await startHarness(t, { tokens: [{ name: 'app', role: 'write', prefixes: ['a'], digest }] })
   const client = await narrowClient(t, h, { token })
   const calls = ['a0', 'a1', 'a0', 'b', 'a2'].map((key) => outcomeOf(client.put(key, 'v', { ifAbsent: true })))
   assert.deepEqual(await Promise.all(calls), ['ok', 'ok', 'PRECONDITION_FAILED none', 'PERMISSION_DENIED none', 'ok'])
@@ -62,7 +62,7 @@ test('a batch with an unknown outcome is not resent', async (t) => {
   const h = await startHarness(t)
   const client = await narrowClient(t, h)
   h.router.before = (call) => {
-    if (call === 'batch') throw failure({ code: 'BATCH_TOO_LARGE', outcome: 'unknown' })
+    if (call === 'batch') throw failure({ code: 'BATCH_TOO_LARGE', message: 'lost', outcome: 'unknown' })
   }
   const calls = ['a', 'b', 'c'].map((key) => outcomeOf(client.put(key, 'v')))
   assert.deepEqual(await Promise.all(calls), ['ok', 'BATCH_TOO_LARGE unknown', 'BATCH_TOO_LARGE unknown'])

@@ -13,6 +13,7 @@ import type { Exchange } from '../exchange.ts'
 import { invalidArgument } from '../failures.ts'
 import { idempotencyKeyOf } from '../idempotency.ts'
 import { type JsonItem, jsonItem } from '../json-bytes.ts'
+import { rejectAmbiguousDelete, warnOfPlus } from '../plus-sign.ts'
 import { problemOf } from '../problem.ts'
 import type { Query } from '../query.ts'
 import { preferredType } from '../request-headers.ts'
@@ -41,6 +42,7 @@ interface Listing {
 
 export async function listKeys(exchange: Exchange): Promise<void> {
   const listing = listingOf(exchange.query)
+  warnOfPlus(exchange)
   const isScopedSnapshot = listing.snapshot !== undefined && exchange.grant?.isScoped === true
   const readable = isScopedSnapshot ? await withinSnapshot(exchange, listing.snapshot, listing.range) : listing.range
   if (!isEmptyRange(readable)) exchange.grant?.requireRange(readable.start, readable.end)
@@ -64,6 +66,11 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
     throw invalidArgument('a range delete needs prefix, start or end', 'To delete everything, delete from start=%00.')
   }
   const { start, end } = rangeOf(query)
+  const spaced = warnOfPlus(exchange)
+  if (spaced !== undefined) {
+    const other = rangeOf(spaced)
+    await rejectAmbiguousDelete(exchange, other.start, other.end)
+  }
   let deleted = 0
   if (!isEmptyRange({ start, end })) {
     exchange.grant?.requireRange(start, end)

@@ -9,6 +9,7 @@ import type { Exchange } from '../exchange.ts'
 import { invalidArgument, refusal } from '../failures.ts'
 import { jsonKey, jsonValue } from '../json-bytes.ts'
 import { RETRY_MS } from '../limits.ts'
+import { warnOfPlus } from '../plus-sign.ts'
 import { problemOf } from '../problem.ts'
 import { isEmptyRange, rangeOf } from './range.ts'
 
@@ -21,6 +22,7 @@ const NO_EVENTS: readonly WatchEvent[] = []
 
 export async function watchKeys(exchange: Exchange): Promise<void> {
   const request = requestOf(exchange)
+  warnOfPlus(exchange)
   exchange.grant?.requireRange(request.start, request.end)
   const { router, drains, limits } = exchange.services
   const keysOnly = keysOnlyOf(exchange, request)

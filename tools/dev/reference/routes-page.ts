@@ -38,6 +38,7 @@ Every route works through every store, whichever store leads. A running store de
 ## Conventions
 
 - **Keys are bytes**, 1 to 4,096 of them. A key is everything after \`/kv/\`, percent-decoded: \`%FF%00\` has two bytes, \`/\` needs no escape, \`+\` is a plus. Many HTTP clients remove \`.\` and \`..\` from paths; such keys go to \`/kv64/{base64url}\`, which answers to every method of \`/kv/{key}\`. HEAD works wherever GET does.
+- **In a query, encode a space as \`%20\` and a plus as \`%2B\`.** An unescaped \`+\` is a literal plus, although \`URLSearchParams\` and other form encoders produce it for a space. If a key bound contains one, the response has a \`Flotilla-Warning\` header, and a range delete is rejected with \`INVALID_ARGUMENT\` if any key matches the bounds read with a space.
 - \`/admin/nodes\` and \`/nodes\` are other names of \`/admin/stores\`.
 - **Values are bytes**, to 1 MiB, returned as stored. Where JSON carries a key or a value that is no UTF-8 text, it is base64, and \`keyEncoding\` or \`encoding\` says so.
 - **Conditions:** the \`ETag\` of a key is its revision. \`If-Match: "17"\` writes only over that revision, \`If-Match: *\` only where the key exists, \`If-None-Match: *\` only where it does not; otherwise \`412\` with the present revision. No key has revision 0: \`If-Match: "0"\` never holds, while \`ifRevision: 0\` in a batch demands that the key does not exist. [Proxies that compress](../operations/gateways.md#behind-a-load-balancer-or-proxy) alter tags; \`Flotilla-Revision\` has the bare number.
