@@ -164,7 +164,7 @@ function packageOf(specifier: string): string {
 
 const COMMAND_LINE = 'tools/program.ts'
 /** What all commands need. */
-const LIGHT_FOLDERS = new Set(['tools', 'base', 'protocol', 'shard-map', 'gateway/documents'])
+const LIGHT_FOLDERS = new Set(['tools', 'base', 'protocol', 'http', 'http-node', 'shard-map', 'gateway/documents'])
 
 /** `flotilla get` must not wait until everything that a store is made of was read and compiled. */
 export function heavyCommandLine({ sources }: Repository): string[] {
