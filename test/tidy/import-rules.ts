@@ -108,6 +108,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   commander: ['tools', 'bench'], // the two command lines
   'cli-table3': ['tools'],
   esbuild: ['tools'],
+  '@tsd/typescript': ['tools'],
 }
 
 /** Everybody's proof may look inside what it proves, and measures as well as tests. */

@@ -46,6 +46,8 @@ export function readRepository(root: string): Repository {
     for (const inner of readdirSync(path.join(root, entry.name), { recursive: true, withFileTypes: true })) {
       const name = path.relative(root, path.join(inner.parentPath, inner.name)).replaceAll(path.sep, '/')
       if (inner.isFile() && (TEXTS.test(name) || name.startsWith('.ci/'))) add(name)
+      // Images have no text, but pages link to them.
+      else if (name.endsWith('.png')) texts.set(name, '')
     }
   }
   return repositoryOf(Object.fromEntries(texts))

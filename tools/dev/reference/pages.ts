@@ -1,7 +1,9 @@
 /**
  * The reference pages, made from the catalogues in the sources. `generate.ts` writes them; a test checks that what is committed is what these functions say.
  */
+
 import { alertsPage } from './alerts-page.ts'
+import { apiPage } from './api-page.ts'
 import { commandsPage } from './commands-page.ts'
 import { errorsPage } from './errors-page.ts'
 import { eventsPage } from './events-page.ts'
@@ -14,6 +16,7 @@ import { settingsPage } from './settings-page.ts'
 export async function referencePages(): Promise<ReadonlyMap<string, string>> {
   return new Map([
     ['docs/operations/alerts.md', alertsPage()],
+    ['docs/reference/api.md', apiPage()],
     ['docs/reference/cli.md', await commandsPage()],
     ['docs/reference/configuration.md', settingsPage()],
     ['docs/reference/errors.md', errorsPage()],

@@ -1,0 +1,87 @@
+/** Generates `docs/reference/api.md` from the declarations and doc comments that the package's entry points export. */
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import path from 'node:path'
+import ts from '@tsd/typescript'
+
+const MANIFEST = createRequire(import.meta.url).resolve('flotilla/package.json')
+
+export function apiPage(): string {
+  const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { exports: Record<string, { default?: string }> }
+  const sources = new Map<string, ts.SourceFile>()
+  const sections = Object.entries(exports).flatMap(([subpath, { default: built }]) => {
+    if (built === undefined) return []
+    const entry = path.join(path.dirname(MANIFEST), built.replace('/dist', '').replace(/\.js$/, '.ts'))
+    const names = reExports(parse(entry, sources)).map(({ name }) => name)
+    const items = names.sort().map((name) => describe(name, declarationsOf(entry, name, sources)))
+    return [`## \`${path.posix.join('flotilla', subpath)}\``, ...items]
+  })
+  const introduction =
+    'Generated from the public types by `npm run reference`. See also the [guide](../guides/javascript.md).'
+  return `${['# JavaScript API', introduction, ...sections].join('\n\n')}\n`
+}
+
+function parse(file: string, sources: Map<string, ts.SourceFile>): ts.SourceFile {
+  const source =
+    sources.get(file) ?? ts.createSourceFile(file, readFileSync(file, 'utf8'), ts.ScriptTarget.Latest, true)
+  sources.set(file, source)
+  return source
+}
+
+function reExports({ statements, fileName }: ts.SourceFile): { name: string; original: string; from: string }[] {
+  return statements.filter(ts.isExportDeclaration).flatMap(({ exportClause, moduleSpecifier }) => {
+    if (exportClause === undefined || !ts.isNamedExports(exportClause) || moduleSpecifier === undefined) return []
+    const from = path.resolve(path.dirname(fileName), moduleSpecifier.getText().slice(1, -1))
+    return exportClause.elements.map(({ name, propertyName = name }) => ({
+      name: name.text,
+      original: propertyName.text,
+      from,
+    }))
+  })
+}
+
+function declarationsOf(file: string, name: string, sources: Map<string, ts.SourceFile>): readonly ts.Statement[] {
+  const source = parse(file, sources)
+  const forwarded = reExports(source).find((each) => each.name === name)
+  if (forwarded !== undefined) return declarationsOf(forwarded.from, forwarded.original, sources)
+  const found = source.statements.filter((statement) => {
+    const node = ts.isVariableStatement(statement) ? statement.declarationList.declarations[0] : statement
+    return ts.getNameOfDeclaration(node as ts.Declaration)?.getText() === name
+  })
+  if (found.length === 0) throw new Error(`${file} does not declare ${name}`)
+  return found
+}
+
+function describe(name: string, declarations: readonly ts.Statement[]): string {
+  const comment = declarations.map(docComment).find((text) => text !== '') ?? ''
+  const [prose = '', ...examples] = comment
+    .replace(/^\/\*\*|\*\/$/g, '')
+    .replace(/^ *\* ?/gm, '')
+    .split(/^@example/m)
+  const signatures = declarations.map((each) => signatureOf(each).replace(/^export /, '')).join('\n')
+  const blocks = [signatures, ...examples].map(
+    (code) => `\`\`\`typescript\n${code.replace(/^[ *]*```\w*\n?/gm, '').trim()}\n\`\`\``,
+  )
+  return [`### \`${name}\``, prose.trim(), ...blocks].filter((part) => part !== '').join('\n\n')
+}
+
+/** A comment that is followed by a blank line describes the file. */
+function docComment(node: ts.Node): string {
+  const comment = ts.getJSDocCommentsAndTags(node).findLast(ts.isJSDoc)
+  const gap = node.getSourceFile().text.slice(comment?.end, node.getStart())
+  return comment === undefined || gap.includes('\n\n') ? '' : comment.getText()
+}
+
+/** Returns a declaration without function bodies and private members. */
+function signatureOf(node: ts.Node): string {
+  const upTo = (position: number): string => node.getSourceFile().text.slice(node.getStart(), position).trim()
+  if (ts.isClassDeclaration(node)) {
+    const members = node.members.filter(
+      (member) => !/^[#_]/.test(member.name?.getText() ?? '') && !docComment(member).includes('@internal'),
+    )
+    const lines = members.flatMap((member) => [docComment(member), signatureOf(member)]).filter((line) => line !== '')
+    return `${[upTo(node.members.pos), ...lines].join('\n  ')}\n}`
+  }
+  const { body } = node as Partial<ts.FunctionLikeDeclaration>
+  return body === undefined ? node.getText() : upTo(body.getStart())
+}
