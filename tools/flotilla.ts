@@ -1,8 +1,5 @@
 #!/usr/bin/env node
-/**
- * The entry point of the command line: gives the program the real streams, time and signals, and ends the process with its exit code. Everything else is in
- * `program.ts`.
- */
+/** The CLI entry point. Connects `program.ts` to the real streams, clock and signals, and exits with its exit code. */
 import './thread-pool.ts'
 import path from 'node:path'
 import { performance } from 'node:perf_hooks'
@@ -26,16 +23,16 @@ const clock: Clock = {
 
 let onSignal = (signal: Signal): void => process.exit(SIGNAL_EXIT_CODES[signal])
 for (const signal of Object.keys(SIGNAL_EXIT_CODES) as Signal[]) process.on(signal, () => onSignal(signal))
-// A parent that started this process over a channel and is gone cannot stop it any more, and stores recover from that as from a crash. Not `exit`: its hooks
-// flush the log into a pipe that nobody reads, and that may take for ever.
+// If the parent that holds the IPC channel dies, do not linger as an orphan; a store recovers as after a crash. Use
+// SIGKILL because exit hooks flush the log, which can block forever on a pipe without a reader.
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
 
 let isForReaders = true
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // The reader of the output has seen enough. Every other failure reaches the writer, by `write`.
+  // EPIPE means that the reader, such as `head`, has finished. `write` reports other errors to its caller.
   if (error.code === 'EPIPE' && isForReaders) process.exit(0)
 })
-// What can no longer be told is no reason to stop: a store must outlive the collector of its log.
+// Ignore errors on stderr: a store must keep running if its log collector dies.
 process.stderr.on('error', () => {})
 
 const script = process.argv[1] ?? 'flotilla'
@@ -61,13 +58,13 @@ const context: Context = {
   exit: (exitCode) => process.exit(exitCode),
 }
 
-// The clock's timers do not hold the process, and a command may wait for nothing else.
+// The clock's timers are unreferenced, so Node would otherwise exit while a command waits only for a timer.
 const keepAlive = setInterval(() => {}, KEEP_ALIVE_INTERVAL_MS)
 const words = process.argv.slice(2)
 const lost = lostArgument(words)
 const exitCode = lost === undefined ? await runProgram(words, context) : await refuse(lost, context)
 clearInterval(keepAlive)
-// What a pipe has not taken yet would be lost.
+// Flush both streams, because `process.exit` discards buffered pipe output.
 await new Promise<void>((resolve) => process.stdout.write('', () => resolve()))
 await new Promise<void>((resolve) => process.stderr.write('', () => resolve()))
 process.exit(exitCode)

@@ -1,6 +1,6 @@
 /**
- * The command line: global options, the list of commands, and what becomes of errors. Knows no command from inside; runs the same in the real process and
- * in tests.
+ * Assembles the CLI: global options, the command list and error reporting. All I/O goes through a `Context`, so tests
+ * can run it in-process.
  */
 import { Command, CommanderError } from 'commander'
 import {
@@ -107,9 +107,9 @@ const COMMANDS: readonly AddCommand[] = [
   addVersion,
 ]
 
-/** Where it is no terminal. */
+/** Help width when the output is not a terminal. */
 const HELP_COLUMNS = 80
-/** Descriptions narrower than this are not broken into lines beside their names. */
+/** Descriptions are not wrapped if fewer columns than this are available. */
 const HELP_COLUMNS_MIN = 20
 
 const HELP = `
@@ -121,16 +121,16 @@ Examples:
   flotilla status -e http://127.0.0.1:8081
 
 Environment: FLOTILLA_ENDPOINT, FLOTILLA_TOKEN, FLOTILLA_CA, FLOTILLA_CERT, FLOTILLA_KEY, NO_COLOR.
-Exit codes: 0 ok, 1 failed, 2 usage or bad configuration, 3 not found, 4 condition does not hold,
-5 unavailable, 6 not known whether the write happened, 130 interrupted.`
+Exit codes: 0 ok, 1 failed, 2 usage or bad configuration, 3 not found, 4 condition failed,
+5 unavailable, 6 write outcome unknown, 130 interrupted.`
 
-/** Runs the words after the program's name and answers the exit code. */
+/** Runs a command line, given without the program name, and returns the exit code. */
 export async function runProgram(words: readonly string[], context: Context): Promise<number> {
   const registry: Registry = { context, exitCode: EXIT.ok, runProgram }
   const printed: Promise<void>[] = []
   const program = assembleProgram(registry, printed)
   try {
-    // Help ends the parser with an error, and is still being printed then.
+    // Commander throws after showing help, possibly before the write has completed.
     await program
       .parseAsync(completeWait(keepBenchWords(words, program)), { from: 'user' })
       .finally(() => Promise.all(printed))
@@ -140,7 +140,7 @@ export async function runProgram(words: readonly string[], context: Context): Pr
   return registry.exitCode
 }
 
-/** All commands, ready to parse words or to be described. What they print is added to `printed`. */
+/** Builds the command tree. Pending writes of help text are appended to `printed`. */
 export function assembleProgram(registry: Registry, printed: Promise<void>[]): Command {
   const { context } = registry
   const program = createProgram(context, printed)
@@ -152,25 +152,25 @@ export function assembleProgram(registry: Registry, printed: Promise<void>[]): C
 function createProgram(context: Context, printed: Promise<void>[]): Command {
   const program = new Command('flotilla')
     .description('Flotilla: a sharded, durable, linearizable key-value database.')
-    .option('-e, --endpoint <urls>', 'gateways, separated by commas; each will do (default: http://127.0.0.1:8080)')
-    .option('--token <token>', 'sent as bearer token; better in FLOTILLA_TOKEN, where other users cannot see it')
-    .option('--ca <file>', 'who signed the certificates of https gateways (PEM)')
-    .option('--cert <file>', 'the certificate to show to gateways that ask for one (PEM)')
-    .option('--key <file>', 'its key (PEM)')
+    .option('-e, --endpoint <urls>', 'gateway URLs, separated by commas (default: http://127.0.0.1:8080)')
+    .option('--token <token>', 'bearer token; prefer FLOTILLA_TOKEN, which other users cannot see')
+    .option('--ca <file>', 'CA certificate for HTTPS gateways (PEM)')
+    .option('--cert <file>', 'client certificate for mutual TLS (PEM)')
+    .option('--key <file>', 'private key of the client certificate (PEM)')
     .option(
       '-o, --output <format>',
       'table, json, csv, ndjson or raw (default: table on a terminal, else json; get: raw)',
     )
-    .option('--timeout <duration>', 'how long a request may take, such as 500ms or 2s (default: 10s)')
-    .option('-y, --yes', 'do not ask before what cannot be taken back')
+    .option('--timeout <duration>', 'request timeout, such as 500ms or 2s (default: 10s)')
+    .option('-y, --yes', 'skip the confirmation of irreversible actions')
     .version(programVersion(), '-V, --version', 'print the version number')
-    .helpOption('-h, --help', 'show this help, or that of a command')
+    .helpOption('-h, --help', 'show help')
     .addHelpText('after', HELP)
     .hook('preAction', (_program, command) => refuseShellPaths(command))
   return configure(program, context, printed)
 }
 
-/** In files, variables and after `--name=` nothing replaces `~`; a folder of that name would be a trap. */
+/** Rejects paths with an unexpanded `~`, as in `--dir=~/data`, which would create a directory named `~`. */
 function refuseShellPaths(command: Command): void {
   const values = command.opts<Readonly<Record<string, unknown>>>()
   for (const option of command.options) {
@@ -187,7 +187,7 @@ export function allCommands(command: Command): Command[] {
   return command.commands.flatMap((child) => [child, ...allCommands(child)])
 }
 
-/** Errors are thrown and shown in one place; only help is printed by the parser. */
+/** Makes Commander print only help and throw its errors, so that all errors are reported in one place. */
 function configure(command: Command, context: Context, printed: Promise<void>[]): Command {
   return command
     .exitOverride()
@@ -200,11 +200,11 @@ function configure(command: Command, context: Context, printed: Promise<void>[])
     })
 }
 
-/** Tells the person what went wrong and answers the exit code. What is a fault of the program goes on and crashes. */
+/** Prints an operational error and returns its exit code. Rethrows programmer errors. */
 async function explain(error: unknown, program: Command, words: readonly string[], context: Context): Promise<number> {
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return EXIT.ok
-    // Help that nobody asked for: a word was missing.
+    // Commander has already printed help because a subcommand was missing.
     if (error.code === 'commander.help') return EXIT.usage
     const sentence = error.message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ')
     await complain(context, new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [helpCommand(program, words)]))
@@ -225,16 +225,16 @@ async function explain(error: unknown, program: Command, words: readonly string[
   return error.exitCode
 }
 
-/** For what is wrong before any command has a say. Answers the exit code. */
+/** Reports an error found before argument parsing, and returns its exit code. */
 export async function refuse(error: CliError, context: Context): Promise<number> {
   await complain(context, error)
   return error.exitCode
 }
 
 async function complain(context: Context, { code, message, hint, next }: CliError): Promise<void> {
-  // Words of a server must not speak to the terminal.
+  // Escape text from the server, which could contain terminal control sequences.
   const advice = hint === undefined ? '' : `  hint: ${printable(hint)}\n`
-  // What the hint names already is not said again.
+  // Skip a suggestion that repeats the hint.
   const tries = next.flatMap((command) => (hint === command ? [] : [`  try: ${command}\n`])).join('')
   await write(context.stderr, `error: ${printable(code)}: ${message}\n${advice}${tries}`)
 }
@@ -242,14 +242,14 @@ async function complain(context: Context, { code, message, hint, next }: CliErro
 async function withSuggestion(error: UsageError, program: Command, words: readonly string[]): Promise<CliError> {
   const next = [helpCommand(program, words)]
   if (error.candidates.length === 0) return new CliError(error.exitCode, error.code, error.message, next)
-  // Loading the schema beside it takes longer than a command; only mistakes pay for it.
+  // Imported lazily, because loading the configuration schema takes longer than most commands.
   const { suggest } = await import('../src/server/config/index.ts')
   const near = suggest(error.word, error.candidates)
   const question = near === undefined ? '' : ` (Did you mean ${near}?)`
   return new CliError(error.exitCode, error.code, error.message + question, next)
 }
 
-/** The help that fits the words, as far as they name commands. */
+/** Returns the help command for the deepest subcommand in the arguments. */
 function helpCommand(program: Command, words: readonly string[]): string {
   let command = program
   let path = program.name()

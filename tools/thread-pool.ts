@@ -1,6 +1,6 @@
 /**
- * The first module of the program, because the number of threads counts only until something uses them. Node 20 uses them to read the program itself, before any line of it
- * runs: there only the starter of the process can say it, and a store that nobody told says so in its log.
+ * Sets the libuv thread pool size. This must be the first import, because the size is fixed on first use. Node 20 uses
+ * the pool to load modules, so there the launcher must set the variable; a store logs a notice if it is missing.
  */
 import { STORE_ENVIRONMENT } from './store-environment.ts'
 

@@ -237,7 +237,7 @@ test('the command line shows changes, goes on after an end, and stops when it ha
   assert.deepEqual(people.stdout.split('\n'), [
     'put     a/1 = one\\x0atwo',
     'put     \\xff\\x00 = \\x00\\xff (before: x)',
-    'delete  a/1 (it was due)',
+    'delete  a/1 (expired)',
     '',
   ])
   assert.deepEqual(h.router.watches[0]?.request.start, 'a/')

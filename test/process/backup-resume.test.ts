@@ -112,7 +112,7 @@ test('a backup that was resumed keeps a third process out', async (t) => {
   const { writer, backup } = await slowWriter(t, backups)
   assert.equal(backup, dead.backup)
   const third = await run(words('backup', backups, '--rate', '1GiB'))
-  assert.match(third.stderr, new RegExp(`process ${writer.pid} is writing a backup`))
+  assert.match(third.stderr, new RegExp(`OPERATOR_CONFLICT: .*\\b${writer.pid}\\b`))
   assert.equal(third.exitCode, 1)
 })
 
@@ -126,7 +126,7 @@ test('a stalled process that wakes up leaves alone the backup that another has f
   })
   writer.signal('SIGCONT')
   await poll('a line', WAIT_MS, () => writer.lines[0])
-  assert.match(writer.output(), /another process has taken over/)
+  assert.match(writer.output(), /OPERATOR_CONFLICT/)
   assert.equal((await writer.ended(WAIT_MS)).code, 1)
   await assertWhole(backup)
 })

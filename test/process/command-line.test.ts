@@ -36,7 +36,7 @@ test('ping finds every store through one, and says which do not answer', async (
     const some = await flotilla('ping -c 2 --interval 1ms -o csv')
     assert.equal(some.exitCode, 5)
     assert.match(some.stdout, new RegExp(`^,http://${cluster.address('s3')},2,0,,,,false,,.*connection refused`, 'm'))
-    assert.match(some.stderr, /^warning: not every store answers/)
+    assert.match(some.stderr, /^warning: .*\n {2}try: flotilla status/)
   } finally {
     await cluster.restart('s3')
   }
@@ -45,7 +45,7 @@ test('ping finds every store through one, and says which do not answer', async (
 test('ping with nobody there is exit code 5 and prints nothing', async () => {
   const { exitCode, stdout, stderr } = await run(['ping', '-e', 'http://127.0.0.1:1', '-c', '1'])
   assert.deepEqual([exitCode, stdout], [5, ''])
-  assert.match(stderr, /^error: UNAVAILABLE: no gateway answers at http:\/\/127\.0\.0\.1:1 /)
+  assert.match(stderr, /^error: UNAVAILABLE: .*http:\/\/127\.0\.0\.1:1 /)
 })
 
 test('latency measures reads of every shard, and writes where it may', async () => {

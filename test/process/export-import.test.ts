@@ -255,9 +255,9 @@ test('from standard input, leaving alone what is there; lines that are none are 
   assert.equal((await succeeded(['get', 'in/1'])).stdout, 'last')
   const bad = await flotilla(['import', '-'], { stdin: `${lines}{"key":"in/3","value":7}\n` })
   assert.deepEqual([bad.exitCode, bad.stdout], [2, ''])
-  assert.match(bad.stderr, /^error: INVALID_ARGUMENT: line 5 has no value/)
+  assert.match(bad.stderr, /^error: INVALID_ARGUMENT: line 5 .*"value"/)
   const failed = await flotilla(['import', '-'], { stdin: '{"error":{"code":"TIMEOUT"}}\n' })
-  assert.match(failed.stderr, /line 1 says that the export before it failed/)
+  assert.match(failed.stderr, /INVALID_ARGUMENT: line 1 .*failed export/)
 })
 
 test('progress is shown on a terminal and nowhere else', async () => {

@@ -56,7 +56,7 @@ test('two of three directories are deleted: the third store goes on with all it 
     cpSync(cluster.directory('s2'), copy, { recursive: true })
     for (const id of ['s2', 's3']) cluster.wipe(id)
     const looked = await flotilla(cluster, 'recover', 'plan', '--dir', copy)
-    assert.match(looked.stderr, /of store s2, has (nothing that the stores which answer lack|\d+ entries more)/)
+    assert.match(looked.stderr, /\(store s2\) has (no data|\d+ more entries)/)
 
     const status = await poll('shards without a quorum are seen', WAIT_MS, async () => {
       const ran = await flotilla(cluster, 'status', '-o', 'table')

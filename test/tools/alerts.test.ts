@@ -1,6 +1,6 @@
 /**
- * Alerts reach somebody who then knows what to do: the rules fit every way in which Prometheus finds stores, each fires in the situation that it is for and in no
- * other, Alertmanager takes each receiver that its file offers, and every link leads to a heading under which there are steps that exist.
+ * Checks that the alert rules match every service discovery method and fire only in their scenarios, that Alertmanager
+ * accepts each example receiver, and that runbook links and commands are valid.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -37,14 +37,14 @@ const RULES: readonly Rule[] = parse(read(`${FOLDER}/alerts.yaml`)).groups[0].ru
 // biome-ignore lint/suspicious/noExplicitAny: a document of whatever shape.
 type Document = any
 
-/** Labels that Prometheus gives to `up`, for each way to find stores that this repository describes. */
+/** The labels of `up` under each documented service discovery method. */
 function waysToFindStores(): Map<string, Readonly<Record<string, string>>> {
   const ways = new Map<string, Readonly<Record<string, string>>>()
   for (const file of ['prometheus.yaml', 'prometheus-kubernetes.yaml'])
     for (const { job_name: job } of parse(read(`${FOLDER}/${file}`)).scrape_configs) ways.set(`${file} ${job}`, { job })
   for (const document of parseAllDocuments(read('tools/deploy/kubernetes.yaml'))) {
     const { kind, metadata, spec }: Document = document.toJS()
-    // A ServiceMonitor gives the name of the service, unless it is told otherwise.
+    // By default, a ServiceMonitor names the job after the service.
     if (kind === 'Service') ways.set(`a ServiceMonitor of ${metadata.name}`, { job: metadata.name })
     if (spec?.template?.metadata?.annotations?.['prometheus.io/scrape'] !== 'true') continue
     const labels = Object.entries(spec.template.metadata.labels).map(([name, value]) => [
@@ -57,7 +57,7 @@ function waysToFindStores(): Map<string, Readonly<Record<string, string>>> {
   return ways
 }
 
-test('the alert on stores that cannot be asked is about all stores, however Prometheus finds them', () => {
+test('the unreachable-store alert matches every service discovery method', () => {
   const { expr } = RULES.find(({ alert }) => alert === 'FlotillaStoreUnreachable') as Rule
   const matchers = [...expr.matchAll(/up\{(\w+)(=~?)"([^"]*)"\} == 0/g)]
   const isMeant = (labels: Readonly<Record<string, string>>): boolean =>
@@ -74,7 +74,7 @@ test('the alert on stores that cannot be asked is about all stores, however Prom
   for (const job of ['node', 'kubernetes-pods', 'notflotilla', 'flotilla2']) assert.ok(!isMeant({ job }), job)
 })
 
-test('no other file says how stores are found', () => {
+test('no other file configures service discovery', () => {
   const files = ['docs', 'docs/guides', 'docs/operations', 'docs/reference', 'tools/deploy', FOLDER].flatMap((folder) =>
     readdirSync(path.join(ROOT, folder), { withFileTypes: true })
       .filter((entry) => entry.isFile())
@@ -97,7 +97,7 @@ function sectionOf(document: string, anchor: string): string | undefined {
 const ALERTS_PAGE = read('docs/operations/alerts.md')
 
 for (const { alert, expr, annotations } of RULES)
-  test(`${alert} links to a heading that says what to do`, async () => {
+  test(`${alert} links to its runbook section`, async () => {
     const [, file, anchor = ''] =
       /^\{\{ \$externalURL \}\}\/user\/(\w+)\.html#(\w+)$/.exec(annotations.runbook_url) ?? []
     assert.equal(file, 'alerts')
@@ -118,7 +118,7 @@ for (const { alert, expr, annotations } of RULES)
     assert.ok(codes.length > 1, 'it names what to type or to look at')
   })
 
-/** The command exists with these flags, and so do the events and figures that it asks for. */
+/** Asserts that the command, its flags, and the events and metrics that it names exist. */
 async function assertCommand(line: string): Promise<void> {
   const words = line.split(' ').slice(1)
   const firstOther = words.findIndex((word) => !/^[a-z][a-z-]*$/.test(word))
@@ -138,7 +138,7 @@ async function assertCommand(line: string): Promise<void> {
 
 const ALERTMANAGER = read(`${FOLDER}/alertmanager.yaml`)
 
-/** The file as it is after somebody has taken the marks away from one of the blocks that it offers. */
+/** Returns the configuration with one example receiver uncommented. */
 function withReceiver(kind: string): string {
   const lines = ALERTMANAGER.split('\n')
   const start = lines.findIndex((line) => line.startsWith(`    # ${kind}:`))
@@ -149,7 +149,7 @@ function withReceiver(kind: string): string {
 
 const KINDS = ['webhook_configs', 'email_configs', 'slack_configs']
 
-test('Prometheus sends alerts to the Alertmanager beside it, whose one receiver takes a webhook, mail and a chat', () => {
+test('Prometheus sends alerts to Alertmanager, which offers webhook, email and chat receivers', () => {
   const { services }: Document = parse(read(`${FOLDER}/compose.yaml`))
   const { alerting }: Document = parse(read(`${FOLDER}/prometheus.yaml`))
   const [address] = alerting.alertmanagers[0].static_configs[0].targets
@@ -181,12 +181,12 @@ function assertTaken(program: string, ...words: readonly string[]): void {
   assert.equal(status, 0, `${stdout}${stderr}`)
 }
 
-test('amtool takes the configuration, with each receiver', { skip: skipWithout(AMTOOL) }, () => {
+test('amtool accepts the configuration with each receiver', { skip: skipWithout(AMTOOL) }, () => {
   for (const text of [ALERTMANAGER, ...KINDS.map(withReceiver)])
     inFile(text, (file) => assertTaken(AMTOOL, 'check-config', file))
 })
 
-test('promtool takes the job for Kubernetes', { skip: skipWithout(PROMTOOL) }, () => {
+test('promtool accepts the Kubernetes scrape job', { skip: skipWithout(PROMTOOL) }, () => {
   const document: Document = parse(read(`${FOLDER}/prometheus-kubernetes.yaml`))
   const [job] = document.scrape_configs
   assert.deepEqual(job.kubernetes_sd_configs, [{ role: 'pod' }])
@@ -198,7 +198,7 @@ test('promtool takes the job for Kubernetes', { skip: skipWithout(PROMTOOL) }, (
 const REQUESTS = 'flotilla_http_request_duration_seconds'
 const KV = 'instance="a",route="/kv/{key}",method="GET"'
 
-/** Two stores that are well, as series of one sample a minute. */
+/** The series of two healthy stores, with one sample per minute. */
 const WELL: Readonly<Record<string, string>> = {
   'up{job="flotilla",instance="a"}': '1x100',
   'up{job="flotilla",instance="b"}': '1x100',
@@ -240,7 +240,7 @@ const WELL: Readonly<Record<string, string>> = {
 
 const NOTHING = '_x100'
 
-/** What is otherwise, for each alert. */
+/** The series overrides that trigger each alert. */
 const TROUBLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   FlotillaStoreUnreachable: { 'up{job="flotilla",instance="b"}': '0x100' },
   FlotillaStoreMissing: { 'flotilla_replicas{instance="b"}': NOTHING },
@@ -269,7 +269,7 @@ const TROUBLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   FlotillaVersionsDiffer: { 'flotilla_build_info{instance="c",version="2"}': '1x100' },
 }
 
-/** One scenario of `promtool test rules`: with these series, these alerts fire after an hour and a half, and no others. */
+/** A `promtool test rules` case which expects exactly these alerts to fire after 90 minutes. */
 function scenario(name: string, changes: Readonly<Record<string, string>>, firing: readonly string[]): Document {
   return {
     name,
@@ -286,7 +286,7 @@ function scenario(name: string, changes: Readonly<Record<string, string>>, firin
   }
 }
 
-test('every alert fires in the trouble that it is for, and no other does', { skip: skipWithout(PROMTOOL) }, () => {
+test('each failure scenario fires exactly its expected alerts', { skip: skipWithout(PROMTOOL) }, () => {
   assert.deepEqual(
     Object.keys(TROUBLES),
     RULES.map(({ alert }) => alert),

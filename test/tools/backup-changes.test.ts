@@ -1,4 +1,6 @@
-/** The changes of incremental backups: applied to their base they give the snapshot, wherever comparing was resumed, and damage never brings an old value back. */
+/**
+ * Incremental backups: base plus delta equals the snapshot from any resume point, and salvage returns no old values.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,7 +12,7 @@ import { type BackupFile, readManifest } from '../../tools/backup/manifest.ts'
 import { keyOfLine, RecordFileWriter } from '../../tools/backup/record-file.ts'
 import { ROOT } from '../support/places.ts'
 
-/** In the order of their bytes, which is not that of JavaScript's strings. */
+/** Sorted by bytes, which differs from JavaScript string order. */
 const KEYS = [
   ...['"', 'a', 'a\0', 'ab', 'é', '\uffee', '😀'].map((key) => ({ key })),
   { key: '/w==', keyEncoding: 'base64' },
@@ -34,7 +36,7 @@ async function all(...sources: readonly AsyncIterable<string>[]): Promise<string
   return lines
 }
 
-/** Three lines to a file, each in a block of its own. */
+/** Writes three lines per file and one line per block. */
 async function written(folder: string, prefix: string, lines: readonly string[]): Promise<BackupFile[]> {
   const files: BackupFile[] = []
   for (let first = 0; first < lines.length; first += 3) {
@@ -45,7 +47,7 @@ async function written(folder: string, prefix: string, lines: readonly string[])
   return files
 }
 
-/** Comparing is resumed after `done` lines. */
+/** Resumes the comparison after `done` lines. */
 async function backUp(folder: string, before: readonly string[], now: readonly string[], done: number) {
   const base = await written(folder, 'base', before)
   const last = now.slice(0, done).at(-1)
@@ -55,7 +57,7 @@ async function backUp(folder: string, before: readonly string[], now: readonly s
   return { base, lines, changes: await written(folder, 'changes', lines) }
 }
 
-test('there is one change for each key that differs, and with the base they give the snapshot', async (t) => {
+test('the delta has one entry per changed key, and reproduces the snapshot', async (t) => {
   const folder = newFolder(t)
   await fc.assert(
     fc.asyncProperty(CHOICES, CHOICES, fc.nat(KEYS.length), async (before, now, done) => {
@@ -66,7 +68,7 @@ test('there is one change for each key that differs, and with the base they give
   )
 })
 
-test('wherever changes are damaged or cut, what is salvaged is of the snapshot', async (t) => {
+test('salvaging a corrupt or truncated delta returns only records of the snapshot', async (t) => {
   const folder = newFolder(t)
   const now = linesOf([1, 2, 1, 0, 3, 2, 1, 1])
   const { base, changes } = await backUp(folder, linesOf(KEYS.map(() => 1)), now, 0)
@@ -88,8 +90,8 @@ test('wherever changes are damaged or cut, what is salvaged is of the snapshot',
   assert.deepEqual(await all(mergedLines(folder, base, changes)), now.slice(0, -3))
 })
 
-test('a backup of format 2 is read', async () => {
-  // Never to be written again: it is what people have on their disks.
+test('reads a format 2 backup', async () => {
+  // Never regenerate this fixture: it represents existing backups.
   const kept = path.join(ROOT, 'test/tools/backup-format-2')
   const { keys, files, changes = [] } = await readManifest(kept)
   const records = (await all(mergedLines(kept, files, changes))).map(

@@ -1,4 +1,4 @@
-/** The files of backups: one that was written once and is kept here is read for ever, gzip reads it too, and of a damaged one everything that is whole is found. */
+/** Backup files: format compatibility, readability with gzip, and salvage of intact blocks. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,7 +10,7 @@ import { encodeMember } from '../../tools/backup/member.ts'
 import { blocksOf, readRecordFile } from '../../tools/backup/record-file.ts'
 import { ROOT } from '../support/places.ts'
 
-/** Never to be written again: it is what people have on their disks. */
+/** Never regenerate this fixture: it represents existing backups. */
 const KEPT = path.join(ROOT, 'test/tools/backup-format-1')
 
 const LINES = [
@@ -28,7 +28,7 @@ async function linesOf(bytes: Buffer): Promise<string[]> {
   return lines
 }
 
-test('a backup of format 1 is read', async () => {
+test('reads a format 1 backup', async () => {
   const manifest = await readManifest(KEPT)
   assert.deepEqual([manifest.revision, manifest.keys, manifest.takenAt], [14, 4, '2026-12-20T03:00:00.000Z'])
   for (const [i, file] of manifest.files.entries()) {
@@ -39,18 +39,18 @@ test('a backup of format 1 is read', async () => {
   }
 })
 
-test('one of a later format is refused by its number', async () => {
+test('rejects a newer format and reports its version', async () => {
   const folder = mkdtempSync(path.join(tmpdir(), 'flotilla-manifest-'))
   try {
     const text = readFileSync(path.join(KEPT, 'manifest.json'), 'utf8')
     writeFileSync(path.join(folder, 'manifest.json'), text.replace('"format": 1', '"format": 3'))
-    await assert.rejects(readManifest(folder), /has format 3, and this release reads formats up to 2/)
+    await assert.rejects(readManifest(folder), { code: 'INVALID_ARGUMENT', message: /format 3\b.*\b2$/ })
   } finally {
     rmSync(folder, { recursive: true })
   }
 })
 
-test('wherever a file is damaged or cut, every block that is whole is found', async () => {
+test('finds all intact blocks in a corrupt or truncated file', async () => {
   const blocks = await Promise.all([1, 2, 3].map((n) => encodeMember(Buffer.from(`${n}a\n${n}b\n`), 2)))
   const [first = 0, second = 0] = blocks.map((block) => block.length)
   const whole = Buffer.concat(blocks)

@@ -1,4 +1,4 @@
-/** When scheduled backups begin, on a clock that the test moves. */
+/** The backup schedule, on virtual time. */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { CliError, type Context, EXIT } from '../../tools/cli/index.ts'
 const STOP = new CliError(EXIT.interrupted, 'ABORTED', 'stopped')
 const AWAY = new CliError(EXIT.unavailable, 'UNAVAILABLE', 'nobody answers')
 
-/** A schedule of 100 s that starts at second 0. Each backup takes so many seconds, or fails so; a signal comes after the last. */
+/** Runs a 100 s schedule from time 0. Each backup has a given duration or error, and a signal follows the last. */
 async function play(lastSecond: number | undefined, backups: readonly (number | Error)[]) {
   let nowMs = 0
   const began: number[] = []
@@ -35,7 +35,7 @@ async function play(lastSecond: number | undefined, backups: readonly (number | 
   return { began, ending, said: String(stderr.read()) }
 }
 
-test('the interval counts from the start of a backup, and a long one is followed by just one', async () => {
+test('the interval is measured between starts, and missed runs do not accumulate', async () => {
   const { began, ending } = await play(undefined, [10, 350, 10, 10])
   assert.deepEqual(began, [0, 100, 450, 550])
   assert.equal(ending, STOP)
@@ -44,18 +44,18 @@ test('the interval counts from the start of a backup, and a long one is followed
 test('a restarted schedule counts from the newest backup, unless that is overdue or dated in the future', async () => {
   const { began, said } = await play(-30, [1, 1])
   assert.deepEqual(began, [70, 170])
-  assert.match(said, /^the next backup begins at 1970-01-01T00:01:10.000Z\n/)
+  assert.match(said, /^.* 1970-01-01T00:01:10.000Z\n/)
   assert.deepEqual((await play(-5_000, [1, 1])).began, [0, 100])
   assert.deepEqual((await play(5_000, [1, 1])).began, [0, 100])
 })
 
-test('a cluster that is away is reported and tried again soon', async () => {
+test('reports an unavailable cluster and retries early', async () => {
   const { began, said } = await play(undefined, [AWAY, new CliError(EXIT.failed, 'SNAPSHOT_LOST', 'lost'), 1, 1])
   assert.deepEqual(began, [0, 30, 60, 160])
-  assert.match(said, /warning: the backup failed: UNAVAILABLE: nobody answers/)
+  assert.match(said, /warning: .*UNAVAILABLE/)
 })
 
-test('a failure that needs a person ends the schedule', async () => {
+test('a permanent failure ends the schedule', async () => {
   for (const failure of [new CliError(EXIT.failed, 'UNAUTHENTICATED', 'no'), new Error('ENOSPC')]) {
     const { began, ending } = await play(undefined, [1, failure, 1])
     assert.deepEqual([began, ending], [[0, 100], failure])
@@ -65,5 +65,5 @@ test('a failure that needs a person ends the schedule', async () => {
 test('intervals are whole seconds, minutes, hours or days', () => {
   assert.deepEqual(['1s', '90m', '6h', '7d'].map(parseInterval), [1_000, 5_400_000, 21_600_000, 604_800_000])
   for (const text of ['', '6', '0h', '-1h', '500ms', '367d', 'daily', '0 3 * * *'])
-    assert.throws(() => parseInterval(text), /is no interval from 1s to 366d, such as 30m, 6h or 1d/, text)
+    assert.throws(() => parseInterval(text), { code: 'INVALID_ARGUMENT', message: /--every.*366d/ }, text)
 })

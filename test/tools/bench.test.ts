@@ -1,4 +1,4 @@
-/** `flotilla bench`: the words reach the benchmark untouched, its output and exit code come back, and completion knows its options. */
+/** `flotilla bench`: forwarding of arguments, output and exit codes, and completion of its options. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -12,7 +12,7 @@ import { run } from './run.ts'
 const SHORT = ['--duration', '200ms', '--warm-up', '0s', '--connections', '2', '--keys', '10']
 const WAIT_MS = 30_000
 
-test('help is that of the benchmark, under the name that was typed', async () => {
+test("shows the benchmark's help under the invoked name", async () => {
   const top = await run(['bench', '--help'])
   assert.deepEqual([top.exitCode, top.stderr], [0, ''])
   assert.match(top.stdout, /^Usage: flotilla bench \[options\] \[command\]/)
@@ -24,7 +24,7 @@ test('help is that of the benchmark, under the name that was typed', async () =>
   assert.match((await run(['help', 'bench'])).stdout, /^ {2}compare .*ratios$/ms)
 })
 
-test('the options that completion offers are those that the benchmark takes', async () => {
+test("completion offers exactly the benchmark's options", async () => {
   const help = await run(['bench', '--help'])
   const named = [...(help.stdout.split('Commands:')[1] ?? '').matchAll(/^ {2}([a-z]+) \[/gm)].map(([, name]) => name)
   assert.deepEqual(
@@ -42,11 +42,11 @@ test('the options that completion offers are those that the benchmark takes', as
   }
   const script = (await run(['completion', 'bash'])).stdout
   assert.match(script, /'bench run'\) words='' options='[^']*--leaders/)
-  // Its own -e, and no option of the other commands.
+  // It has its own -e and no global options.
   assert.doesNotMatch(/'bench run'\) .*/.exec(script)?.[0] ?? '', /--output|--endpoint\b(?!s)/)
 })
 
-test('a load runs, with the endpoint from wherever other commands take it', async (t) => {
+test('runs a workload against the configured endpoint', async (t) => {
   const server = await startFakeServer(likeFlotilla)
   t.after(() => server.close())
   const endpoint = `http://127.0.0.1:${server.port}`
@@ -62,7 +62,7 @@ test('a load runs, with the endpoint from wherever other commands take it', asyn
   }
 })
 
-test('mistakes are exit code 2 with one sentence, and what cannot be reached is 1', async () => {
+test('exits with 2 for usage errors and 1 for an unreachable target', async () => {
   for (const words of [['sprint'], ['run', '--frobnicate'], ['compare', '--systems', 'redis'], ['run', '-o', 'json']]) {
     const ran = await run(['bench', ...words])
     assert.deepEqual([ran.exitCode, ran.stdout], [2, ''], words.join(' '))
@@ -70,7 +70,7 @@ test('mistakes are exit code 2 with one sentence, and what cannot be reached is 
   }
   const global = await run(['-o', 'json', 'bench', 'run'])
   assert.deepEqual([global.exitCode, global.stdout], [2, ''])
-  assert.match(global.stderr, /^error: INVALID_ARGUMENT: --output before bench means nothing/)
+  assert.match(global.stderr, /^error: INVALID_ARGUMENT: .*--output/)
   const nobody = await run(['bench', 'run', ...SHORT, '-e', '127.0.0.1:1'])
   assert.equal(nobody.exitCode, 1)
   assert.match(nobody.stderr, /ECONNREFUSED/)
@@ -80,7 +80,7 @@ for (const [signal, exitCode] of [
   ['SIGINT', 130],
   ['SIGKILL', null],
 ] as const) {
-  test(`${signal} ends the benchmark too`, async (t) => {
+  test(`${signal} also stops the benchmark process`, async (t) => {
     const server = await startFakeServer(likeFlotilla)
     t.after(() => server.close())
     const words = ['bench', 'run', '-e', `127.0.0.1:${server.port}`, '--duration', '5m']
@@ -95,7 +95,7 @@ for (const [signal, exitCode] of [
   })
 }
 
-/** The process that measures, once it has begun: it holds the other end of the pipe. */
+/** Finds the benchmark's child process once it has started. */
 async function benchOf(child: ChildProcess): Promise<number> {
   await once(child.stdout as NonNullable<ChildProcess['stdout']>, 'data')
   const { readFileSync } = await import('node:fs')

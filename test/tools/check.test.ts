@@ -1,4 +1,4 @@
-/** What `flotilla check` finds where something is wrong; on sound clusters it runs among the tests of real processes. */
+/** The failures that `flotilla check` detects. The process tests run it against healthy clusters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { latenciesOf } from '../../tools/cli/percentiles.ts'
@@ -11,7 +11,7 @@ function shard(id: number, start: string, end: string | null): Parameters<typeof
   return { id, kind: 'data', start, end, epoch: { membership: 1, range: 1 }, leader: 's1', replicas: [], keys: 0 }
 }
 
-test('ranges: gaps, overlaps and ends are named', () => {
+test('ranges: reports gaps, overlaps and uncovered ends', () => {
   assert.deepEqual(coverageProblems([shard(3, 'm%FF', null), shard(2, '', 'm%FF')]), [])
   assert.deepEqual(coverageProblems([]), ['there are no data shards'])
   assert.deepEqual(coverageProblems([shard(2, 'a', 'm'), shard(3, 'n', 'z')]), [
@@ -21,14 +21,14 @@ test('ranges: gaps, overlaps and ends are named', () => {
   ])
   assert.deepEqual(coverageProblems([shard(2, '', 'n'), shard(3, 'm', null)]), ['shards 2 and 3 overlap'])
   assert.deepEqual(coverageProblems([shard(2, '', null), shard(3, 'm', null)]), ['shards 2 and 3 overlap'])
-  // As bytes: %FF is one, above every letter.
+  // Bounds compare as bytes, so %FF sorts after every letter.
   assert.deepEqual(coverageProblems([shard(2, '', 'a'), shard(4, '%FF', null), shard(3, 'a', '%FF')]), [])
   assert.deepEqual(coverageProblems([shard(2, '', 'b'), shard(3, 'b', 'b'), shard(4, 'b', null)]), [
     'shard 3 is empty: from b to b',
   ])
 })
 
-test('consistency: other values, other revisions and missing keys are differences', () => {
+test('consistency: reports differing values, differing revisions and missing keys', () => {
   const members = ['s1', 's2'].map((store) => ({ store, endpoint: '' }))
   const entry = { key: 'k', value: 'v', encoding: 'utf8', revision: 7 } as const
   assert.deepEqual(differencesOf(members, [[entry], [entry]]), [])
@@ -40,7 +40,7 @@ test('consistency: other values, other revisions and missing keys are difference
   assert.equal(differencesOf(members, [[entry], [{ ...entry, keyEncoding: 'base64' }]]).length, 2)
 })
 
-test('performance: slow, too few or failed writes fail it', () => {
+test('performance: fails on high latency, low throughput or errors', () => {
   const fast = Array.from({ length: 1000 }, () => 5)
   const oks = (...all: Parameters<typeof judge>): boolean[] => judge(...all).map(({ ok }) => ok)
   assert.deepEqual(oks(fast, new Map(), 100, 10_000), [true, true, true])
@@ -50,13 +50,13 @@ test('performance: slow, too few or failed writes fail it', () => {
   assert.deepEqual(oks([], new Map(), 100, 10_000), [false, false, true])
 })
 
-test('percentiles are samples that were measured, by the nearest rank', () => {
+test('percentiles use the nearest-rank method', () => {
   const samples = Array.from({ length: 100 }, (_, position) => 100 - position)
   assert.deepEqual(latenciesOf(samples), { minMs: 1, avgMs: 50.5, p50Ms: 50, p90Ms: 90, p99Ms: 99, maxMs: 100 })
   assert.deepEqual(Object.values(latenciesOf([])), Array(6).fill(null))
 })
 
-test('a finding names the first of many problems and how many more there are', () => {
+test('a finding lists the first problems and counts the rest', () => {
   const problems = Array.from({ length: 8 }, (_, number) => `p${number}`)
   assert.deepEqual(finding('x', problems, 'fine'), { what: 'x', ok: false, detail: 'p0; p1; p2; p3; p4; and 3 more' })
   assert.deepEqual(finding('x', [], 'fine'), { what: 'x', ok: true, detail: 'fine' })

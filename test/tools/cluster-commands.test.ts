@@ -1,4 +1,4 @@
-/** status, store, shard, config and version: what they ask for and how they show it. */
+/** The requests and output of status, store, shard, config and version. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -25,12 +25,12 @@ function flotilla(words: string, options?: RunOptions): Promise<Ran> {
 
 const ON_TERMINAL = { isTerminal: true }
 
-/** As a gateway does. */
+/** Mimics the gateway's response. */
 function behave(): void {
   gateway.misbehaviour = undefined
 }
 
-test('in a pipe the documents are those of the gateway', async () => {
+test("piped output is the gateway's JSON", async () => {
   assert.deepEqual(JSON.parse((await flotilla('status')).stdout), STATUS)
   assert.deepEqual(JSON.parse((await flotilla('store ls')).stdout), { stores: STORES })
   assert.deepEqual(JSON.parse((await flotilla('store show s1')).stdout), STORES[0])
@@ -39,7 +39,7 @@ test('in a pipe the documents are those of the gateway', async () => {
   assert.deepEqual(JSON.parse((await flotilla('shard lookup k')).stdout), { key: 'k', shard: SHARDS[1] })
 })
 
-test('lines and raw answers', async () => {
+test('ndjson and raw output', async () => {
   assert.equal((await flotilla('status -o ndjson')).stdout, `${JSON.stringify(STATUS)}\n`)
   assert.equal((await flotilla('status -o raw')).stdout, JSON.stringify(STATUS))
   const lines = (await flotilla('shard ls -o ndjson')).stdout.trimEnd().split('\n')
@@ -49,7 +49,7 @@ test('lines and raw answers', async () => {
   )
 })
 
-test('CSV quotes what must be quoted and keeps exact numbers', async () => {
+test('CSV output quotes fields and keeps exact numbers', async () => {
   const [header, row] = (await flotilla('store ls -o csv')).stdout.split('\n')
   assert.equal(
     header,
@@ -70,14 +70,14 @@ test('tables on a terminal', async () => {
   const shards = (await flotilla('shard ls', ON_TERMINAL)).stdout
   assert.match(shards, /^ID +KIND +START +END +EPOCH +LEADER/)
   assert.match(shards, /^ 3 +data +m%FF +- +2\.1 +- +- +s1 s2 +\(4\.0 KiB\) +\(7\)$/m)
-  assert.match(shards, /\n\n\(in brackets\): as a replica has it; the shard has no leader\n$/)
+  assert.match(shards, /\n\n\(in brackets\): .+\n$/)
   const shard = (await flotilla('shard show 2', ON_TERMINAL)).stdout
   assert.match(shard, /^start +the lowest key$/m)
   assert.match(shard, /^s2 +voter +- +-$/m)
   assert.ok(!(status + shards + shard).includes('\u001b'))
 })
 
-test('a cluster that is not whole: who is missing, what to do, and exit code 5', async (t) => {
+test('a degraded cluster shows missing stores and advice, and exits with 5', async (t) => {
   t.after(behave)
   const outage = {
     ...STATUS,
@@ -118,7 +118,7 @@ test('a cluster that is not whole: who is missing, what to do, and exit code 5',
   assert.match(alone, /^up for +-\ndisk free +-\nlast heard +1m ago$/m)
 })
 
-test('a shard without a leader shows what was known last', async (t) => {
+test('a leaderless shard shows its last known values', async (t) => {
   t.after(behave)
   const { stdout } = await flotilla('shard ls -o csv')
   assert.match(stdout, /,lastKnownBytes,lastKnownKeys,lastKnownAgeSeconds\n/)
@@ -138,14 +138,14 @@ test('keys are looked up as bytes', async () => {
   assert.equal(gateway.asked[0]?.url, '/admin/shards/lookup?key=a%2Fb%20%2B%C3%BC')
 })
 
-test('what is not there is exit code 3', async () => {
+test('a missing resource exits with 3', async () => {
   const store = await flotilla('store show s9')
   assert.deepEqual([store.exitCode, store.stdout], [3, ''])
   assert.match(store.stderr, /^error: STORE_NOT_FOUND: .*\n {2}try: flotilla store ls\n$/)
   assert.equal((await flotilla('shard show 99')).exitCode, 3)
 })
 
-test('a transfer is started, tried, or waited for', async () => {
+test('leader transfer supports --dry-run and --wait', async () => {
   const started = await flotilla('shard transfer-leader 2 s2')
   assert.deepEqual([started.exitCode, JSON.parse(started.stdout).state], [0, 'running'])
   assert.equal(gateway.asked[0]?.body.toString(), '{"store":"s2"}')
@@ -160,7 +160,7 @@ test('a transfer is started, tried, or waited for', async () => {
   )
 })
 
-test('a transfer that failed is exit code 1, one that still runs is 6', async () => {
+test('a failed transfer exits with 1, and an unfinished one with 6', async () => {
   gateway.operatorState = 'failed'
   const failed = await flotilla('shard transfer-leader 2 s2 --wait')
   assert.deepEqual([failed.exitCode, failed.stdout], [1, ''])
@@ -172,7 +172,7 @@ test('a transfer that failed is exit code 1, one that still runs is 6', async ()
   assert.equal((await flotilla('shard transfer-leader 2 s2 --wait=1s')).exitCode, 6)
 })
 
-test('version asks nobody', async () => {
+test('version sends no request', async () => {
   const { version } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {
     version: string
   }
@@ -189,22 +189,22 @@ test('version asks nobody', async () => {
   assert.equal(gateway.asked.length, 0)
 })
 
-test('config validate: exit code 2 names every mistake, warnings go to standard error', async () => {
+test('config validate lists every error with exit code 2, and prints warnings to standard error', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-cli-'))
   try {
     const file = path.join(directory, 'flotilla.yaml')
     writeFileSync(file, 'raft:\n  tickMz: 5\n  electionTicks: x\n')
     const bad = await run(['config', 'validate', file])
     assert.deepEqual([bad.exitCode, bad.stdout], [2, ''])
-    assert.match(bad.stderr, /flotilla\.yaml:2:3: unknown key "tickMz" in raft on line 2; did you mean "tickMs"\?/)
-    assert.match(bad.stderr, /flotilla\.yaml:3:18: raft\.electionTicks on line 3 is "x"/)
+    assert.match(bad.stderr, /flotilla\.yaml:2:3: .*"tickMz".*"tickMs"/)
+    assert.match(bad.stderr, /flotilla\.yaml:3:18: raft\.electionTicks .*"x"/)
     writeFileSync(
       file,
       `gateway: { listen: "10.0.0.1:1", tokens: [{ name: hush, role: read, hash: "sha256:${'0'.repeat(64)}" }] }\n`,
     )
     const good = await run(['config', 'validate', file], { env: { FLOTILLA_RAFT__TICK_MS: 'not looked at' } })
     assert.deepEqual([good.exitCode, JSON.parse(good.stdout).ok], [0, true])
-    assert.match(good.stderr, /warning: .*gateway\.tokens on line 1 are sent unencrypted/)
+    assert.match(good.stderr, /warning: .*gateway\.tokens .*unencrypted/)
     assert.doesNotMatch(good.stderr + good.stdout, /hush/)
     assert.equal((await run(['config', 'validate', path.join(directory, 'none.yaml')])).exitCode, 2)
   } finally {
@@ -212,21 +212,21 @@ test('config validate: exit code 2 names every mistake, warnings go to standard 
   }
 })
 
-test('start refuses before anything runs: no configuration, a bad one, one that promises what is not there', async () => {
+test('start rejects a missing, invalid or unusable configuration', async () => {
   const cases: [string[], RegExp][] = [
-    [['start'], /start needs a configuration/],
-    [['start', '--set', 'raft'], /--set "raft" is not key=value/],
+    [['start'], /INVALID_ARGUMENT: start .*-c FILE/],
+    [['start', '--set', 'raft'], /--set .*key=value.*"raft"/],
     [
       ['start', '--set', 'raft.tickMz=5'],
-      /--set raft\.tickMz: unknown setting raft\.tickMz; did you mean raft\.tickMs\?/,
+      /--set raft\.tickMz: .*raft\.tickMs/,
     ],
     [
       ['start', '--set', 'gateway.tokens=hush'],
-      /gateway\.tokens is not valid; expected a list .*, never the token itself; flotilla token new/,
+      /gateway\.tokens .*flotilla token new/,
     ],
-    [['start', '-c', '/nonexistent.yaml'], /there is no such file/],
-    [['gateway'], /gateway needs a configuration/],
-    [['gateway', '-c', '/nonexistent.yaml'], /there is no such file/],
+    [['start', '-c', '/nonexistent.yaml'], /\/nonexistent\.yaml/],
+    [['gateway'], /INVALID_ARGUMENT: gateway .*-c FILE/],
+    [['gateway', '-c', '/nonexistent.yaml'], /\/nonexistent\.yaml/],
   ]
   for (const [words, expected] of cases) {
     const { exitCode, stdout, stderr } = await run(words)

@@ -1,4 +1,4 @@
-/** `flotilla completion`: what the shells themselves make of the scripts. */
+/** Runs the scripts of `flotilla completion` in real shells. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ function absence(shell: string): string | false {
   return error === undefined ? false : `${shell} is not installed`
 }
 
-/** What a shell prints that first loads the completion script and then runs `lines`. */
+/** Loads the completion script in a shell, runs `lines` and returns the output. */
 async function inShell(
   shell: string,
   flags: readonly string[],
@@ -34,14 +34,14 @@ async function inShell(
   }
 }
 
-/** Stands for the program, which is asked for names: says what it was asked, as one of them. */
+/** A stub CLI that echoes its arguments as a completion candidate. */
 const STUB: Readonly<Record<string, string>> = {
   bash: 'flotilla() { printf "%s\\n" s1 s2 "asked-$3-$7"; }',
   zsh: 'flotilla() { print -rl -- s1 s2 "asked-$3-$7" }',
   fish: 'function flotilla; printf "%s\\n" s1 s2 asked-$argv[3]-$argv[7]; end',
 }
 
-/** What each shell offers for the last of `words`. */
+/** Returns each shell's candidates for the last of `words`. */
 const OFFERS: Readonly<Record<string, (words: readonly string[]) => Promise<string[]>>> = {
   bash: (words) =>
     inShell(
@@ -49,7 +49,7 @@ const OFFERS: Readonly<Record<string, (words: readonly string[]) => Promise<stri
       ['--norc'],
       [
         STUB.bash ?? '',
-        // As bash has it, which takes an address for several words.
+        // Bash splits a URL into several words.
         `COMP_LINE='flotilla ${words.join(' ')}'`,
         `COMP_WORDS=(flotilla ${words.map((word) => `'${word}'`).join(' ')})`,
         `COMP_CWORD=${words.length}`,
@@ -57,7 +57,7 @@ const OFFERS: Readonly<Record<string, (words: readonly string[]) => Promise<stri
         `printf '%s\\n' "${'$'}{COMPREPLY[@]}"`,
       ],
     ),
-  // Completion itself needs a terminal; its two functions that take the words are replaced.
+  // Real completion needs a terminal, so stub the two functions that receive candidates.
   zsh: async (words) => {
     const offered = await inShell(
       'zsh',
@@ -71,7 +71,7 @@ const OFFERS: Readonly<Record<string, (words: readonly string[]) => Promise<stri
         `CURRENT=${words.length + 1}`,
         '_flotilla',
       ],
-      // As compinit has it, which does its work only in a terminal.
+      // Emulates compinit, which works only in a terminal.
       'compdef() { : }',
     )
     const begun = words.at(-1) ?? ''
@@ -91,7 +91,7 @@ const OFFERS: Readonly<Record<string, (words: readonly string[]) => Promise<stri
 
 for (const [shell, offers] of Object.entries(OFFERS)) {
   const skip = absence(shell)
-  test(`${shell} completes commands, words below them, options and their values`, { skip }, async () => {
+  test(`${shell} completes commands, subcommands, options and values`, { skip }, async () => {
     assert.deepEqual((await offers(['sca'])).sort(), ['scan'])
     assert.deepEqual((await offers(['shard', 'l'])).sort(), ['lookup', 'ls'])
     assert.deepEqual((await offers(['--endpoint', 'shard', 'sca'])).sort(), ['scan'])
@@ -102,7 +102,7 @@ for (const [shell, offers] of Object.entries(OFFERS)) {
     assert.deepEqual((await offers(['debug', 'profile', 'h'])).sort(), ['heap'])
   })
 
-  test(`${shell} asks the cluster for the names of stores, shards and settings, where one belongs`, {
+  test(`${shell} fetches store, shard and setting names from the cluster`, {
     skip,
   }, async () => {
     assert.deepEqual((await offers(['store', 'show', 's'])).sort(), ['s1', 's2'])
@@ -124,7 +124,7 @@ for (const [shell, offers] of Object.entries(OFFERS)) {
   })
 }
 
-test('every command of the program is in every script', async () => {
+test('every script includes every command', async () => {
   const { stdout: help } = await run(['--help'])
   const names = [...(help.split('Commands:')[1] ?? '').matchAll(/^ {2}([a-z][a-z-]+)/gm)].map(([, name = '']) => name)
   assert.ok(names.length > 10, `only ${names.length} commands`)
@@ -136,7 +136,7 @@ test('every command of the program is in every script', async () => {
   }
 })
 
-test('bash finds its place behind an address, which it takes for several words', {
+test('bash completes after a URL that it splits into several words', {
   skip: absence('bash'),
 }, async () => {
   const words = ['-e', 'http', ':', '//127.0.0.1', ':', '9480', 'store', 'show', 'asked']
@@ -151,7 +151,7 @@ test('bash finds its place behind an address, which it takes for several words',
   assert.deepEqual(await inShell('bash', ['--norc'], lines), ['asked-store-http://127.0.0.1:9480'])
 })
 
-test('names are those of the cluster; error codes have theirs without one', async (t) => {
+test('names come from the cluster, and error codes are available offline', async (t) => {
   const h = await startHarness(t)
   const names = async (kind: string, port = h.gateway.port): Promise<[number, string[]]> => {
     const words = ['-e', `http://127.0.0.1:${port}`, 'completion', 'names', kind, '-o', 'raw']
@@ -173,7 +173,7 @@ function idOf({ id }: { readonly id: string | number }): string {
   return String(id)
 }
 
-test('another shell is exit code 2, with a suggestion', async () => {
+test('an unknown shell exits with 2 and a suggestion', async () => {
   const { exitCode, stdout, stderr } = await run(['completion', 'bahs'])
   assert.deepEqual([exitCode, stdout], [2, ''])
   assert.match(stderr, /Did you mean bash\?/)

@@ -1,4 +1,4 @@
-/** `flotilla config`: against a gateway with the real schema, and on files alone. */
+/** `flotilla config`, both offline and against a gateway with the real schema. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -27,7 +27,7 @@ function files(t: TestContext, ...texts: readonly string[]): string[] {
   })
 }
 
-test('show prints every setting, its default and its source where that is wished, and no secret', async (t) => {
+test('show prints all settings, optionally with defaults and sources, and redacts secrets', async (t) => {
   const { flotilla, show } = await start(t)
   assert.deepEqual(JSON.parse((await flotilla('config show')).stdout), await show())
   const plain = (await flotilla('config show', ON_TERMINAL)).stdout
@@ -43,7 +43,7 @@ test('show prints every setting, its default and its source where that is wished
   assert.match(csv, /^placement\.downAfter,300000,300000,default,true,ms$/m)
 })
 
-test('get prints one; an unknown one is not found, and the near one is named', async (t) => {
+test('get prints one setting, and suggests a correction for an unknown name', async (t) => {
   const { flotilla } = await start(t)
   assert.equal((await flotilla('config get placement.downAfter', ON_TERMINAL)).stdout, '5m\n')
   assert.equal((await flotilla('config get placement.downAfter -o raw')).stdout, '300000\n')
@@ -53,7 +53,7 @@ test('get prints one; an unknown one is not found, and the near one is named', a
   assert.match(lost.stderr, /did you mean placement\.downAfter\?/)
 })
 
-test('set changes one setting, takes values as a file does, and null gives it back', async (t) => {
+test('set parses values as in a file, and null resets a setting', async (t) => {
   const { flotilla, show } = await start(t)
   const value = async (name: string) => (await show())[name]?.value
   const tried = await flotilla('config set placement.downAfter 10m --dry-run')
@@ -79,7 +79,7 @@ test('set changes one setting, takes values as a file does, and null gives it ba
   assert.match((await flotilla('config history', ON_TERMINAL)).stdout, /^ +1 .*placement\.downAfter: not set -> 10m$/m)
 })
 
-test('diff tells what is not at its default, and what a file would change', async (t) => {
+test('diff compares with the defaults or with a file', async (t) => {
   const { flotilla } = await start(t)
   const [old = '', fresh = ''] = files(t, 'raft: { tickMs: 20 }', 'placement: { downAfter: 1h }')
   const changed = JSON.parse((await flotilla('config diff')).stdout).differences
@@ -99,7 +99,7 @@ test('diff tells what is not at its default, and what a file would change', asyn
   assert.equal((await run(['config', 'diff', old, old], ON_TERMINAL)).stdout, 'no differences\n')
 })
 
-test('show -c asks no store: what one would be started with, and why', async (t) => {
+test('show -c resolves values and sources offline', async (t) => {
   const [file = '', wrong = ''] = files(t, 'raft: { tickMs: 20 }\ntransport: { password: hunter2, user: u }', 'raft: 5')
   const env = { FLOTILLA_RAFT__ELECTION_TICKS: '20' }
   const shown = await run(['config', 'show', '--effective', '-c', file], { ...ON_TERMINAL, env })

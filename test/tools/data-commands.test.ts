@@ -1,4 +1,4 @@
-/** get, put, del and scan against a gateway that follows the contract: output forms, exit codes, bytes. */
+/** get, put, del and scan against a fake gateway: output formats, exit codes and binary data. */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, test } from 'node:test'
 import fc from 'fast-check'
@@ -21,14 +21,14 @@ function flotilla(words: readonly string[], options?: RunOptions): Promise<Ran> 
   return run(['-e', gateway.endpoint, ...words], options)
 }
 
-test('get in a pipe prints the bytes and nothing else', async () => {
+test('a piped get prints only the raw bytes', async () => {
   const value = Buffer.from([0, 255, 10, 13, 10])
   gateway.put('k', value)
   const { exitCode, bytes, stderr } = await flotilla(['get', 'k'])
   assert.deepEqual([exitCode, bytes, stderr], [0, value, ''])
 })
 
-test('get in every form', async () => {
+test('get supports every output format', async () => {
   gateway.put('k', 'a,"b"\n')
   const revision = gateway.records.get('k')?.revision
   const json = await flotilla(['get', 'k', '-o', 'json'])
@@ -43,7 +43,7 @@ test('get in every form', async () => {
   assert.equal(raw.stdout, 'a,"b"\n')
 })
 
-test('put and touch give lifetimes, and get shows what is left', async () => {
+test('put and touch set a TTL, and get shows the remaining time', async () => {
   const stored = await flotilla(['put', 'k', 'value', '--ttl', '30'])
   const revision = gateway.records.get('k')?.revision
   assert.deepEqual(JSON.parse(stored.stdout), { key: 'k', revision, expiresIn: 30 })
@@ -58,7 +58,7 @@ test('put and touch give lifetimes, and get shows what is left', async () => {
   assert.match(absent.stderr, /KEY_NOT_FOUND/)
 })
 
-test('what was exported goes on with the lifetime that it had left', async () => {
+test('export and import preserve the remaining TTL', async () => {
   await flotilla(['put', 'a', '1', '--ttl', '30'])
   await flotilla(['put', 'b', '2'])
   const { stdout } = await flotilla(['export'])
@@ -80,20 +80,20 @@ test('what was exported goes on with the lifetime that it had left', async () =>
   assert.match(refused.stderr, /INVALID_ARGUMENT: line 1 .*expiresIn/)
 })
 
-test('a missing key is exit code 3, with an empty standard output, a code, a sentence and the next command', async () => {
+test('a missing key exits with 3, and prints an error and a suggestion to standard error only', async () => {
   const { exitCode, stdout, stderr } = await flotilla(['get', 'nothing'])
   assert.deepEqual([exitCode, stdout], [3, ''])
   assert.equal(stderr, 'error: KEY_NOT_FOUND: the key does not exist\n  try: flotilla scan\n')
 })
 
-test('what could move the cursor of a terminal is shown as escapes', async () => {
+test('escapes terminal control characters', async () => {
   gateway.put('k\u001b[2J', Buffer.from([0x1b, 0x5b, 0xff, 0x41]))
   const { stdout } = await flotilla(['scan'], { isTerminal: true })
   assert.match(stdout, /k\\x1b\[2J +\\x1b\[\\xffA +\d+/)
   assert.ok(!stdout.includes('\u001b'))
 })
 
-test('put stores text, standard input and nothing at all', async () => {
+test('put stores text, standard input and empty values', async () => {
   const stored = await flotilla(['put', 'k', 'value'])
   assert.deepEqual(JSON.parse(stored.stdout), { key: 'k', revision: gateway.records.get('k')?.revision })
   assert.equal(gateway.records.get('k')?.value.toString(), 'value')
@@ -107,12 +107,12 @@ test('put stores text, standard input and nothing at all', async () => {
   assert.equal((await flotilla(['put', 'k', 'v', '-o', 'raw'])).stdout, '')
 })
 
-test('put reads no more of standard input than a value can have', async () => {
+test('put stops reading standard input at the value size limit', async () => {
   await flotilla(['put', 'k', '-'], { stdin: Buffer.alloc(3 * 1024 * 1024) })
   assert.equal(gateway.asked[0]?.body.length, 1024 * 1024 + 1)
 })
 
-test('conditions: exit code 4 when they do not hold', async () => {
+test('a failed condition exits with 4', async () => {
   assert.equal((await flotilla(['put', 'k', '1', '--if-absent'])).exitCode, 0)
   const refused = await flotilla(['put', 'k', '2', '--if-absent'])
   assert.deepEqual([refused.exitCode, refused.stdout], [4, ''])
@@ -124,13 +124,13 @@ test('conditions: exit code 4 when they do not hold', async () => {
   assert.equal((await flotilla(['put', 'k', '3', '--if-revision', String(revision)])).exitCode, 0)
   assert.equal((await flotilla(['put', 'k', '4', '--if-revision', String(revision)])).exitCode, 4)
   assert.equal(gateway.records.get('k')?.value.toString(), '3')
-  // No key has revision 0, which is what scripts have of a key that they did not find.
+  // Scripts use revision 0 for a missing key.
   assert.equal((await flotilla(['put', 'k', '4', '--if-revision', '0'])).exitCode, 4)
   assert.equal((await flotilla(['put', 'new', '1', '--if-revision', '0'])).exitCode, 0)
   assert.equal((await flotilla(['del', 'new', '--if-revision', '0'])).exitCode, 4)
 })
 
-test('del says whether there was something, and a missing key is no error', async () => {
+test('del reports whether the key existed, and succeeds either way', async () => {
   gateway.put('k', 'v')
   assert.deepEqual(JSON.parse((await flotilla(['del', 'k'])).stdout), { key: 'k', deleted: 1 })
   const again = await flotilla(['del', 'k'])
@@ -138,7 +138,7 @@ test('del says whether there was something, and a missing key is no error', asyn
   assert.match((await flotilla(['del', 'k'], { isTerminal: true })).stdout, /^nothing to delete/)
 })
 
-test('del with a revision deletes nothing else', async () => {
+test('del --if-revision deletes only that revision', async () => {
   gateway.put('k', 'v')
   const revision = Number(gateway.records.get('k')?.revision)
   assert.equal((await flotilla(['del', 'k', '--if-revision', String(revision + 1)])).exitCode, 4)
@@ -148,7 +148,7 @@ test('del with a revision deletes nothing else', async () => {
   assert.equal(gateway.records.has('k'), false)
 })
 
-test('scan turns pages until the end, or until there are enough', async () => {
+test('scan paginates to the end or to the limit', async () => {
   for (const key of ['a', 'b', 'c', 'd', 'e']) gateway.put(key, key.toUpperCase())
   const all = JSON.parse((await flotilla(['scan'])).stdout) as { items: { key: string }[]; next: string | null }
   assert.deepEqual([all.items.map((item) => item.key), all.next], [['a', 'b', 'c', 'd', 'e'], null])
@@ -168,19 +168,19 @@ test('scan turns pages until the end, or until there are enough', async () => {
   assert.match(table, /^KEY {2}VALUE {2}REVISION\na {4}A +\d+\n$/)
 })
 
-test('an empty scan is empty in every form', async () => {
+test('an empty scan works in every output format', async () => {
   assert.deepEqual(JSON.parse((await flotilla(['scan', 'x'])).stdout), { items: [], next: null })
   assert.equal((await flotilla(['scan', 'x', '-o', 'ndjson'])).stdout, '')
   assert.equal((await flotilla(['scan', 'x', '-o', 'csv', '--keys-only'])).stdout, 'key,keyEncoding,revision\n')
   assert.equal((await flotilla(['scan', 'x'], { isTerminal: true })).stdout, 'no keys\n')
 })
 
-test('words that look like options follow two dashes', async () => {
+test('arguments after -- are not parsed as options', async () => {
   assert.equal((await flotilla(['put', '--', '--wait', '-v'])).exitCode, 0)
   assert.equal(gateway.records.get('--wait')?.value.toString(), '-v')
 })
 
-test('global options may stand anywhere', async () => {
+test('global options are accepted in any position', async () => {
   gateway.put('k', 'v')
   const { stdout } = await run(['-o', 'ndjson', 'get', '-e', gateway.endpoint, 'k', '--timeout=2s'])
   assert.match(stdout, /"value":"v"/)
@@ -188,7 +188,7 @@ test('global options may stand anywhere', async () => {
   assert.ok(told > 0 && told <= 2000, `the gateway was told ${told} ms`)
 })
 
-test('the endpoint and the token may come from the environment, and flags beat it', async () => {
+test('flags override the endpoint and token from the environment', async () => {
   gateway.put('k', 'v')
   const env = { FLOTILLA_ENDPOINT: gateway.endpoint, FLOTILLA_TOKEN: 'one' }
   assert.equal((await run(['get', 'k'], { env })).stdout, 'v')
@@ -199,7 +199,7 @@ test('the endpoint and the token may come from the environment, and flags beat i
   )
 })
 
-test('property: any key and value come back as they were put, as text and as base64', async () => {
+test('property: all keys and values round-trip as text and as base64', async () => {
   const text = fc.string({ minLength: 1, maxLength: 30, unit: 'binary' }).filter((word) => !word.includes('\0'))
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 30 })
   await fc.assert(

@@ -1,4 +1,4 @@
-/** The parts of the demo that need no cluster: its log files, and which lines of a log people see. */
+/** Unit tests for the demo: log rotation, log filtering, port checks and colours. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -9,7 +9,7 @@ import { LogFile } from '../../tools/demo/log-file.ts'
 import { portRefusal } from '../../tools/demo/ports.ts'
 import { noticeable, styleOf } from '../../tools/demo/welcome.ts'
 
-test('a log file goes on where it ended, and a full one makes room for the next', async () => {
+test('a log file appends, and rotates when full', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-log-'))
   try {
     const file = path.join(directory, 'flotilla.log')
@@ -35,7 +35,7 @@ test('a log file goes on where it ended, and a full one makes room for the next'
   }
 })
 
-test('people see warnings and errors of a store, and nothing else', () => {
+test("shows only warnings and errors from a store's log", () => {
   assert.equal(noticeable('{"level":30,"time":"t","store":"s1","msg":"fine"}'), undefined)
   assert.equal(noticeable('{"level":40,"time":"t","store":"s1","group":3,"msg":"slow"}'), 'warning: slow group=3')
   assert.equal(noticeable('{"level":50,"time":"t","store":"s1","msg":"bad"}'), 'error: bad')
@@ -44,7 +44,7 @@ test('people see warnings and errors of a store, and nothing else', () => {
   assert.equal(noticeable('  try: something'), undefined)
 })
 
-test('a port that is taken is noticed', async () => {
+test('detects a port in use', async () => {
   const server = createServer()
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const address = server.address()
@@ -54,7 +54,7 @@ test('a port that is taken is noticed', async () => {
   assert.equal(await portRefusal(port), undefined)
 })
 
-test('colours only where they are wanted', () => {
+test('uses colours only when enabled', () => {
   assert.equal(styleOf(false).bold('x'), 'x')
   assert.equal(styleOf(true).bold('x'), '\u001b[1mx\u001b[0m')
 })

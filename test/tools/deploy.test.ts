@@ -1,4 +1,4 @@
-/** What `tools/deploy` tells people to run: every setting, flag, path and command in it exists, and those who would read the files take them. */
+/** Checks that the files in tools/deploy are valid, and use only existing settings, flags, paths and commands. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -23,7 +23,7 @@ function skipWithout(program: string): string | false {
   return spawnSync(program, ['--version']).error === undefined ? false : `${program} is not here`
 }
 
-/** Every word of a command line that looks like a command of `flotilla`, run for its help. */
+/** Checks a `flotilla` command line against the command's help. */
 async function assertCommand(words: readonly string[]): Promise<void> {
   const command = words.filter((word) => /^[a-z-]+$/.test(word) && !word.startsWith('-'))
   const { exitCode, stdout } = await run([...command, '--help'])
@@ -62,26 +62,26 @@ function assertValid(yaml: string, env: Record<string, string> = {}) {
   }
 }
 
-test('the configuration is valid, and keeps its data where unit and image put it', () => {
+test('the configuration is valid, and its data directory matches the unit and the image', () => {
   const { config } = assertValid(read('flotilla.yaml'))
   assert.equal(config.store.dir, '/var/lib/flotilla')
   assert.match(read('flotilla.service'), /^StateDirectory=flotilla$/m)
   assert.match(read('Containerfile'), /^VOLUME \/var\/lib\/flotilla$/m)
 })
 
-test('the unit starts commands that exist, and is patient enough', async () => {
+test('the unit runs existing commands and allows time for a graceful stop', async () => {
   const unit = read('flotilla.service')
   const [line, ...others] = unit.match(/^Exec(?:Condition|Start\w*)=.*$/gm) ?? []
   const words = /^ExecStart=\/usr\/bin\/flotilla (.*)$/.exec(line ?? '')?.[1]?.split(' ') ?? []
   await assertCommand(words)
   assert(Number(/^TimeoutStopSec=(\d+)$/m.exec(unit)?.[1]) > 30, 'an orderly stop may take 30 s')
-  // systemd.service(5): RestartPreventExitStatus is about the main process, so that nobody else may refuse the configuration.
+  // RestartPreventExitStatus applies only to the main process, so no other command may validate the configuration.
   assert.deepEqual(others, [])
   const { exitCode } = await run([...words.slice(0, -1), path.join(DEPLOY, 'nats.conf')])
   assert.equal(/^RestartPreventExitStatus=(\d+)$/m.exec(unit)?.[1], String(exitCode))
 })
 
-test('unit and image start stores in the environment that they need', () => {
+test('the unit and the image set the store environment', () => {
   for (const [name, value] of Object.entries(STORE_ENVIRONMENT)) {
     assert.match(read('flotilla.service'), new RegExp(`^Environment=${name}=${value}$`, 'm'))
     assert.match(read('Containerfile'), new RegExp(`^ENV .*\\b${name}=${value}\\b`, 'm'))
@@ -92,10 +92,10 @@ test('unit and image start stores in the environment that they need', () => {
   }
 })
 
-test('the image keeps what tracing needs, and nothing of the tools', () => {
+test('the image keeps tracing packages and prunes development tools', () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-deploy-'))
   try {
-    // Of each package only its manifest: npm looks at nothing else.
+    // npm reads only each package's manifest.
     const lock = JSON.parse(readFileSync(path.join(ROOT, 'package-lock.json'), 'utf8')) as { packages: object }
     const installed = Object.keys(lock.packages).map((folder) => path.join(folder, 'package.json'))
     for (const file of ['package-lock.json', ...installed])
@@ -118,11 +118,11 @@ test('the image keeps what tracing needs, and nothing of the tools', () => {
   }
 })
 
-test('systemd takes the unit', { skip: skipWithout('systemd-analyze') }, () => {
+test('systemd accepts the unit', { skip: skipWithout('systemd-analyze') }, () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-deploy-'))
   try {
     const file = path.join(directory, 'flotilla.service')
-    // It checks that programs exist, and this one is not installed here.
+    // systemd checks that the executable exists, and flotilla is not installed here.
     writeFileSync(file, read('flotilla.service').replaceAll('/usr/bin/flotilla', process.execPath))
     const checked = spawnSync('systemd-analyze', ['verify', '--man=no', file], { encoding: 'utf8' })
     const complaints = checked.stderr.split('\n').filter((line) => line.includes('flotilla.service'))
@@ -132,7 +132,7 @@ test('systemd takes the unit', { skip: skipWithout('systemd-analyze') }, () => {
   }
 })
 
-test('nats-server takes its configuration, whose user may do what a store does', {
+test('nats-server accepts the configuration, which grants the permissions that a store needs', {
   skip: skipWithout(NATS_SERVER),
 }, () => {
   const checked = spawnSync(NATS_SERVER, ['-c', path.join(DEPLOY, 'nats.conf'), '-t'], { encoding: 'utf8' })
@@ -152,7 +152,7 @@ test('nats-server takes its configuration, whose user may do what a store does',
   }
 })
 
-test('the image copies what exists and runs a command that exists', async () => {
+test('the image references existing files and commands', async () => {
   const lines = read('Containerfile').replace(/\\\n/g, ' ').split('\n')
   const ignored = read('Containerfile.dockerignore').trim().split('\n')
   for (const line of lines.filter((line) => line.startsWith('COPY ') && !line.includes('--from='))) {
@@ -171,7 +171,7 @@ test('the image copies what exists and runs a command that exists', async () => 
     assert(scripts[script ?? ''] !== undefined)
 })
 
-test('the StatefulSet starts stores that are configured completely, each as its own', async () => {
+test('the StatefulSet gives each store a complete, distinct configuration', async () => {
   const { spec } = manifest('StatefulSet')
   const [container] = spec.template.spec.containers
   await assertCommand(container.args)
@@ -202,13 +202,13 @@ test('the StatefulSet starts stores that are configured completely, each as its 
     ids.add(config.store.id)
   }
   assert.equal(ids.size, spec.replicas)
-  // Services learn later than the pod that it ends, and the pause counts as a part of the grace.
+  // Services remove a terminating pod with a delay, and the preStop pause counts towards the grace period.
   const [pause, seconds] = container.lifecycle.preStop.exec.command
   assert.equal(pause, 'sleep')
   assert(Number(seconds) >= 5 && spec.template.spec.terminationGracePeriodSeconds > 30 + Number(seconds))
 })
 
-test('selectors, ports, probes and anti-affinity fit together', async (t) => {
+test('selectors, ports, probes and anti-affinity are consistent', async (t) => {
   const { spec, metadata } = manifest('StatefulSet')
   const { labels } = spec.template.metadata
   assert.deepEqual(labels, metadata.labels)
@@ -240,7 +240,7 @@ test('selectors, ports, probes and anti-affinity fit together', async (t) => {
   for (const { name } of container.volumeMounts) assert(volumes.includes(name), name)
 })
 
-test('the nightly backup calls a command that there is, and reaches the gateways of the cluster', async () => {
+test('the nightly backup runs a valid command against the gateway service', async () => {
   const job = manifests('kubernetes-backup.yaml').find(({ kind }) => kind === 'CronJob')
   const [container] = job.spec.jobTemplate.spec.template.spec.containers
   await assertCommand(container.args)
@@ -256,7 +256,7 @@ test('the nightly backup calls a command that there is, and reaches the gateways
   assert.equal(container.image, manifest('StatefulSet').spec.template.spec.containers[0].image)
 })
 
-test('the page names every file', () => {
+test('the README lists every file', () => {
   const names = ['flotilla.yaml', 'flotilla.service', 'Containerfile', 'kubernetes.yaml', 'kubernetes-backup.yaml']
   for (const name of [...names, 'nats.conf']) assert(read('README.md').includes(`](${name})`), name)
 })

@@ -1,4 +1,4 @@
-/** The commands for what the placement driver does: what each asks of the gateway, what it prints, and how it ends. */
+/** The requests, output and exit codes of the placement commands. */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, test } from 'node:test'
 import { type FakeGateway, STORES, sendJson, sendProblem, startFakeGateway } from './fake-gateway.ts'
@@ -61,7 +61,7 @@ function flotilla(words: string, options?: RunOptions): Promise<Ran> {
 
 const ON_TERMINAL = { isTerminal: true }
 
-/** Words, and the one request that they make: method, path and body. */
+/** Each command line with its expected request: method, path and body. */
 const REQUESTS: readonly (readonly [words: string, method: string, url: string, body: unknown])[] = [
   ['store drain s4', 'POST', '/admin/stores/s4/drain', {}],
   ['store drain s4 --dry-run', 'POST', '/admin/stores/s4/drain?dry_run=true', {}],
@@ -89,7 +89,7 @@ const REQUESTS: readonly (readonly [words: string, method: string, url: string, 
 ]
 
 for (const [words, method, url, body] of REQUESTS) {
-  test(`flotilla ${words} asks for exactly that`, async () => {
+  test(`flotilla ${words} sends the expected request`, async () => {
     const { exitCode, stdout, stderr } = await flotilla(words)
     assert.deepEqual([exitCode, stderr], [0, ''])
     assert.ok(JSON.parse(stdout))
@@ -111,20 +111,20 @@ test('lists and tables', async () => {
   assert.match((await flotilla('explain 2', ON_TERMINAL)).stdout, /it is small/)
 })
 
-test('what takes everything away for good is asked for once more, and cannot be asked for in a pipe', async () => {
+test('decommissioning requires confirmation, or --yes without a terminal', async () => {
   const piped = await flotilla('store decommission s4')
   assert.deepEqual([piped.exitCode, piped.stdout, gateway.asked.length], [2, '', 0])
   assert.match(piped.stderr, /needs -y/)
 })
 
-test('exit codes say what went wrong, and nothing is on standard output', async () => {
+test('failures set the exit code and leave standard output empty', async () => {
   const cases: readonly (readonly [words: string, exitCode: number, stderr: RegExp])[] = [
     ['operator show 99', 3, /OPERATOR_NOT_FOUND/],
     ['operator cancel 8', 1, /OPERATOR_CONFLICT/],
     ['scheduler pause none 5', 3, /SCHEDULER_NOT_FOUND/],
     ['scheduler pause merge 0', 2, /from 1 to 86400/],
     ['scheduler pause merge', 2, /missing required argument/],
-    ['store label s1 zone', 2, /not NAME=VALUE/],
+    ['store label s1 zone', 2, /NAME=VALUE.*"zone"/],
     ['shard compact x', 2, /INVALID_ARGUMENT/],
     ['store drian s4', 2, /drain/],
   ]

@@ -1,4 +1,4 @@
-/** A chunk of the bundle does the same inside a function, and V8 treats its names as constants there. */
+/** Wrapping a bundle chunk in a function preserves its behaviour, and lets V8 treat its bindings as constants. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -38,7 +38,7 @@ test('exports keep their names and values, imports from Node stay live, and all 
   assert.equal(bytecode.match(/LdaImmutable/g)?.length, 3, bytecode)
 })
 
-test('a string with a line like an import or an export stops the build', () => {
+test('the build fails if a string contains a line that resembles an import or export', () => {
   assert.throws(() => encloseChunk(`var help = \`\nimport "x";\n\`;\n${CHUNK}`, OUTPUT), /the imports of a chunk/)
   assert.throws(() => encloseChunk(`var help = \`\nexport { x };\n\`;\n${CHUNK}`, OUTPUT), /the exports of a chunk/)
 })

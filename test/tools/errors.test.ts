@@ -64,7 +64,7 @@ test('values that cannot be right are exit code 2 before anything is asked', asy
   await refused(2, /"%%" is not base64/, 'get', '--key-base64', '%%')
   await refused(2, /--if-revision "x" is not a whole number/, 'put', 'k', 'v', '--if-revision', 'x')
   await refused(2, /--if-revision "9007199254740993" is not/, 'put', 'k', 'v', '--if-revision', '9007199254740993')
-  await refused(2, /exclude each other/, 'put', 'k', 'v', '--if-revision', '1', '--if-absent')
+  await refused(2, /--if-revision.*--if-absent/, 'put', 'k', 'v', '--if-revision', '1', '--if-absent')
   await refused(2, /--limit "0" is not/, 'scan', '--limit', '0')
   await refused(2, /--timeout "2" is not a duration/, 'get', 'k', '--timeout', '2')
   await refused(2, /the shard id "two" is not a whole number/, 'shard', 'show', 'two')

@@ -15,7 +15,7 @@ before(async () => {
 })
 after(() => gateway.close())
 
-test('every error code has a meaning and a cure, in every form', async () => {
+test('every error code has an explanation and a hint in every output format', async () => {
   for (const [code, meaning] of Object.entries(ERROR_TABLE)) {
     const json = await run(['explain', code])
     assert.deepEqual([json.exitCode, JSON.parse(json.stdout)], [0, { code, ...meaning }])
@@ -38,17 +38,17 @@ test('storage, transport and broker codes are explained', async () => {
   assert.match((await run(['explain', 'store-mismatch', '-o', 'raw'])).stdout, /^STORE_MISMATCH: /)
 })
 
-test('codes are understood as people type them', async () => {
+test('accepts codes in lower case and with dashes', async () => {
   assert.match((await run(['explain', 'quorum-lost', '-o', 'raw'])).stdout, /^QUORUM_LOST: /)
 })
 
-test('a code that does not exist is exit code 2, with a suggestion', async () => {
+test('an unknown code exits with 2 and a suggestion', async () => {
   const { exitCode, stdout, stderr } = await run(['explain', 'QUORUM_LOTS'])
   assert.deepEqual([exitCode, stdout], [2, ''])
   assert.match(stderr, /Did you mean QUORUM_LOST\?/)
 })
 
-test('what the commands that a cure names are called, they are called here too', async () => {
+test('the commands mentioned in hints exist', async () => {
   const { stdout: help } = await run(['--help'])
   for (const [code, { cure, explanation }] of Object.entries(ERROR_TABLE)) {
     for (const [, word = ''] of `${cure} ${explanation}`.matchAll(/`flotilla ([a-z-]+)/g)) {
@@ -57,10 +57,10 @@ test('what the commands that a cure names are called, they are called here too',
     }
   }
 })
-/** Named by cures, and part of this program as soon as the routes that they need are. */
+/** Commands that hints may mention before they are implemented. */
 const PLANNED = ['operator', 'scheduler', 'hot', 'debug']
 
-test('a number is a shard, another word a store', async () => {
+test('treats a number as a shard id, and other text as a store id', async () => {
   const decisions = [
     { ts: '2026-01-01T00:00:00.000Z', scheduler: 'split', action: null, reason: 'small enough', numbers: { bytes: 5 } },
   ]
@@ -75,5 +75,5 @@ test('a number is a shard, another word a store', async () => {
   const table = await run(['-e', gateway.endpoint, 'explain', '7'], { isTerminal: true })
   assert.match(table.stdout, /^2026-\S+ +split +- +small enough/m)
   const store = await run(['-e', gateway.endpoint, 'explain', 's2'], { isTerminal: true })
-  assert.match(store.stdout, /decided nothing about store s2/)
+  assert.match(store.stdout, /^no .*store s2/)
 })

@@ -1,6 +1,4 @@
-/**
- * A gateway that answers as the contract says, over a map in memory. It also records what it was asked, and can be told to misbehave.
- */
+/** An in-memory implementation of the HTTP API that records requests and supports fault injection. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { ShardDocument, StoreDocument } from '../../src/gateway/documents/index.ts'
@@ -28,7 +26,7 @@ export interface Asked {
   readonly body: Buffer
 }
 
-/** True when it has taken care of the request. */
+/** Returns true if it has handled the request. */
 export type Misbehaviour = (asked: Asked, response: ServerResponse) => boolean
 
 export interface FakeGateway {
@@ -36,7 +34,7 @@ export interface FakeGateway {
   readonly records: Map<string, Record>
   readonly asked: Asked[]
   misbehaviour: Misbehaviour | undefined
-  /** How the next operator ends. */
+  /** The final state of the next operator. */
   operatorState: string
   put(key: string, value: string | Uint8Array): void
   close(): Promise<void>
@@ -64,7 +62,7 @@ const SHARD: Omit<ShardDocument, 'id' | 'kind'> = {
     { store: 's2', role: 'voter', matchIndex: null, state: null },
   ],
 }
-/** What a shard without a leader looks like. */
+/** The fields of a leaderless shard. */
 const LEADERLESS = {
   leader: null,
   term: null,
@@ -80,7 +78,7 @@ export const SHARDS: readonly ShardDocument[] = [
   { id: 2, kind: 'data', start: '', end: 'm%FF', ...SHARD },
   { id: 3, kind: 'data', start: 'm%FF', end: null, ...SHARD, ...LEADERLESS },
 ]
-/** As a store of an earlier release tells of them: it does not say whether each has answered. */
+/** Uses an older release's format, which lacks the `answers` field. */
 export const STORES: readonly Omit<StoreDocument, 'answers'>[] = [
   {
     id: 's1',
@@ -109,7 +107,7 @@ export const STATUS = {
   placement: { leader: 's1', term: 3 },
 }
 
-/** Nothing changes here while it is read, so what is there will do. */
+/** The data does not change during a read, so the live map can serve as the snapshot. */
 const SNAPSHOT = { id: 'moment', revision: 1, parts: [{ start: '', end: null }] }
 
 class Fake implements FakeGateway {
@@ -160,7 +158,7 @@ class Fake implements FakeGateway {
     else if (path === '/admin/stores/s1') sendJson(response, 200, STORES[0])
     else if (path.startsWith('/admin/stores/')) sendProblem(response, 404, 'STORE_NOT_FOUND', 'there is no such store')
     else if (path === '/admin/shards') {
-      // Two pages, so that whoever asks must turn one.
+      // Two pages, to exercise pagination.
       if (parameters.get('cursor') === 'c/1') sendJson(response, 200, { shards: SHARDS.slice(2), next: null })
       else sendJson(response, 200, { shards: SHARDS.slice(0, 2), next: 'c/1' })
     } else if (path === '/admin/shards/lookup') sendJson(response, 200, { key: 'k', shard: SHARDS[1] })
@@ -198,7 +196,7 @@ class Fake implements FakeGateway {
     }
   }
 
-  /** Only `put`, with and without `ifAbsent`, `touch` and `get`. */
+  /** Supports only `put` (with optional `ifAbsent`), `touch` and `get`. */
   #answerBatch({ body }: Asked, response: ServerResponse): void {
     const { ops } = JSON.parse(body.toString('utf8')) as { readonly ops: readonly BatchOp[] }
     const results = ops.map(({ op, key, keyEncoding = 'utf8', value = '', encoding = 'utf8', ifAbsent, ttl }) => {
@@ -229,7 +227,7 @@ class Fake implements FakeGateway {
       .sort()
     if (parameters.get('reverse') === 'true') names.reverse()
     const from = Number(parameters.get('cursor') ?? 0)
-    // Pages are small here, so that a few records need several.
+    // Small pages exercise pagination with few records.
     const to = from + Math.min(2, Number(parameters.get('limit') ?? 2))
     const items = names.slice(from, to).map((name) => {
       const { value, encoding, ...rest } = entry(name, this.records.get(name) as Record)

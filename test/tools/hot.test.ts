@@ -24,7 +24,7 @@ after(() => gateway.close())
 
 const hot = (...words: readonly string[]) => run(['-e', gateway.endpoint, 'hot', ...words])
 
-test('shards are ranked by what was asked for', async () => {
+test('ranks shards by reads or by writes', async () => {
   const order = async (by: string): Promise<unknown> =>
     JSON.parse((await hot(by)).stdout).shards.map(({ shard }: { shard: number }) => shard)
   assert.deepEqual(await order('read'), [2, 3])
@@ -32,10 +32,10 @@ test('shards are ranked by what was asked for', async () => {
   assert.equal((await hot('write', '-o', 'csv')).stdout, 'shard,readsPerSecond,writesPerSecond\n3,40,700\n2,900,10\n')
 })
 
-test('hot keys are listed with their shards; what is no text is told as base64', async () => {
+test('lists hot keys with their shards, and binary keys as base64', async () => {
   keys = []
   const none = await run(['-e', gateway.endpoint, 'hot', 'keys'], { isTerminal: true })
-  assert.deepEqual([none.exitCode, none.stdout], [0, 'no key is hot\n'])
+  assert.deepEqual([none.exitCode, none.stdout], [0, 'no hot keys\n'])
   keys = [
     { key: 'user/1', shard: 2, readsPerSecond: 500, writesPerSecond: 0 },
     { key: '/w==', keyEncoding: 'base64', shard: 3, readsPerSecond: 0, writesPerSecond: 300 },

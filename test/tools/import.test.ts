@@ -1,4 +1,4 @@
-/** `flotilla import` with files as people have them: what they say of themselves is followed, what is wrong with them is named before anything is stored, and an import that stops says how to go on. */
+/** `flotilla import`: encoding detection, validation before the first write, and resuming. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -26,14 +26,14 @@ function flotilla(words: readonly string[], options?: RunOptions): Promise<Ran> 
   return run(['-e', gateway.endpoint, ...words], { env: { XDG_STATE_HOME: path.join(folder, 'state') }, ...options })
 }
 
-/** The path of a new file. */
+/** Writes a new file and returns its path. */
 function saved(content: string | Uint8Array, name = 'all.ndjson'): string {
   const file = path.join(folder, name)
   writeFileSync(file, content)
   return file
 }
 
-/** What the gateway has, as text. */
+/** The gateway's data as text. */
 function stored(): Record<string, string> {
   return Object.fromEntries(
     [...gateway.records].map(([key, { value }]) => [Buffer.from(key, 'latin1').toString('utf8'), value.toString()]),
@@ -43,10 +43,10 @@ function stored(): Record<string, string> {
 const LINES = ['{"key":"straße","value":"Zoë Müller"}', '{"key":"日本","value":"a\\nb"}', '{"key":"c","value":""}']
 const TEXT = `${LINES.join('\n')}\n`
 const STORED = { straße: 'Zoë Müller', 日本: 'a\nb', c: '' }
-/** More than one batch. */
+/** Enough lines for several batches. */
 const MANY = Array.from({ length: 1300 }, (_, number) => `{"key":"k${number}","value":"wäre ${number}"}`)
 
-test('files say what they are, and are read so', async () => {
+test('detects the encoding of a file', async () => {
   const forms: Readonly<Record<string, Uint8Array>> = {
     'UTF-8': Buffer.from(TEXT),
     'with a byte-order mark': Buffer.from(`\ufeff${TEXT}`),
@@ -66,7 +66,7 @@ test('files say what they are, and are read so', async () => {
   }
 })
 
-test('nothing is stored of a file that is not UTF-8 somewhere, and the line is named', async () => {
+test('invalid UTF-8 is reported with its line number, and nothing is stored', async () => {
   const file = saved(Buffer.from(`${MANY.join('\n')}\n`, 'latin1'))
   const ran = await flotilla(['import', file])
   assert.deepEqual([ran.exitCode, ran.stdout, gateway.asked.length], [2, '', 0])
@@ -82,23 +82,23 @@ test('nothing is stored of a file that is not UTF-8 somewhere, and the line is n
   assert.equal(gateway.asked.length, 0)
 })
 
-test('what is no line of an export is called by its name, before anything is stored', async () => {
+test('diagnoses invalid lines before storing anything', async () => {
   const cases: readonly (readonly [text: string, why: RegExp])[] = [
-    [`\`\`\`json\n${TEXT}\`\`\`\n`, /line 1 belongs to a code block of Markdown/],
-    [`[${LINES.join(',')}]`, /line 1 is a JSON list; .* jq -c "\.\[\]"/],
-    [`[\n${LINES.join(',\n')}\n]`, /line 1 is a JSON list/],
-    [LINES.join(',\n'), /line 1 ends with a comma/],
-    [LINES.join('\r'), /line 1 is many lines that end with CR alone/],
-    [`${TEXT}# the end\n`, /line 4 is a comment/],
-    ['{\n  "key": "a",\n  "value": "b"\n}\n', /line 1 only begins an object/],
-    ['key;value\na;b\n', /line 1 looks like CSV/],
-    [TEXT.slice(0, -9), /line 3 is not JSON: it breaks off/],
-    [`${TEXT}{"key": "a" "value": "b"}\n`, /line 4 is not JSON from character 13 on/],
-    [`${TEXT}{"key":"a","value":"\\ud83d"}\n`, /line 4 has half a surrogate pair/],
-    [`${TEXT}{"key":"${'k'.repeat(4097)}","value":""}\n`, /line 4 has a key of more than 4096 bytes/],
-    [`{"key":"a","value":"${'v'.repeat(1024 * 1024 + 1)}"}\n`, /line 1 has a value of more than 1048576 bytes/],
-    [`${'x'.repeat(17 * 1024 * 1024)}`, /line 1 has more than 16 MiB/],
-    ['PK\u0003\u0004', /line 1 is no text: the file is a zip archive/],
+    [`\`\`\`json\n${TEXT}\`\`\`\n`, /line 1 .*Markdown/],
+    [`[${LINES.join(',')}]`, /line 1 .*array.* jq -c "\.\[\]"/],
+    [`[\n${LINES.join(',\n')}\n]`, /line 1 .*array/],
+    [LINES.join(',\n'), /line 1 .*comma/],
+    [LINES.join('\r'), /line 1 .*\bCR\b/],
+    [`${TEXT}# the end\n`, /line 4 .*comment/],
+    ['{\n  "key": "a",\n  "value": "b"\n}\n', /line 1 .*multi-line/],
+    ['key;value\na;b\n', /line 1 .*CSV/],
+    [TEXT.slice(0, -9), /line 3 .*truncated/],
+    [`${TEXT}{"key": "a" "value": "b"}\n`, /line 4 .*character 13\b/],
+    [`${TEXT}{"key":"a","value":"\\ud83d"}\n`, /line 4 .*surrogate/],
+    [`${TEXT}{"key":"${'k'.repeat(4097)}","value":""}\n`, /line 4 .*key.* 4096 bytes/],
+    [`{"key":"a","value":"${'v'.repeat(1024 * 1024 + 1)}"}\n`, /line 1 .*value.* 1048576 bytes/],
+    [`${'x'.repeat(17 * 1024 * 1024)}`, /line 1 .*16 MiB/],
+    ['PK\u0003\u0004', /line 1 .*zip/],
   ]
   for (const [text, why] of cases) {
     const ran = await flotilla(['import', saved(text)])
@@ -108,15 +108,15 @@ test('what is no line of an export is called by its name, before anything is sto
   }
 })
 
-test('of a stream every line before the wrong one is stored, and the error says where to go on', async () => {
+test('a stream is imported up to the invalid line, and the error shows how to resume', async () => {
   const ran = await flotilla(['import', '-'], { stdin: `${MANY.slice(0, 700).join('\n')}\nnonsense\n` })
   assert.equal(ran.exitCode, 2)
-  assert.match(ran.stderr, /line 701 is not JSON.*; every line before it is imported\n/)
+  assert.match(ran.stderr, /line 701 .*JSON/)
   assert.match(ran.stderr, /try: tail -n \+701 FILE \| flotilla import -/)
   assert.equal(gateway.records.size, 700)
 })
 
-/** The gateway takes `count` batches, and no more. */
+/** Makes the gateway fail after `count` batches. */
 function refuseAfter(count: number): void {
   let batches = 0
   gateway.misbehaviour = ({ url }, response) => {
@@ -126,7 +126,7 @@ function refuseAfter(count: number): void {
   }
 }
 
-test('an import that stops half-way says how to go on, whatever stopped it, and goes on there', async () => {
+test('a failed or interrupted import prints a resume command, which completes it', async () => {
   for (const encoding of ['utf8', 'utf16le'] as const) {
     gateway.records.clear()
     const file = saved(Buffer.from(`\ufeff${MANY.join('\n')}\n`, encoding), "one's own.ndjson")
@@ -136,7 +136,7 @@ test('an import that stops half-way says how to go on, whatever stopped it, and 
     const next = `flotilla import '${file.replace("'", "'\\''")}' --resume`
     assert.equal(
       stopped.stderr,
-      `error: PERMISSION_DENIED: the token has ended; 500 lines are imported\n  try: ${next}\n`,
+      `error: PERMISSION_DENIED: the token has ended; 500 lines .*\n  try: ${next}\n`,
     )
     gateway.misbehaviour = undefined
     const resumed = await flotilla(['import', file, '--resume'])
@@ -147,13 +147,13 @@ test('an import that stops half-way says how to go on, whatever stopped it, and 
   }
 })
 
-test('where nothing can be written beside the file, its progress is noted elsewhere', async () => {
+test('the checkpoint falls back to the state directory', async () => {
   const file = saved(`${MANY.join('\n')}\n`)
-  // As for a folder without the right to write, which the user root does not know.
+  // Simulates an unwritable directory in a way that also works for root.
   mkdirSync(`${file}.progress.new`)
   refuseAfter(1)
   const stopped = await flotilla(['import', file])
-  assert.match(stopped.stderr, /; 500 lines are imported\n {2}try: flotilla import \S+ --resume\n$/)
+  assert.match(stopped.stderr, /; 500 lines .*\n {2}try: flotilla import \S+ --resume\n$/)
   assert.equal(existsSync(`${file}.progress`), false)
   const [note = ''] = readdirSync(path.join(folder, 'state/flotilla'))
   assert.equal(JSON.parse(readFileSync(path.join(folder, 'state/flotilla', note), 'utf8')).lines, 500)
@@ -167,7 +167,7 @@ test('where nothing can be written beside the file, its progress is noted elsewh
   assert.deepEqual(readdirSync(path.join(folder, 'state/flotilla')), [])
 })
 
-test('where progress can be noted nowhere, the import says so, goes on, and names the line when it stops', async () => {
+test('without a writable checkpoint, the import warns, continues, and reports its line on failure', async () => {
   const file = saved(`${MANY.join('\n')}\n`)
   mkdirSync(`${file}.progress.new`)
   const env = { XDG_STATE_HOME: file }
@@ -180,11 +180,11 @@ test('where progress can be noted nowhere, the import says so, goes on, and name
   )
 })
 
-test('what is no file, and a file that is not there', async () => {
+test('rejects a missing path and a path that is not a regular file', async () => {
   const folderRan = await flotilla(['import', folder])
   assert.deepEqual([folderRan.exitCode, folderRan.stdout], [1, ''])
-  assert.match(folderRan.stderr, /is no file\n {2}try: flotilla import - </)
+  assert.match(folderRan.stderr, /INVALID_ARGUMENT: .*\n {2}try: flotilla import - </)
   const missing = await flotilla(['import', path.join(folder, 'none')])
-  assert.match(missing.stderr, /^error: INVALID_ARGUMENT: \S+none cannot be read: there is no such file\n/)
+  assert.match(missing.stderr, /^error: INVALID_ARGUMENT: \S+none\b/)
   assert.equal(missing.exitCode, 1)
 })

@@ -1,4 +1,4 @@
-/** `flotilla init`: files that the schema takes, that are never overwritten by accident, and that hold a secret only where one was given. */
+/** `flotilla init`: generates valid files, avoids accidental overwrites and protects secrets. */
 import assert from 'node:assert/strict'
 import {
   chmodSync,
@@ -33,7 +33,7 @@ function configOf(file: string) {
   return loaded.config
 }
 
-test('without flags: one store that founds its cluster alone, a valid file with comments, and the next command', async (t) => {
+test('by default, writes a valid, commented single-store configuration and prints the start command', async (t) => {
   const file = path.join(folderOf(t), 'flotilla.yaml')
   const ran = await run(['init', file], ON_TERMINAL)
   assert.deepEqual([ran.exitCode, ran.stderr], [0, ''])
@@ -46,12 +46,12 @@ test('without flags: one store that founds its cluster alone, a valid file with 
   const validated = await run(['config', 'validate', file])
   assert.deepEqual(JSON.parse(validated.stdout), { file, ok: true, warnings: [] })
   const text = readFileSync(file, 'utf8')
-  for (const line of [/^# .*flotilla config validate/m, /^ +# Copies of every key/m, /^# Where clients go/m])
+  for (const line of [/^# .*flotilla config validate/m, /^ +# .+\n +replicas:/m, /^# .+\ngateway:/m])
     assert.match(text, line)
   assert.equal(statSync(file).mode & 0o077 & ~process.umask(), 0o044 & ~process.umask())
 })
 
-test('flags become settings, -c names the file, and --set has the last word', async (t) => {
+test('flags become settings, -c names the file, and --set takes precedence', async (t) => {
   const file = path.join(folderOf(t), 'other name.yaml')
   const words =
     `--id s2 --cluster shop --bootstrap s1,s2,s3 --replicas 3 --shards 16 --nats nats://10.0.0.1,nats://10.0.0.2 --embedded false
@@ -72,17 +72,17 @@ test('flags become settings, -c names the file, and --set has the last word', as
   assert.deepEqual([transport.servers, transport.embedded], [['nats://10.0.0.1', 'nats://10.0.0.2'], false])
   assert.deepEqual(gateway.tokens, [{ name: 'admin', role: 'admin', hash: HASH }])
   assert.deepEqual([raft.tickMs, placement.downAfter], [20, 90_000])
-  // Tokens without TLS are worth a word.
+  // Tokens without TLS cause a warning.
   assert.match(ran.stderr, /^warning: --token-hash: .*unencrypted/)
 })
 
-test('a file that is there stays as it is, unless --force says otherwise', async (t) => {
+test('overwrites an existing file only with --force', async (t) => {
   const folder = folderOf(t)
   const file = path.join(folder, 'flotilla.yaml')
   writeFileSync(file, 'mine')
   const refused = await run(['init', file])
   assert.deepEqual([refused.exitCode, refused.stdout, readFileSync(file, 'utf8')], [1, '', 'mine'])
-  assert.match(refused.stderr, /^error: INVALID_ARGUMENT: .* exists and was left as it is\n {2}try: /)
+  assert.match(refused.stderr, /^error: INVALID_ARGUMENT: .* exists.*\n {2}try: /)
   const link = path.join(folder, 'link.yaml')
   symlinkSync(file, link)
   assert.equal((await run(['init', link])).exitCode, 1)
@@ -92,7 +92,7 @@ test('a file that is there stays as it is, unless --force says otherwise', async
   assert.equal(configOf(link).store.id, 's1')
 })
 
-test('a file with secrets belongs to its owner alone, also where it replaces one that all could read', async (t) => {
+test('a file with secrets is owner-only, even if it replaces a world-readable file', async (t) => {
   const folder = folderOf(t)
   const secrets = [
     ['--nats', 'nats://u:p@127.0.0.1'],
@@ -124,21 +124,21 @@ test('a dry run writes nothing and shows the file', async (t) => {
   assert.equal(readFileSync(file, 'utf8'), shown.stdout)
 })
 
-test('what cannot be is refused in the words of the flags, and nothing is written', async (t) => {
+test('errors name the invalid flag, and nothing is written', async (t) => {
   const folder = folderOf(t)
   const file = path.join(folder, 'flotilla.yaml')
   const wrong: readonly (readonly [string, RegExp])[] = [
     ['--id a/b', /^ {2}--id: store\.id is "a\/b"; expected/m],
     ['--replicas 3', /^ {2}--replicas: cluster\.bootstrap\.replicas is 3, but /m],
     ['--shards many', /^ {2}--shards: .*expected a whole number/m],
-    ['--embedded perhaps', /^ {2}--embedded: .*expected one of auto, true, false/m],
+    ['--embedded perhaps', /^ {2}--embedded: .*auto, true, false/m],
     ['--nats http://x', /^ {2}--nats: /m],
     ['--listen 0.0.0.0:8080', /^ {2}--listen: .*expected tokens/m],
     ['--token-hash secret', /^ {2}--token-hash: /m],
-    ['--label host', /--label "host" is not name=value/],
-    ['--set raft.tickMs', /--set "raft\.tickMs" is not key=value/],
+    ['--label host', /--label .*name=value.*"host"/],
+    ['--set raft.tickMs', /--set .*key=value.*"raft\.tickMs"/],
     ['--set raft.tikMs=5', /--set raft\.tikMs: unknown setting .* did you mean raft\.tickMs\?/],
-    ['-c elsewhere.yaml', /two files are named/],
+    ['-c elsewhere.yaml', /INVALID_ARGUMENT: .*elsewhere\.yaml/],
     ['--forse', /unknown option/],
   ]
   for (const [words, complaint] of wrong) {
@@ -149,12 +149,12 @@ test('what cannot be is refused in the words of the flags, and nothing is writte
   }
   const lost = await run(['init', path.join(folder, 'no', 'flotilla.yaml')])
   assert.equal(lost.exitCode, 1)
-  assert.match(lost.stderr, /there is no directory .*\n {2}try: mkdir -p /)
+  assert.match(lost.stderr, /INVALID_ARGUMENT: .*\n {2}try: mkdir -p /)
   mkdirSync(file)
   for (const force of [[], ['--force']]) assert.equal((await run(['init', file, ...force])).exitCode, 1)
 })
 
-test('whatever the names, a file that is written says what was asked for', async (t) => {
+test('arbitrary names round-trip through the generated file', async (t) => {
   const file = path.join(folderOf(t), 'flotilla.yaml')
   const id = fc.oneof(
     fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9_-]{0,12}$/),

@@ -1,4 +1,4 @@
-/** The list of planted bugs must not rot: each still finds its one place in the sources, changes it, and has tests that answer for its area. */
+/** Keeps the mutants current: each must match exactly one source location, change it, and have tests for its area. */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
@@ -12,7 +12,7 @@ function sourceOf({ file }: Mutant): string {
   return readFileSync(path.join(ROOT, file), 'utf8')
 }
 
-test('there are enough planted bugs, in every area, each with a name of its own', () => {
+test('every area has enough mutants, and their ids are unique', () => {
   assert(MUTANTS.length >= MUTANTS_MIN, `${MUTANTS.length} planted bugs`)
   assert.equal(new Set(MUTANTS.map(({ id }) => id)).size, MUTANTS.length)
   for (const [area, tests] of Object.entries(AREA_TESTS)) {
@@ -25,7 +25,7 @@ test('there are enough planted bugs, in every area, each with a name of its own'
 })
 
 for (const mutant of MUTANTS) {
-  test(`planted bug: ${mutant.id}`, () => {
+  test(`mutant: ${mutant.id}`, () => {
     const source = sourceOf(mutant)
     assert.equal(placesOf(mutant, source), 1, `its text occurs ${placesOf(mutant, source)} times in ${mutant.file}`)
     assert.notEqual(plant(mutant, source), source)

@@ -1,4 +1,4 @@
-/** How planted bugs are hunted: in a copy of the sources, by tests and seeds that are quiet without them, with verdicts that last while nothing changes. */
+/** The mutation testing tool: isolated source copies, baseline runs and cached verdicts. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -25,7 +25,7 @@ import {
 } from '../../tools/dev/mutants/index.ts'
 import { ROOT } from '../support/places.ts'
 
-test('a bug whose place is gone, or is not the only one, is refused', () => {
+test('rejects a mutant whose anchor is missing or ambiguous', () => {
   const [mutant] = MUTANTS
   assert(mutant !== undefined)
   assert.throws(() => plant(mutant, 'something else'), /occurs 0 times/)
@@ -38,13 +38,13 @@ function sourceOf({ file }: Mutant): string {
 
 const LIMITS: HuntLimits = { seeds: 1, ticks: 100, simulationMs: 60_000, testsMs: 60_000 }
 
-/** A scene in which every check passes without the bug, or none does. */
+/** A setup in which all baseline checks pass, or all fail. */
 function sceneIn({ directory }: Workshop, passes = true): Scene {
   const sound = { passesFile: () => Promise.resolve(passes), passesSeed: () => Promise.resolve(passes) }
   return { directory, sound, costs: new Map<string, number>() }
 }
 
-test('a bug is planted in a copy, is noticed there, and leaves the sources as they are', {
+test('a mutant is applied and killed in a copy, leaving the sources unchanged', {
   timeout: 180_000,
 }, async () => {
   const mutant = MUTANTS.find(({ id }) => id === 'hand out an id twice')
@@ -74,7 +74,7 @@ test('a bug is planted in a copy, is noticed there, and leaves the sources as th
   assert(!existsSync(workshop.directory))
 })
 
-test('a kept verdict stands until the bug, its place or who caught it changes; who noticed nothing is asked after any change', async () => {
+test('a cached kill lasts until the mutant, its source or its test changes; survivors rerun after any change', async () => {
   const mutant = MUTANTS.find(({ id }) => id === 'hand out an id twice')
   assert(mutant !== undefined)
   const caught = { simulation: undefined, tests: 'test/machine/placement-machine.test.ts' }
@@ -99,7 +99,7 @@ test('a kept verdict stands until the bug, its place or who caught it changes; w
         (source) => `${source}\n`,
         () => assert.equal(kept.stands(mutant, workshop), remains, changed),
       )
-    // What a test file imports under `test/` is a part of it.
+    // A test's fingerprint includes its imports from `test/`.
     const helped = { simulation: undefined, tests: 'test/placement/shard-reports.test.ts' }
     kept.keep({ id: mutant.id, ...helped, evidence: evidenceOf(mutant, helped, workshop) })
     const edited = (file: string, remains: boolean): Promise<void> =>
@@ -126,7 +126,7 @@ test('a kept verdict stands until the bug, its place or who caught it changes; w
   }
 })
 
-test('a program that uses up its processor time is ended, and one that fails is heard', async () => {
+test('kills a program that exceeds its CPU limit, and captures the output of one that fails', async () => {
   const busy = await runChild(['-e', 'for (;;);'], ROOT, 1_000)
   assert.equal(busy.kind, 'hung')
   assert(busy.spentMs > 0)
@@ -134,7 +134,7 @@ test('a program that uses up its processor time is ended, and one that fails is 
   assert.deepEqual([failing.kind, failing.output], ['failed', 'so far\n'])
 })
 
-test('the table says who caught what, and names survivors', () => {
+test('the report lists the test that killed each mutant, and the survivors', () => {
   const [first, second, third] = MUTANTS
   assert(first !== undefined && second !== undefined && third !== undefined)
   const verdicts = parseVerdicts(
@@ -161,7 +161,7 @@ test('the table says who caught what, and names survivors', () => {
   )
 })
 
-test('the table keeps rows of an earlier hunt apart, and counts the bugs that nobody has hunted', () => {
+test('the report separates earlier results and counts untested mutants', () => {
   const mutants = MUTANTS.slice(0, 4)
   const [first, second] = mutants
   assert(first !== undefined && second !== undefined)

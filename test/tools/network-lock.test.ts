@@ -1,4 +1,4 @@
-/** Browsers share the network with one another, and never with a test that changes it. */
+/** The network lock is shared among browser tests, and exclusive for tests that change network interfaces. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -9,7 +9,7 @@ import { claimNetwork, keepNetworkSteady } from '../support/network-lock.ts'
 
 const skip = process.platform === 'linux' ? false : 'SKIPPED: network interfaces are changed on Linux only'
 
-test('browsers run together, and interfaces change only while none runs', { skip }, async (t) => {
+test('browser tests run concurrently, but never during an interface change', { skip }, async (t) => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-lock-'))
   t.after(() => rmSync(directory, { recursive: true }))
   const file = path.join(directory, 'lock')

@@ -1,4 +1,4 @@
-/** The command line as a process of its own: pipes, signals, files, exit codes. */
+/** The CLI as a real process: pipes, signals, files and exit codes. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -25,7 +25,7 @@ function environment(): NodeJS.ProcessEnv {
   return { ...process.env, FLOTILLA_ENDPOINT: gateway.endpoint }
 }
 
-/** `line` is for a shell, where `flotilla` is the program. */
+/** Runs `line` in a shell in which `flotilla` invokes the CLI. */
 function startInShell(line: string): ChildProcess {
   const script = `flotilla() { "${process.execPath}" ${FLOTILLA.join(' ')} "$@"; }; ${line}`
   return spawn('sh', ['-c', script], { env: environment() })
@@ -40,7 +40,7 @@ async function ended(child: ChildProcess): Promise<{ code: unknown; stdout: Buff
   return { code, stdout: Buffer.concat(stdout), stderr: Buffer.concat(stderr).toString('utf8') }
 }
 
-test('bytes from a pipe come out of a pipe, however many', async () => {
+test('binary values round-trip through pipes', async () => {
   const value = Buffer.alloc(1024 * 1024, 'flotilla\0\xff', 'latin1')
   const put = start('put', 'big', '-')
   put.stdin?.end(value)
@@ -56,7 +56,7 @@ test('errors have their exit code and leave standard output empty', async () => 
   assert.match(stderr, /^error: KEY_NOT_FOUND: /)
 })
 
-test('a reader that has seen enough ends it quietly', async () => {
+test('exits quietly when the reader closes the pipe', async () => {
   let pages = 0
   gateway.misbehaviour = (_asked, response) => {
     const items = Array.from({ length: 1000 }, () => ({
@@ -74,7 +74,7 @@ test('a reader that has seen enough ends it quietly', async () => {
   assert.deepEqual([code, stderr], [0, ''])
 })
 
-test('Ctrl-C is exit code 130', async () => {
+test('Ctrl-C exits with 130', async () => {
   const asked = new Promise<void>((resolve) => {
     gateway.misbehaviour = () => {
       resolve()
@@ -88,7 +88,7 @@ test('Ctrl-C is exit code 130', async () => {
   assert.deepEqual((await end).code, 130)
 })
 
-test('standard output that cannot be written is a sentence and exit code 1; standard error stops nothing', async (context) => {
+test('a write error on standard output exits with 1, and one on standard error is ignored', async (context) => {
   if (!existsSync('/dev/full')) {
     context.skip('SKIPPED: this system has no /dev/full')
     return
@@ -98,7 +98,7 @@ test('standard output that cannot be written is a sentence and exit code 1; stan
     const { code, stderr } = await ended(startInShell(`flotilla ${words} > /dev/full`))
     const sentence = 'error: DISK_FULL: standard output cannot be written: the disk is full\n'
     const next =
-      words === 'export' ? '  try: flotilla export --file FILE --resume    goes on with what a file has\n' : ''
+      words === 'export' ? '  try: flotilla export --file FILE --resume    resume from a partial file\n' : ''
     assert.deepEqual([code, stderr], [1, sentence + next], words)
   })
   await Promise.all(failures)
@@ -108,13 +108,13 @@ test('standard output that cannot be written is a sentence and exit code 1; stan
   assert.deepEqual([code, stdout.toString()], [0, '3\nv'])
 })
 
-test('arguments that are not UTF-8 are refused, because their bytes are lost; U+FFFD itself is not', async (context) => {
+test('rejects arguments with invalid UTF-8, but accepts a literal U+FFFD', async (context) => {
   if (process.platform !== 'linux') {
     context.skip('SKIPPED: only Linux knows the bytes of arguments')
     return
   }
   gateway.records.clear()
-  // As typed in a terminal of another encoding: a key, and a value.
+  // A key and a value as sent by a terminal that does not use UTF-8.
   for (const line of ['flotilla put "$(printf "stra\\337e")" x', 'flotilla put x "$(printf "stra\\337e")"']) {
     const { code, stdout, stderr } = await ended(startInShell(line))
     assert.deepEqual([code, stdout.length, gateway.records.size], [2, 0, 0], stderr)

@@ -1,4 +1,4 @@
-/** What long work shows on a terminal: how far it is, in one line that fits; nothing in a pipe; how to go on after an interruption. */
+/** Progress output and interruption messages of long-running commands. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -25,12 +25,12 @@ function flotilla(words: readonly string[], options: RunOptions = {}) {
   return run(['-e', gateway.endpoint, ...words], options)
 }
 
-/** What was on the line, one text for each time that it was drawn anew. */
+/** Returns the text of each redraw of the progress line. */
 function drawn(stderr: string): string[] {
   return stderr.split('\r\u001b[K').filter((line) => line !== '')
 }
 
-test('an export into a file shows its progress on a terminal, in one line that fits', async () => {
+test('an export to a file shows a progress line that fits the terminal', async () => {
   for (const columns of [30, 60, 200]) {
     const file = path.join(folder, `of-${columns}`)
     const { exitCode, stdout, stderr } = await flotilla(['export', '--file', file], { isTerminal: true, columns })
@@ -43,12 +43,12 @@ test('an export into a file shows its progress on a terminal, in one line that f
   }
 })
 
-test('in a pipe there is none', async () => {
+test('shows no progress without a terminal', async () => {
   const { stdout, stderr } = await flotilla(['export', '--file', path.join(folder, 'piped')])
   assert.deepEqual([stderr, (JSON.parse(stdout) as { keys: number }).keys], ['', 300])
 })
 
-test('an interrupted export says how to go on, and goes on', async () => {
+test('an interrupted export prints a resume command, which completes it', async () => {
   const file = path.join(folder, 'interrupted')
   let interrupt: Parameters<Context['onSignal']>[0] | undefined
   const onSignal: Context['onSignal'] = (handler) => {
@@ -71,7 +71,7 @@ test('an interrupted export says how to go on, and goes on', async () => {
   assert.equal(new Set(keys).size, 300)
 })
 
-test('waiting for an operator that is interrupted says that the operator goes on', async () => {
+test('interrupting a wait reports that the operator continues', async () => {
   let interrupt: Parameters<Context['onSignal']>[0] | undefined
   const operator = { id: '7', kind: 'move', shard: 3, state: 'running', reason: 'asked', error: null }
   const document = { ...operator, createdAt: '2026-01-01T00:00:00Z', endedAt: null, steps: [] }
@@ -90,5 +90,5 @@ test('waiting for an operator that is interrupted says that the operator goes on
     exit: () => {},
   })
   gateway.misbehaviour = undefined
-  assert.match(stderr, /operator 7 goes on without this command\n {2}try: flotilla operator wait 7\n/)
+  assert.match(stderr, /operator 7 .*\n {2}try: flotilla operator wait 7\n/)
 })

@@ -1,4 +1,4 @@
-/** What is generated and committed is what the catalogues say now. */
+/** Checks that the committed generated files are up to date. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'

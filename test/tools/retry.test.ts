@@ -1,11 +1,11 @@
-/** How often long work is tried again, and for how long. */
+/** Retry timing for long-running commands. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CliError, type Context, EXIT } from '../../tools/cli/index.ts'
 import { withRetries } from '../../tools/cli/retry.ts'
 import { virtualClock } from '../observe/virtual-clock.ts'
 
-/** Runs work that takes `requestMs` and fails each time; answers when it was begun and when it was given up. */
+/** Runs a request that always fails after `requestMs`. Returns the times of the attempts and of giving up. */
 async function persist(chosenTimeoutMs: number | undefined, requestMs: number): Promise<readonly number[]> {
   const clock = virtualClock()
   const begun: number[] = []
@@ -27,7 +27,7 @@ async function persist(chosenTimeoutMs: number | undefined, requestMs: number): 
   return [...begun, endedMs]
 }
 
-test('a time that somebody has set is for all attempts together', async () => {
+test('an explicit timeout covers all attempts', async () => {
   assert.equal((await persist(5_000, 5_000)).length, 2)
   const often = await persist(5_000, 100)
   assert(often.length > 4, `${often}`)
@@ -35,6 +35,6 @@ test('a time that somebody has set is for all attempts together', async () => {
   assert(((await persist(5_000, 3_000)).at(-1) ?? 0) <= 5_050)
 })
 
-test('without one, long work outlives a store that restarts', async () => {
+test('by default, retries last long enough for a store restart', async () => {
   assert(((await persist(undefined, 100)).at(-1) ?? 0) > 10_000)
 })

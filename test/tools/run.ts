@@ -1,4 +1,4 @@
-/** Runs the command line inside the test's process, with streams that remember and a terminal that is none. */
+/** Runs the CLI in-process, with captured streams and a simulated terminal. */
 
 import { performance } from 'node:perf_hooks'
 import { PassThrough, Readable } from 'node:stream'
@@ -15,11 +15,11 @@ export interface Ran {
 
 export interface RunOptions {
   readonly isTerminal?: boolean
-  /** Of that terminal. */
+  /** The terminal width. */
   readonly columns?: number
   readonly env?: Readonly<Record<string, string>>
   readonly stdin?: string | Uint8Array
-  /** Is handed what the command does on a signal. */
+  /** Receives the command's signal handler. */
   readonly onSignal?: Context['onSignal']
   /** Receives standard output and standard error while the command runs. */
   readonly onOutput?: (text: string) => void

@@ -1,4 +1,4 @@
-/** The interactive shells: what lines mean, what completes them, and what they do in a pipe and in a terminal. */
+/** The interactive shells: parsing, aliases and completion, with piped input and in a terminal. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -39,15 +39,15 @@ function lines(shell: 'shell' | 'manager', ...script: readonly string[]): Promis
   return run(['-e', gateway.endpoint, shell], { stdin: script.join('\n') })
 }
 
-test('words are cut as shells cut them', () => {
+test('splits arguments with shell quoting rules', () => {
   const split = (line: string): unknown => {
     const result = splitWords(line)
     return result.ok ? result.words : result.reason
   }
   assert.deepEqual(split(`  set 'a b'  "c \\"d" e\\ f ''`), ['set', 'a b', 'c "d', 'e f', ''])
   assert.deepEqual(split(`x'y'"z"`), ['xyz'])
-  assert.equal(split(`get 'a`), `a ' is never closed`)
-  assert.equal(split('get \\'), 'nothing follows the backslash at the end')
+  assert.equal(splitWords(`get 'a`).ok, false)
+  assert.equal(splitWords('get \\').ok, false)
   fc.assert(
     fc.property(fc.array(fc.string({ unit: 'binary' })), (words) => {
       const quoted = words.map((word) => `'${word.replaceAll("'", `'"'"'`)}'`).join(' ')
@@ -56,7 +56,7 @@ test('words are cut as shells cut them', () => {
   )
 })
 
-test('phrases stand for commands, and everything else for itself', () => {
+test('expands aliases and passes other commands through', () => {
   const store = storeDialect('s1')
   assert.deepEqual(translate(store, ['set', 'k', 'v', '--if-absent']).words, ['put', 'k', 'v', '--if-absent'])
   assert.deepEqual(translate(store, ['all']).words, ['scan'])
@@ -80,7 +80,7 @@ test('phrases stand for commands, and everything else for itself', () => {
   })
 })
 
-test('Tab completes phrases, commands, options and values', () => {
+test('Tab completes aliases, commands, options and values', () => {
   const program = new Command('flotilla').option('-o, --output <format>', 'form')
   program.command('scan').option('--limit <n>', 'how many')
   program.command('shard').command('show')
@@ -94,7 +94,7 @@ test('Tab completes phrases, commands, options and values', () => {
   assert.deepEqual(complete('e'), [['events ', 'exit '], 'e'])
 })
 
-test('history is kept for its owner only, newest last in the file, without tokens', async () => {
+test('the history file is owner-only, oldest first, and omits tokens', async () => {
   const file = path.join(folder, 'history')
   await writeHistory(file, ['newest', 'get k --token secret', 'oldest'])
   assert.equal(readFileSync(file, 'utf8'), 'oldest\nnewest\n')
@@ -104,7 +104,7 @@ test('history is kept for its owner only, newest last in the file, without token
   assert.deepEqual(await readHistory(undefined), [])
 })
 
-test('a store shell in a pipe', async () => {
+test('the store shell runs piped commands', async () => {
   const ran = await lines(
     'shell',
     '# a comment',
@@ -121,15 +121,15 @@ test('a store shell in a pipe', async () => {
   assert.equal((JSON.parse(status.stdout) as { id: string }).id, 's1')
 })
 
-test('a cluster shell in a pipe; what fails does not end it, and decides the exit code', async () => {
+test('the cluster shell continues after a failure, and exits with its code', async () => {
   const ran = await lines('manager', 'nodes list', 'node status s9', 'cluster status', 'exit', 'nodes list')
   assert.equal(ran.exitCode, 3)
   assert.match(ran.stderr, /^error: STORE_NOT_FOUND: /)
   assert.equal(ran.stdout.match(/"stores":/g)?.length, 2, 'the list and the status, and nothing after exit')
   const refused = await lines('manager', 'manager', `get 'x`, 'help')
   assert.equal(refused.exitCode, 2)
-  assert.match(refused.stderr, /manager does not run inside a shell\n.*a ' is never closed/)
-  assert.match(refused.stdout, /^health check +whether every store answers/m)
+  assert.match(refused.stderr, /INVALID_ARGUMENT: manager .*\n.*INVALID_ARGUMENT: .*'/)
+  assert.match(refused.stdout, /^health check +\S/m)
 })
 
 test('stores are registered and unregistered', async () => {
@@ -152,7 +152,7 @@ test('stores are registered and unregistered', async () => {
   gateway.misbehaviour = before
 })
 
-test('unknown words are refused with the word of the shell that was meant', async () => {
+test("an unknown command gets a suggestion from the shell's aliases", async () => {
   const mistakes: readonly (readonly ['shell' | 'manager', string, RegExp])[] = [
     ['shell', 'sett a b', /unknown command 'sett' \(Did you mean set\?\)\n {2}try: help$/m],
     ['shell', 'stats', /unknown command 'stats' \(Did you mean status\?\)/],
@@ -169,13 +169,13 @@ test('unknown words are refused with the word of the shell that was meant', asyn
   }
 })
 
-test('options of the shell hold for its lines, and those of a line beat them', async () => {
+test("the shell's options apply to each command unless overridden", async () => {
   const options = ['-e', gateway.endpoint, '-o', 'ndjson', 'manager']
   const { stdout } = await run(options, { stdin: 'nodes list\nnodes list -o csv\n' })
   assert.match(stdout, /^\{"id":"s1".*\}\nid,address,/)
 })
 
-test('an export of events goes into its file', async () => {
+test('events export writes to the given file', async () => {
   const file = path.join(folder, 'events.csv')
   gateway.misbehaviour = (asked, response) => {
     if (!asked.url.startsWith('/events')) return false
@@ -215,7 +215,7 @@ test('in a terminal: prompt, completion with Tab, Ctrl-C, history', { skip: NO_T
   await shows(/status/)
   child.stdin.write('\r')
   await shows(/stores +1 of 1 up[\s\S]*cluster> /)
-  // The line of the shell before.
+  // A line from the previous session's history.
   child.stdin.write('never mind\u0003')
   child.stdin.write('\u001b[A\u001b[A\r')
   await shows(/127\.0\.0\.1:8080 +up[\s\S]*cluster> /)

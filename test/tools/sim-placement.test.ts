@@ -1,6 +1,6 @@
 /**
- * The simulation of the planners in small: every scenario comes to rest, moves nothing twice, stays near the least number of moves, and does it the
- * same way again. The full size is `npm run sim:placement`.
+ * A scaled-down placement simulation: every scenario must converge deterministically, move nothing twice, and stay near
+ * the minimum number of moves. `npm run sim:placement` runs it at full size.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -25,11 +25,11 @@ const SMALL = {
   threadMs: () => 0,
 }
 
-/** What is left to do by moves alone, and how many moves more than the least are fine. */
+/** The scenarios that need only moves, with the allowed excess over the minimum. */
 const MOVES_RATIO_MAX = 1.5
 
 for (const name of SCENARIO_NAMES) {
-  test(`${name}: 50 stores and 5,000 shards come to rest`, () => {
+  test(`${name}: converges with 50 stores and 5,000 shards`, () => {
     const { cluster, report } = runScenario(SCENARIOS[name], SMALL)
     assert.ok(report.isQuiet, `${report.rounds} rounds were not enough`)
     assert.deepEqual(report.movedAgain, [])
@@ -46,7 +46,7 @@ for (const name of SCENARIO_NAMES) {
     assert.deepEqual(violations({ version: 1, placement: undefined, shards, stores }), [])
     for (const { shard } of cluster.shards.values()) assert.equal(shard.replicas.length, 3)
     if (name !== 'skewed-load') {
-      // Where one store is hot and another not, numbers come second.
+      // With uneven load, balancing load takes priority over balancing counts.
       assert.ok(report.replicas.max - report.replicas.min <= 0.06 * report.replicas.mean + 2, 'replicas')
       assert.ok(report.leaders.max - report.leaders.min <= 0.1 * report.leaders.mean + 2, 'leaders')
     } else {
@@ -60,7 +60,7 @@ for (const name of SCENARIO_NAMES) {
   })
 }
 
-test('the same seed gives the same run, another seed another', () => {
+test('the seed determines the run', () => {
   const run = (seed: number) => {
     const { cluster, report } = runScenario(SCENARIOS['rack-lost'], { ...SMALL, shards: 500, seed })
     return { report, shards: [...cluster.shards.values()].map(({ shard }) => shard.replicas) }
@@ -69,7 +69,7 @@ test('the same seed gives the same run, another seed another', () => {
   assert.notDeepEqual(run(3).shards, run(4).shards)
 })
 
-test('the lower bound counts what must move, and nothing in a cluster at rest', () => {
+test('the lower bound counts required moves, and is zero for a balanced cluster', () => {
   const cluster = syntheticCluster({ stores: 50, shards: 1000, sizes: 'even' }, new SeededRandom(1))
   assert.equal(lowerBound(cluster.index).moves, 0)
   const [first] = cluster.index.stores()
@@ -79,7 +79,7 @@ test('the lower bound counts what must move, and nothing in a cluster at rest', 
   assert.deepEqual(lowerBound(cluster.index), { forced: held, moves: held })
 })
 
-test('the middle of two keys lies between them', () => {
+test('the midpoint of two keys lies between them', () => {
   const bounds = [
     ['', undefined],
     ['', 'a'],
@@ -93,7 +93,7 @@ test('the middle of two keys lies between them', () => {
   }
 })
 
-test('pauses count in the rounds in which they fall, and what is left of a round is planning', () => {
+test('pauses are attributed to their rounds, and the remainder counts as planning time', () => {
   const time = (round: number, fromMs: number, threadMs: number) => ({
     ...{ round, fromMs, ms: 10, cpuMs: 2 * threadMs, threadMs, bySchedulerMs: {} },
   })
@@ -119,7 +119,7 @@ test('pauses count in the rounds in which they fall, and what is left of a round
   assert.equal(planningMs.mean, (5 + 5 + 3) / 3)
 })
 
-test('the stopwatch of the planning thread goes forwards, where the system has one', () => {
+test('the thread CPU clock advances, if the system provides one', () => {
   const threadMs = threadStopwatch()
   if (threadMs === undefined) return assert.ok(!countsThreads())
   const from = threadMs()
@@ -128,7 +128,7 @@ test('the stopwatch of the planning thread goes forwards, where the system has o
   assert.ok(sum > 0 && from > 0 && threadMs() > from)
 })
 
-/** Whether this kernel says how long a thread ran; some of Linux do not. */
+/** Whether the kernel reports per-thread CPU time. Some Linux kernels do not. */
 function countsThreads(): boolean {
   try {
     return !readFileSync('/proc/thread-self/schedstat', 'utf8').startsWith('0 ')

@@ -1,10 +1,10 @@
-/** `flotilla token`: what it prints can be configured, and nothing weak is hashed. */
+/** `flotilla token`: generates usable tokens and rejects weak ones. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { run } from './run.ts'
 
-test('token new prints a token that nobody can guess, and its hash; token hash finds the same', async () => {
+test('token new prints a random token, and token hash reproduces its hash', async () => {
   const made = JSON.parse((await run(['token', 'new'])).stdout) as { token: string; hash: string }
   assert.match(made.token, /^flotilla_[A-Za-z0-9_-]{43}$/)
   assert.equal(made.hash, `sha256:${createHash('sha256').update(made.token).digest('hex')}`)
@@ -21,7 +21,7 @@ test('token new prints a token that nobody can guess, and its hash; token hash f
   )
 })
 
-test('token hash refuses what could be guessed or is no token, without showing it', async () => {
+test('token hash rejects weak or malformed tokens without printing them', async () => {
   for (const stdin of [
     '',
     'hush',

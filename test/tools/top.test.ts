@@ -1,4 +1,4 @@
-/** `flotilla top`: what fits on the screen, lines in a pipe, and the terminal it leaves behind. */
+/** `flotilla top`: screen layout, piped output and terminal restoration. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,7 +19,7 @@ before(async () => {
 })
 after(() => gateway.close())
 
-test('in a pipe: a line of JSON for each look', async () => {
+test('prints one line of JSON per sample when piped', async () => {
   const once = await run(['-e', gateway.endpoint, 'top'])
   assert.deepEqual([once.exitCode, once.stderr], [0, ''])
   const { status, stores } = JSON.parse(once.stdout) as Record<string, unknown>
@@ -29,7 +29,7 @@ test('in a pipe: a line of JSON for each look', async () => {
   assert.ok(!three.stdout.includes('\u001b'))
 })
 
-test('the screen holds what fits, with the heaviest shards first', async () => {
+test('fits the screen and lists the busiest shards first', async () => {
   const look = { ts: '2026-01-01T00:00:00.000Z', status: STATUS, stores: STORES, shards: SHARDS }
   const page = screen(look, 40)
   assert.match(page, /^2026-01-01T00:00:00.000Z {2}healthy: /)
@@ -45,7 +45,7 @@ for (const [name, key] of [
   ['q', 'q'],
   ['Ctrl-C', '\u0003'],
 ] as const) {
-  test(`in a terminal, ${name} leaves it as it was`, { skip: NO_TERMINAL }, async () => {
+  test(`${name} restores the terminal`, { skip: NO_TERMINAL }, async () => {
     const command = `${process.execPath} ${FLOTILLA.join(' ')} -e ${gateway.endpoint} top --interval 20ms`
     const child = spawn('script', ['-qefc', command, '/dev/null'], {
       env: { ...process.env, TERM: 'xterm' },

@@ -232,8 +232,8 @@ describe('a mirror between two stores', { concurrency: true }, () => {
       [['mirror', base, ''], 2, /<to> is empty/],
       [['mirror', base, nobody], 5, /no gateway answers/],
       [['mirror', nobody, base], 5, /no gateway answers/],
-      [['-e', base, 'mirror', base, nobody], 2, /no --endpoint/],
-      [['mirror', base, base, '-o', 'csv'], 2, /not csv/],
+      [['-e', base, 'mirror', base, nobody], 2, /INVALID_ARGUMENT: .*--endpoint/],
+      [['mirror', base, base, '-o', 'csv'], 2, /INVALID_ARGUMENT: .*csv/],
       [['mirror', base, base], 2, /<from> and <to>/],
     ] as const) {
       const ran = await run(words)

@@ -1,11 +1,14 @@
-/** The base of an incremental backup: the files of the last full one. Each backup has hard links to them, so any folder can be deleted, copied or restored without the others. */
+/**
+ * The base of an incremental backup is the file set of the last full backup. Every incremental backup hard-links those
+ * files, so each backup directory can be deleted, copied or restored independently.
+ */
 import { link } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailure, fileFailureCode } from '../../src/base/index.ts'
 import { newestBackup } from './folders.ts'
 import { type BackupFile, bytesOf } from './manifest.ts'
 
-/** Changes add up from one backup to the next. Beyond this share of the base, a new base takes less room in the long run. */
+/** Changes are cumulative. Once they reach this fraction of the base, a new full backup saves space over time. */
 const CHANGED_SHARE_MAX = 0.5
 
 export interface Base {
@@ -13,10 +16,10 @@ export interface Base {
   readonly files: readonly BackupFile[]
 }
 
-/** The base is damaged or cannot be linked: the backup has to be a full one. */
+/** The base is corrupt or cannot be linked, so a full backup is required. */
 export class UnusableBase extends Error {}
 
-/** Undefined where the next backup in the folder should be a full one. */
+/** Returns undefined if the next backup should be a full backup. */
 export async function chooseBase(folder: string): Promise<Base | undefined> {
   const newest = await newestBackup(folder)
   if (newest === undefined) return undefined
@@ -32,7 +35,7 @@ export async function linkBase(base: Base, backup: string): Promise<void> {
       await link(file, path.join(backup, name))
     } catch (error) {
       if (fileFailureCode(error) === undefined) throw error
-      throw new UnusableBase(`no hard link to ${file} can be made: ${fileFailure(error)}`)
+      throw new UnusableBase(`cannot create a hard link to ${file}: ${fileFailure(error)}`)
     }
   }
 }

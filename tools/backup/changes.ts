@@ -1,27 +1,29 @@
 /**
- * The changes of an incremental backup: records that differ from its base, and a tombstone for each key that is gone, in key order. `Comparison` finds them and `mergedLines` applies them.
+ * The delta of an incremental backup: records that differ from the base, and tombstones for deleted keys, in key order.
+ * `Comparison` computes the delta and `mergedLines` applies it.
  *
- * They come from comparing whole records of a snapshot. A watch does not report a new lifetime, and equal revisions prove nothing once a cluster was founded anew.
+ * The delta is computed by comparing whole records. A watch would miss TTL updates, and revisions cannot be compared if
+ * the cluster was bootstrapped again.
  */
 import { UnusableBase } from './base.ts'
 import type { BackupFile } from './manifest.ts'
 import { blocksAndGapsOf, blocksOf, keyOfLine, readRecordFile } from './record-file.ts'
 
-/** No record ends so: quotes inside its key and value are escaped. */
+/** An ordinary record cannot have this suffix, because quotes in keys and values are escaped. */
 const TOMBSTONE_END = ',"deleted":true}'
 
-/** Walks through the base in step with a snapshot. Its methods reject with UnusableBase at a damaged file. */
+/** Merge-joins the base with a snapshot scan. Methods reject with UnusableBase if a base file is corrupt. */
 export class Comparison {
   readonly #base: AsyncGenerator<string, undefined>
-  /** The first line of the base that is not compared yet, once it was read. */
+  /** Lookahead: the next base line to compare, if it has been read. */
   #next: IteratorResult<string, undefined> | undefined
 
-  /** `after`: keys up to this one are compared already. `onFile` is called before each file of the base is read. */
+  /** Resumes after the key `after`. Calls `onFile` before reading each base file. */
   constructor(backup: string, base: readonly BackupFile[], after: Buffer | undefined, onFile: () => Promise<void>) {
     this.#base = intactLines(backup, base, after, onFile)
   }
 
-  /** The changes up to the last of `lines`, which are the next records of the snapshot. */
+  /** Takes the next records of the snapshot, and yields all changes up to the last of them. */
   async *changesUpTo(lines: readonly string[]): AsyncGenerator<string> {
     for (const line of lines) {
       let old = await this.#peek()
@@ -35,7 +37,7 @@ export class Comparison {
     }
   }
 
-  /** Tombstones for what the base has behind the last record of the snapshot. */
+  /** Yields tombstones for the base records after the snapshot's last key. */
   async *rest(): AsyncGenerator<string> {
     for (let old = await this.#peek(); old !== undefined; old = await this.#peek()) {
       yield tombstoneOf(old)
@@ -49,7 +51,10 @@ export class Comparison {
   }
 }
 
-/** The records of an incremental backup, as far as they are certain: where changes cannot be read, the records of the base in that key range may be outdated, and are left out. */
+/**
+ * Yields the records of an incremental backup. If part of the delta is unreadable, the base records in that key range
+ * may be outdated, so they are omitted.
+ */
 export async function* mergedLines(
   backup: string,
   base: readonly BackupFile[],
@@ -83,7 +88,7 @@ async function* intactLines(
     if (isCompared(Buffer.from(file.last, 'base64'))) continue
     await onFile()
     const { damage, bytes } = await readRecordFile(backup, file)
-    if (damage !== undefined) throw new UnusableBase(`${file.name} of the last full backup is damaged`)
+    if (damage !== undefined) throw new UnusableBase(`${file.name} of the last full backup is corrupt`)
     const isPartlyCompared = isCompared(Buffer.from(file.first, 'base64'))
     for await (const lines of blocksOf(bytes))
       yield* isPartlyCompared ? lines.filter((line) => !isCompared(keyOfLine(line))) : lines
@@ -97,7 +102,7 @@ async function* readableRecords(
   for await (const line of linesAndGaps(backup, files)) if (line !== undefined) yield { key: keyOfLine(line), line }
 }
 
-/** Undefined stands for lines that are lost. */
+/** Yields undefined in place of unreadable lines. */
 async function* linesAndGaps(backup: string, files: readonly BackupFile[]): AsyncGenerator<string | undefined> {
   for (const file of files) {
     const { bytes } = await readRecordFile(backup, file)

@@ -1,4 +1,4 @@
-/** Reads a snapshot page by page into the files of one backup, and notes after each file how far it is. */
+/** Copies a snapshot into the files of a backup, saving a checkpoint after each file. */
 
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import type { Session } from '../cli/index.ts'
@@ -22,11 +22,11 @@ export interface Place {
 }
 
 export interface CopyOptions extends Pace {
-  /** Throws once a signal has come. */
+  /** Throws if a stop signal was received. */
   readonly interrupted: () => void
 }
 
-/** Goes on from `state`. Rejects with CliError or UnusableBase. */
+/** Resumes from `state`. Rejects with CliError or UnusableBase. */
 export async function copySnapshot(
   session: Session,
   { backup, state }: Place,
@@ -43,7 +43,7 @@ export async function copySnapshot(
     aliveMs = context.clock.wallMs()
     return sayAlive(backup, aliveMs)
   }
-  // Where much was deleted, many files of the base pass between two pages.
+  // After a mass deletion, many base files are read between two pages. Renew the snapshot and ownership meanwhile.
   const stayAlive = async (): Promise<void> => {
     options.interrupted()
     await keepSnapshot(session, snapshot)
@@ -86,7 +86,7 @@ export async function copySnapshot(
   }
 }
 
-/** Makes the cluster keep it for another minute. Rejects where it is lost. */
+/** Extends the snapshot's idle timeout by reading from it. Rejects if the snapshot is lost. */
 export async function keepSnapshot(session: Session, snapshot: SnapshotDocument): Promise<void> {
   await scanPages(session, { parameters: [`snapshot=${snapshot.id}`], limit: 1 }).next()
 }

@@ -1,8 +1,8 @@
-/** Lines on their way into the numbered files of a backup: gathered into blocks, which compress well, and cut into files, which fit into memory. */
+/** Writes lines to a backup's numbered files. Blocks are large enough to compress well, and files fit in memory. */
 import type { BackupFile } from './manifest.ts'
 import { RecordFileWriter } from './record-file.ts'
 
-/** Before compression: what has to be read again after an interruption, and held in memory for restoring. */
+/** Uncompressed file size. Bounds the work repeated after an interruption, and the memory that a restore needs. */
 export const FILE_BYTES = 64 * 1024 * 1024
 const BLOCK_CHARS = 128 * 1024
 const BLOCK_LINES_MAX = 1_000
@@ -15,26 +15,26 @@ export class FileSeries {
   #block: string[] = []
   #blockChars = 0
 
-  /** `prefix`: of the files' names. `files`: those that are complete already. */
+  /** `prefix` starts each file name. `files` lists the files completed by an earlier attempt. */
   constructor(backup: string, prefix: string, files: readonly BackupFile[]) {
     this.#backup = backup
     this.#prefix = prefix
     this.#files = [...files]
   }
 
-  /** In key order. */
+  /** Lines must be in key order. */
   async add(lines: Iterable<string> | AsyncIterable<string>): Promise<void> {
     for await (const line of lines) {
       this.#block.push(line)
       this.#blockChars += line.length
       if (this.#block.length < BLOCK_LINES_MAX && this.#blockChars < BLOCK_CHARS) continue
       await this.#writeBlock()
-      // Only a long run of tombstones gets here: the caller cuts by what it has read.
+      // The caller rotates files by bytes read, so only a long run of tombstones reaches this limit.
       if ((this.#writer?.lineBytes ?? 0) >= 2 * FILE_BYTES) await this.cut()
     }
   }
 
-  /** Ends the present file, and answers all files so far, which are durable. */
+  /** Finishes and syncs the current file, and returns all files written so far. */
   async cut(): Promise<readonly BackupFile[]> {
     await this.#writeBlock()
     if (this.#writer !== undefined) this.#files.push(await this.#writer.finish())
@@ -42,7 +42,7 @@ export class FileSeries {
     return [...this.#files]
   }
 
-  /** Gives up what was added since the last cut. */
+  /** Abandons the lines added since the last `cut`. */
   async close(): Promise<void> {
     await this.#writer?.close()
   }

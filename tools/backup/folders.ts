@@ -1,21 +1,21 @@
-/** The backups in a folder: each has a folder of its own, named by its time, so that names sort like times. */
+/** The layout of a backup directory: one subdirectory per backup, named by timestamp so that names sort by age. */
 import { mkdir, readdir, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode } from '../../src/base/index.ts'
 import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
 import { MANIFEST, type Manifest, readManifest, syncFolder } from './manifest.ts'
 
-/** In a folder whose backup was begun and has no manifest yet. */
+/** The checkpoint file of a backup that has no manifest yet. */
 export const UNFINISHED = 'unfinished.json'
 const NAME = /^[0-9]{8}T[0-9]{6}Z(?:-[0-9]+)?$/
 
 export interface Backups {
-  /** Paths, the oldest first. */
+  /** Paths, oldest first. */
   readonly finished: readonly string[]
   readonly unfinished: readonly string[]
 }
 
-/** Of a folder that need not exist. What is no backup in it is passed over. */
+/** Lists backups, ignoring unrelated entries. A missing directory counts as empty. */
 export async function backupsIn(folder: string): Promise<Backups> {
   const finished: string[] = []
   const unfinished: string[] = []
@@ -32,7 +32,7 @@ export interface Complete {
   readonly manifest: Manifest
 }
 
-/** Undefined where the folder has none, or where the manifest of the newest cannot be read. */
+/** Returns undefined if there is no backup, or if the newest has an unreadable manifest. */
 export async function newestBackup(folder: string): Promise<Complete | undefined> {
   const backup = (await backupsIn(folder)).finished.at(-1)
   return backup === undefined ? undefined : await readBackup(backup)
@@ -48,7 +48,7 @@ export async function readBackup(backup: string): Promise<Complete | undefined> 
   }
 }
 
-/** A new and empty one for a backup of this moment. */
+/** Creates an empty, uniquely named directory for a backup. */
 export async function newBackup(folder: string, nowMs: number): Promise<string> {
   const name = `${new Date(nowMs).toISOString().replace(/[-:]|\..*$/g, '')}Z`
   await mkdir(folder, { recursive: true })
@@ -64,19 +64,19 @@ export async function newBackup(folder: string, nowMs: number): Promise<string> 
   }
 }
 
-/** The backup that a person means: the folder itself, or the newest in it. */
+/** Returns `folder` if it is a backup, and otherwise the newest backup inside it. */
 export async function chooseBackup(folder: string): Promise<string> {
   if (await exists(path.join(folder, MANIFEST))) return folder
   const { finished, unfinished } = await backupsIn(folder)
   const newest = finished.at(-1)
   if (newest !== undefined) return newest
   const isUnfinished = unfinished.length > 0 || (await exists(path.join(folder, UNFINISHED)))
-  const what = isUnfinished ? 'has only a backup that was not finished' : 'has no backup'
+  const what = isUnfinished ? 'contains only an unfinished backup' : 'contains no backup'
   throw new CliError(EXIT.notFound, 'INVALID_ARGUMENT', `${folder} ${what}`, [`flotilla backup ${shellWord(folder)}`])
 }
 
 export async function removeBackup(backup: string): Promise<void> {
-  // First what makes it one: a half of it must not look whole.
+  // Delete the manifest first, so that a partly deleted backup never appears complete.
   await rm(path.join(backup, MANIFEST), { force: true })
   await rm(backup, { recursive: true, force: true })
 }

@@ -1,7 +1,9 @@
-/** Signals during a backup or a restore: the first one ends the work at a point from which it can go on, the second ends the process at once. */
+/**
+ * Signal handling for backup and restore. The first signal stops at a resumable point; the second exits immediately.
+ */
 import { CliError, type Context, EXIT } from '../cli/index.ts'
 
-/** The returned function is called at each such point, and throws CliError with `message` once a signal has come. */
+/** Returns a function to call at each resumable point. After a signal, it throws CliError with `message`. */
 export function onInterruption(context: Context, message: string): () => void {
   let isInterrupted = false
   context.onSignal(() => {

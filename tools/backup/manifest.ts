@@ -1,5 +1,6 @@
 /**
- * `manifest.json`: what a backup consists of. It is written last, so a folder without one holds an unfinished backup. `docs/operations/backup.md` describes it for people.
+ * `manifest.json` lists a backup's files and checksums. It is written last, so a backup without one is unfinished. The
+ * format is documented in docs/operations/backup.md.
  */
 
 import { createHash } from 'node:crypto'
@@ -9,18 +10,18 @@ import { fileFailureCode, isCount } from '../../src/base/index.ts'
 import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
 import { isUserKey, keyFromBase64 } from '../transfer/keys.ts'
 
-/** Of an incremental backup. A full one has format 1, so that every release restores it. */
+/** The format of incremental backups. Full backups use format 1, so that older releases can restore them. */
 const FORMAT = 2
 export const MANIFEST = 'manifest.json'
-/** Begins the names of an incremental backup's own files. */
+/** Name prefix of the delta files of an incremental backup. */
 export const CHANGES_PREFIX = 'changes-'
 const KIND = 'flotilla-backup'
 
-/** A file of records, in key order like its neighbours. */
+/** A file of records. Keys are ordered within and across files. */
 export interface BackupFile {
   readonly name: string
   readonly bytes: number
-  /** Of the file, in hex. */
+  /** Hex digest of the compressed file. */
   readonly sha256: string
   readonly keys: number
   /** The first and the last key in base64. */
@@ -29,17 +30,17 @@ export interface BackupFile {
 }
 
 export interface Manifest {
-  /** Of the program that wrote it. */
+  /** The release that wrote the backup. */
   readonly version: string
-  /** ISO 8601: the moment of the snapshot lies right behind it. */
+  /** Approximate snapshot time, in ISO 8601. */
   readonly takenAt: string
-  /** The highest revision that the cluster had given by then. */
+  /** The cluster's highest revision at the snapshot. */
   readonly revision: number
   /** The ids of the cluster (see `clusterIds`). Absent or empty if the tool or the cluster is older than 0.3.0. */
   readonly cluster?: readonly string[]
   readonly keys: number
   readonly files: readonly BackupFile[]
-  /** Only in an incremental backup: what differs from `files`, which are those of an earlier one. */
+  /** The delta of an incremental backup. `files` is then the base, shared with an earlier backup. */
   readonly changes?: readonly BackupFile[]
 }
 
@@ -57,14 +58,14 @@ export function keysOf(files: readonly BackupFile[]): number {
   return files.reduce((sum, file) => sum + file.keys, 0)
 }
 
-/** Durable when it resolves. */
+/** Resolves once the manifest is durable. */
 export async function writeManifest(folder: string, manifest: Manifest): Promise<void> {
   const document = { kind: KIND, format: manifest.changes === undefined ? 1 : FORMAT, ...manifest }
   const text = `${JSON.stringify({ ...document, checksum: checksumOf(document) }, undefined, 1)}\n`
   await writeWhole(path.join(folder, MANIFEST), text)
 }
 
-/** A crash leaves the former file or the new one. */
+/** Replaces a file atomically and durably. */
 export async function writeWhole(file: string, text: string): Promise<void> {
   const temporary = `${file}.new`
   const handle = await open(temporary, 'w')
@@ -78,20 +79,20 @@ export async function writeWhole(file: string, text: string): Promise<void> {
   await syncFolder(path.dirname(file))
 }
 
-/** Names of files are durable only with their folder. */
+/** Makes file creations and renames in a directory durable. */
 export async function syncFolder(folder: string): Promise<void> {
   const handle = await open(folder)
   try {
     await handle.sync()
   } catch (error) {
-    // Some systems have nothing to do there, and say so.
+    // Some platforms do not support syncing a directory.
     if (!['EINVAL', 'EISDIR', 'EPERM'].includes(fileFailureCode(error) ?? '')) throw error
   } finally {
     await handle.close()
   }
 }
 
-/** Rejects with CliError for what is no manifest, or not whole. */
+/** Rejects with CliError if the manifest is missing, corrupt or in a newer format. */
 export async function readManifest(folder: string): Promise<Manifest> {
   const file = path.join(folder, MANIFEST)
   let text: string
@@ -114,13 +115,13 @@ export async function readManifest(folder: string): Promise<Manifest> {
   }
   const { checksum, ...rest } = document ?? {}
   if (!isOurs || checksum !== checksumOf(rest)) {
-    const message = `${file} is damaged; the records beside it are in files of their own, and can still be read`
+    const message = `${file} is corrupt, but the data files next to it can still be imported`
     throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', message, await commandsWithoutManifest(folder))
   }
   return rest as unknown as Manifest
 }
 
-/** Changes sort behind their base, so they are imported last. `import` takes no tombstones. */
+/** Delta files sort after the base, so they are imported last. `import` does not accept tombstones. */
 async function commandsWithoutManifest(folder: string): Promise<readonly string[]> {
   const lines = `cat ${shellWord(folder)}/*.ndjson.gz | gzip -dc`
   if (!(await readdir(folder)).some((name) => name.startsWith(CHANGES_PREFIX))) return [`${lines} | flotilla import -`]
@@ -136,12 +137,12 @@ function parse(text: string): Record<string, unknown> | undefined {
     const document: unknown = JSON.parse(text)
     return typeof document === 'object' && document !== null ? (document as Record<string, unknown>) : undefined
   } catch {
-    // Cut or overwritten.
+    // The file is truncated or corrupt.
     return undefined
   }
 }
 
-/** Of the members in their order, which JSON keeps. */
+/** The checksum depends on property order, which a JSON round trip preserves. */
 function checksumOf(document: object): string {
   return sha256(Buffer.from(JSON.stringify(document)))
 }

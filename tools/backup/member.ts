@@ -1,18 +1,19 @@
 /**
- * A block of records in a file of a backup: lines of JSON as `flotilla export` writes them, compressed as one member of a gzip file (RFC 1952). Every program that knows gzip reads such a file; the extra field says how
- * long the member is and how many lines it has, so that what lies behind a damaged one is found.
+ * A block of backup records: lines in the format of `flotilla export`, compressed as one gzip member (RFC 1952). Any
+ * gzip tool can read the resulting file. An extra header field stores the member's length and line count, so that a
+ * reader can validate each block and continue after a corrupt one.
  *
- *   0   4  1f 8b 08 04: deflate, with an extra field
- *   4   6  00 00 00 00 00 ff
- *   10  2  12: bytes of the extra field
- *   12  4  "FL", 8
- *   16  4  bytes of the whole member
- *   20  4  number of lines
- *   24     the lines, deflated
- *   -8  4  CRC-32 of the lines
- *   -4  4  bytes of the lines
- *
- * Numbers have the lowest byte first, as everywhere in gzip.
+ * | offset | bytes | content (integers are little-endian)       |
+ * |--------|-------|--------------------------------------------|
+ * | 0      | 4     | 1f 8b 08 04: deflate, with an extra field  |
+ * | 4      | 6     | 00 00 00 00 00 ff                          |
+ * | 10     | 2     | length of the extra field: 12              |
+ * | 12     | 4     | subfield id "FL" and its length, 8         |
+ * | 16     | 4     | length of the whole member                 |
+ * | 20     | 4     | number of lines                            |
+ * | 24     |       | deflated lines                             |
+ * | -8     | 4     | CRC-32 of the uncompressed lines           |
+ * | -4     | 4     | length of the uncompressed lines           |
  */
 import { promisify } from 'node:util'
 import zlib from 'node:zlib'
@@ -21,9 +22,9 @@ const HEAD = Buffer.from('1f8b0804' + '0000000000ff' + '0c00' + '464c0800', 'hex
 const LENGTHS_AT = HEAD.length
 const DATA_AT = LENGTHS_AT + 8
 const TAIL_BYTES = 8
-/** Little work for most of the gain: a backup should not keep a core busy. */
+/** A low compression level gives most of the size reduction without saturating a core. */
 const LEVEL = 3
-/** Above what one page of a scan can hold, all of it escaped. */
+/** Decompression limit. Exceeds the largest scan page, even if every byte is escaped. */
 const LINES_BYTES_MAX = 256 * 1024 * 1024
 
 const deflate = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.deflateRaw)
@@ -41,12 +42,12 @@ export async function encodeMember(lines: Buffer, count: number): Promise<Buffer
   return member
 }
 
-/** What is found at some place of a file. `end`: where the next one begins. */
+/** An intact member or a corrupt region. `end` is the offset of the next member. */
 export type Found =
   | { readonly isWhole: true; readonly lines: readonly string[]; readonly end: number }
   | { readonly isWhole: false; readonly end: number }
 
-/** The member at `offset`, or how far the damage goes that is there instead. */
+/** Reads the member at `offset`. If it is corrupt, searches for the next header. */
 export async function readMember(file: Buffer, offset: number): Promise<Found> {
   const whole = await wholeMember(file, offset)
   if (whole !== undefined) return whole
@@ -63,11 +64,11 @@ async function wholeMember(file: Buffer, offset: number): Promise<Found | undefi
     const lines = await inflate(file.subarray(offset + DATA_AT, end - TAIL_BYTES), { maxOutputLength: LINES_BYTES_MAX })
     if (zlib.crc32(lines) !== file.readUInt32LE(end - TAIL_BYTES)) return undefined
     const texts = lines.toString('utf8').split('\n')
-    // Each has an end, behind which there is nothing.
+    // Every line ends with a newline, so the last element must be empty.
     const isComplete = texts.pop() === '' && texts.length === file.readUInt32LE(offset + LENGTHS_AT + 4)
     return isComplete ? { isWhole: true, lines: texts, end } : undefined
   } catch {
-    // What is damaged cannot be inflated, or becomes too long.
+    // Corrupt data fails to inflate or exceeds the output limit.
     return undefined
   }
 }

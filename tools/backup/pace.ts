@@ -1,16 +1,18 @@
-/** How long a backup pauses after a page, so that others are served. */
+/** Throttles a backup to limit its effect on other clients. */
 
-/** What a page took may have been the wait for a store that was away. */
+/** Caps the adaptive delay, because a slow page may reflect a failover instead of load. */
 const REST_MS_MAX = 1_000
 
 export interface Pace {
-  /** Of the lines that are read. */
+  /** Limit on uncompressed bytes read. */
   readonly bytesPerSecond: number
-  /** Leaves the cluster alone after each page for as long as that took: the busier the cluster is, the slower the backup. */
+  /** Pauses after each page for as long as it took to read, so that the backup slows down when the cluster is busy. */
   readonly isPolite: boolean
 }
 
-/** `bytes` have been read in `passedMs`, the last page of them in `pageMs`. */
+/**
+ * Returns the delay before the next page, given that `bytes` were read in `passedMs` and the last page took `pageMs`.
+ */
 export function restMs({ bytesPerSecond, isPolite }: Pace, bytes: number, passedMs: number, pageMs: number): number {
   const aheadMs = Math.max(0, (bytes * 1000) / bytesPerSecond - passedMs)
   return isPolite ? Math.max(aheadMs, Math.min(pageMs, REST_MS_MAX)) : aheadMs

@@ -1,5 +1,6 @@
 /**
- * Puts a backup into a cluster: looks through all of its files first, tells the cluster to go on with higher revisions, puts every record, and then compares what is there. It can be stopped anywhere and goes on from what it has noted.
+ * Restores a backup in four steps: verify its files, raise the cluster's revisions above the backup's, write all
+ * records, and read them back for comparison. An interrupted restore resumes from its checkpoint.
  */
 
 import path from 'node:path'
@@ -19,24 +20,23 @@ import { onInterruption } from './interruption.ts'
 import { type BackupFile, keysOf, MANIFEST, type Manifest } from './manifest.ts'
 import { blocksOf, readRecordFile } from './record-file.ts'
 
-/** Batches that are on their way at a time. */
 const BATCHES_AT_ONCE = 4
 
 export interface RestoreOptions {
   readonly backup: string
   readonly manifest: Manifest
   readonly isResumed: boolean
-  /** Also into a cluster that has keys. */
+  /** Allows restoring into a non-empty cluster. */
   readonly mayOverwrite: boolean
-  /** What is left of damaged files. */
+  /** Restores the readable blocks of corrupt files instead of failing. */
   readonly isSalvage: boolean
 }
 
 export interface Restored {
   readonly keys: number
-  /** Those of the backup that cannot be read any more. */
+  /** Number of unreadable records in the backup. */
   readonly lost: number
-  /** Those that are not in the cluster as they were written. */
+  /** Number of records that were missing or different when read back. */
   readonly different: number
 }
 
@@ -71,18 +71,18 @@ function resumeCommand(backup: string): string {
   return `flotilla restore ${shellWord(backup)} --resume`
 }
 
-/** Old and new records side by side are hard to take apart again. */
+/** Rejects a non-empty cluster, because restored and existing records would be hard to separate afterwards. */
 async function refuseKeys(session: Session, backup: string, skipped: ReadonlySet<Key>): Promise<void> {
   if (!(await hasKey(session, ALL_KEYS, (key) => isUserKey(key) && !skipped.has(key)))) return
   throw new CliError(
     EXIT.precondition,
     'PRECONDITION_FAILED',
-    'the cluster has keys already, and nothing was restored',
-    [`flotilla restore ${shellWord(backup)} --overwrite    keys of the backup replace those there; others stay`],
+    'the cluster is not empty; nothing was restored',
+    [`flotilla restore ${shellWord(backup)} --overwrite    overwrite matching keys and keep the others`],
   )
 }
 
-/** Rejects with CliError for the first file that is not as it was written, and says what is left of it. */
+/** Unless salvaging, rejects with CliError at the first corrupt file and reports how much of it is readable. */
 async function checkFiles(
   session: Session,
   { backup, manifest, isSalvage }: RestoreOptions,
@@ -110,13 +110,13 @@ async function checkFiles(
 async function damaged(backup: string, file: BackupFile, damage: string, content: Buffer): Promise<CliError> {
   let readable = 0
   for await (const lines of blocksOf(content)) readable += lines.length
-  const rest = `${readable} of its ${file.keys} keys can still be read, and all other files`
+  const rest = `${readable} of its ${file.keys} keys can still be read`
   return new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${damage}; ${rest}; nothing was restored`, [
-    `flotilla restore ${shellWord(backup)} --salvage    restores what can be read`,
+    `flotilla restore ${shellWord(backup)} --salvage    restore the readable records`,
   ])
 }
 
-/** Answers how many records could be read. `done`: so many of them are there from an earlier attempt. */
+/** Writes all records except the first `done`, which an earlier attempt restored. Returns the total readable. */
 async function putAll(
   session: Session,
   { backup, manifest }: RestoreOptions,
@@ -147,7 +147,7 @@ async function putAll(
   }
 }
 
-/** How many records of the backup the cluster does not have, or has with another value. Those that go by themselves may be gone. */
+/** Counts records that are missing or different in the cluster. Skips keys with a TTL, which may have expired. */
 async function compareAll(
   session: Session,
   { backup, manifest }: RestoreOptions,
@@ -180,7 +180,7 @@ async function compareAll(
   }
 }
 
-/** All records that can be read, from number `done` + 1 on. */
+/** Yields the readable records, skipping the first `done`. */
 async function* linesOf(backup: string, { files, changes }: Manifest, done: number): AsyncGenerator<Line> {
   let number = 0
   if (changes !== undefined) {
@@ -190,7 +190,7 @@ async function* linesOf(backup: string, { files, changes }: Manifest, done: numb
   }
   for (const file of files) {
     const { damage, bytes } = await readRecordFile(backup, file)
-    // Where some of a file are lost, nobody knows its numbers but by reading.
+    // Only an intact file can be skipped by its key count. The readable records of a corrupt file must be counted.
     if (damage === undefined && number + file.keys <= done) {
       number += file.keys
       continue

@@ -1,4 +1,4 @@
-/** The files of a backup: written and read block by block, with what is wrong in them. */
+/** Writes and reads the data files of a backup block by block, and detects corruption. */
 import { createHash, type Hash } from 'node:crypto'
 import { type FileHandle, open, readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
@@ -16,7 +16,7 @@ export class RecordFileWriter {
   #keys = 0
   #first: string | undefined
   #last: string | undefined
-  /** Of the lines before they are compressed. */
+  /** Uncompressed bytes written. */
   lineBytes = 0
 
   private constructor(name: string, handle: FileHandle) {
@@ -31,7 +31,7 @@ export class RecordFileWriter {
     return new RecordFileWriter(name, await open(file, 'wx'))
   }
 
-  /** One block of at least one line of JSON. */
+  /** Writes one block, which must have at least one line. */
   async write(items: readonly string[]): Promise<void> {
     const lines = Buffer.from(`${items.join('\n')}\n`, 'utf8')
     const member = await encodeMember(lines, items.length)
@@ -44,7 +44,7 @@ export class RecordFileWriter {
     this.#last = items.at(-1)
   }
 
-  /** Durable when it resolves. */
+  /** Syncs and closes the file, and returns its manifest entry. */
   async finish(): Promise<BackupFile> {
     await this.#handle.sync()
     await this.#handle.close()
@@ -58,7 +58,7 @@ export class RecordFileWriter {
     }
   }
 
-  /** Without a word about what is in it. */
+  /** Closes the file without syncing it. */
   close(): Promise<void> {
     return this.#handle.close()
   }
@@ -76,14 +76,13 @@ function keyText(line: string | undefined): string {
   return line === undefined ? '' : keyOfLine(line).toString('base64')
 }
 
-/** What is in a file of a backup, as far as it can be read. */
 export interface ReadFile {
-  /** Undefined where all is well. */
+  /** Describes the corruption. Undefined if the file is intact. */
   readonly damage: string | undefined
   readonly bytes: Buffer
 }
 
-/** Rejects with CliError where the system cannot read it. */
+/** Reports a missing, truncated or corrupt file in the result. Rejects with CliError on other I/O errors. */
 export async function readRecordFile(folder: string, file: BackupFile): Promise<ReadFile> {
   const place = path.join(folder, file.name)
   let bytes: Buffer
@@ -94,16 +93,16 @@ export async function readRecordFile(folder: string, file: BackupFile): Promise<
     return { damage: `${place} is missing`, bytes: Buffer.alloc(0) }
   }
   if (bytes.length < file.bytes)
-    return { damage: `${place} is cut: it has ${bytes.length} of its ${file.bytes} bytes`, bytes }
-  return { damage: sha256(bytes) === file.sha256 ? undefined : `${place} is damaged`, bytes }
+    return { damage: `${place} is truncated: it has ${bytes.length} of its ${file.bytes} bytes`, bytes }
+  return { damage: sha256(bytes) === file.sha256 ? undefined : `${place} is corrupt`, bytes }
 }
 
-/** The lines of all blocks that are whole. */
+/** Yields the lines of each intact block. */
 export async function* blocksOf(bytes: Buffer): AsyncGenerator<readonly string[]> {
   for await (const lines of blocksAndGapsOf(bytes)) if (lines !== undefined) yield lines
 }
 
-/** The same, with undefined in the place of damaged bytes. */
+/** Yields the lines of each intact block, and undefined for each corrupt region. */
 export async function* blocksAndGapsOf(bytes: Buffer): AsyncGenerator<readonly string[] | undefined> {
   for (let offset = 0; offset < bytes.length; ) {
     const found = await readMember(bytes, offset)

@@ -1,4 +1,7 @@
-/** `flotilla backup --every`: when the next backup is due, and which failures it outlasts. The backups in the folder are its only state, so a restart neither skips nor adds one. */
+/**
+ * Scheduling and retries for `flotilla backup --every`. The schedule is derived from the existing backups, so a restart
+ * neither skips a backup nor adds one.
+ */
 import { CliError, type Context, EXIT, printable, UsageError, write } from '../cli/index.ts'
 import { pause } from '../cli/retry.ts'
 import { isSnapshotLost } from '../transfer/snapshot.ts'
@@ -6,35 +9,35 @@ import { isSnapshotLost } from '../transfer/snapshot.ts'
 const DAY_MS = 86_400_000
 const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: DAY_MS }
 const DAYS_MAX = 366
-/** Below the minute for which the cluster keeps an unread snapshot, so that the next attempt can resume. */
+/** Shorter than a snapshot's one-minute idle timeout, so that the retry can resume. */
 const RETRY_MS = 30_000
-/** Short pauses notice a signal, a machine that was suspended and a clock that was set. */
+/** Polling detects signals, system suspension and clock changes promptly. */
 const LOOK_MS = 500
 
 export interface Schedule {
   readonly everyMs: number
   /** Wall time of the newest complete backup, if there is one. */
   readonly lastMs: number | undefined
-  /** Throws once a signal has come. */
+  /** Throws if a stop signal was received. */
   readonly interrupted: () => void
-  /** Makes one backup, and answers its wall time. */
+  /** Takes one backup and returns its wall time. */
   readonly save: () => Promise<number>
 }
 
-/** In milliseconds. Throws UsageError. */
+/** Parses `--every` into milliseconds. Throws UsageError if it is invalid. */
 export function parseInterval(text: string): number {
   const [, number = '0', unit = ''] = /^([0-9]{1,8})([smhd])$/.exec(text) ?? []
   const everyMs = Number(number) * (UNITS_MS[unit] ?? 0)
   if (everyMs > 0 && everyMs <= DAYS_MAX * DAY_MS) return everyMs
-  throw new UsageError(`--every ${JSON.stringify(text)} is no interval from 1s to ${DAYS_MAX}d, such as 30m, 6h or 1d`)
+  throw new UsageError(`--every must be from 1s to ${DAYS_MAX}d, such as 30m, 6h or 1d, but is ${JSON.stringify(text)}`)
 }
 
-/** Ends only by rejecting: after a signal, or with a failure that needs a person, such as a refused token or a full disk. */
+/** Runs until a signal or a permanent failure, such as a rejected token or a full disk, and then rejects. */
 export async function runSchedule(context: Context, { everyMs, lastMs, interrupted, save }: Schedule): Promise<never> {
   const { clock, stderr } = context
   let sinceMs = lastMs ?? Number.NEGATIVE_INFINITY
   let waitMs = everyMs
-  // A time in the future comes from a wrong clock, and must not put backups off.
+  // A timestamp in the future indicates a wrong clock, and must not postpone backups.
   const leftMs = (): number => (clock.wallMs() < sinceMs ? 0 : sinceMs + waitMs - clock.wallMs())
   for (;;) {
     if (leftMs() > 0) await write(stderr, `the next backup begins at ${new Date(sinceMs + waitMs).toISOString()}\n`)
@@ -55,7 +58,7 @@ export async function runSchedule(context: Context, { everyMs, lastMs, interrupt
   }
 }
 
-/** The cluster is away or has lost the snapshot, or another process is writing a backup into the folder. */
+/** True if the cluster is unavailable, the snapshot was lost, or another process is writing to the directory. */
 function isTemporary(error: CliError): boolean {
   const { exitCode, code } = error
   return (

@@ -1,6 +1,6 @@
 /**
- * A backup that is being written: what it has so far, beside its files. A process that comes after one that died goes on from here, as long as the cluster still has the snapshot; one that comes while the other lives
- * leaves it alone.
+ * The checkpoint and ownership record of a backup in progress. If the writer dies, another process can resume from the
+ * checkpoint while the snapshot still exists. A backup with a live writer is never taken over.
  */
 import { readFile, rm, stat, utimes } from 'node:fs/promises'
 import { hostname } from 'node:os'
@@ -15,39 +15,39 @@ import { type BackupFile, writeWhole } from './manifest.ts'
 export interface Unfinished {
   readonly takenAt: string
   readonly snapshot: SnapshotDocument
-  /** Those that are written: of records, or of changes. */
+  /** The completed data files or, for an incremental backup, delta files. */
   readonly files: readonly BackupFile[]
   readonly incremental?:
     | {
         readonly base: readonly BackupFile[]
-        /** How many keys of the snapshot are compared, and the last of them in base64. */
+        /** Number of snapshot keys compared so far. `last` is the last of them, in base64. */
         readonly keys: number
         readonly last: string | undefined
       }
     | undefined
 }
 
-/** As it stands in the file, with the process that writes the backup. */
+/** The stored checkpoint, which also identifies the writing process. */
 interface Noted extends Unfinished {
   readonly format: number
   readonly pid: number
   readonly host: string
 }
 
-/** A writer that has not called `sayAlive` for this long loses the backup to the next process that comes. */
+/** Another process may take over if the writer has not called `renewOwnership` for this long. */
 const SILENT_MS_MAX = 30_000
 
 export async function writeUnfinished(
   backup: string,
   { takenAt, snapshot, files, incremental }: Unfinished,
 ): Promise<void> {
-  // A release that knows only format 1 would take changes for all records.
+  // A release that supports only format 1 would mistake the delta for a full backup.
   const format = incremental === undefined ? 1 : 2
   const document = { format, pid: process.pid, host: hostname(), takenAt, snapshot, files, incremental }
   await writeWhole(path.join(backup, UNFINISHED), JSON.stringify(document))
 }
 
-/** Undefined where nobody can go on from it. */
+/** Returns undefined if the checkpoint is missing, corrupt or in an unknown format. */
 export async function readUnfinished(backup: string): Promise<Noted | undefined> {
   try {
     const document = JSON.parse(await readFile(path.join(backup, UNFINISHED), 'utf8')) as Noted
@@ -58,7 +58,7 @@ export async function readUnfinished(backup: string): Promise<Noted | undefined>
   }
 }
 
-/** The process that writes there now; undefined where none does. */
+/** Returns the pid of another live process that is writing this backup, if there is one. */
 export async function writerOf(backup: string, nowMs: number): Promise<number | undefined> {
   const file = path.join(backup, UNFINISHED)
   try {
@@ -72,7 +72,7 @@ export async function writerOf(backup: string, nowMs: number): Promise<number | 
   }
 }
 
-/** Rejects with CliError where the backup is no longer this process's to write. */
+/** Rejects with CliError if this process no longer owns the backup. */
 export async function sayAlive(backup: string, nowMs: number): Promise<void> {
   const noted = await readUnfinished(backup)
   if (noted?.pid !== process.pid || noted.host !== hostname())

@@ -1,6 +1,6 @@
 /**
- * Makes one backup. Everything is of the moment of a snapshot, so one that is lost on the way is begun anew; a process that was killed goes on where it was, when it comes back while the cluster
- * still has the snapshot.
+ * Takes one backup. All data must come from a single snapshot, so the backup starts over if the snapshot is lost. A
+ * killed backup resumes from its checkpoint if the snapshot still exists.
  */
 
 import { CliError, EXIT, type Session, shellWord, unforeseenFileError, write } from '../cli/index.ts'
@@ -14,12 +14,12 @@ import { backupsIn, type Complete, newBackup, removeBackup } from './folders.ts'
 import { writeManifest } from './manifest.ts'
 import { readUnfinished, removeUnfinished, sayAlive, writerOf, writeUnfinished } from './unfinished.ts'
 
-/** A cluster whose stores are restarted more often than that has no quiet time for a backup. */
+/** Gives up after losing this many snapshots, which indicates that stores keep restarting. */
 const SNAPSHOTS_MAX = 3
 
 export interface BackupOptions extends CopyOptions {
   readonly folder: string
-  /** Where the folder has a suitable base. */
+  /** Takes an incremental backup if the directory has a suitable base. */
   readonly isIncremental: boolean
 }
 
@@ -41,14 +41,14 @@ export async function writeBackup(session: Session, options: BackupOptions): Pro
         await write(session.context.stderr, `warning: ${error.message}; this backup will be a full one\n`)
         isIncremental = false
       } else if (isSnapshotLost(error) && ++lost < SNAPSHOTS_MAX)
-        await write(session.context.stderr, 'warning: the cluster has lost the snapshot; the backup begins anew\n')
+        await write(session.context.stderr, 'warning: the snapshot was lost; restarting the backup\n')
       else throw withWayOn(unforeseenFileError(error, place.backup) ?? error, options)
       await abandon(session, place)
     }
   }
 }
 
-/** What a process has left that died; undefined where there is nothing to go on with. */
+/** Takes over the unfinished backup of a dead process. Returns undefined if there is none that can be resumed. */
 async function takeUp(session: Session, { folder, isIncremental }: BackupOptions): Promise<Place | undefined> {
   const { unfinished } = await backupsIn(folder)
   const backup = unfinished.at(-1)
@@ -66,7 +66,7 @@ async function takeUp(session: Session, { folder, isIncremental }: BackupOptions
   }
   try {
     await keepSnapshot(session, state.snapshot)
-    // Names this process in place of the dead one. Not earlier: on a full disk an outdated backup must still be deleted.
+    // Take ownership only after checking the snapshot, so that an expired backup is deleted even on a full disk.
     await writeUnfinished(backup, state)
     return { backup, state }
   } catch (error) {
@@ -79,12 +79,12 @@ async function takeUp(session: Session, { folder, isIncremental }: BackupOptions
 async function begin(session: Session, folder: string, base: Base | undefined): Promise<Place> {
   const snapshot = await takeSnapshot(session, new Uint8Array(0), 'backup')
   if (snapshot === undefined) {
-    const message = 'the cluster has no snapshots yet, because not all of its stores run this release'
+    const message = 'snapshots are unavailable until all stores have been upgraded'
     throw new CliError(EXIT.unavailable, 'NOT_READY', message, ['flotilla store ls'])
   }
   const nowMs = session.context.clock.wallMs()
   const backup = await newBackup(folder, nowMs)
-  // Noted before any link exists: a full backup must not resume among the files of a base.
+  // Record the base before linking it, so that a full backup never resumes in a directory with base files.
   const incremental = base && { base: base.files, keys: 0, last: undefined }
   const state = { takenAt: new Date(nowMs).toISOString(), snapshot, files: [], incremental }
   await writeUnfinished(backup, state)
@@ -113,6 +113,6 @@ async function abandon(session: Session, { backup, state }: Place): Promise<void
 function withWayOn(error: unknown, { folder, isIncremental }: BackupOptions): unknown {
   if (!(error instanceof CliError) || isSnapshotLost(error)) return error
   const command = `flotilla backup ${shellWord(folder)}${isIncremental ? ' --incremental' : ''}`
-  const next = `${command}    goes on, if it comes within a minute`
+  const next = `${command}    resumes if run within a minute`
   return new CliError(error.exitCode, error.code, error.message, [next], error.hint)
 }

@@ -1,4 +1,4 @@
-/** The commands of the command line. */
+/** Registration functions for all CLI commands. */
 
 export { addBench, keepBenchWords } from './check/bench.ts'
 export { addCheck } from './check/check.ts'

@@ -1,18 +1,18 @@
-/** How a command enters the program: it adds itself, and says what to run and with which exit code. */
+/** The state and helpers that commands use to register themselves, open a session and set the exit code. */
 import type { Command } from 'commander'
 import { type Context, type Format, Session } from '../cli/index.ts'
 
 export interface Registry {
   readonly context: Context
-  /** The exit code of the program, where it is not 0. */
+  /** Initially 0. A command sets it to report a failure without throwing. */
   exitCode: number
-  /** The whole program again, for shells: runs the words in a context and answers the exit code. */
+  /** Runs another command line and returns its exit code. Used by the interactive shells. */
   readonly runProgram: (words: readonly string[], context: Context) => Promise<number>
 }
 
 export type AddCommand = (parent: Command, registry: Registry) => void
 
-/** Runs `work` with a session and closes it, whatever happens. `pipeFormat`: see Session. */
+/** Runs `work` with a session and always closes it. `pipeFormat` is the default format for piped output. */
 export async function withSession(
   registry: Registry,
   command: Command,
@@ -27,7 +27,7 @@ export async function withSession(
   }
 }
 
-/** Text for the end of a command's help. */
+/** Formats the examples section of a command's help. */
 export function examples(...lines: readonly string[]): string {
   return `\nExamples:\n${lines.map((line) => `  ${line}`).join('\n')}`
 }

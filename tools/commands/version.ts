@@ -1,4 +1,4 @@
-/** `flotilla version`: of this program; asks nobody. */
+/** `flotilla version`: prints the CLI's version without contacting a cluster. */
 import { createRequire } from 'node:module'
 import type { Command } from 'commander'
 import { type Column, outputFormat, printResult } from '../cli/index.ts'
@@ -18,7 +18,7 @@ const COLUMNS: readonly Column<Version>[] = [
   { name: 'commit', value: (version) => version.commit },
 ]
 
-/** The package finds itself by name, from the sources and from the compiled tree alike. */
+/** The package self-reference resolves from both the source tree and the compiled tree. */
 export function programVersion(): string {
   const { version } = createRequire(import.meta.url)('flotilla/package.json') as { readonly version: string }
   return version
@@ -28,7 +28,7 @@ export function addVersion(parent: Command, registry: Registry): void {
   parent
     .command('version')
     .description('print the version of this program')
-    .addHelpText('after', examples('flotilla version', 'flotilla version -o raw                 the number alone'))
+    .addHelpText('after', examples('flotilla version', 'flotilla version -o raw                 print only the number'))
     .action(async (_flags: object, command: Command) => {
       const { COMMIT: commit } = await import('../../src/server/index.ts')
       const version: Version = { name: 'flotilla', version: programVersion(), node: process.version, commit }

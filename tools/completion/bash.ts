@@ -1,4 +1,4 @@
-/** The completion script for bash. It only knows words; files are left to bash, wherever no word fits. */
+/** Generates the bash completion script. Falls back to file name completion if no candidate matches. */
 import { allNodes, type CommandNode } from './command-tree.ts'
 import { optionsWithValues, wordsBeforeValues } from './walk.ts'
 
@@ -19,7 +19,7 @@ _flotilla() {
   local current="\${COMP_WORDS[COMP_CWORD]}" previous="\${COMP_WORDS[COMP_CWORD-1]}" path='' word next words='' options='' i given=0
   local -a kinds=() at=()
   COMPREPLY=()
-  # Bash takes the address of a gateway for several words.
+  # Bash splits a URL into several words, so read the endpoint from the raw line.
   [[ "$COMP_LINE" =~ [[:space:]](-e|--endpoint)[[:space:]=]+([^[:space:]]+) ]] && at=(-e "\${BASH_REMATCH[2]}")
   for ((i = 1; i < COMP_CWORD; i++)); do
     word="\${COMP_WORDS[i]}"
@@ -53,7 +53,7 @@ complete -o default -F _flotilla flotilla
 `
 }
 
-/** An argument that is no name keeps its place, as an empty word. */
+/** Arguments without name completion get an empty entry, to preserve positions. */
 function kinds({ names }: CommandNode): string {
   return names.length === 0 ? '' : ` kinds=(${names.map((kind) => kind ?? "''").join(' ')})`
 }

@@ -1,37 +1,36 @@
-/**
- * The words of the command line as plain data: which commands there are below which, and which options each takes. Read from the parser itself, so
- * that a command cannot be forgotten.
- */
+/** The CLI's commands and options as plain data. The tree is derived from the parser, so it is always complete. */
 import type { Command, Option } from 'commander'
 import { FORMATS } from '../cli/index.ts'
 
 export interface OptionNode {
-  /** Such as `-o` and `--output`. */
+  /** The option's spellings, such as `-o` and `--output`. */
   readonly words: readonly string[]
   readonly description: string
   readonly takesValue: boolean
-  /** What the value can be, where that is known. */
+  /** The allowed values, if they form a fixed set. */
   readonly values: readonly string[]
 }
 
 export interface CommandNode {
-  /** The words that lead here, without the name of the program; empty for the program itself. */
+  /** The subcommand path, without the program name. Empty for the root. */
   readonly path: readonly string[]
   readonly description: string
-  /** Options of its own, and those that stand everywhere. */
+  /** The command's options, followed by the global options. */
   readonly options: readonly OptionNode[]
   readonly children: readonly CommandNode[]
-  /** What its first argument can be, where that is known. */
+  /** The allowed values of the first argument, if they form a fixed set. */
   readonly values: readonly string[]
-  /** What the cluster is asked for at each argument, up to the last that is a name of something. */
+  /**
+   * For each positional argument, the kind of name to fetch from the cluster. Trailing undefined entries are omitted.
+   */
   readonly names: readonly (NameKind | undefined)[]
 }
 
-/** What `flotilla completion names` lists. A subject is whatever `flotilla explain` takes. */
+/** The kinds that `flotilla completion names` lists. A subject is any argument of `flotilla explain`. */
 export type NameKind = (typeof NAME_KINDS)[number]
 export const NAME_KINDS = ['store', 'shard', 'operator', 'scheduler', 'setting', 'subject'] as const
 
-/** By the first word of the command and the name of the argument, or by the name alone. */
+/** Keyed by top-level command and argument name, or by argument name alone. */
 const NAMED: Readonly<Record<string, NameKind>> = {
   store: 'store',
   from: 'store',
@@ -51,7 +50,7 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
 }
 const HELP: OptionNode = { words: ['-h', '--help'], description: 'show help', takesValue: false, values: [] }
 const OUTPUT = '--output'
-/** Has options of its own and no others. */
+/** This command does not accept the global options. */
 const BENCH = 'bench'
 
 export function commandTree(program: Command): CommandNode {
@@ -59,7 +58,7 @@ export function commandTree(program: Command): CommandNode {
   return node(program, [], everywhere)
 }
 
-/** This node and all below it. */
+/** Returns a node and all its descendants. */
 export function allNodes(root: CommandNode): readonly CommandNode[] {
   return [root, ...root.children.flatMap(allNodes)]
 }
@@ -78,7 +77,7 @@ function node(command: Command, path: readonly string[], everywhere: readonly Op
 }
 
 function namesOf(command: Command, path: readonly string[]): readonly (NameKind | undefined)[] {
-  // Its id is not known yet.
+  // The id of a new store cannot be completed.
   if (path.join(' ') === 'store register') return []
   const kinds = command.registeredArguments.map((each) => NAMED[`${path[0]} ${each.name()}`] ?? NAMED[each.name()])
   return kinds.slice(0, kinds.findLastIndex((kind) => kind !== undefined) + 1)

@@ -1,4 +1,4 @@
-/** The completion script for fish, with descriptions. Files are completed where a command has no words. */
+/** Generates the fish completion script, with descriptions. Falls back to file name completion. */
 import { allNodes, type CommandNode } from './command-tree.ts'
 import { branches, quoted, wordsBeforeValues } from './walk.ts'
 

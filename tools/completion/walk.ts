@@ -1,7 +1,7 @@
-/** What the scripts for all three shells share: the tree as lists of words, and quoting that all of them understand. */
+/** Command tree queries and quoting, shared by the three script generators. */
 import { allNodes, type CommandNode, type OptionNode } from './command-tree.ts'
 
-/** Options whose value follows as a word of its own; a shell has to step over it to find the command. */
+/** Returns the options that take a value. A script must skip that value when it looks for the subcommand. */
 export function wordsBeforeValues(root: CommandNode): readonly string[] {
   const words = allNodes(root).flatMap(({ options }) =>
     options.filter(({ takesValue }) => takesValue).flatMap((option) => option.words),
@@ -9,7 +9,7 @@ export function wordsBeforeValues(root: CommandNode): readonly string[] {
   return [...new Set(words)].sort()
 }
 
-/** Commands with others below them, by the words that lead there; the program itself is the empty text. */
+/** Returns the commands that have subcommands, including the root. */
 export function branches(root: CommandNode): readonly CommandNode[] {
   return allNodes(root).filter(({ children }) => children.length > 0)
 }
@@ -22,7 +22,7 @@ export function optionsWithValues(root: CommandNode): readonly OptionNode[] {
   return [...known.values()]
 }
 
-/** In single quotes, for bash, zsh and fish alike; descriptions lose the two characters that they quote differently. */
+/** Single-quotes text for all three shells. Drops quotes and backslashes, which they escape differently. */
 export function quoted(text: string): string {
   return `'${text.replace(/['\\]/g, '')}'`
 }

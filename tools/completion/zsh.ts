@@ -1,4 +1,4 @@
-/** The completion script for zsh, with descriptions. Files are completed where a command has no words. */
+/** Generates the zsh completion script, with descriptions. Falls back to file name completion. */
 import { allNodes, type CommandNode } from './command-tree.ts'
 import { optionsWithValues, quoted, wordsBeforeValues } from './walk.ts'
 

@@ -1,6 +1,4 @@
-/**
- * One store of the demo: a `flotilla start` process, its configuration file, its log file. Reports lines and the end; decides nothing.
- */
+/** A `flotilla start` child process of the demo, with its configuration file and log file. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -16,12 +14,12 @@ export interface ChildStoreOptions {
   readonly host: string
   readonly port: number
   readonly cluster: string
-  /** Its data, its configuration and its log go into a directory of its name in here. */
+  /** The store's data, configuration and log go in a subdirectory named after its id. */
   readonly directory: string
   readonly founders: readonly string[]
   readonly shards: number
   readonly brokers: readonly string[]
-  /** The program and its first arguments, up to and without the command. */
+  /** The executable and the arguments that precede the subcommand. */
   readonly program: readonly string[]
   readonly env: Readonly<Record<string, string | undefined>>
 }
@@ -38,9 +36,9 @@ export class ChildStore {
   readonly directory: string
   readonly configFile: string
   readonly logFile: string
-  /** Resolves when the process is gone and everything it printed has been seen. */
+  /** Resolves after the process has exited and all its output has been read. */
   readonly ended: Promise<ChildEnd>
-  /** The last complaint of the command line, such as `UNAVAILABLE: gateway.listen ... is in use`. */
+  /** The last error that the process printed, such as `UNAVAILABLE: gateway.listen ... is in use`. */
   lastError: string | undefined
   /** The configuration of an earlier run. */
   readonly #formerConfig: string | undefined
@@ -62,7 +60,7 @@ export class ChildStore {
     this.#log = new LogFile(this.logFile, (error) => onLine(`the log file cannot be written: ${error.message}`))
     const [command = process.execPath, ...words] = program
     this.#process = spawn(command, [...words, 'start', '-c', this.configFile], {
-      // Over the channel the store learns when this process is gone, and ends.
+      // The IPC channel lets the store detect that the demo has died, and exit.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       env: { ...STORE_ENVIRONMENT, ...withoutSettings(options.env), NO_COLOR: '1' },
     })
@@ -92,7 +90,7 @@ export class ChildStore {
     if (this.isRunning) this.#process.kill(signal)
   }
 
-  /** For a store that did not start: the directory may be in use by another demo, which needs its own file. */
+  /** Call this if startup fails: the directory may belong to another running demo, which needs its original file. */
   restoreConfiguration(): void {
     if (this.#formerConfig !== undefined) writeFileSync(this.configFile, this.#formerConfig)
   }
@@ -107,7 +105,7 @@ export class ChildStore {
   }
 }
 
-/** Settings in the environment are meant for a store that somebody starts, not for three that must differ. */
+/** Removes settings from the environment, because they would override the per-store configuration of all three. */
 function withoutSettings(env: ChildStoreOptions['env']): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(env).filter(([name]) => !/^FLOTILLA_.*__/.test(name)))
 }

@@ -1,6 +1,6 @@
 /**
- * `flotilla demo`: hosts the broker, starts three `flotilla start` processes, waits until they serve, and ends them in order. Stores that die are reported
- * and left dead: seeing the others take over is what the demo is for.
+ * `flotilla demo`: runs a broker and three store processes, waits until they are ready, and shuts them down gracefully.
+ * A store that dies is reported but not restarted, so that the user can observe failover.
  */
 import { request } from 'node:http'
 import path from 'node:path'
@@ -15,7 +15,7 @@ import { goneNotice, noticeable, styleOf, welcome } from './welcome.ts'
 export interface DemoOptions {
   readonly context: Context
   readonly directory: string
-  /** Of the first gateway. */
+  /** The port of the first gateway. */
   readonly port: number
   readonly cluster: string
   readonly isVerbose: boolean
@@ -29,9 +29,9 @@ const STORES = [
 ] as const
 const SHARDS = 8
 const BROKER_PORT = 4222
-/** A demo that was killed a moment ago may still be letting go of its ports. */
+/** A recently killed demo may not have released its ports yet. */
 const PORT_PATIENCE_MS = 3_000
-/** A broker of somebody else's that is there says so well before. */
+/** How long the check of an external broker may delay startup. */
 const BROKER_MS_MAX = 1_000
 const READY_MS_MAX = 60_000
 const STOP_MS_MAX = 30_000
@@ -39,10 +39,10 @@ const POLL_INTERVAL_MS = 100
 /** What a store says that finds another one of its name on the broker. */
 const RUNS_ALREADY = /^STORE_LOCKED: store \S+ of cluster \S+ runs already/
 
-/** Answers the exit code. Rejects with CliError when the demo cannot start. */
+/** Returns the exit code. Rejects with CliError if the demo cannot start. */
 export async function runDemo(options: DemoOptions): Promise<number> {
   if (!IDENTIFIER.test(options.cluster)) {
-    throw new UsageError(`--cluster ${JSON.stringify(options.cluster)} is not ${IDENTIFIER_EXPECTED}`)
+    throw new UsageError(`--cluster must be ${IDENTIFIER_EXPECTED}, but is ${JSON.stringify(options.cluster)}`)
   }
   const demo = new Demo(options)
   try {
@@ -99,7 +99,7 @@ class Demo {
     return EXIT.ok
   }
 
-  /** Stops the stores, then the broker they need for it. */
+  /** Stops the stores first, because they need the broker for a graceful shutdown. */
   async end(): Promise<void> {
     this.#isStopping = true
     this.#steps.end()
@@ -143,22 +143,22 @@ class Demo {
           `flotilla demo --port ${this.#options.port + 1000}`,
         ])
       }
-      throw new CliError(EXIT.failed, 'PERMISSION_DENIED', `port ${port} cannot be listened on (${refusal})`, [
+      throw new CliError(EXIT.failed, 'PERMISSION_DENIED', `cannot listen on port ${port} (${refusal})`, [
         'flotilla demo --port 8080',
       ])
     }
   }
 
-  /** The addresses of the broker, which is in this process unless the environment names another. */
+  /** Returns the broker addresses from FLOTILLA_NATS, or starts an embedded broker. */
   async #openBroker(): Promise<readonly string[]> {
     const named = (this.#context.env.FLOTILLA_NATS ?? '').split(',').filter((server) => server !== '')
     if (named.length > 0) {
-      // Only loaded where it is needed, and before the stores start, which takes all that the machine has.
+      // Import lazily, and check before the starting stores saturate the CPU.
       const { brokerTrouble } = await import('../../src/server/index.ts')
       await Promise.race([this.#reportTrouble(brokerTrouble(named)), this.#pause(BROKER_MS_MAX)])
       return named
     }
-    // The usual port belongs to somebody else's broker, then: any other will do.
+    // If the default port is taken, use any free port.
     this.#broker = await this.#listen(BROKER_PORT).catch((error: unknown) => {
       if (error instanceof BrokerListenError && error.code === 'ADDRESS_IN_USE') return this.#listen(0)
       throw error
@@ -166,7 +166,7 @@ class Demo {
     return [this.#broker.url]
   }
 
-  /** Stores wait for their broker for as long as it takes, so people who wait for the stores should know. */
+  /** Stores wait for their broker indefinitely, so warn the user if it is unreachable. */
   async #reportTrouble(looking: Promise<string | undefined>): Promise<void> {
     const trouble = await looking.catch((error: Error) => error.message)
     if (trouble === undefined || this.#isStopping) return
@@ -191,14 +191,14 @@ class Demo {
         const place = { id, host, port: port + index, cluster, directory }
         const store = new ChildStore({ ...place, founders, shards: SHARDS, brokers, program: self.argv, env }, onLine)
         this.#stores.push(store)
-        this.#steps.tell(id, `process ${store.pid} starts`)
+        this.#steps.tell(id, `started process ${store.pid}`)
       } catch (error) {
         throw directoryError(error as NodeJS.ErrnoException, path.join(directory, id))
       }
     })
   }
 
-  /** Resolves when every store serves; rejects when one ends first, or too much time passes. */
+  /** Resolves when all stores are ready. Rejects if one exits or the deadline passes. */
   async #allReady(): Promise<'ready'> {
     const deadlineMs = this.#context.clock.nowMs() + READY_MS_MAX
     await Promise.all(this.#stores.map((store) => this.#ready(store, deadlineMs)))
@@ -211,7 +211,7 @@ class Demo {
       const ended = this.#stores.find((candidate) => !candidate.isRunning)
       if (ended !== undefined) {
         await ended.ended
-        throw this.#startFailure(ended, ended.lastError ?? 'it ended without a reason')
+        throw this.#startFailure(ended, ended.lastError ?? 'it exited without an error message')
       }
       if (this.#context.clock.nowMs() > deadlineMs)
         throw this.#startFailure(store, `it is not ready after ${READY_MS_MAX / 1000} s`)
@@ -227,7 +227,7 @@ class Demo {
       return new CliError(
         EXIT.failed,
         'STORE_LOCKED',
-        `this broker has a cluster named ${cluster} already: ${reason.replace(/^STORE_LOCKED: /, '')}`,
+        `a cluster named ${cluster} already uses this broker: ${reason.replace(/^STORE_LOCKED: /, '')}`,
         [`flotilla demo --cluster ${cluster}-2 --dir ${shellWord(directory)} --port ${port}`],
       )
     }
@@ -243,7 +243,7 @@ class Demo {
     this.#print(goneNotice(store, end, running, this.#context.self.command))
   }
 
-  /** Whether anybody reads it or not. */
+  /** Does not wait for the write, because the output may have no reader. */
   #print(text: string): void {
     this.#context.stdout.write(text)
   }
@@ -255,7 +255,6 @@ class Demo {
   }
 }
 
-/** Whether the gateway says that it can serve. */
 function isReady(url: string): Promise<boolean> {
   return new Promise((resolve) => {
     const asking = request(`${url}/readyz`, { timeout: 1000, agent: false }, (answer) => {
@@ -263,7 +262,7 @@ function isReady(url: string): Promise<boolean> {
       resolve(answer.statusCode === 200)
     })
     asking.on('timeout', () => asking.destroy())
-    // No gateway yet.
+    // The gateway is not listening yet.
     asking.on('error', () => resolve(false))
     asking.end()
   })
@@ -274,7 +273,7 @@ function directoryError(error: NodeJS.ErrnoException, directory: string): Error 
     case 'EACCES':
     case 'EPERM':
     case 'EROFS':
-    // What Node says where several directories are missing and the file system is read-only.
+    // Node reports ENOENT for a recursive mkdir on a read-only file system.
     case 'ENOENT':
       return new CliError(EXIT.failed, 'PERMISSION_DENIED', `${directory} cannot be written by this user`, [
         'flotilla demo --dir PATH',

@@ -1,2 +1,2 @@
-/** Three stores on one machine, for a first look. */
+/** A local three-store cluster for trying out Flotilla. */
 export { type DemoOptions, runDemo } from './demo.ts'

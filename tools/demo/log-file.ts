@@ -1,6 +1,4 @@
-/**
- * What one store prints, kept in a file that never grows beyond a bound: a full one is renamed to `.1`, over the one before.
- */
+/** A size-limited log file. When full, it is renamed with the suffix `.1`, replacing the previous rotated file. */
 import { createWriteStream, openSync, renameSync, statSync, type WriteStream } from 'node:fs'
 
 const FILE_BYTES_MAX_DEFAULT = 8 * 1024 * 1024
@@ -12,7 +10,7 @@ export class LogFile {
   #stream: WriteStream
   #bytes: number
 
-  /** Creates the file, or goes on at its end. Throws system errors; later ones go to `onError`. */
+  /** Opens the file for appending, and throws if that fails. Later errors go to `onError`. */
   constructor(path: string, onError: (error: Error) => void, bytesMax = FILE_BYTES_MAX_DEFAULT) {
     this.#path = path
     this.#onError = onError
@@ -37,10 +35,10 @@ export class LogFile {
     try {
       renameSync(this.#path, `${this.#path}.1`)
       this.#stream = this.#open()
-      // What it still holds goes into the renamed file: it writes to a descriptor, not to a name.
+      // Buffered data goes to the renamed file, because the stream writes through its descriptor.
       full.end()
     } catch (error) {
-      // A log that cannot be rotated is still a log; the next attempt comes when as much again was written.
+      // Keep logging, and retry the rotation after another `bytesMax` bytes.
       this.#onError(error as Error)
     }
   }

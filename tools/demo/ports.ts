@@ -1,9 +1,9 @@
-/** Whether a port of this machine is free. Only a look: another process may take it a moment later, and then the store says so. */
+/** Checks whether a local port is free. The port is not reserved, so a store can still fail to bind it. */
 import { createServer } from 'node:net'
 
 export const HOST = '127.0.0.1'
 
-/** Undefined when the port can be listened on, otherwise the code of the system's refusal. */
+/** Returns the system error code, or undefined if the port is available. */
 export function portRefusal(port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer()

@@ -1,17 +1,17 @@
 /**
- * What the demo says until its stores serve: each step when it happens, and where nothing happens for a while, whom it waits for. Processes that start take all that a busy machine has, and
- * silence would look like a fault.
+ * Prints the demo's startup progress. During long gaps it lists the stores that are not ready, because a slow start on
+ * a busy machine would otherwise look like a hang.
  */
 import type { Clock, Timer } from '../../src/base/index.ts'
 
 const SILENCE_MS_MAX = 5_000
 const NAME_WIDTH = 7
 
-/** What a store logs on its way, and what that means to somebody who waits. */
+/** The progress message for each startup event in a store's log. */
 const LOGGED: Readonly<Record<string, string>> = {
-  node_starting: 'opens its data',
-  node_started: 'looks for the others',
-  cluster_bootstrapped: 'has founded the cluster',
+  node_starting: 'opening its data',
+  node_started: 'connecting to its peers',
+  cluster_bootstrapped: 'bootstrapped the cluster',
 }
 
 export class Steps {
@@ -22,7 +22,6 @@ export class Steps {
   #timer: Timer | undefined
   #isOver = false
 
-  /** `stores`: those that are waited for. */
   constructor(clock: Clock, stores: readonly string[], print: (text: string) => void) {
     this.#clock = clock
     this.#print = print
@@ -37,7 +36,7 @@ export class Steps {
     this.#listen()
   }
 
-  /** Any line of a store's log. */
+  /** Prints a progress message if the log line is a startup event. */
   see(store: string, line: string): void {
     const name = /"msg":"(\w+)"\}$/.exec(line)?.[1] ?? ''
     const step = Object.hasOwn(LOGGED, name) ? LOGGED[name] : undefined
@@ -54,7 +53,6 @@ export class Steps {
     this.#timer?.cancel()
   }
 
-  /** For silence. */
   #listen(): void {
     this.#timer?.cancel()
     this.#timer = this.#clock.after(SILENCE_MS_MAX, () => {

@@ -1,4 +1,4 @@
-/** What the demo tells people: what runs, what to try, what happened. Only words; decides nothing. */
+/** Formats the demo's messages: the welcome text, exit notices and store warnings. */
 import path from 'node:path'
 import type { ChildEnd, ChildStore } from './child-store.ts'
 
@@ -16,9 +16,9 @@ export interface Running {
   readonly version: string
   readonly stores: readonly ChildStore[]
   readonly shards: number
-  /** Whose broker it is, and where. */
+  /** The broker's address, and its process if it is embedded. */
   readonly broker: string
-  /** What people type to run this program. */
+  /** The command that invokes this program. */
   readonly command: string
   readonly directory: string
 }
@@ -44,25 +44,25 @@ ${style.bold('Try')}
   ${command} scan${endpoint}
   ${command} status${endpoint}
   ${command} shard ls${endpoint}
-  kill -9 ${stores[1]?.pid}      ${style.dim('then read and write on: the other two take over')}
+  kill -9 ${stores[1]?.pid}      ${style.dim('test failover: the other two stores take over')}
 
-${style.dim(`See it at ${first}/console; the API is described at ${first}/docs. Logs are in ${path.join(directory, '*', 'flotilla.log')}.`)}
-${style.dim('Ctrl-C stops everything; starting again finds the data.')}
+${style.dim(`The console is at ${first}/console, and the API reference at ${first}/docs. Logs are in ${path.join(directory, '*', 'flotilla.log')}.`)}
+${style.dim('Ctrl-C stops everything; the data is kept for the next run.')}
 `
 }
 
-/** A store ended that nobody here told to. */
+/** Describes the unexpected exit of a store. */
 export function goneNotice(store: ChildStore, end: ChildEnd, running: number, command: string): string {
   const how = end.signal === null ? `exit code ${end.exitCode}` : end.signal
   const why = store.lastError === undefined ? '' : `: ${store.lastError}`
   const rest =
     running >= 2
-      ? 'The others go on.'
-      : 'Without two of three stores there is no majority, so requests are refused until one is back.'
-  return `\n${store.id} is gone (${how})${why}. ${rest} To start it again, in another terminal:\n  ${command} start -c ${store.configFile}\n`
+      ? 'The other stores keep serving.'
+      : 'The cluster has no quorum, so requests fail until two stores are running.'
+  return `\n${store.id} exited (${how})${why}. ${rest} To restart it, run this in another terminal:\n  ${command} start -c ${store.configFile}\n`
 }
 
-/** A line of a store's log that people should see: warnings and worse. Undefined for all others. */
+/** Formats a log line if it is a warning or an error, and otherwise returns undefined. */
 export function noticeable(line: string): string | undefined {
   if (!line.startsWith('{')) return line.startsWith('warning: ') || line.startsWith('error: ') ? line : undefined
   try {
@@ -72,11 +72,11 @@ export function noticeable(line: string): string | undefined {
     const details = Object.entries(rest).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`)
     return `${level >= ERROR ? 'error' : 'warning'}: ${String(msg)}${details.join('')}`
   } catch {
-    // A line that only looks like JSON was not written by the logger; it is in the file.
+    // Malformed JSON did not come from the logger. The line is still in the log file.
     return undefined
   }
 }
 
-/** The levels of the log lines. */
+/** Numeric log levels. */
 const WARN = 40
 const ERROR = 50

@@ -1,6 +1,6 @@
 /**
- * A step of the image, between build and `npm prune`: makes the optional packages that `observability.tracing.otlp` needs ordinary ones. They are here for the tests as well, and would go with
- * what only developers need. Works on the package.json in the current directory.
+ * An image build step that runs before `npm prune`. Moves the optional packages needed by `observability.tracing.otlp`
+ * from devDependencies to dependencies in ./package.json, so that pruning keeps them.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 

@@ -1,4 +1,5 @@
-# A backup every night, with the last two weeks of them. The volume should lie elsewhere than those of the stores: kubectl apply -f kubernetes-backup.yaml
+# Nightly backups, retained for two weeks. Put the volume on different storage from the stores.
+# Install with: kubectl apply -f kubernetes-backup.yaml
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -22,7 +23,7 @@ spec:
         metadata:
           labels: { app.kubernetes.io/name: flotilla-backup }
         spec:
-          # A backup that was killed goes on when the next container starts soon.
+          # A killed backup resumes if the container restarts within a minute.
           restartPolicy: OnFailure
           securityContext:
             runAsNonRoot: true
@@ -40,7 +41,7 @@ spec:
                 # The host name must be in the certificate that kubernetes.yaml prescribes.
                 - { name: FLOTILLA_ENDPOINT, value: "https://flotilla-gateway.$(NAMESPACE).svc:443" }
                 - { name: FLOTILLA_CA, value: /etc/flotilla-tls/ca.crt }
-                # Of a token with the role read: flotilla token
+                # A token with the read role, from `flotilla token new`.
                 - name: FLOTILLA_TOKEN
                   valueFrom: { secretKeyRef: { name: flotilla-backup, key: token } }
               volumeMounts:

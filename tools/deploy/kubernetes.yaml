@@ -1,16 +1,18 @@
-# Three stores on Kubernetes. They expect NATS at nats://nats:4222, such as the chart nats/nats with a cluster of three makes, with the permissions of nats.conf.
+# Three stores on Kubernetes. Requires NATS at nats://nats:4222 with the permissions from nats.conf, for example a
+# three-server cluster from the nats/nats Helm chart.
 #
 #   kubectl create secret generic flotilla-tls --from-file=tls.crt --from-file=tls.key --from-file=ca.crt
 #     (or a cert-manager Certificate, whose secret has the same keys)
 #   kubectl apply -f kubernetes.yaml
 #   kubectl exec flotilla-0 -- node /app/dist/tools/flotilla.js version
 #
-# The certificate is for *.flotilla.NAMESPACE.svc.cluster.local and flotilla-gateway.NAMESPACE.svc. It is read again at SIGHUP, or at the next restart.
+# The certificate must cover *.flotilla.NAMESPACE.svc.cluster.local and flotilla-gateway.NAMESPACE.svc. It is reloaded
+# on SIGHUP or restart.
 #
-# A rolling update takes one pod at a time, and the next when the last one is ready. More stores: scale up, and they join by themselves. Fewer: first
-# `flotilla store decommission flotilla-3`, wait until it is done, then scale down.
+# A rolling update replaces one pod at a time and waits for readiness. After scaling up, new stores join automatically.
+# Before scaling down, run `flotilla store decommission flotilla-3` and wait for it to finish.
 #
-# A store that has lost its volume does not start again under its name, and says so. docs/operations/failures.md has the way back, under "A lost volume on Kubernetes".
+# A store that has lost its volume refuses to start under its old id. See docs/operations/failures.md.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -30,13 +32,13 @@ stringData:
       password: change-me
     gateway:
       tls: { certFile: /etc/flotilla-tls/tls.crt, keyFile: /etc/flotilla-tls/tls.key }
-      # `flotilla token new` makes a token and its hash. Nobody knows the token of this one.
+      # Placeholder with no known token. Replace it with a hash from `flotilla token new`.
       tokens:
         - { name: ops, role: admin, hash: 'sha256:5f2c1f4f0a7f5a3c2b9d8e7f60514233445566778899aabbccddeeff00112233' }
     observability:
       log: { format: json }
 ---
-# Gives each store a name of its own; stores that are not ready yet have theirs too.
+# Headless service: gives each store a DNS name, even before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -49,7 +51,7 @@ spec:
   ports:
     - { name: https, port: 8080, targetPort: https }
 ---
-# Where clients go: any store that is ready.
+# Client service: routes to any ready store.
 apiVersion: v1
 kind: Service
 metadata:
@@ -60,7 +62,7 @@ spec:
   ports:
     - { name: https, port: 443, targetPort: https }
 ---
-# A quorum of three needs two.
+# Keeps a quorum of two out of three stores.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -79,7 +81,7 @@ metadata:
 spec:
   serviceName: flotilla
   replicas: 3
-  # The cluster is founded when a majority runs, so they must not wait for one another at the first start.
+  # Bootstrap needs a majority, so the pods must start in parallel.
   podManagementPolicy: Parallel
   updateStrategy: { type: RollingUpdate }
   minReadySeconds: 10
@@ -88,14 +90,14 @@ spec:
   template:
     metadata:
       labels: { app.kubernetes.io/name: flotilla }
-      # /metrics asks for a token of role read: observability/prometheus-kubernetes.yaml is a scrape job with one.
+      # /metrics requires a token with the read role. See observability/prometheus-kubernetes.yaml.
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "8080"
         prometheus.io/scheme: https
         prometheus.io/path: /metrics
     spec:
-      # 30 s is what an orderly stop takes at most, after the pause of preStop.
+      # Covers the preStop pause and up to 30 s of graceful shutdown.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -105,7 +107,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          # Never two stores on one machine.
+          # Run at most one store per node.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
@@ -133,10 +135,10 @@ spec:
               value: $(POD_NAME).flotilla.$(POD_NAMESPACE).svc.cluster.local:8080
           ports:
             - { name: https, containerPort: 8080 }
-          # A pod that is to end is taken out of its services at the same time as it is told, and it takes seconds until every node and load balancer knows. Until then it serves.
+          # Keep serving for a few seconds, until all nodes and load balancers have removed the terminating pod.
           lifecycle:
             preStop: { exec: { command: [sleep, "10"] } }
-          # Up to five minutes for the log to be read at the start.
+          # Allows five minutes for log replay.
           startupProbe:
             httpGet: { path: /livez, port: https, scheme: HTTPS }
             periodSeconds: 5

@@ -1,18 +1,18 @@
-/** Completion inside a shell: from the commands of the program and the phrases of the dialect. Pure. */
+/** Tab completion for the interactive shells, from the CLI commands and the shell's aliases. */
 import type { CommandNode } from '../completion/index.ts'
 import type { Dialect } from './dialect.ts'
 
-/** Words of the shell itself. */
+/** Commands that the shell handles itself. */
 export const OWN_WORDS = ['help', 'exit', 'quit'] as const
 
-/** What the last word of the line can become, and that word, as readline wants it. */
+/** A readline completer: returns the candidates for the last word, and that word. */
 export function completeLine(root: CommandNode, dialect: Dialect, line: string): [string[], string] {
   const words = line.trimStart().split(/\s+/)
   const begun = words.pop() ?? ''
   const candidates = [...phraseWords(dialect, words), ...commandWords(root, words, begun)]
   const own = words.length === 0 ? OWN_WORDS : []
   const fitting = [...new Set([...candidates, ...own])].filter((word) => word.startsWith(begun)).sort()
-  // With a blank behind it, so that the next word can follow at once.
+  // Append a space so that the user can type the next word immediately.
   return [fitting.map((word) => `${word} `), begun]
 }
 

@@ -1,15 +1,13 @@
-/**
- * What the two shells call things. Each phrase stands for the words of a command; what is no phrase is a command of this program already, so everything works in both.
- */
+/** The command aliases of the two interactive shells. Input that matches no alias runs as an ordinary CLI command. */
 
 export interface Phrase {
-  /** What people type. */
+  /** The words that the user types. */
   readonly words: readonly string[]
-  /** What follows, for the help. */
+  /** Argument placeholders for the help text. */
   readonly rest: string
   readonly description: string
   readonly command: readonly string[]
-  /** Where the rest goes: a file that takes the output, or the value of an option; otherwise behind the command. */
+  /** Treats the first argument as an output file or an option value. By default, it is appended to the command. */
   readonly restIs?: { readonly kind: 'file' } | { readonly kind: 'value'; readonly option: string }
 }
 
@@ -21,7 +19,7 @@ export interface Dialect {
 
 export interface Meaning {
   readonly words: readonly string[]
-  /** Takes the output. */
+  /** The file to which output is redirected. */
   readonly file: string | undefined
 }
 
@@ -35,7 +33,7 @@ function phrase(
   return { words: words.split(' '), rest, description, command, ...(restIs === undefined ? {} : { restIs }) }
 }
 
-/** Of the shell on one store. */
+/** The aliases of `flotilla shell`. */
 export function storeDialect(store: string): Dialect {
   return {
     prompt: `${store}> `,
@@ -45,36 +43,36 @@ export function storeDialect(store: string): Dialect {
       phrase('get', 'KEY', 'print a value', ['get']),
       phrase('delete', 'KEY', 'delete a key', ['del']),
       phrase('all', '[PREFIX]', 'list keys and values', ['scan']),
-      phrase('status', '', 'this store', ['store', 'show', store]),
-      phrase('log', '[SHARD]', 'the Raft logs of this store', ['debug', 'log', '--store', store]),
+      phrase('status', '', 'show this store', ['store', 'show', store]),
+      phrase('log', '[SHARD]', 'show the Raft logs of this store', ['debug', 'log', '--store', store]),
     ],
   }
 }
 
-/** Of the shell on the cluster. */
+/** The aliases of `flotilla manager`. */
 export const CLUSTER_DIALECT: Dialect = {
   prompt: 'cluster> ',
   title: 'the cluster',
   phrases: [
-    phrase('cluster status', '', 'the cluster at a glance', ['status']),
-    phrase('nodes list', '', 'all stores', ['store', 'ls']),
-    phrase('node status', 'ID', 'one store', ['store', 'show']),
-    phrase('node register', 'ID HOST:PORT', 'announce a store that will join', ['store', 'register']),
-    phrase('node unregister', 'ID', 'forget a store that is registered only, or gone', ['store', 'forget']),
-    phrase('events list', '', 'what happened', ['events']),
-    phrase('events filter', 'TYPES', 'what happened of these types', ['events'], { kind: 'value', option: '--type' }),
-    phrase('events stats', '', 'how often what happened', ['events', '--stats']),
-    phrase('events export', '[FILE]', 'what happened, as CSV', ['events', '--limit', '1000', '-o', 'csv'], {
+    phrase('cluster status', '', 'show cluster health', ['status']),
+    phrase('nodes list', '', 'list stores', ['store', 'ls']),
+    phrase('node status', 'ID', 'show a store', ['store', 'show']),
+    phrase('node register', 'ID HOST:PORT', 'register a store before it joins', ['store', 'register']),
+    phrase('node unregister', 'ID', 'delete the record of a store that never joined or has been removed', ['store', 'forget']),
+    phrase('events list', '', 'list events', ['events']),
+    phrase('events filter', 'TYPES', 'list events of these types', ['events'], { kind: 'value', option: '--type' }),
+    phrase('events stats', '', 'count events by type', ['events', '--stats']),
+    phrase('events export', '[FILE]', 'export events as CSV', ['events', '--limit', '1000', '-o', 'csv'], {
       kind: 'file',
     }),
-    phrase('health check', '', 'whether every store answers and is ready', ['ping']),
-    phrase('replication status', '[SHARD]', 'how far each replica is', ['debug', 'log']),
-    phrase('latency stats', '', 'how long reads take', ['latency']),
-    phrase('log', '', 'the last events', ['events', '--limit', '20']),
+    phrase('health check', '', 'check that every store is reachable and ready', ['ping']),
+    phrase('replication status', '[SHARD]', 'show the progress of each replica', ['debug', 'log']),
+    phrase('latency stats', '', 'measure read latency', ['latency']),
+    phrase('log', '', 'list the last 20 events', ['events', '--limit', '20']),
   ],
 }
 
-/** What a line means, as words of the program. */
+/** Expands an alias into CLI arguments. */
 export function translate({ phrases }: Dialect, words: readonly string[]): Meaning {
   const found = phrases.find((candidate) => candidate.words.every((word, position) => words[position] === word))
   if (found === undefined) return { words, file: undefined }
@@ -90,14 +88,14 @@ export function translate({ phrases }: Dialect, words: readonly string[]): Meani
   }
 }
 
-/** Whether the line begins with a phrase, or with one of `commands`. */
+/** Returns whether the line starts with an option, an alias or one of `commands`. */
 export function isKnown({ phrases }: Dialect, words: readonly string[], commands: readonly string[]): boolean {
   const [first = ''] = words
   if (first.startsWith('-') || commands.includes(first)) return true
   return phrases.some((candidate) => candidate.words.every((word, position) => words[position] === word))
 }
 
-/** What somebody may have meant who typed `words`: the text to compare, and with what. */
+/** For an unknown command, returns the text and the candidates from which to compute a spelling suggestion. */
 export function mistaken(
   { phrases }: Dialect,
   words: readonly string[],

@@ -1,4 +1,4 @@
-/** A stream in front of another that can be shut: what a command prints after somebody has interrupted it goes nowhere, and the command learns of it. */
+/** An output stream that can be cut off. After an interruption, the command's writes fail instead of being printed. */
 import { Writable } from 'node:stream'
 import { CliError, type Context, EXIT } from '../cli/index.ts'
 
@@ -15,7 +15,7 @@ export function gateBefore(target: Context['stdout']): Gate {
       else target.write(chunk, done)
     },
   })
-  // The writer hears of it by its callback.
+  // The writer receives the error through its callback.
   stream.on('error', () => {})
   return {
     stream: Object.assign(stream, { isTTY: target.isTTY === true }),

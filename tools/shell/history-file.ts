@@ -1,4 +1,4 @@
-/** The lines of former shells, newest first. Lines that hold a token are not kept, and only their owner can read the others. */
+/** Persists shell history in a file that only its owner can read. Lines with `--token` are not saved. */
 import { chmod, readFile, writeFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import path from 'node:path'
@@ -6,7 +6,7 @@ import type { Context } from '../cli/index.ts'
 
 export const HISTORY_LINES_MAX = 1_000
 
-/** Undefined where FLOTILLA_HISTORY is empty: then nothing is kept. */
+/** Returns undefined if FLOTILLA_HISTORY is empty, which disables saving. */
 export function historyPath(env: Context['env']): string | undefined {
   const { FLOTILLA_HISTORY: chosen } = env
   if (chosen === '') return undefined
@@ -24,7 +24,7 @@ export async function readHistory(file: string | undefined): Promise<string[]> {
   }
 }
 
-/** `history` is newest first, as readline has it. A file that cannot be written is no reason to stop anybody. */
+/** `history` is newest first, as in readline. I/O errors are ignored, because history is optional. */
 export async function writeHistory(file: string | undefined, history: readonly string[]): Promise<void> {
   if (file === undefined) return
   const lines = history.slice(0, HISTORY_LINES_MAX).filter((line) => !/--token\b/.test(line))

@@ -1,3 +1,3 @@
-/** The interactive shells: words that people know from elsewhere, history and completion around the commands of this program. */
+/** The interactive shells, which add aliases, history and completion to the CLI commands. */
 export { CLUSTER_DIALECT, type Dialect, storeDialect } from './dialect.ts'
 export { runShell } from './shell.ts'

@@ -1,6 +1,6 @@
 /**
- * The loop of an interactive shell: reads a line, says what it means in commands of this program, and runs them with the options that the shell was started with. In
- * a pipe it reads lines the same way, without prompt and history.
+ * The shell's read-eval loop: reads a line, expands aliases, and runs the command with the shell's global options.
+ * Piped input is handled in the same way, without a prompt or history.
  */
 import { createWriteStream } from 'node:fs'
 import { createInterface, type Interface } from 'node:readline'
@@ -17,15 +17,15 @@ export interface ShellOptions {
   readonly context: Context
   readonly dialect: Dialect
   readonly tree: CommandNode
-  /** Before the words of every command: where the cluster is, and how to print. */
+  /** Global options, such as the endpoint and output format, prepended to every command. */
   readonly globalWords: readonly string[]
   readonly runProgram: (words: readonly string[], context: Context) => Promise<number>
 }
 
-/** They take over the terminal or the process, and a shell is here already. */
+/** Commands that take over the terminal or the process, and so cannot run inside a shell. */
 const REFUSED: ReadonlySet<string> = new Set(['shell', 'manager', 'demo', 'start', 'gateway', 'top'])
 
-/** Runs until the end of the input or `exit`; answers the exit code of the last command that failed. */
+/** Runs until `exit` or the end of input. Returns the exit code of the last failed command, or 0. */
 export async function runShell(options: ShellOptions): Promise<number> {
   const { context, dialect, tree } = options
   const isTerminal = context.stdin.isTTY === true && context.stdout.isTTY === true
@@ -44,7 +44,7 @@ export async function runShell(options: ShellOptions): Promise<number> {
   lines.on('history', (all) => {
     history = [...all]
   })
-  if (isTerminal) await write(context.stdout, `${dialect.title}; help shows what it understands, exit leaves\n`)
+  if (isTerminal) await write(context.stdout, `${dialect.title}; type help for commands, or exit to quit\n`)
   const exitCode = await new Shell(options, lines, isTerminal).run()
   if (history.length > 0) await writeHistory(historyFile, history)
   return exitCode
@@ -55,7 +55,7 @@ class Shell {
   readonly #lines: Interface
   readonly #isTerminal: boolean
   #exitCode: number = EXIT.ok
-  /** Ends what runs now. */
+  /** Interrupts the running command. */
   #interrupt: (() => void) | undefined
 
   constructor(options: ShellOptions, lines: Interface, isTerminal: boolean) {
@@ -80,7 +80,7 @@ class Shell {
     if (this.#isTerminal) this.#lines.prompt()
   }
 
-  /** Whether to go on. */
+  /** Returns false if the shell should exit. */
   async #take(line: string): Promise<boolean> {
     const { context, dialect } = this.#options
     const split = splitWords(line)
@@ -105,7 +105,7 @@ class Shell {
     const { words, file } = translate(dialect, split.words)
     if (REFUSED.has(words[0] ?? '')) {
       this.#exitCode = EXIT.usage
-      await write(context.stderr, `error: INVALID_ARGUMENT: ${words[0]} does not run inside a shell\n`)
+      await write(context.stderr, `error: INVALID_ARGUMENT: ${words[0]} cannot run inside a shell\n`)
       return true
     }
     const exitCode = await this.#run(words, file)
@@ -116,7 +116,7 @@ class Shell {
   async #refuse(words: readonly string[], commands: readonly string[]): Promise<void> {
     const { context, dialect } = this.#options
     const { typed, candidates } = mistaken(dialect, words, [...commands, ...OWN_WORDS])
-    // Loading the schema beside it takes longer than a command; only mistakes pay for it.
+    // Imported lazily, because loading the configuration schema takes longer than most commands.
     const { suggest } = await import('../../src/server/config/index.ts')
     const near = suggest(typed, candidates)
     const question = near === undefined ? '' : ` (Did you mean ${near}?)`
@@ -124,7 +124,7 @@ class Shell {
     await write(context.stderr, text)
   }
 
-  /** Runs one command; an interrupted one is left behind, and what it prints after that goes nowhere. */
+  /** Runs one command. If it is interrupted, the shell stops waiting for it and discards its further output. */
   async #run(words: readonly string[], file: string | undefined): Promise<number> {
     const { context, globalWords, runProgram } = this.#options
     const target = file === undefined ? context.stdout : createWriteStream(file)
@@ -133,7 +133,7 @@ class Shell {
     let onSignal: ((signal: Signal) => void) | undefined
     const interrupted = new Promise<number>((resolve) => {
       this.#interrupt = () => {
-        // A command that ends in order by itself is left to do so.
+        // A command with its own signal handler is allowed to stop gracefully.
         if (onSignal !== undefined) {
           onSignal('SIGINT')
           return
@@ -163,7 +163,7 @@ class Shell {
   #onInterrupt(): void {
     if (this.#interrupt !== undefined) this.#interrupt()
     else {
-      // As other shells do: a line that is not wanted any more.
+      // Ctrl-C at the prompt clears the current line.
       this.#lines.write(null, { ctrl: true, name: 'e' })
       this.#lines.write(null, { ctrl: true, name: 'u' })
     }
@@ -189,7 +189,7 @@ class Shell {
       context.stdout,
       wrapFor(
         context.stdout,
-        `${table}\n\nand every command: ${commands.join(', ')}\nits own words: ${OWN_WORDS.join(', ')}; COMMAND --help says more\n`,
+        `${table}\n\nCLI commands: ${commands.join(', ')}\nShell commands: ${OWN_WORDS.join(', ')}. Use COMMAND --help for details.\n`,
       ),
     )
   }

@@ -1,4 +1,4 @@
-/** A line as a shell cuts it into words: blanks separate, quotes keep together, a backslash takes the next character as it is. */
+/** Splits a line into arguments at whitespace, with shell-style quotes and backslash escapes. */
 
 export type Split =
   | { readonly ok: true; readonly words: readonly string[] }
@@ -11,7 +11,7 @@ export function splitWords(line: string): Split {
   for (let at = 0; at < line.length; at++) {
     const character = line.charAt(at)
     if (character === '\\' && quote !== "'") {
-      if (++at === line.length) return { ok: false, reason: 'nothing follows the backslash at the end' }
+      if (++at === line.length) return { ok: false, reason: 'a line must not end with a backslash' }
       word = (word ?? '') + line.charAt(at)
     } else if (quote === undefined && (character === '"' || character === "'")) {
       quote = character
@@ -22,7 +22,7 @@ export function splitWords(line: string): Split {
       word = undefined
     } else word = (word ?? '') + character
   }
-  if (quote !== undefined) return { ok: false, reason: `a ${quote} is never closed` }
+  if (quote !== undefined) return { ok: false, reason: `missing closing ${quote}` }
   if (word !== undefined) words.push(word)
   return { ok: true, words }
 }

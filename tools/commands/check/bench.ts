@@ -1,6 +1,6 @@
 /**
- * `flotilla bench`: the benchmark that this package brings along. It is a program of its own and runs in a process of its own, so that nothing else shares the
- * thread that measures. All words after `bench` are for it, `--help` among them; output and exit code are its own.
+ * `flotilla bench`: runs the bundled benchmark in a child process, so that nothing shares the measuring thread. All
+ * arguments after `bench`, including `--help`, are passed on, and its output and exit code are passed back.
  */
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -13,7 +13,7 @@ const NAME = 'bench'
 const MAIN = fileURLToPath(
   new URL(`../../../bench/main.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url),
 )
-/** Options for all commands that have no meaning here; those of the endpoint and the token have one. */
+/** Global options that do not apply to the benchmark. The endpoint and token are forwarded. */
 const MEANINGLESS = ['ca', 'cert', 'key', 'output', 'timeout'] as const
 
 export function addBench(parent: Command, registry: Registry): void {
@@ -22,7 +22,7 @@ export function addBench(parent: Command, registry: Registry): void {
   }
   const bench = parent
     .command(NAME)
-    .description('load a cluster, or compare with etcd and JetStream on this machine')
+    .description('benchmark a cluster, or compare Flotilla with etcd and JetStream')
     .argument('[words...]')
     .helpCommand(false)
     .addHelpText(
@@ -42,7 +42,10 @@ export function addBench(parent: Command, registry: Registry): void {
   }
 }
 
-/** Marks what follows `bench` as its own: options of this program may stand anywhere else, and some have the same names. */
+/**
+ * Inserts `--` after `bench`. Global options are otherwise accepted anywhere on the command line, and some have the
+ * same names as benchmark options.
+ */
 export function keepBenchWords(words: readonly string[], program: Command): readonly string[] {
   for (let place = 0; place < words.length; place++) {
     const word = words[place] ?? ''
@@ -62,9 +65,9 @@ async function runBench(words: readonly string[], command: Command, context: Con
   const { endpoint, token, ...others } = (flags ?? {}) as Readonly<Record<string, string | undefined>>
   const meaningless = MEANINGLESS.find((name) => others[name] !== undefined)
   if (meaningless !== undefined)
-    throw new UsageError(`--${meaningless} before bench means nothing; its own options follow it`)
+    throw new UsageError(`the global option --${meaningless} does not apply; benchmark options must follow "bench"`)
   const child = spawn(process.execPath, [...process.execArgv, MAIN, ...words], {
-    // Over the channel it learns when this process is gone, and ends what it started.
+    // The IPC channel lets the child detect that this process has died, and stop its own servers.
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     env: {
       ...context.env,

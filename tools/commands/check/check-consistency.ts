@@ -1,6 +1,6 @@
 /**
- * The check of the data: what each store's own replicas hold, page by page side by side. Stale reads are answered by the store that is asked where it has a replica, so with as
- * many replicas as stores this compares replica with replica.
+ * `flotilla check consistency`: compares the data of all stores, page by page. A store serves stale reads from its own
+ * replica if it has one, so when every store has a replica of every shard, this compares all replicas.
  */
 
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
@@ -17,7 +17,7 @@ interface Reader extends Member {
   readonly client: HttpClient
 }
 
-/** Followers are behind by less than this, or they are in trouble. */
+/** A healthy follower catches up well within this time. */
 const AGREE_MS_MAX = 10_000
 const AGAIN_MS = 250
 
@@ -47,7 +47,7 @@ export async function checkConsistency(session: Session, prefix: Uint8Array): Pr
   return [finding('data', differences, `${readers.length} stores hold the same ${keys} keys, values and revisions`)]
 }
 
-/** Repeats until all stores say the same, because some replica is always a little behind. */
+/** Retries until all stores agree or the deadline passes, because replicas lag slightly under load. */
 async function compareRange(session: Session, readers: readonly Reader[], span: KeySpan): Promise<readonly string[]> {
   const { clock } = session.context
   const deadlineMs = clock.nowMs() + AGREE_MS_MAX
@@ -71,7 +71,7 @@ export function differencesOf(
     if (new Set(texts).size === 1) return []
     const key = versions.find((entry) => entry !== undefined)
     const told = versions.map((entry, position) => {
-      return `${members[position]?.store} ${entry === undefined ? 'has none' : `has revision ${entry.revision}`}`
+      return `${members[position]?.store} ${entry === undefined ? 'lacks the key' : `has revision ${entry.revision}`}`
     })
     return [`${printable(key?.key ?? '', key?.keyEncoding)}: ${told.join(', ')}`]
   })

@@ -1,11 +1,11 @@
-/** What a check looked at, and whether it is as it should be. */
+/** The result of checking one property of a cluster. */
 export interface Finding {
   readonly what: string
   readonly ok: boolean
   readonly detail: string
 }
 
-/** Nothing in `problems` is good news; `fine` says so. */
+/** Passes, with `successDetail` as its text, if there are no problems. */
 export function finding(what: string, problems: readonly string[], fine: string): Finding {
   const shown = problems.slice(0, SHOWN_MAX).join('; ')
   const rest = problems.length > SHOWN_MAX ? `; and ${problems.length - SHOWN_MAX} more` : ''

@@ -1,6 +1,6 @@
 /**
- * The check of what clients see: several of them read and write a few keys through all stores at once, and one order of all operations must explain every answer. The
- * judge is the one that tests and simulations of this program use.
+ * `flotilla check linearizable`: concurrent clients read and write a few keys through all stores. The recorded history
+ * is verified by the linearizability checker that the tests and the simulator use.
  */
 import { randomInt } from 'node:crypto'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
@@ -16,21 +16,21 @@ interface LinearizableOptions {
   readonly prefix: string
 }
 
-/** Few, so that clients meet. */
+/** Few keys, so that clients contend. */
 const KEYS = 5
 const REFUSED_PAUSE_MS = 50
-/** For each key. */
+/** Time limit for checking the history. */
 const JUDGE_MS_MAX = 30_000
 
 export async function checkLinearizable(
   session: Session,
   { durationMs, clients, prefix }: LinearizableOptions,
 ): Promise<readonly Finding[]> {
-  // Only this check pays for loading the judge.
+  // Imported lazily to keep other commands fast.
   const { checkHistory } = await import('../../../src/testing/index.ts')
   const { clock } = session.context
   const members = await clusterMembers(session)
-  // Keys of their own, so that two checks at once do not disturb each other.
+  // A random prefix isolates concurrent checks.
   const run = `${prefix}${randomInt(2 ** 47).toString(36)}/`
   const operations: Operation[] = []
   const endMs = clock.nowMs() + durationMs
@@ -60,12 +60,12 @@ export async function checkLinearizable(
     finding(
       'answers',
       answered === 0 ? ['no operation succeeded'] : [],
-      `${answered} of ${operations.length} operations succeeded, and ${refused} were refused by their condition`,
+      `${answered} of ${operations.length} operations succeeded, and ${refused} failed their condition`,
     ),
     finding(
       'order',
       verdict.ok ? [] : [`${verdict.kind}: ${verdict.reason}`],
-      'one order explains what every client saw',
+      'the history is linearizable',
     ),
   ]
 }
@@ -105,14 +105,14 @@ async function perform(client: HttpClient, key: string, action: Action): Promise
   }
 }
 
-/** Of a condition that did not hold only that nothing was done: the revision that it met is not needed to judge. */
+/** A failed condition is recorded as having no effect. The checker does not need the revision that it observed. */
 const REFUSED: Outcome = { kind: 'none' }
 
 function isAnswer({ kind }: Outcome): boolean {
   return kind !== 'none' && kind !== 'unknown'
 }
 
-/** Answers that are errors to other commands are observations here. */
+/** Converts an expected error into an outcome for the history, and rethrows other errors. */
 function outcomeOf(error: unknown, action: Action): Outcome {
   if (!(error instanceof CliError)) throw error
   if (error.code === 'KEY_NOT_FOUND' && action.kind === 'get') return { kind: 'read', found: undefined }
@@ -122,7 +122,7 @@ function outcomeOf(error: unknown, action: Action): Outcome {
   throw error
 }
 
-/** Those that a check has left; a store that is away for a moment is waited for. */
+/** Deletes the keys that a check wrote, retrying while the cluster is unavailable. */
 export async function removeKeys(session: Session, prefix: string): Promise<void> {
   const path = `/kv?prefix=${percentEncode(Buffer.from(prefix, 'utf8'))}`
   await withRetries(session, (untilMs) => session.client.send({ method: 'DELETE', path, untilMs }))

@@ -1,4 +1,4 @@
-/** The check of speed: writes at a steady rate that a cluster of some size should bear, and whether it does without errors and without slow answers. */
+/** `flotilla check perf`: writes at a fixed rate and checks throughput, latency and errors. */
 import { randomBytes, randomInt } from 'node:crypto'
 import { CliError, EXIT, type HttpClient, keyPath, type Session, write } from '../../cli/index.ts'
 import { clusterMembers } from '../../cli/members.ts'
@@ -13,7 +13,7 @@ interface Load {
   readonly clients: number
 }
 
-/** Writes of small values; the smallest is what a cluster on one machine should bear beside other work. */
+/** The smallest load is suitable for a cluster that shares one machine with other work. */
 export const LOADS: readonly Load[] = [
   { name: 's', perSecond: 150, clients: 10 },
   { name: 'm', perSecond: 1000, clients: 40 },
@@ -38,7 +38,7 @@ export async function checkPerformance(session: Session, options: PerformanceOpt
   const samplesMs: number[] = []
   const failures = new Map<string, number>()
   const startedMs = context.clock.nowMs()
-  // Each client has its turns at fixed moments; one that is late takes the next ones at once, so slowness does not hide.
+  // Requests follow a fixed schedule, and latency is measured from the scheduled time to avoid coordinated omission.
   const work = async (client: HttpClient, number: number): Promise<void> => {
     for (let turn = number; ; turn += clients) {
       const dueMs = startedMs + (turn * 1000) / perSecond
@@ -65,7 +65,7 @@ export async function checkPerformance(session: Session, options: PerformanceOpt
   return judge(samplesMs, failures, perSecond, durationMs)
 }
 
-/** Failed puts are counted by their code. */
+/** Returns the error code, or undefined on success. */
 async function put(client: HttpClient, key: string, value: Uint8Array): Promise<string | undefined> {
   try {
     await client.send({ method: 'PUT', path: keyPath(Buffer.from(key, 'utf8')), body: value })
@@ -90,7 +90,7 @@ export function judge(
   const isSlow = p99Ms === null || p99Ms > P99_MS_MAX
   return [
     finding('throughput', reached < perSecond * RATE_SHARE_MIN ? [rate] : [], rate),
-    finding('latency', isSlow ? [`${slowness}; at most ${P99_MS_MAX} ms are fine for p99`] : [], slowness),
+    finding('latency', isSlow ? [`${slowness}; p99 must be at most ${P99_MS_MAX} ms`] : [], slowness),
     finding(
       'errors',
       [...failures].map(([code, count]) => `${count} times ${code}`),

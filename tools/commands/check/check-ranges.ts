@@ -1,4 +1,4 @@
-/** The check of the shard map: no gap, no overlap, leaders, replicas, and every store has the same idea of it. */
+/** `flotilla check ranges`: checks key coverage, leaders and replicas, and that all stores have the same shard map. */
 import { CliError, type Session } from '../../cli/index.ts'
 import { clusterMembers } from '../../cli/members.ts'
 import { allShards, boundBytes, type ShardRange } from '../../cli/shard-ranges.ts'
@@ -7,7 +7,7 @@ import { type Finding, finding } from './check-finding.ts'
 const ATTEMPTS_MAX = 10
 const PAUSE_MS = 300
 
-/** Shards may change while they are looked at, so what is wrong only once does not count. */
+/** Shards can change during the check, so a problem is reported only if every attempt fails. */
 export async function checkRanges(session: Session): Promise<readonly Finding[]> {
   for (let attempt = 1; ; attempt++) {
     const findings = await lookOnce(session)
@@ -26,7 +26,7 @@ async function lookOnce(session: Session): Promise<readonly Finding[]> {
   for (const { store, endpoint } of members) {
     try {
       if (mapText(await allShards(session.clientAt(endpoint))) !== expected)
-        disagreeing.push(`${store} has another map`)
+        disagreeing.push(`${store} has a different shard map`)
     } catch (error) {
       if (!(error instanceof CliError)) throw error
       disagreeing.push(`${store}: ${error.message}`)
@@ -37,18 +37,18 @@ async function lookOnce(session: Session): Promise<readonly Finding[]> {
     finding(
       'leaders',
       all.filter(({ leader }) => leader === null).map(({ id }) => `shard ${id} has no leader`),
-      `all ${all.length} shards have one`,
+      `all ${all.length} shards have a leader`,
     ),
     finding(
       'replicas',
       replicaProblems(all, stores),
-      'every replica is on a store of the cluster, on each at most once',
+      'the replicas of each shard are on distinct, known stores',
     ),
     finding('agreement', disagreeing, `${members.length} stores have the same map`),
   ]
 }
 
-/** What is wrong with the ranges, in the order of keys. */
+/** Lists gaps, overlaps and empty ranges in key order. */
 export function coverageProblems(shards: readonly ShardRange[]): readonly string[] {
   const sorted = [...shards].sort((left, right) =>
     Buffer.compare(boundBytes(left.start ?? ''), boundBytes(right.start ?? '')),
@@ -78,13 +78,13 @@ function replicaProblems(shards: readonly ShardRange[], stores: ReadonlySet<stri
     const names = replicas.map(({ store }) => store)
     const unknown = names
       .filter((store) => !stores.has(store))
-      .map((store) => `shard ${id} is on ${store}, which is no store`)
-    const twice = new Set(names).size < names.length ? [`shard ${id} is on one store twice`] : []
+      .map((store) => `shard ${id} has a replica on unknown store ${store}`)
+    const twice = new Set(names).size < names.length ? [`shard ${id} has two replicas on one store`] : []
     return names.length === 0 ? [`shard ${id} has no replica`] : [...unknown, ...twice]
   })
 }
 
-/** What all stores must agree on; leaders and sizes change all the time. */
+/** Serialises the fields that all stores must agree on. Leaders and sizes change too often to compare. */
 function mapText(shards: readonly ShardRange[]): string {
   const lines = shards.map(({ id, start, end, epoch, replicas }) =>
     JSON.stringify([id, start, end, epoch, replicas.map(({ store, role }) => `${store} ${role}`).sort()]),

@@ -1,4 +1,4 @@
-/** `flotilla check ranges|consistency|linearizable|perf`: tries whether a cluster keeps its promises. The work of each is in a file beside this one. */
+/** Registers `flotilla check ranges|consistency|linearizable|perf`. Each check is implemented in its own file. */
 import type { Command } from 'commander'
 import { EXIT, formatTable, parseDuration, parseWhole, printable, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
@@ -15,19 +15,19 @@ const CLIENTS_MAX = 100
 export function addCheck(parent: Command, registry: Registry): void {
   const check = parent
     .command('check')
-    .description('try whether the cluster keeps its promises; exit code 1 when it does not')
+    .description('verify a running cluster; exit code 1 if a check fails')
   check
     .command('ranges')
-    .description('every key belongs to exactly one shard, with a leader and all its replicas, at every store alike')
+    .description('check that shards cover all keys, have leaders and replicas, and match on all stores')
     .addHelpText('after', examples('flotilla check ranges'))
     .action((_flags: object, command: Command) => runCheck(registry, command, 'ranges', checkRanges))
   check
     .command('consistency')
-    .description('every store has the same keys, values and revisions; reads everything from each')
-    .option('--prefix <text>', 'only keys that begin with this text', '')
+    .description('read all keys from every store and compare values and revisions')
+    .option('--prefix <text>', 'check only keys with this prefix', '')
     .addHelpText(
       'after',
-      `${examples('flotilla check consistency', 'flotilla check consistency --prefix user:')}\n\nWorks under load: what differs is looked at again until the stores agree or time is up.`,
+      `${examples('flotilla check consistency', 'flotilla check consistency --prefix user:')}\n\nThe check works under load: ranges that differ are read again for up to 10 seconds.`,
     )
     .action((flags: { readonly prefix: string }, command: Command) =>
       runCheck(registry, command, 'consistency', (session) =>
@@ -36,10 +36,10 @@ export function addCheck(parent: Command, registry: Registry): void {
     )
   check
     .command('linearizable')
-    .description('clients read and write a few keys through all stores, and one order must explain what they saw')
-    .option('--duration <duration>', 'how long', '5s')
-    .option('--clients <n>', 'how many at once', '6')
-    .option('--prefix <text>', 'the keys begin with this text, and are deleted afterwards', 'flotilla-check/')
+    .description('run concurrent reads and writes, and check the history for linearizability')
+    .option('--duration <duration>', 'how long to run', '5s')
+    .option('--clients <n>', 'number of concurrent clients', '6')
+    .option('--prefix <text>', 'prefix of the test keys, which are deleted afterwards', 'flotilla-check/')
     .addHelpText(
       'after',
       examples('flotilla check linearizable', 'flotilla check linearizable --duration 1m --clients 20'),
@@ -48,7 +48,7 @@ export function addCheck(parent: Command, registry: Registry): void {
       (flags: { readonly duration: string; readonly clients: string; readonly prefix: string }, command: Command) => {
         const durationMs = parseDuration('--duration', flags.duration, DURATION_MS_MAX)
         const clients = parseWhole('--clients', flags.clients, 1, CLIENTS_MAX)
-        if (flags.prefix === '') throw new UsageError('--prefix is empty')
+        if (flags.prefix === '') throw new UsageError('--prefix must not be empty')
         return runCheck(registry, command, 'linearizable', (session) =>
           checkLinearizable(session, { durationMs, clients, prefix: flags.prefix }),
         )
@@ -56,10 +56,10 @@ export function addCheck(parent: Command, registry: Registry): void {
     )
   check
     .command('perf')
-    .description('write at a steady rate, and see whether the cluster keeps up')
+    .description('check that the cluster sustains a fixed write rate')
     .option('--load <size>', `${LOADS.map(({ name, perSecond }) => `${name} (${perSecond}/s)`).join(', ')}`, 's')
-    .option('--duration <duration>', 'how long', '10s')
-    .option('--prefix <text>', 'the keys begin with this text, and are deleted afterwards', 'flotilla-check/')
+    .option('--duration <duration>', 'how long to run', '10s')
+    .option('--prefix <text>', 'prefix of the test keys, which are deleted afterwards', 'flotilla-check/')
     .addHelpText('after', examples('flotilla check perf', 'flotilla check perf --load m --duration 1m'))
     .action(
       (flags: { readonly load: string; readonly duration: string; readonly prefix: string }, command: Command) => {
@@ -67,13 +67,13 @@ export function addCheck(parent: Command, registry: Registry): void {
         if (load === undefined) {
           const names = LOADS.map(({ name }) => name)
           throw new UsageError(
-            `--load ${JSON.stringify(flags.load)} is not one of ${names.join(', ')}`,
+            `--load must be one of ${names.join(', ')}, but is ${JSON.stringify(flags.load)}`,
             flags.load,
             names,
           )
         }
         const durationMs = parseDuration('--duration', flags.duration, DURATION_MS_MAX)
-        if (flags.prefix === '') throw new UsageError('--prefix is empty')
+        if (flags.prefix === '') throw new UsageError('--prefix must not be empty')
         return runCheck(registry, command, 'perf', (session) =>
           checkPerformance(session, { ...load, durationMs, prefix: flags.prefix }),
         )

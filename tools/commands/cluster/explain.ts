@@ -1,6 +1,6 @@
 /**
- * `flotilla explain SUBJECT`: what an error code means and what to do about it, which asks nobody; or why the placement driver did, or did not, act on a
- * shard or a store.
+ * `flotilla explain SUBJECT`: describes an error code (offline), or shows the placement driver's recent decisions about
+ * a shard or store.
  */
 import type { Command } from 'commander'
 import type { DecisionDocument } from '../../../src/gateway/documents/index.ts'
@@ -54,11 +54,11 @@ function numbersText({ numbers = {} }: DecisionDocument): string {
 export function addExplain(parent: Command, registry: Registry): void {
   parent
     .command('explain')
-    .description('what an error code means, or why the placement driver acted on a shard or store')
-    .argument('<subject>', 'an error code, the id of a shard, or that of a store')
+    .description('explain an error code, or the placement decisions about a shard or store')
+    .argument('<subject>', 'error code, shard id or store id')
     .addHelpText('after', examples('flotilla explain QUORUM_LOST', 'flotilla explain 7', 'flotilla explain s2 -o json'))
     .action(async (subject: string, _flags: object, command: Command) => {
-      // Only this command pays for loading the table.
+      // Imported lazily to keep other commands fast.
       const { ERROR_TABLE, isErrorCode, isProcessErrorCode, PROCESS_ERRORS } = await import(
         '../../../src/protocol/index.ts'
       )
@@ -75,7 +75,7 @@ export function addExplain(parent: Command, registry: Registry): void {
       }
       if (/^[A-Z][A-Z]*(_[A-Z]+)+$/.test(subject))
         throw new UsageError(
-          `there is no error code ${subject}`,
+          `unknown error code ${subject}`,
           subject,
           Object.keys({ ...ERROR_TABLE, ...PROCESS_ERRORS }),
         )
@@ -84,7 +84,7 @@ export function addExplain(parent: Command, registry: Registry): void {
 }
 
 function explainCode({ context }: Registry, command: Command, meaning: CodeMeaning): Promise<void> {
-  const retry = meaning.retryable ? 'may succeed, unless the outcome is unknown' : 'will fail in the same way'
+  const retry = meaning.retryable ? 'may succeed; first check whether a write with an unknown outcome was applied' : 'will fail in the same way'
   const lines = [
     `${meaning.code}: ${meaning.title}`,
     '',
@@ -94,9 +94,9 @@ function explainCode({ context }: Registry, command: Command, meaning: CodeMeani
     meaning.httpStatus === null
       ? 'This code appears in logs or when a process exits, never over HTTP.'
       : formatDetails([
-          ['over HTTP', meaning.httpStatus],
-          ['exit code', `${meaning.exitCode}; 6 where it is not known whether the write happened`],
-          ['the same again', retry],
+          ['HTTP status', meaning.httpStatus],
+          ['exit code', `${meaning.exitCode} (6 if the outcome of a write is unknown)`],
+          ['retry', retry],
         ]),
   ]
   return printResult(context, outputFormat(command.optsWithGlobals(), context, 'json'), {
@@ -119,7 +119,7 @@ function explainDecisions(registry: Registry, command: Command, subject: string)
       columns: DECISION_COLUMNS,
       table: () =>
         document.decisions.length === 0
-          ? `the placement driver has decided nothing about ${kind} ${printable(subject)} yet`
+          ? `no placement decisions about ${kind} ${printable(subject)} yet`
           : formatTable(document.decisions, DECISION_COLUMNS),
       raw: text,
     })

@@ -1,4 +1,4 @@
-/** Commands that start an operator: each may be tried, started, or waited for. What they send differs; what people see does not. */
+/** Shared code for commands that start an operator: `--dry-run`, `--wait` and output. */
 import type { Command } from 'commander'
 import type { OperatorDocument } from '../../../src/gateway/documents/index.ts'
 import {
@@ -36,7 +36,7 @@ const STEP_COLUMNS: readonly Column<OperatorDocument['steps'][number]>[] = [
 ]
 
 export const WAIT_DEFAULT = '30s'
-export const DRY_RUN_HELP = 'only show what would be done'
+export const DRY_RUN_HELP = 'show what would be done, without changing anything'
 const WAIT_MS_MAX = 10 * 60_000
 const POLL_MS = 250
 
@@ -45,26 +45,25 @@ export interface OperatorFlags {
   readonly dryRun?: true
 }
 
-/** The options that every such command has. */
 export function operatorOptions(command: Command): Command {
   return command
-    .option('--wait <duration>', `wait for the end; --wait alone waits ${WAIT_DEFAULT}`)
+    .option('--wait <duration>', `wait for completion (${WAIT_DEFAULT} if no duration is given)`)
     .option('--dry-run', DRY_RUN_HELP)
 }
 
-/** The path of a request, only tried where the command was given `--dry-run`. */
+/** Adds the `dry_run` parameter to a path if the command has `--dry-run`. */
 export function tried(path: string, command: Command): string {
   return command.opts<OperatorFlags>().dryRun === true ? `${path}?dry_run=true` : path
 }
 
-/** `--wait` may stand alone, and must not take the next word for its value unless that is a time; so it gets one. */
+/** Gives a bare `--wait` its default value, so that it consumes the next argument only if that is a duration. */
 export function completeWait(words: readonly string[]): string[] {
   const end = words.indexOf('--')
   const isAlone = (index: number): boolean => (end < 0 || index < end) && !isDuration(words[index + 1] ?? '')
   return words.map((word, index) => (word === '--wait' && isAlone(index) ? `--wait=${WAIT_DEFAULT}` : word))
 }
 
-/** Sends the request, waits where that is wished, and prints the operator. `lookAt`: the command that shows what it was about. */
+/** Starts an operator, waits if requested, and prints it. `inspectCommand` is suggested if the operator fails. */
 export function requestOperator(
   registry: Registry,
   command: Command,
@@ -95,7 +94,7 @@ async function start(
   isDryRun: boolean,
   waitMs: number | undefined,
 ): Promise<Shown> {
-  // On a terminal the steps are shown as they go, so the gateway need not wait.
+  // On a terminal the CLI polls to display progress, so the gateway does not need to wait.
   const isShown = waitMs !== undefined && !isDryRun && session.context.stderr.isTTY === true
   const query = isDryRun ? '?dry_run=true' : waitMs === undefined || isShown ? '' : `?wait=${waitMs}ms`
   const answer = await session.client.send({
@@ -110,12 +109,12 @@ async function start(
   return isShown && operator.id !== null ? await follow(session, operator.id, waitMs) : { raw, operator }
 }
 
-/** Looks at an operator until it has ended or the time is over, and tells of each step that begins. */
+/** Polls an operator until it ends or `waitMs` passes. On a terminal, prints each step as it starts. */
 export async function follow(session: Session, id: string, waitMs: number): Promise<Shown> {
   const { clock, stderr, onSignal, exit } = session.context
   onSignal(() => {
-    // Only the waiting ends.
-    void write(stderr, `operator ${id} goes on without this command\n  try: flotilla operator wait ${id}\n`).then(() =>
+    // A signal stops the wait but does not cancel the operator.
+    void write(stderr, `operator ${id} continues in the background\n  try: flotilla operator wait ${id}\n`).then(() =>
       exit(EXIT.interrupted),
     )
   })
@@ -159,7 +158,7 @@ export function refuseFailure(
     )
   }
   if (state === 'running' && waitMs !== undefined) {
-    throw new CliError(EXIT.unknownOutcome, 'TIMEOUT', `operator ${id} still runs after ${waitMs} ms`, next)
+    throw new CliError(EXIT.unknownOutcome, 'TIMEOUT', `operator ${id} is still running after ${waitMs} ms`, next)
   }
 }
 
@@ -176,14 +175,14 @@ export function printOperator(session: Session, operator: OperatorDocument, raw:
 function operatorTable(operator: OperatorDocument): string {
   const isPreview = operator.id === null && operator.state === 'running'
   const details = formatDetails([
-    ['operator', operator.id ?? (isPreview ? 'none; this is what it would be' : 'none was needed')],
+    ['operator', operator.id ?? (isPreview ? 'none (dry run)' : 'none (no change needed)')],
     ['kind', operator.kind],
     operator.store === undefined
       ? ['shard', operator.shard === 0 ? 'all' : operator.shard]
       : ['store', printable(operator.store)],
     ['state', isPreview ? 'not started' : operator.state],
     ['reason', printable(operator.reason)],
-    ...(operator.waitsFor === undefined ? [] : [['waits for', printable(operator.waitsFor)] as const]),
+    ...(operator.waitsFor === undefined ? [] : [['waiting for', printable(operator.waitsFor)] as const]),
     ...(operator.error === null ? [] : [['error', printable(operator.error)] as const]),
   ])
   return operator.steps.length === 0 ? details : `${details}\n\n${formatTable(operator.steps, STEP_COLUMNS)}`

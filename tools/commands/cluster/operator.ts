@@ -1,4 +1,4 @@
-/** `flotilla operator ls|show|cancel|wait`: what the placement driver does, and has done. */
+/** `flotilla operator ls|show|cancel|wait`: inspects and cancels the placement driver's operators. */
 import type { Command } from 'commander'
 import type { OperatorDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, formatTable, parseAnswer } from '../../cli/index.ts'
@@ -33,10 +33,10 @@ function progress({ steps }: OperatorDocument): string {
 }
 
 export function addOperator(parent: Command, registry: Registry): void {
-  const operator = parent.command('operator').description('show and cancel what the placement driver does')
+  const operator = parent.command('operator').description('inspect and cancel operators (moves, splits and other placement changes)')
   operator
     .command('ls')
-    .description('list operators that run and the last that ended')
+    .description('list running and recently finished operators')
     .addHelpText('after', examples('flotilla operator ls', 'flotilla operator ls -o ndjson'))
     .action((_flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -53,7 +53,7 @@ export function addOperator(parent: Command, registry: Registry): void {
   operator
     .command('show')
     .description('show one operator with its steps')
-    .argument('<operator>', 'the id of the operator')
+    .argument('<operator>', 'operator id')
     .addHelpText('after', examples('flotilla operator show 7'))
     .action((id: string, _flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -63,8 +63,8 @@ export function addOperator(parent: Command, registry: Registry): void {
     )
   operator
     .command('cancel')
-    .description('cancel a running operator; what it did is taken back')
-    .argument('<operator>', 'the id of the operator')
+    .description('cancel a running operator and roll back its changes')
+    .argument('<operator>', 'operator id')
     .option('--dry-run', DRY_RUN_HELP)
     .addHelpText('after', examples('flotilla operator cancel 7', 'flotilla operator cancel 7 --dry-run'))
     .action((id: string, _flags: object, command: Command) =>
@@ -76,9 +76,9 @@ export function addOperator(parent: Command, registry: Registry): void {
     )
   operator
     .command('wait')
-    .description('wait for the end of an operator')
-    .argument('<operator>', 'the id of the operator')
-    .option('--wait <duration>', 'at most this long', WAIT_DEFAULT)
+    .description('wait for an operator to finish')
+    .argument('<operator>', 'operator id')
+    .option('--wait <duration>', 'maximum time to wait', WAIT_DEFAULT)
     .addHelpText('after', examples('flotilla operator wait 7', 'flotilla operator wait 7 --wait=5m'))
     .action((id: string, flags: { wait: string }, command: Command) => {
       const waitMs = parseWait(flags) ?? 0

@@ -1,4 +1,4 @@
-/** `flotilla scheduler ls|pause|resume`, `rebalance plan|run`, `hot read|write|keys`: what the placement driver wants. */
+/** Placement commands: `flotilla scheduler ls|pause|resume`, `rebalance plan|run` and `hot read|write|keys`. */
 import type { Command } from 'commander'
 import type { OperatorDocument, SchedulerDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, formatTable, parseAnswer, parseWhole, percentEncode } from '../../cli/index.ts'
@@ -42,10 +42,10 @@ const HOT_KEY_COLUMNS: readonly Column<HotKey>[] = [
 const PAUSE_SECONDS_MAX = 86_400
 
 export function addScheduler(parent: Command, registry: Registry): void {
-  const scheduler = parent.command('scheduler').description('show and pause the schedulers of the placement driver')
+  const scheduler = parent.command('scheduler').description('list, pause and resume placement schedulers')
   scheduler
     .command('ls')
-    .description('list all schedulers, in the order in which they are asked')
+    .description('list schedulers in priority order')
     .addHelpText('after', examples('flotilla scheduler ls'))
     .action((_flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -76,25 +76,25 @@ export function addScheduler(parent: Command, registry: Registry): void {
     })
   scheduler
     .command('pause')
-    .description('let a scheduler plan nothing for a while')
-    .argument('<name>', 'the name of the scheduler')
-    .argument('<seconds>', `for how long, 1 to ${PAUSE_SECONDS_MAX}`)
+    .description('pause a scheduler')
+    .argument('<name>', 'scheduler name')
+    .argument('<seconds>', `length of the pause, from 1 to ${PAUSE_SECONDS_MAX}`)
     .option('--dry-run', DRY_RUN_HELP)
     .addHelpText('after', examples('flotilla scheduler pause balance-replicas 3600'))
     .action((name: string, seconds: string, _flags: object, command: Command) =>
-      change(command, name, 'pause', { seconds: parseWhole('the time in seconds', seconds, 1, PAUSE_SECONDS_MAX) }),
+      change(command, name, 'pause', { seconds: parseWhole('<seconds>', seconds, 1, PAUSE_SECONDS_MAX) }),
     )
   scheduler
     .command('resume')
-    .description('let a paused scheduler plan again')
-    .argument('<name>', 'the name of the scheduler')
+    .description('resume a paused scheduler')
+    .argument('<name>', 'scheduler name')
     .option('--dry-run', DRY_RUN_HELP)
     .addHelpText('after', examples('flotilla scheduler resume balance-replicas'))
     .action((name: string, _flags: object, command: Command) => change(command, name, 'resume', {}))
 }
 
 export function addRebalance(parent: Command, registry: Registry): void {
-  const rebalance = parent.command('rebalance').description('let every scheduler plan now')
+  const rebalance = parent.command('rebalance').description('run all schedulers now')
   const run = (command: Command, isDryRun: boolean): Promise<void> =>
     withSession(registry, command, async (session) => {
       const path = `/admin/rebalance${isDryRun ? '?dry_run=true' : ''}`
@@ -103,18 +103,18 @@ export function addRebalance(parent: Command, registry: Registry): void {
       const document = parseAnswer<{ operators: readonly OperatorDocument[] }>(raw)
       const table = (): string =>
         document.operators.length === 0
-          ? 'nothing is to be done: see flotilla explain'
+          ? 'no changes needed; see flotilla explain'
           : formatTable(document.operators, OPERATOR_COLUMNS)
       await session.print({ document, items: document.operators, columns: OPERATOR_COLUMNS, table, raw })
     })
   rebalance
     .command('plan')
-    .description('show what the schedulers would do now')
+    .description('show the operators that the schedulers would start')
     .addHelpText('after', examples('flotilla rebalance plan'))
     .action((_flags: object, command: Command) => run(command, true))
   rebalance
     .command('run')
-    .description('start what the schedulers want now')
+    .description('plan and start operators now')
     .option('--dry-run', DRY_RUN_HELP)
     .addHelpText('after', examples('flotilla rebalance run'))
     .action((flags: { dryRun?: true }, command: Command) => run(command, flags.dryRun === true))
@@ -136,23 +136,23 @@ export function addHot(parent: Command, registry: Registry): void {
     })
   hot
     .command('read')
-    .description('by reads')
+    .description('list shards by read rate')
     .addHelpText('after', examples('flotilla hot read'))
     .action((_flags: object, command: Command) => rank(command, (shard) => shard.readsPerSecond))
   hot
     .command('write')
-    .description('by writes')
+    .description('list shards by write rate')
     .addHelpText('after', examples('flotilla hot write'))
     .action((_flags: object, command: Command) => rank(command, (shard) => shard.writesPerSecond))
   hot
     .command('keys')
-    .description('keys that have a large share of the requests of their shard')
+    .description("list keys that receive a large share of their shard's requests")
     .addHelpText('after', examples('flotilla hot keys'))
     .action((_flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
         const { document, text } = await session.getJson<{ keys: readonly HotKey[] }>('/admin/hot')
         const table = (): string =>
-          document.keys.length === 0 ? 'no key is hot' : formatTable(document.keys, HOT_KEY_COLUMNS)
+          document.keys.length === 0 ? 'no hot keys' : formatTable(document.keys, HOT_KEY_COLUMNS)
         await session.print({ document, items: document.keys, columns: HOT_KEY_COLUMNS, table, raw: text })
       }),
     )

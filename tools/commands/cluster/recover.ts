@@ -1,4 +1,4 @@
-/** `flotilla recover plan|apply`: shards that have lost the majority of their replicas for good. docs/operations/recovery.md leads through it. */
+/** `flotilla recover plan|apply`: unsafe recovery after permanent quorum loss. See docs/operations/recovery.md. */
 import type { Command } from 'commander'
 import type { RecoveryDocument } from '../../../src/gateway/documents/index.ts'
 import type { DirectorySurvey } from '../../../src/server/index.ts'
@@ -27,11 +27,11 @@ interface RecoverFlags {
   readonly dir?: readonly string[]
 }
 
-/** One call does as much as fits the time of a request. */
+/** Each request recovers only as many shards as fit within its timeout. */
 const ROUNDS_MAX = 600
 const PAUSE_MS = 500
 const NAMED_MAX = 8
-/** The placement driver's own: it is made of what the others know. */
+/** The placement driver's shard. It can be rebuilt from the other shards even if no replica survives. */
 const PLACEMENT_SHARD = 1
 
 const COLUMNS: readonly Column<LostShard>[] = [
@@ -43,18 +43,18 @@ const COLUMNS: readonly Column<LostShard>[] = [
   { name: 'from', value: ({ from }) => from },
   { name: 'behind', title: 'others behind', value: othersText },
   { name: 'uncertain', value: ({ uncertain }) => uncertain, align: 'right' },
-  { name: 'heardUntil', title: 'may lack what came after', value: ({ heardUntil }) => heardUntil },
+  { name: 'heardUntil', title: 'may lack writes after', value: ({ heardUntil }) => heardUntil },
 ]
 
 export function addRecover(parent: Command, registry: Registry): void {
   const recover = parent
     .command('recover')
-    .description('bring back shards that have lost the majority of their replicas for good')
+    .description('recover shards that have permanently lost their quorum')
   recover
     .command('plan')
-    .description('show which shards have lost their majority, what is left of them, and what may be missing')
+    .description('show shards without a quorum, their surviving replicas and the possible data loss')
     .option('--lost <stores>', LOST_HELP)
-    .option('--dir <paths...>', 'data directories on which no store runs: say what they have beyond that')
+    .option('--dir <paths...>', 'check the data directories of stopped stores for newer data')
     .addHelpText('after', examples('flotilla recover plan', 'flotilla recover plan --dir /mnt/s2'))
     .action((flags: RecoverFlags, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -67,9 +67,9 @@ export function addRecover(parent: Command, registry: Registry): void {
     )
   recover
     .command('apply')
-    .description('begin those shards anew from what is left; the lost stores never come back')
+    .description('rebuild those shards from surviving replicas, and fence the lost stores permanently')
     .option('--lost <stores>', LOST_HELP)
-    .option('--begin-empty', 'shards of which nothing is left begin again, without data')
+    .option('--begin-empty', 'recreate shards that have no surviving replica as empty shards')
     .addHelpText('after', examples('flotilla recover apply --lost s2,s3', 'flotilla recover apply --lost s2,s3 -y'))
     .action((flags: RecoverFlags, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -79,13 +79,13 @@ export function addRecover(parent: Command, registry: Registry): void {
     )
 }
 
-const LOST_HELP = 'stores that are lost for good, separated by commas'
+const LOST_HELP = 'permanently lost stores, separated by commas'
 
-/** What a directory is good for, in a sentence. */
+/** Describes the data that an offline directory has beyond the best reachable replicas. */
 async function findingOf(path: string, { lost }: RecoveryDocument): Promise<string> {
   let found: DirectorySurvey
   try {
-    // What a store is made of is only loaded where it is needed.
+    // Imported lazily to keep other commands fast.
     const { surveyDirectory } = await import('../../../src/server/index.ts')
     found = await surveyDirectory(path)
   } catch (error) {
@@ -99,20 +99,20 @@ async function findingOf(path: string, { lost }: RecoveryDocument): Promise<stri
     const wanted = lost.find((each) => each.shard === shard)
     const best = wanted?.replicas.find(({ store }) => store === wanted.from)
     if (wanted === undefined) return []
-    if (best === undefined) return [`all that is left of shard ${shard}`]
+    if (best === undefined) return [`the only surviving replica of shard ${shard}`]
     const isAhead = lastTerm > best.lastTerm || (lastTerm === best.lastTerm && lastIndex > best.lastIndex)
     if (!isAhead) return []
     return [
       lastIndex > best.lastIndex
-        ? `${lastIndex - best.lastIndex} entries more of shard ${shard}`
-        : `later entries of shard ${shard}`,
+        ? `${lastIndex - best.lastIndex} more entries of shard ${shard}`
+        : `newer entries of shard ${shard}`,
     ]
   })
-  const whose = `${path}, of store ${found.store},`
-  if (more.length === 0) return printable(`${whose} has nothing that the stores which answer lack`)
-  const rest = more.length > NAMED_MAX ? ` and more of ${more.length - NAMED_MAX} other shards` : ''
+  const whose = `${path} (store ${found.store})`
+  if (more.length === 0) return printable(`${whose} has no data that the reachable stores lack`)
+  const rest = more.length > NAMED_MAX ? ` and newer data of ${more.length - NAMED_MAX} other shards` : ''
   return printable(
-    `${whose} has ${more.slice(0, NAMED_MAX).join(', ')}${rest}: start store ${found.store} with it before anything else`,
+    `${whose} has ${more.slice(0, NAMED_MAX).join(', ')}${rest}: start store ${found.store} on this directory before recovering`,
   )
 }
 
@@ -121,7 +121,7 @@ function storesOf({ lost }: RecoverFlags): readonly string[] {
     .split(',')
     .map((store) => store.trim())
     .filter((store) => store !== '')
-  if (lost !== undefined && stores.length === 0) throw new UsageError('--lost names no store')
+  if (lost !== undefined && stores.length === 0) throw new UsageError('--lost must name at least one store')
   return [...new Set(stores)]
 }
 
@@ -139,19 +139,19 @@ async function apply(registry: Registry, session: Session, flags: RecoverFlags, 
   const planned = await look(session, lost)
   const isWanted = ({ state }: LostShard): boolean => (flags.beginEmpty === true ? true : state !== 'gone')
   const count = planned.document.lost.filter(isWanted).length
-  // Where stores may come back, the gateway says so.
+  // If an unreachable store was not declared lost, the gateway rejects the request, so there is nothing to confirm.
   if (count > 0 && planned.document.stores.silent.length === 0) {
     if (session.context.stderr.isTTY === true)
       await write(session.context.stderr, `${tableOf(session, planned.document)}\n\n`)
-    const without = lost.length === 0 ? '' : ` without ${lost.map((store) => printable(store)).join(', ')}, for good`
-    await confirm(registry.context, isSure, `begin ${count} ${count === 1 ? 'shard' : 'shards'} anew${without}`)
+    const without = lost.length === 0 ? '' : ` and permanently fence ${lost.map((store) => printable(store)).join(', ')}`
+    await confirm(registry.context, isSure, `force recovery of ${count} ${count === 1 ? 'shard' : 'shards'}${without}`)
   }
   const done = await repeat(session, lost, flags.beginEmpty === true)
   await print(session, done)
   if (!done.document.ok) registry.exitCode = EXIT.unavailable
 }
 
-/** Until nothing is left to do. Whatever interrupts it: the next call goes on. */
+/** Repeats the request until all shards are recovered. After an interruption, the next request resumes the work. */
 async function repeat(session: Session, lost: readonly string[], beginEmpty: boolean): Promise<Shown> {
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const answer = await session.client.send({
@@ -167,9 +167,9 @@ async function repeat(session: Session, lost: readonly string[], beginEmpty: boo
     if (!document.lost.some(isUndone)) return { document, text }
     await pause(session.context, PAUSE_MS)
   }
-  throw new CliError(EXIT.unavailable, 'NOT_READY', 'some shards could not begin anew yet', [
-    'flotilla recover plan    says which',
-    'flotilla recover apply   goes on',
+  throw new CliError(EXIT.unavailable, 'NOT_READY', 'some shards are not recovered yet', [
+    'flotilla recover plan    list them',
+    'flotilla recover apply   resume the recovery',
   ])
 }
 
@@ -187,7 +187,7 @@ function tableOf(session: Session, document: RecoveryDocument): string {
   const { summary, next, stores, lost, reports } = document
   const parts = [
     wrapFor(session.context.stdout, [printable(summary), ...(next === null ? [] : [printable(next)])].join('\n')),
-    `stores that answer: ${printable(stores.living.join(', ')) || 'none'}`,
+    `reachable stores: ${printable(stores.living.join(', ')) || 'none'}`,
     ...(lost.length === 0 ? [] : [formatTable(lost, COLUMNS)]),
     ...(reports[0] === undefined ? [] : [`last recovery: ${printable(reports[0].at)}`]),
   ]

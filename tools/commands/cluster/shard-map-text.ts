@@ -1,13 +1,13 @@
-/** `flotilla shard map`: the key space from the lowest key to the highest, one shard a line, with a column for each store. */
+/** Renders `flotilla shard map`: one row per shard in key order, and one column per store. */
 import type { ShardDocument } from '../../../src/gateway/documents/index.ts'
 import { formatTable, printable } from '../../cli/index.ts'
 
-/** Bars are as wide as the largest shard is big. */
+/** Width of the largest shard's bar. */
 const BAR_WIDTH = 12
 
 export function shardMapText(shards: readonly ShardDocument[]): string {
   const data = shards.filter((shard) => shard.kind !== 'placement')
-  // An encoded bound sorts as its bytes do only where nothing is escaped, so the chain of ranges is followed instead.
+  // Percent-encoded bounds do not sort like their bytes, so follow each range's end to the next range's start.
   const byStart = new Map(data.map((shard) => [shard.start ?? '', shard]))
   const ordered: ShardDocument[] = []
   for (let next: string | null | undefined = ''; typeof next === 'string'; ) {
@@ -16,7 +16,7 @@ export function shardMapText(shards: readonly ShardDocument[]): string {
     ordered.push(shard)
     next = shard.end
   }
-  // While the map is changing, pages may not fit together: then nothing is left out, whatever the order.
+  // Pages read during a split or merge may be inconsistent. In that case, show all shards unsorted.
   const drawn = ordered.length === data.length ? ordered : data
   const stores = [...new Set(shards.flatMap(({ replicas }) => replicas.map(({ store }) => store)))].sort()
   const sizeOf = ({ bytes, lastKnown }: ShardDocument): number => bytes ?? lastKnown?.bytes ?? 0

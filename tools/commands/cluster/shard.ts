@@ -1,4 +1,4 @@
-/** `flotilla shard ls|show|lookup|map`: the key ranges and who keeps them; what changes them is in shard-changes. */
+/** `flotilla shard ls|show|lookup|map`. Commands that modify shards are in shard-changes.ts. */
 import type { Command } from 'commander'
 import type { ReplicaDocument, ShardDocument } from '../../../src/gateway/documents/index.ts'
 import {
@@ -36,7 +36,7 @@ const COLUMNS: readonly Column<ShardDocument>[] = [
   { name: 'lastKnownKeys', value: (shard) => shard.lastKnown?.keys },
   { name: 'lastKnownAgeSeconds', value: (shard) => shard.lastKnown?.ageSeconds },
 ]
-/** What fits a terminal. */
+/** The subset of columns that fits a terminal. */
 const TABLE_COLUMNS = COLUMNS.filter(({ name }) => !/^(commitIndex|appliedIndex|lastKnown.*)$/.test(name))
 
 function bytesText({ bytes, lastKnown }: ShardDocument): string {
@@ -47,10 +47,10 @@ function keysText({ keys, lastKnown }: ShardDocument): string {
   return knownOrLast(keys, lastKnown?.keys, String)
 }
 
-/** What the brackets mean, where there are any. */
+/** Appends a legend if the table contains last known values. */
 function withNote(shards: readonly ShardDocument[], text: string): string {
   const isOld = shards.some(({ lastKnown }) => lastKnown !== null && lastKnown !== undefined)
-  return isOld ? `${text}\n\n(in brackets): as a replica has it; the shard has no leader` : text
+  return isOld ? `${text}\n\n(in brackets): last known value from a replica; the shard has no leader` : text
 }
 
 const REPLICA_COLUMNS: readonly Column<ReplicaDocument>[] = [
@@ -61,7 +61,7 @@ const REPLICA_COLUMNS: readonly Column<ReplicaDocument>[] = [
 ]
 
 export function addShard(parent: Command, registry: Registry): void {
-  const shard = parent.command('shard').description('show and change shards, the ranges of keys')
+  const shard = parent.command('shard').description('inspect and manage shards (key ranges)')
   shard
     .command('ls')
     .description('list all shards; shard 1 is the placement driver')
@@ -74,7 +74,7 @@ export function addShard(parent: Command, registry: Registry): void {
   shard
     .command('show')
     .description('show one shard with its replicas')
-    .argument('<id>', 'the id of the shard')
+    .argument('<id>', 'shard id')
     .addHelpText('after', examples('flotilla shard show 2'))
     .action((id: string, _flags: object, command: Command) => {
       const path = `/admin/shards/${parseShardId(id)}`
@@ -86,8 +86,8 @@ export function addShard(parent: Command, registry: Registry): void {
   shard
     .command('lookup')
     .description('show the shard that holds a key')
-    .argument('<key>', 'the key as text; it need not exist')
-    .option('--key-base64', 'the key is given as base64')
+    .argument('<key>', 'key to look up; it need not exist')
+    .option('--key-base64', 'decode the key from base64')
     .addHelpText('after', examples('flotilla shard lookup greeting'))
     .action((key: string, flags: { keyBase64?: true }, command: Command) => {
       const path = `/admin/shards/lookup?key=${percentEncode(keyArgument(key, flags.keyBase64 === true))}`
@@ -98,7 +98,7 @@ export function addShard(parent: Command, registry: Registry): void {
     })
   shard
     .command('map')
-    .description('draw the key space: every shard with its range, its replicas and its leader')
+    .description('show the range, replicas and leader of each shard in key order')
     .addHelpText('after', examples('flotilla shard map'))
     .action((_flags: object, command: Command) =>
       withSession(registry, command, (session) => listShards(session, shardMapText)),
@@ -106,7 +106,6 @@ export function addShard(parent: Command, registry: Registry): void {
   addShardChanges(shard, registry)
 }
 
-/** All pages of them. */
 async function listShards(session: Session, draw: (shards: readonly ShardDocument[]) => string): Promise<void> {
   const shards: ShardDocument[] = []
   const texts: string[] = []

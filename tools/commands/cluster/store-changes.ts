@@ -1,16 +1,16 @@
-/** `flotilla store drain|decommission|recommission|label|register|forget`: stores that are to leave or come back, and what the cluster knows of them. */
+/** `flotilla store drain|decommission|recommission|label|register|forget`: store membership and metadata. */
 import type { Command } from 'commander'
 import { confirm, parseAnswer, percentEncode, printable, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { DRY_RUN_HELP, type OperatorFlags, operatorOptions, requestOperator, tried } from './operator-request.ts'
 
 const CHANGES = [
-  ['drain', 'take all leaders away from a store; it keeps its replicas'],
-  ['decommission', 'take everything away from a store, for good'],
-  ['recommission', 'take a store back that was to leave'],
+  ['drain', 'move all leaders off a store, keeping its replicas'],
+  ['decommission', 'move all replicas off a store and remove it permanently'],
+  ['recommission', 'return a draining or decommissioning store to service'],
 ] as const
 
-/** `print` shows a store as `store show` does. */
+/** `print` formats a store in the same way as `store show`. */
 export function addStoreChanges<Store>(
   store: Command,
   registry: Registry,
@@ -19,7 +19,7 @@ export function addStoreChanges<Store>(
   for (const [name, description] of CHANGES) {
     operatorOptions(store.command(name))
       .description(description)
-      .argument('<store>', 'the id of the store')
+      .argument('<store>', 'store id')
       .addHelpText(
         'after',
         examples(
@@ -30,7 +30,7 @@ export function addStoreChanges<Store>(
       .action(async (id: string, flags: OperatorFlags, command: Command) => {
         const { yes } = command.optsWithGlobals<{ yes?: true }>()
         const isSafe = name !== 'decommission' || flags.dryRun === true
-        await confirm(registry.context, isSafe || yes === true, `take everything away from store ${id}, for good`)
+        await confirm(registry.context, isSafe || yes === true, `permanently decommission store ${id}`)
         await requestOperator(registry, command, flags, {
           path: `${storePath(id)}/${name}`,
           body: {},
@@ -40,9 +40,9 @@ export function addStoreChanges<Store>(
   }
   store
     .command('label')
-    .description('change labels of a store')
-    .argument('<store>', 'the id of the store')
-    .argument('<label...>', 'NAME=VALUE sets one, NAME= removes it; weight=2 gives the store a double share')
+    .description('set or remove store labels')
+    .argument('<store>', 'store id')
+    .argument('<label...>', "NAME=VALUE sets a label and NAME= removes it; weight=2 doubles the store's share")
     .option('--dry-run', DRY_RUN_HELP)
     .addHelpText('after', examples('flotilla store label s4 zone=z2 host=b', 'flotilla store label s4 zone='))
     .action((id: string, words: readonly string[], _flags: object, command: Command) => {
@@ -61,7 +61,6 @@ export function addStoreChanges<Store>(
   addStoreNames(store, registry, print)
 }
 
-/** Stores that are not there yet, or not any more. */
 function addStoreNames<Store>(
   store: Command,
   registry: Registry,
@@ -69,9 +68,9 @@ function addStoreNames<Store>(
 ): void {
   store
     .command('register')
-    .description('announce a store that will join')
-    .argument('<store>', 'its id')
-    .argument('<address>', 'the host:port of its gateway')
+    .description('register a store before it joins')
+    .argument('<store>', 'store id')
+    .argument('<address>', 'gateway address as host:port')
     .argument('[label...]', 'NAME=VALUE')
     .option('--dry-run', DRY_RUN_HELP)
     .addHelpText(
@@ -93,8 +92,8 @@ function addStoreNames<Store>(
     })
   store
     .command('forget')
-    .description('forget a store that is only registered, or gone')
-    .argument('<store>', 'the id of the store')
+    .description('delete the record of a store that never joined or has been removed')
+    .argument('<store>', 'store id')
     .option('--dry-run', DRY_RUN_HELP)
     .addHelpText('after', examples('flotilla store forget s4', 'flotilla store forget s4 --dry-run'))
     .action((id: string, flags: OperatorFlags, command: Command) =>
@@ -120,6 +119,6 @@ function storePath(id: string): string {
 
 function parseLabel(word: string): readonly [string, string | null] {
   const equals = word.indexOf('=')
-  if (equals <= 0) throw new UsageError(`the label ${JSON.stringify(word)} is not NAME=VALUE`)
+  if (equals <= 0) throw new UsageError(`a label must have the form NAME=VALUE, but is ${JSON.stringify(word)}`)
   return [word.slice(0, equals), equals === word.length - 1 ? null : word.slice(equals + 1)]
 }

@@ -1,4 +1,4 @@
-/** `flotilla store ls|show`: the processes of the cluster; what changes them is in store-changes. */
+/** `flotilla store ls|show`. Commands that modify stores are in store-changes.ts. */
 import type { Command } from 'commander'
 import type { StoreDocument } from '../../../src/gateway/documents/index.ts'
 import {
@@ -17,7 +17,7 @@ import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { addStoreChanges } from './store-changes.ts'
 
-/** Older stores do not say whether they answered, nor how their disk is. */
+/** Older releases do not report reachability or disk usage. */
 type Store = Older<StoreDocument, 'answers' | 'disk'>
 
 const COLUMNS: readonly Column<Store>[] = [
@@ -60,14 +60,14 @@ const COLUMNS: readonly Column<Store>[] = [
   },
   { name: 'diskCapacityBytes', value: (store) => store.disk?.capacityBytes },
 ]
-/** For terminals; what is only known from earlier stands in the column of what is not known now. */
+/** Tables show a last known value in place of the current one, instead of in a separate column. */
 const TABLE_COLUMNS = COLUMNS.filter(({ name }) => !/^(lastKnown.*|diskCapacityBytes)$/.test(name))
 
 function bytesText({ bytes, lastKnown }: Store): string {
   return knownOrLast(bytes, lastKnown?.bytes, shortBytes)
 }
 
-/** The state where it is news. */
+/** Includes the disk state only if space is short. */
 function diskText({ availableBytes, capacityBytes, state }: NonNullable<StoreDocument['disk']>): string {
   return `${shortBytes(availableBytes)} of ${shortBytes(capacityBytes)}${state === 'ample' ? '' : `, ${state}`}`
 }
@@ -81,7 +81,7 @@ function pairs(entries: Readonly<Record<string, string | number>>): string {
 }
 
 export function addStore(parent: Command, registry: Registry): void {
-  const store = parent.command('store').description('show and change stores: the processes that keep the data')
+  const store = parent.command('store').description('inspect and manage stores (server processes)')
   store
     .command('ls')
     .description('list all stores')
@@ -101,7 +101,7 @@ export function addStore(parent: Command, registry: Registry): void {
   store
     .command('show')
     .description('show one store')
-    .argument('<store>', 'the id of the store')
+    .argument('<store>', 'store id')
     .addHelpText('after', examples('flotilla store show s1'))
     .action((id: string, _flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -130,8 +130,8 @@ function storeTable(store: Store): string {
     ['writes per second', known(store.load.writesPerSecond, (value) => value.toFixed(1))],
     ['lag in entries', store.answers === false ? '-' : pairs(store.lag) || 'none'],
     ['version', printable(store.version)],
-    ['up for', known(store.uptimeSeconds, shortDuration)],
+    ['uptime', known(store.uptimeSeconds, shortDuration)],
     ['disk free', known(store.disk, diskText)],
-    ...(store.lastKnown ? [['last heard', `${shortDuration(store.lastKnown.ageSeconds)} ago`] as const] : []),
+    ...(store.lastKnown ? [['last seen', `${shortDuration(store.lastKnown.ageSeconds)} ago`] as const] : []),
   ])
 }

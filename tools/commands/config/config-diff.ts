@@ -1,4 +1,4 @@
-/** `flotilla config diff [FILE] [OTHER]`: in what two configurations differ, the running one among them. */
+/** `flotilla config diff [FILE] [OTHER]`: compares configuration files, a running store and the defaults. */
 import type { Command } from 'commander'
 import { type Column, formatTable, printable, type Session } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
@@ -9,7 +9,7 @@ interface Difference {
   readonly name: string
   readonly from: unknown
   readonly to: unknown
-  /** Of the value on the left: what the cluster sets, a file cannot change. */
+  /** Source of the current value. A file cannot override a cluster-wide setting. */
   readonly source: string
   readonly unit?: string
 }
@@ -17,9 +17,9 @@ interface Difference {
 export function addConfigDiff(config: Command, registry: Registry): void {
   config
     .command('diff')
-    .description('show what differs: from the defaults to a store, from a store to a file, or between two files')
-    .argument('[file]', 'YAML or JSON; the environment is left out')
-    .argument('[other]', 'another one')
+    .description('compare the defaults with a store, a store with a file, or two files')
+    .argument('[file]', 'YAML or JSON file; environment variables are ignored')
+    .argument('[other]', 'second file')
     .addHelpText(
       'after',
       examples('flotilla config diff', 'flotilla config diff flotilla.yaml', 'flotilla config diff old.yaml new.yaml'),
@@ -59,7 +59,7 @@ async function differencesOf(
   )
 }
 
-/** Secrets are replaced on both sides, so that only their number shows. */
+/** Secrets are redacted on both sides, so only a change in their number is detected. */
 function compare(left: ShownSettings, right: ShownSettings): Difference[] {
   return Object.entries(right).flatMap(([name, { value: to, unit }]) => {
     const known = left[name]

@@ -1,4 +1,7 @@
-/** `flotilla config show|get|set|history`: the settings of a running cluster, and with `-c FILE` those that a store would be started with. */
+/**
+ * `flotilla config show|get|set|history`: reads and changes the settings of a running cluster. `show -c FILE` resolves
+ * a configuration file offline.
+ */
 import type { Command } from 'commander'
 import { configurationError } from '../../cli/configuration-error.ts'
 import {
@@ -44,10 +47,10 @@ interface ShowFlags {
 function addShow(config: Command, registry: Registry): void {
   config
     .command('show')
-    .description('show the settings that a store goes by')
-    .option('--effective', 'with the default and the source of each value')
-    .option('--changed', 'only those that are not at their default')
-    .option('-c, --config <file>', 'ask no store: what one would be started with from this file and the environment')
+    .description('show the current settings of a store')
+    .option('--effective', 'include the default and the source of each value')
+    .option('--changed', 'show only settings that override a default')
+    .option('-c, --config <file>', 'resolve this file and the environment instead of querying a store')
     .addHelpText(
       'after',
       examples(
@@ -71,7 +74,7 @@ function documentOf(rows: readonly SettingRow[]): ShownSettings {
   return Object.fromEntries(rows.map(({ name, ...setting }) => [name, setting]))
 }
 
-/** Secrets are replaced, as a store does. */
+/** Loads the settings of a file, redacting secrets as a store does. */
 export async function fileSettings(
   file: string,
   registry: Registry,
@@ -88,7 +91,7 @@ function addGet(config: Command, registry: Registry): void {
   config
     .command('get')
     .description('show one setting')
-    .argument('<name>', 'dotted, such as placement.downAfter')
+    .argument('<name>', 'setting name, such as placement.downAfter')
     .addHelpText(
       'after',
       examples('flotilla config get placement.downAfter', 'flotilla config get gateway.limits.valueBytes -o raw'),
@@ -119,7 +122,7 @@ async function unknownSetting(name: string, names: readonly string[]): Promise<C
   const { suggest } = await import('../../../src/server/config/index.ts')
   const near = suggest(name, names)
   const meant = near === undefined ? '' : `; did you mean ${near}?`
-  return new CliError(EXIT.notFound, 'INVALID_ARGUMENT', `there is no setting ${JSON.stringify(name)}${meant}`, [
+  return new CliError(EXIT.notFound, 'INVALID_ARGUMENT', `unknown setting ${JSON.stringify(name)}${meant}`, [
     'flotilla config show',
   ])
 }
@@ -127,10 +130,10 @@ async function unknownSetting(name: string, names: readonly string[]): Promise<C
 function addSet(config: Command, registry: Registry): void {
   config
     .command('set')
-    .description('change one setting of the whole cluster while it runs')
-    .argument('<name>', 'dotted, such as placement.downAfter')
-    .argument('<value>', 'as in a file; null returns to what each store was started with')
-    .option('--dry-run', 'only show what would be set')
+    .description('change a cluster-wide setting at run time')
+    .argument('<name>', 'setting name, such as placement.downAfter')
+    .argument('<value>', "new value, written as in a file; null restores each store's startup value")
+    .option('--dry-run', 'show the result without applying it')
     .addHelpText(
       'after',
       examples(
@@ -155,10 +158,10 @@ function addSet(config: Command, registry: Registry): void {
     )
 }
 
-/** `{a: {b: value}}` of `a.b`. */
+/** Converts the name `a.b` to `{a: {b: value}}`. */
 function nested(name: string, value: unknown): unknown {
   const keys = name.split('.')
-  if (keys.some((key) => key === '')) throw new UsageError(`the name ${JSON.stringify(name)} is not dotted words`)
+  if (keys.some((key) => key === '')) throw new UsageError(`a setting name must consist of words separated by dots, but is ${JSON.stringify(name)}`)
   return keys.reduceRight<unknown>((inner, key) => Object.fromEntries([[key, inner]]), value)
 }
 
@@ -171,7 +174,7 @@ interface Change {
 
 type ValueText = (name: string, value: unknown) => string
 
-/** In CSV numbers stay numbers, in a table they are written as in a file. */
+/** CSV has plain numbers; tables add units, as in a configuration file. */
 function changeColumns(shown: ValueText): readonly Column<Change>[] {
   const told = ({ settings }: Change, text: ValueText): string =>
     settings
@@ -195,13 +198,13 @@ function changeColumns(shown: ValueText): readonly Column<Change>[] {
 function addHistory(config: Command, registry: Registry): void {
   config
     .command('history')
-    .description('show who changed which settings of the cluster, the newest first')
+    .description('list changes to cluster-wide settings, newest first')
     .addHelpText('after', examples('flotilla config history'))
     .action((_flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
         const { document, text } = await session.getJson<{ changes: readonly Change[] }>(`${CONFIG_PATH}/history`)
         const { changes } = document
-        // A change does not say what its numbers count; the settings do.
+        // History entries have no units, so take them from the current settings.
         const [units, settings] = await Promise.all([loadUnits(), getSettings(session)])
         const columns = changeColumns((name, value) => settingText(value, settings.document[name]?.unit, units))
         const table = (): string => formatTable(changes, columns)

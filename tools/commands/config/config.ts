@@ -1,4 +1,4 @@
-/** `flotilla config`: settings of a running cluster (in files beside this one), and `validate FILE`: everything that is wrong with a configuration, without starting anything. */
+/** Registers `flotilla config`, and implements `validate FILE`, which reports all errors in a file offline. */
 import type { Command } from 'commander'
 import { configurationError } from '../../cli/configuration-error.ts'
 import { type Column, outputFormat, printResult, write } from '../../cli/index.ts'
@@ -19,17 +19,17 @@ const COLUMNS: readonly Column<Validation>[] = [
 ]
 
 export function addConfig(parent: Command, registry: Registry): void {
-  const config = parent.command('config').description('show, change and check the configuration')
+  const config = parent.command('config').description('show, change and validate the configuration')
   addConfigSettings(config, registry)
   addConfigDiff(config, registry)
   config
     .command('validate')
-    .description('check a configuration file; the environment is left out')
-    .argument('<file>', 'YAML or JSON')
+    .description('validate a configuration file, ignoring environment variables')
+    .argument('<file>', 'YAML or JSON file')
     .addHelpText('after', examples('flotilla config validate flotilla.yaml'))
     .action(async (file: string, _flags: object, command: Command) => {
       const format = outputFormat(command.optsWithGlobals(), registry.context, 'json')
-      // Only commands that need the schema pay for loading it.
+      // Imported lazily to keep other commands fast.
       const { loadConfig } = await import('../../../src/server/config/index.ts')
       const result = loadConfig({ file, needsSettings: true, env: {} })
       if (!result.ok) throw configurationError(result.errors)

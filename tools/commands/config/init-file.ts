@@ -1,4 +1,6 @@
-/** Puts a new file in place in one step: whole or not at all, and over another one only where that is wanted. */
+/**
+ * Writes a file without leaving partial content on failure. An existing file is replaced atomically, on request only.
+ */
 import { closeSync, openSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { CliError, EXIT, fileError } from '../../cli/index.ts'
@@ -10,7 +12,7 @@ export interface NewFile {
   readonly overwrite: boolean
 }
 
-/** Throws CliError where the file exists and stays, or cannot be written. */
+/** Throws CliError if the file cannot be written, or exists and `overwrite` is false. */
 export function writeNewFile({ file, text, mode, overwrite }: NewFile): void {
   try {
     if (!overwrite) {
@@ -34,13 +36,13 @@ export function writeNewFile({ file, text, mode, overwrite }: NewFile): void {
   }
 }
 
-/** Refuses what exists; leaves nothing half written. */
+/** Fails if the file exists. */
 function create(file: string, text: string, mode: number): void {
   const descriptor = openSync(file, 'wx', mode)
   try {
     writeFileSync(descriptor, text)
   } catch (error) {
-    // Half a configuration would be in the way of the next attempt.
+    // A partial file would block the next attempt.
     rmSync(file, { force: true })
     throw error
   } finally {
@@ -48,18 +50,18 @@ function create(file: string, text: string, mode: number): void {
   }
 }
 
-/** `/dev/stdout`, a pipe and the like take the text; a file in their place would break the other programs that use them. */
+/** Devices and pipes, such as `/dev/stdout`, are written in place. Replacing them would break other programs. */
 function isDevice(file: string): boolean {
   const status = statSync(file, { throwIfNoEntry: false })
   return status !== undefined && !status.isFile() && !status.isDirectory()
 }
 
-/** A link to a configuration that is kept elsewhere stays one. */
+/** Resolves symbolic links, so that overwriting replaces the target and preserves the link. */
 function behindLinks(file: string): string {
   try {
     return realpathSync(file)
   } catch {
-    // There is nothing yet, or nothing that can be reached: writing says which.
+    // The path is missing or inaccessible. The write will report any error.
     return file
   }
 }
@@ -69,14 +71,14 @@ function refusal(file: string, error: NodeJS.ErrnoException): Error {
     new CliError(EXIT.failed, code, sentence, next)
   switch (error.code) {
     case 'EEXIST':
-      return failed('INVALID_ARGUMENT', `${file} exists and was left as it is`, [
+      return failed('INVALID_ARGUMENT', `${file} already exists and was not changed`, [
         `flotilla config validate ${file}`,
         'flotilla init OTHER_FILE',
         'flotilla init --force',
       ])
     case 'ENOENT':
     case 'ENOTDIR':
-      return failed('INVALID_ARGUMENT', `there is no directory ${path.dirname(file)}`, [
+      return failed('INVALID_ARGUMENT', `directory ${path.dirname(file)} does not exist`, [
         `mkdir -p ${path.dirname(file)}`,
       ])
     case 'EISDIR':

@@ -1,8 +1,7 @@
-/** Between the flags of `flotilla init` and settings: the texts that the schema reads, the flag that a complaint is about, and the flags for the next store. */
+/** Maps the flags of `flotilla init` to settings and back, and builds the commands for the other initial members. */
 import type { Config } from '../../../src/server/config/index.ts'
 import { shellWord, UsageError } from '../../cli/index.ts'
 
-/** As commander delivers them. */
 export interface InitFlags {
   readonly config?: string
   readonly force?: true
@@ -37,7 +36,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   'gateway.allowAnonymous': '--allow-anonymous',
 }
 
-/** By dotted name, as `--set` takes them. What `--set` says itself wins. */
+/** Returns unparsed values by setting name. `--set` takes precedence over the dedicated flags. */
 export function textsOf(flags: InitFlags): Readonly<Record<string, string>> {
   const { tokenHash } = flags
   const id = flags.id
@@ -67,11 +66,11 @@ function pairOf(flag: string): (word: string) => [string, string] {
   return (word) => {
     const equals = word.indexOf('=')
     if (equals > 0) return [word.slice(0, equals), word.slice(equals + 1)]
-    throw new UsageError(`${flag} ${JSON.stringify(word)} is not ${flag === '--set' ? 'key=value' : 'name=value'}`)
+    throw new UsageError(`${flag} must have the form ${flag === '--set' ? 'key=value' : 'name=value'}, but is ${JSON.stringify(word)}`)
   }
 }
 
-/** A complaint about `--set store.id` becomes one about `--id`, which is what was typed. */
+/** Rewrites an error to name the flag that the user typed, such as `--id` instead of `--set store.id`. */
 export function withFlagNames(sentence: string): string {
   return sentence.replace(/^--set ([A-Za-z.]+):/, (whole, name: string) => {
     const flag = FLAGS[name]
@@ -79,7 +78,7 @@ export function withFlagNames(sentence: string): string {
   })
 }
 
-/** The words after `init` for each other founder that this file names. */
+/** Returns the `init` arguments for each other initial member. */
 export function otherStores({ cluster, store, gateway }: Config, file: string, flags: InitFlags): readonly string[] {
   const { stores } = cluster.bootstrap
   const place = stores.indexOf(store.id)
@@ -91,14 +90,14 @@ export function otherStores({ cluster, store, gateway }: Config, file: string, f
     ['--bootstrap', flags.bootstrap ?? stores.join(',')],
     ['--replicas', flags.replicas],
     ['--shards', flags.shards],
-    // Credentials are not shown again.
+    // Do not print credentials.
     ['--nats', flags.nats?.includes('@') === true ? 'NATS_SERVERS' : flags.nats],
     ['--embedded', flags.embedded],
   ]
   const folder = /^(.*[/\\])?/.exec(file)?.[0] ?? ''
   return stores.flatMap((id, other) => {
     if (other === place) return []
-    // On one machine each needs a port and a file of its own; elsewhere only that machine knows its address.
+    // Stores on one machine need distinct ports and files. The address of a remote store is not known here.
     const listen = isHere ? text.replace(/[0-9]+$/, String(port + (port === 0 ? 0 : other - place))) : 'HOST:PORT'
     const options = [['--id', id], ...shared, ['--listen', listen]].flatMap(([name, value]) =>
       name === undefined || value === undefined ? [] : [name, shellWord(value)],

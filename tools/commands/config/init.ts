@@ -1,6 +1,6 @@
 /**
- * `flotilla init [FILE]`: writes the configuration of one store, with comments, ready for `flotilla start -c FILE`. Asks no store and starts nothing; what
- * the settings mean and which are valid is known by the schema alone.
+ * `flotilla init [FILE]`: generates a commented configuration file for `flotilla start`. Runs offline, and leaves all
+ * validation to the configuration schema.
  */
 import type { Command } from 'commander'
 import type { Composed, Config } from '../../../src/server/config/index.ts'
@@ -15,7 +15,7 @@ const FILE_DEFAULT = 'flotilla.yaml'
 const MODE = 0o644
 const MODE_SECRET = 0o600
 
-/** Written also where nobody asked for anything else: what people change first. */
+/** The most commonly edited settings, which are written even if they have their default values. */
 const ALWAYS = [
   'cluster.id',
   'cluster.bootstrap.stores',
@@ -33,16 +33,16 @@ interface Initialized {
   readonly file: string
   /** False in a dry run. */
   readonly written: boolean
-  /** Whether it can be read by its owner only. */
+  /** True if the file contains secrets and is therefore readable only by its owner. */
   readonly secret: boolean
   readonly store: string
   readonly address: string
   readonly warnings: readonly string[]
   /** The command that starts this store. */
   readonly next: string
-  /** The commands that make the files of the other founders. */
+  /** The commands that generate the files of the other initial members. */
   readonly others: readonly string[]
-  /** Only of a dry run: what would be in the file. */
+  /** The file's content. Present only in a dry run. */
   readonly content?: string
 }
 
@@ -62,23 +62,23 @@ export function addInit(parent: Command, registry: Registry): void {
   parent
     .command('init')
     .description('write a configuration file for flotilla start')
-    .argument('[file]', `where to write (default: ${FILE_DEFAULT})`)
-    .option('-c, --config <file>', 'the same as FILE')
-    .option('--force', 'overwrite the file if there is one')
-    .option('--dry-run', 'write nothing; show what would be written')
-    .option('--id <id>', 'of the store', 's1')
-    .option('--dir <path>', 'of the data (default: ./data/ID)')
-    .option('--label <name=value>', 'of the store, such as host=a or zone=z1; may be repeated', repeated, [])
-    .option('--cluster <id>', 'of the cluster (default: dev)')
-    .option('--bootstrap <ids>', 'the stores that found the cluster, separated by commas (default: this one alone)')
-    .option('--replicas <n>', 'copies of every key (default: 3, or as many as found the cluster)')
-    .option('--shards <n>', 'to begin with (default: 8)')
+    .argument('[file]', `output file (default: ${FILE_DEFAULT})`)
+    .option('-c, --config <file>', 'output file, as an alternative to the argument')
+    .option('--force', 'overwrite an existing file')
+    .option('--dry-run', 'print the configuration without writing it')
+    .option('--id <id>', 'store id', 's1')
+    .option('--dir <path>', 'data directory (default: ./data/ID)')
+    .option('--label <name=value>', 'store label, such as host=a or zone=z1; may be repeated', repeated, [])
+    .option('--cluster <id>', 'cluster id (default: dev)')
+    .option('--bootstrap <ids>', 'initial members, separated by commas (default: only this store)')
+    .option('--replicas <n>', 'replication factor (default: 3, or the number of initial members if lower)')
+    .option('--shards <n>', 'initial shard count (default: 8)')
     .option('--nats <urls>', 'NATS servers, separated by commas (default: nats://127.0.0.1:4222)')
-    .option('--embedded <when>', 'whether this process is the NATS server: auto, true or false (default: auto)')
-    .option('--listen <host:port>', 'of the gateway (default: 127.0.0.1:8080)')
-    .option('--token-hash <hash>', 'of an admin token; flotilla token new makes both')
-    .option('--allow-anonymous', 'let everybody who reaches the gateway do everything')
-    .option('--set <key=value>', 'any other setting, as flotilla start takes it; may be repeated', repeated, [])
+    .option('--embedded <when>', 'run an embedded NATS server: auto, true or false (default: auto)')
+    .option('--listen <host:port>', 'gateway address (default: 127.0.0.1:8080)')
+    .option('--token-hash <hash>', 'hash of an admin token, from flotilla token new')
+    .option('--allow-anonymous', 'allow full access without a token')
+    .option('--set <key=value>', 'set any other setting; may be repeated', repeated, [])
     .addHelpText(
       'after',
       `${examples(
@@ -88,7 +88,7 @@ export function addInit(parent: Command, registry: Registry): void {
         'flotilla init -c /etc/flotilla.yaml --cluster production --bootstrap s1,s2,s3 --nats nats://10.0.0.1:4222 \\',
         '  --embedded false --listen 10.0.0.1:8080 --token-hash sha256:... --label zone=z1 --dir /var/lib/flotilla',
         'flotilla init --dry-run -o raw',
-      )}\n\nAn existing file is left alone without --force. A file that holds secrets can be read by its owner only.`,
+      )}\n\nAn existing file is overwritten only with --force. A file with secrets is made readable only by its owner.`,
     )
     .action((file: string | undefined, flags: InitFlags, command: Command) => init(file, flags, command, registry))
 }
@@ -102,7 +102,7 @@ async function init(
   const format = outputFormat(command.optsWithGlobals(), context, 'json')
   const file = fileOf(argument, flags.config)
   const program = context.self.command
-  // Only commands that need the schema pay for loading it.
+  // Imported lazily to keep other commands fast.
   const { composeFile } = await import('../../../src/server/config/index.ts')
   const composed = composeFile({
     flags: textsOf(flags),
@@ -129,10 +129,10 @@ async function init(
 
 function fileOf(argument: string | undefined, option: string | undefined): string {
   if (argument !== undefined && option !== undefined && argument !== option) {
-    throw new UsageError(`two files are named, ${argument} and ${option}; init writes one`)
+    throw new UsageError(`init takes one output file, but received ${argument} and ${option}`)
   }
   const file = argument ?? option ?? FILE_DEFAULT
-  if (file === '') throw new UsageError('the name of the file is empty')
+  if (file === '') throw new UsageError('the file name must not be empty')
   return file
 }
 
@@ -160,11 +160,11 @@ function report({ file, next, others, secret }: Initialized, config: Config): st
   const { store, cluster } = config
   const { stores, replicas } = cluster.bootstrap
   const alone =
-    'It keeps one copy of everything; --bootstrap s1,s2,s3 makes a cluster that survives the loss of a store.'
+    'Data is not replicated. Use --bootstrap s1,s2,s3 for a cluster that tolerates the loss of a store.'
   return [
     `wrote ${file}: store ${store.id} of cluster ${cluster.id}${secret ? ', readable by its owner only' : ''}`,
     ...(stores.length === 1 && replicas === 1 ? [alone] : []),
-    ...(others.length === 0 ? [] : ['', 'The other founders:', ...others.map((line) => `  ${line}`)]),
+    ...(others.length === 0 ? [] : ['', 'Configure the other initial members:', ...others.map((line) => `  ${line}`)]),
     '',
     'Next:',
     `  ${next}`,

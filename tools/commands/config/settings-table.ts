@@ -1,4 +1,4 @@
-/** Settings as the command line shows them: one a row, sizes and durations as people write them. */
+/** Formats settings for the CLI: one per row, with readable sizes and durations. */
 import type { SettingDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, formatTable, printable, type Session } from '../../cli/index.ts'
 
@@ -10,7 +10,7 @@ export interface SettingRow extends SettingDocument {
 
 type Units = Pick<typeof import('../../../src/server/config/index.ts'), 'formatBytes' | 'formatDurationMs'>
 
-/** Only commands that show settings pay for loading the schema. */
+/** Imports the configuration module lazily to keep other commands fast. */
 export async function loadUnits(): Promise<Units> {
   return await import('../../../src/server/config/index.ts')
 }
@@ -19,20 +19,20 @@ export function rowsOf(settings: ShownSettings): SettingRow[] {
   return Object.entries(settings).map(([name, setting]) => ({ name, ...setting }))
 }
 
-/** A value as a file would have it. */
+/** Formats a value as it would appear in a configuration file. */
 export function settingText(value: unknown, unit: string | undefined, units: Units): string {
   if (typeof value === 'number' && unit === 'bytes') return String(units.formatBytes(value))
   if (typeof value === 'number' && unit === 'ms') return units.formatDurationMs(value)
   return typeof value === 'string' ? value : JSON.stringify(value)
 }
 
-/** In CSV and for scripts: numbers stay numbers. */
+/** Formats a value for CSV and scripts, without units. */
 export function plainValue(value: unknown): string | number | boolean | null {
   if (value === null || typeof value === 'number' || typeof value === 'boolean') return value
   return typeof value === 'string' ? value : JSON.stringify(value)
 }
 
-/** `isFull`: with the default beside the value. */
+/** With `isFull`, the table also shows each setting's default and source, and whether it is dynamic. */
 export async function printSettings(
   session: Session,
   document: ShownSettings,

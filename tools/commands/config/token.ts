@@ -1,6 +1,4 @@
-/**
- * `flotilla token new` and `flotilla token hash`: tokens for `gateway.tokens`, whose configuration holds the hash and never the token. Asks no store.
- */
+/** `flotilla token new|hash`: generates access tokens offline. `gateway.tokens` stores only their hashes. */
 import { createHash, randomBytes } from 'node:crypto'
 import type { Command } from 'commander'
 import { type Column, outputFormat, printResult, UsageError } from '../../cli/index.ts'
@@ -13,19 +11,19 @@ interface HashedToken {
 
 const HASH_COLUMN: Column<HashedToken> = { name: 'hash', value: ({ hash }) => hash }
 const TOKEN_COLUMN: Column<HashedToken> = { name: 'token', value: ({ token }) => token }
-/** 256 bits cannot be guessed, so a fast hash protects them. */
+/** A random 256-bit token cannot be brute-forced, so a fast hash is sufficient. */
 const TOKEN_BYTES = 32
-/** A secret that somebody made up must not be found by trying. */
+/** User-chosen tokens must be long enough to resist brute force. */
 const TOKEN_CHARS_MIN = 24
 const TOKEN_CHARS_MAX = 1024
-/** What a bearer token may be made of (RFC 6750, section 2.1). */
+/** Bearer token syntax (RFC 6750, section 2.1). */
 const TOKEN_FORM = /^[A-Za-z0-9._~+/-]+=*$/
 
 export function addToken(parent: Command, registry: Registry): void {
-  const token = parent.command('token').description('make tokens for gateway.tokens')
+  const token = parent.command('token').description('generate and hash access tokens for gateway.tokens')
   token
     .command('new')
-    .description('make a new token and its hash; the token is shown this once')
+    .description('generate a token and its hash; the token is not stored')
     .addHelpText(
       'after',
       examples('flotilla token new', 'gateway: { tokens: [{ name: shop, hash: "sha256:...", role: write }] }'),
@@ -36,7 +34,7 @@ export function addToken(parent: Command, registry: Registry): void {
     })
   token
     .command('hash')
-    .description('read a token from standard input, where nobody sees it, and print its hash')
+    .description('read a token from standard input and print its hash')
     .addHelpText('after', examples('flotilla token hash < token.txt'))
     .action(async (_flags: object, command: Command) => {
       await print(registry, command, { hash: hashOf(await readToken(registry)) }, [HASH_COLUMN])
@@ -71,7 +69,7 @@ async function readToken({ context }: Registry): Promise<string> {
   const token = text.replace(/\r?\n$/, '')
   if (token.length < TOKEN_CHARS_MIN || token.length > TOKEN_CHARS_MAX || !TOKEN_FORM.test(token)) {
     throw new UsageError(
-      `a token has ${TOKEN_CHARS_MIN} to ${TOKEN_CHARS_MAX} characters of A-Z a-z 0-9 . _ ~ + / - and no others; flotilla token new makes one`,
+      `a token must have ${TOKEN_CHARS_MIN} to ${TOKEN_CHARS_MAX} characters from A-Z a-z 0-9 . _ ~ + / -; generate one with flotilla token new`,
     )
   }
   return token

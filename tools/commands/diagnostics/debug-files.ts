@@ -1,7 +1,4 @@
-/**
- * `flotilla debug profile` and `flotilla debug bundle`: files about the inside of a store, made by the store that the endpoint names. They go to a file, or to
- * standard output for `-`.
- */
+/** `flotilla debug profile|bundle`: downloads a profile or support bundle from the store at the endpoint. */
 import { writeFile } from 'node:fs/promises'
 import type { Command } from 'commander'
 import type { Answer, Session } from '../../cli/index.ts'
@@ -11,7 +8,7 @@ import { examples, type Registry, withSession } from '../registry.ts'
 const KINDS = ['cpu', 'heap'] as const
 const SECONDS_MAX = 60
 const SECONDS_DEFAULT = { cpu: 10, heap: 5 } as const
-/** What making the file may take after it was measured. */
+/** Time allowed for producing the file after sampling ends. */
 const EXTRA_MS = 30_000
 
 interface FileFlags {
@@ -26,10 +23,10 @@ interface Written {
 export function addDebugFiles(debug: Command, registry: Registry): void {
   debug
     .command('profile')
-    .description('where a store spends its time (cpu), or who allocates memory (heap)')
+    .description('record a CPU or heap allocation profile of a store')
     .argument('<kind>', KINDS.join(' or '))
-    .option('--seconds <n>', `for how long to look, 1 to ${SECONDS_MAX}`)
-    .option('--file <path>', 'where to write; - is standard output')
+    .option('--seconds <n>', `sampling time, from 1 to ${SECONDS_MAX}`)
+    .option('--file <path>', 'output file, or - for standard output')
     .addHelpText(
       'after',
       `${examples(
@@ -40,7 +37,7 @@ export function addDebugFiles(debug: Command, registry: Registry): void {
     )
     .action((kind: string, flags: FileFlags & { readonly seconds?: string }, command: Command) => {
       const known = KINDS.find((each) => each === kind)
-      if (known === undefined) throw new UsageError(`${JSON.stringify(kind)} is not ${KINDS.join(' or ')}`)
+      if (known === undefined) throw new UsageError(`the profile kind must be ${KINDS.join(' or ')}, but is ${JSON.stringify(kind)}`)
       const seconds =
         flags.seconds === undefined ? SECONDS_DEFAULT[known] : parseWhole('--seconds', flags.seconds, 1, SECONDS_MAX)
       return withSession(registry, command, (session) =>
@@ -49,14 +46,14 @@ export function addDebugFiles(debug: Command, registry: Registry): void {
     })
   debug
     .command('bundle')
-    .description('what somebody needs to help with a store: configuration, metrics, events, replicas')
-    .option('--file <path>', 'where to write; - is standard output')
+    .description('download a support bundle: configuration, metrics, events and replica state')
+    .option('--file <path>', 'output file, or - for standard output')
     .addHelpText(
       'after',
       `${examples(
         'flotilla debug bundle',
         'flotilla debug bundle -e http://127.0.0.1:8081 --file s2.tar.gz',
-      )}\n\nSecrets, keys and values are left out. Look at it before you hand it on: it names hosts and addresses.`,
+      )}\n\nThe bundle omits secrets, keys and values. It contains host names and addresses, so review it before sharing.`,
     )
     .action((flags: FileFlags, command: Command) =>
       withSession(registry, command, (session) => fetchFile(session, '/debug/bundle', 0, flags.file)),
@@ -71,7 +68,7 @@ async function fetchFile(session: Session, path: string, lookMs: number, wanted:
   }
   const file = wanted ?? nameOf(answer)
   try {
-    // A file that is there already may be somebody's evidence.
+    // Overwrite only a file that the user named, because an earlier capture may still be needed.
     await writeFile(file, answer.body, { flag: wanted === undefined ? 'wx' : 'w' })
   } catch (error) {
     throw fileError('written', file, error, ['--file PATH'])
@@ -93,10 +90,10 @@ async function fetchFile(session: Session, path: string, lookMs: number, wanted:
   })
 }
 
-/** As the gateway names it. Nothing but a plain name is taken: a gateway must not choose the folder. */
+/** Returns the file name suggested by the gateway. Only plain names are accepted, to prevent path traversal. */
 function nameOf({ headers }: Answer): string {
   const name = /filename="([A-Za-z0-9._-]{1,200})"/.exec(headers['content-disposition'] ?? '')?.[1]
   if (name === undefined || name.startsWith('.'))
-    throw new CliError(EXIT.failed, 'UNAVAILABLE', 'the gateway names no file', ['--file PATH'])
+    throw new CliError(EXIT.failed, 'UNAVAILABLE', 'the gateway did not return a valid file name', ['--file PATH'])
   return name
 }

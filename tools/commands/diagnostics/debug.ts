@@ -1,4 +1,4 @@
-/** `flotilla debug log [SHARD]`: the Raft log of every replica, as its store has it: how long it is, what is committed, applied and written to the engine. */
+/** `flotilla debug log [SHARD]`: shows each replica's Raft log bounds and its commit, applied and flushed indexes. */
 import type { Command } from 'commander'
 import type { HttpClient, Session } from '../../cli/index.ts'
 import {
@@ -20,7 +20,7 @@ import { addDebugFiles } from './debug-files.ts'
 interface ReplicaLog {
   readonly shard: number
   readonly store: string
-  /** Null, like all that follows, where the store does not say. */
+  /** This and the following measurements are null if the store did not report them. */
   readonly role: string | null
   readonly term: number | null
   readonly firstIndex: number | null
@@ -29,7 +29,7 @@ interface ReplicaLog {
   readonly appliedIndex: number | null
   readonly flushedIndex: number | null
   readonly logBytes: number | null
-  /** Entries that some replica of the shard has committed and this one has not applied. */
+  /** The shard's highest commit index minus this replica's applied index. */
   readonly lag: number | null
   readonly error: string | null
 }
@@ -70,13 +70,13 @@ const COLUMNS: readonly Column<ReplicaLog>[] = [
 ]
 
 export function addDebug(parent: Command, registry: Registry): void {
-  const debug = parent.command('debug').description('look inside')
+  const debug = parent.command('debug').description('collect profiles, support bundles and Raft state')
   addDebugFiles(debug, registry)
   debug
     .command('log')
-    .description('how far the Raft log of every replica is')
-    .argument('[shard]', 'only of this shard')
-    .option('--store <id>', 'only on this store')
+    .description('show the Raft log indexes of every replica')
+    .argument('[shard]', 'show only this shard')
+    .option('--store <id>', 'show only this store')
     .addHelpText(
       'after',
       examples('flotilla debug log', 'flotilla debug log 2', 'flotilla debug log --store s1 -o csv'),
@@ -103,10 +103,10 @@ async function describeLogs(
 ): Promise<ReplicaLog[]> {
   const members = await clusterMembers(session)
   if (store !== undefined && !members.some((member) => member.store === store))
-    throw new CliError(EXIT.notFound, 'STORE_NOT_FOUND', `there is no store ${printable(store)}`, ['flotilla store ls'])
+    throw new CliError(EXIT.notFound, 'STORE_NOT_FOUND', `store ${printable(store)} does not exist`, ['flotilla store ls'])
   const shards = (await allShards(session.client)).filter((shard) => id === undefined || shard.id === id)
   if (shards.length === 0)
-    throw new CliError(EXIT.notFound, 'SHARD_NOT_FOUND', `there is no shard ${id}`, ['flotilla shard ls'])
+    throw new CliError(EXIT.notFound, 'SHARD_NOT_FOUND', `shard ${id} does not exist`, ['flotilla shard ls'])
   const logs: ReplicaLog[] = []
   for (const shard of shards) {
     const described = await Promise.all(
@@ -124,7 +124,7 @@ async function describeLogs(
   return logs
 }
 
-/** Asks through whichever gateway answers, which passes it on to the store. */
+/** Queries one replica. Any gateway forwards the request to the replica's store. */
 async function describe(
   client: HttpClient,
   shard: number,
@@ -139,7 +139,7 @@ async function describe(
     const { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, flushedIndex, logBytes } = replica
     return { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, flushedIndex, logBytes, error: null }
   } catch (error) {
-    // A store that is away is what this command is asked about.
+    // An unreachable store is a result to display, and must not fail the command.
     if (error instanceof CliError && error.exitCode !== EXIT.usage) return { ...UNKNOWN, error: error.message }
     throw error
   }

@@ -1,4 +1,4 @@
-/** `flotilla events [-f]`: what the stores did, newest first, or as it happens. */
+/** `flotilla events [-f]`: lists cluster events, newest first, or streams them. */
 import type { Command } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
 import type { EventDocument, MissingStoreDocument } from '../../../src/gateway/documents/index.ts'
@@ -7,7 +7,7 @@ import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { follow, type HistoryFlags, queryOf, tellMissing } from './history-query.ts'
 
-/** A store of version 0.1.0 leaves out data that would be empty. */
+/** Release 0.1.0 omits `data` if it is empty. */
 type Event = Older<EventDocument, 'data'>
 
 interface Answer {
@@ -44,16 +44,16 @@ function dataText({ data }: Event): string | undefined {
 export function addEvents(parent: Command, registry: Registry): void {
   parent
     .command('events')
-    .description('show what the stores did: elections, members, snapshots, failures')
-    .option('-f, --follow', 'go on, and print events as they happen')
-    .option('--stats', 'only how many there are of each type, among those that are kept')
-    .option('--type <types>', 'only these, separated by commas, such as leader_changed')
-    .option('--level <level>', 'this level and above: debug, info, warn or error')
-    .option('--group <id>', 'only those of this shard')
-    .option('--peer <store>', 'only those of or about this store')
-    .option('--store <id>', 'only what this store did; no other is asked')
-    .option('--since <when>', 'since a moment (ISO 8601) or a duration ago, such as 5m')
-    .option('--limit <n>', 'at most this many (default: 100, at most 1000)')
+    .description('show cluster events: elections, membership changes, snapshots and failures')
+    .option('-f, --follow', 'stream new events')
+    .option('--stats', 'count recent events by type')
+    .option('--type <types>', 'event types, separated by commas, such as leader_changed')
+    .option('--level <level>', 'minimum level: debug, info, warn or error')
+    .option('--group <id>', 'show only events of this shard')
+    .option('--peer <store>', 'show only events from or about this store')
+    .option('--store <id>', 'query only this store')
+    .option('--since <when>', 'start time: ISO 8601, or a duration ago such as 5m')
+    .option('--limit <n>', 'maximum number of events, up to 1000 (default: 100)')
     .addHelpText(
       'after',
       examples(
@@ -85,7 +85,7 @@ export function addEvents(parent: Command, registry: Registry): void {
           await tellMissing(session, document.missing)
           return
         }
-        if (session.format === 'csv') throw new UsageError('--follow prints lines or JSON, not csv')
+        if (session.format === 'csv') throw new UsageError('--follow does not support csv output; use table or json')
         const asLine = session.format === 'table'
         await follow<Event>(session, `/events${queryOf({ ...filter, format: 'sse' })}`, (event) =>
           asLine ? lineOf(event) : JSON.stringify(event),
@@ -106,7 +106,7 @@ const COUNT_COLUMNS: readonly Column<TypeCount>[] = [
   { name: 'last', value: ({ last }) => last },
 ]
 
-/** Of the newest that one answer can hold. */
+/** Counts the newest events, up to the limit of one response. */
 async function printCounts(session: Session, flags: EventsFlags): Promise<void> {
   const { type, level, group, peer, store, since, limit = String(LIMITS.scanPageItemsMax) } = flags
   const query = queryOf({ type, level, group, peer, store, since, limit })

@@ -1,4 +1,4 @@
-/** What the commands that show the past share: filters as flags, their way into a query, and following a stream that goes on. */
+/** Shared code for diagnostic queries: filter flags, query strings and resumable event streams. */
 import type { MissingStoreDocument } from '../../../src/gateway/documents/index.ts'
 import {
   CliError,
@@ -19,7 +19,7 @@ export interface HistoryFlags {
   readonly limit?: string
 }
 
-/** `name=value` for those that are given, escaped. */
+/** Builds a percent-encoded query string from the defined parameters. */
 export function queryOf(parameters: Readonly<Record<string, string | undefined>>): string {
   const words = Object.entries(parameters).flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}=${percentEncode(Buffer.from(value, 'utf8'))}`],
@@ -27,23 +27,23 @@ export function queryOf(parameters: Readonly<Record<string, string | undefined>>
   return words.length === 0 ? '' : `?${words.join('&')}`
 }
 
-/** Says of which stores a picture of the cluster has nothing. Gateways of older releases show their own store only, and name none. */
+/** Warns about stores missing from a cluster-wide result. Older gateways return only local data and no such list. */
 export async function tellMissing(session: Session, missing: readonly MissingStoreDocument[] = []): Promise<void> {
   for (const { store, reason } of missing)
     await write(
       session.context.stderr,
-      `warning: nothing of store ${printable(store)} is shown: ${printable(reason)}\n`,
+      `warning: no data from store ${printable(store)}: ${printable(reason)}\n`,
     )
 }
 
 const RETRY_MS = 1_000
 
-/** What is to be written for a message; undefined: nothing. */
+/** Formats an event, or returns undefined to skip it. */
 type Print<Item> = (item: Item, event: StreamedEvent) => string | undefined
 
 /**
- * Prints each message of a stream of server-sent events until `isEnough` or the process is ended; when the stream breaks off, it goes on after the last message, at
- * whichever gateway answers.
+ * Prints server-sent events until `isEnough` returns true. If the connection drops, resumes after the last event on any
+ * available gateway.
  */
 export async function follow<Item>(
   session: Session,
@@ -56,7 +56,7 @@ export async function follow<Item>(
     try {
       await pass(session, path, print, last, isEnough)
     } catch (error) {
-      // All gateways may be away for a moment; at the beginning it is more likely a wrong address.
+      // Retry through an outage, except on the first connection, where a wrong address is more likely.
       const isBeginning = isFirst && last.id === undefined
       if (isBeginning || !(error instanceof CliError) || error.exitCode !== EXIT.unavailable) throw error
     }
@@ -67,7 +67,7 @@ export async function follow<Item>(
   }
 }
 
-/** One connection's worth of messages; `last` names the last one at any time. */
+/** Prints the events of one connection, keeping `last.id` current for resumption. */
 async function pass<Item>(
   session: Session,
   path: string,

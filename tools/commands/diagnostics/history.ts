@@ -1,4 +1,4 @@
-/** `flotilla history`: how the figures of the stores went over time, and what happened meanwhile. */
+/** `flotilla history`: shows each store's metric history as sparklines, with annotations for notable events. */
 import type { Command } from 'commander'
 import type { HistoryDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, formatTable, printable, shortBytes, write } from '../../cli/index.ts'
@@ -11,9 +11,8 @@ interface HistoryFlags {
   readonly store?: string
 }
 
-/** What answers most questions. */
 const USUAL = 'requests,read_p99,write_p99,sync_p99,loop_delay_p99,gc_pause_max,cpu,memory'
-/** As wide as a terminal leaves beside the numbers. */
+/** The sparkline width that fits a terminal next to the other columns. */
 const POINTS = 48
 const BARS = '▁▂▃▄▅▆▇█'
 
@@ -36,7 +35,7 @@ function column(name: string, value: (line: Line) => number | undefined): Column
 const COLUMNS: readonly Column<Line>[] = [
   { name: 'figure', value: ({ figure }) => printable(figure) },
   { name: 'store', value: ({ store }) => printable(store) },
-  { name: 'course', value: () => undefined, show: ({ values }) => sparkline(values) },
+  { name: 'course', title: 'trend', value: () => undefined, show: ({ values }) => sparkline(values) },
   column('lowest', lowest),
   column('highest', highest),
   column('last', last),
@@ -45,11 +44,11 @@ const COLUMNS: readonly Column<Line>[] = [
 export function addHistory(parent: Command, registry: Registry): void {
   parent
     .command('history')
-    .description('show how the figures of the stores went, up to two weeks back')
-    .argument('[figures]', `which, separated by commas, or all (default: ${USUAL})`)
-    .option('--since <when>', 'from a moment (ISO 8601) or a duration ago on, such as 6h (default: 1h)')
-    .option('--until <when>', 'up to a moment or a duration ago (default: now)')
-    .option('--store <id>', 'only this store')
+    .description('show metric history for up to two weeks')
+    .argument('[figures]', `metric names, separated by commas, or all (default: ${USUAL})`)
+    .option('--since <when>', 'start time: ISO 8601, or a duration ago such as 6h (default: 1h)')
+    .option('--until <when>', 'end time, in the same format (default: now)')
+    .option('--store <id>', 'show only this store')
     .addHelpText(
       'after',
       examples(
@@ -79,14 +78,14 @@ export function addHistory(parent: Command, registry: Registry): void {
     )
 }
 
-/** Those of one figure below one another. */
+/** Returns one row per metric and store, grouped by metric. */
 function linesOf({ units, stores }: HistoryDocument): Line[] {
   return Object.entries(units).flatMap(([figure, unit]) =>
     stores.map(({ store, figures }) => ({ figure, unit, store, values: figures[figure] ?? [] })),
   )
 }
 
-/** From zero on, so that the height says how much. */
+/** The scale starts at zero, so bar height is proportional to the value. */
 function sparkline(values: readonly (number | null)[]): string {
   const top = Math.max(...values.map((value) => value ?? 0))
   return values
@@ -98,7 +97,7 @@ function sparkline(values: readonly (number | null)[]): string {
 }
 
 function told({ from, to, stepSeconds, marks }: HistoryDocument): string {
-  const axis = `${from} to ${to}, ${stepSeconds} s a bar`
+  const axis = `${from} to ${to}, ${stepSeconds} s per bar`
   return [axis, ...marks.map(({ ts, text }) => `${ts}  ${printable(text)}`)].join('\n')
 }
 

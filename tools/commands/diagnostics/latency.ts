@@ -1,4 +1,4 @@
-/** `flotilla latency`: how long reads of each shard take, and writes where a key for them is named. Measured from here, one request at a time. */
+/** `flotilla latency`: measures client-side read latency per shard, and optionally write latency, sequentially. */
 import type { Command } from 'commander'
 import {
   CliError,
@@ -44,16 +44,16 @@ const COUNT_MAX = 1_000_000
 export function addLatency(parent: Command, registry: Registry): void {
   parent
     .command('latency')
-    .description('measure how long linearizable and stale reads of every shard take')
-    .option('-c, --count <n>', 'how many requests of each kind to each shard', '50')
-    .option('--write-key <key>', 'measure writes too, to this key, whose value is replaced')
+    .description('measure linearizable and stale read latency for every shard')
+    .option('-c, --count <n>', 'requests per operation and shard', '50')
+    .option('--write-key <key>', 'also measure writes by overwriting this key')
     .addHelpText(
       'after',
       `${examples(
         'flotilla latency',
         'flotilla latency -c 500 -o csv > latency.csv',
         'flotilla latency --write-key latency-test',
-      )}\n\nOne request at a time, from this machine: what a lone client sees. Reads look at the first key of a shard, which need not exist.`,
+      )}\n\nRequests are sent one at a time from this machine. Reads use the start key of each shard, which need not exist.`,
     )
     .action((flags: LatencyFlags, command: Command) => {
       const count = parseWhole('--count', flags.count, 1, COUNT_MAX)
@@ -108,16 +108,16 @@ async function measure(
 ): Promise<Measured> {
   const samplesMs: number[] = []
   let failed = 0
-  // The first one pays for the connection and the way to the shard, and is not counted.
+  // The first request includes connection setup and shard lookup, so it is not counted.
   for (let i = 0; i <= count; i++) {
     const startedMs = context.clock.nowMs()
     try {
       await client.send(request)
     } catch (error) {
       if (!(error instanceof CliError)) throw error
-      // A key that does not exist is an answer too.
+      // Reading a missing key is a valid sample.
       if (error.code !== 'KEY_NOT_FOUND') {
-        // Somebody who may not read, or nobody there at all: no use in trying it a hundred times.
+        // Stop on errors that would repeat for every request, such as denied access or no reachable gateway.
         if (error.exitCode !== EXIT.unavailable || error.code === 'UNAVAILABLE') throw error
         failed += i === 0 ? 0 : 1
         continue

@@ -1,4 +1,4 @@
-/** `flotilla ping`: whether each store's gateway answers, how fast, and whether the store is ready. */
+/** `flotilla ping`: checks the reachability, latency and readiness of each store's gateway. */
 import type { Command } from 'commander'
 import {
   CliError,
@@ -29,7 +29,7 @@ interface Pinged extends Latencies {
   readonly answered: number
   readonly ready: boolean
   readonly version: string | null
-  /** Why it does not answer, or is not ready. */
+  /** Why the store is unreachable or not ready. */
   readonly reason: string | null
 }
 
@@ -50,16 +50,16 @@ const INTERVAL_MS_MAX = 60_000
 export function addPing(parent: Command, registry: Registry): void {
   parent
     .command('ping')
-    .description('ask every store whether it answers, how fast, and whether it is ready')
-    .option('-c, --count <n>', 'how many requests to each', '3')
-    .option('--interval <duration>', 'the pause between two requests', '200ms')
+    .description('check the reachability, latency and readiness of every store')
+    .option('-c, --count <n>', 'requests per store', '3')
+    .option('--interval <duration>', 'delay between requests', '200ms')
     .addHelpText(
       'after',
       `${examples(
         'flotilla ping',
         'flotilla ping -c 100 --interval 1s --timeout 500ms',
         'flotilla ping -o json | jq .stores',
-      )}\n\nThe exit code is 5 when a store does not answer or is not ready.`,
+      )}\n\nThe exit code is 5 if any store is unreachable or not ready.`,
     )
     .action((flags: PingFlags, command: Command) => {
       const count = parseWhole('--count', flags.count, 1, COUNT_MAX)
@@ -79,30 +79,30 @@ export function addPing(parent: Command, registry: Registry): void {
         })
         if (stores.some(({ ready, answered, sent }) => !ready || answered < sent)) {
           registry.exitCode = EXIT.unavailable
-          await write(session.context.stderr, 'warning: not every store answers and is ready\n  try: flotilla status\n')
+          await write(session.context.stderr, 'warning: some stores are unreachable or not ready\n  try: flotilla status\n')
         }
       })
     })
 }
 
-/** All stores of the cluster, and what was named on the command line where it is not among them. */
+/** Returns the endpoints of all stores, or the configured endpoints if the member list is unavailable. */
 async function endpointsOf(session: Session): Promise<readonly string[]> {
   try {
     const members = (await clusterMembers(session)).map(({ endpoint }) => endpoint)
-    // A gateway may be known to the cluster by another name than it has here.
+    // Do not merge the two lists: a gateway's advertised address may differ from the configured one.
     return members.length > 0 ? [...new Set(members)] : session.endpoints
   } catch (error) {
-    // A cluster that cannot say who belongs to it is when ping is needed most; what was named can still be asked.
+    // Ping must also work while the cluster is unavailable.
     if (error instanceof CliError && error.exitCode === EXIT.unavailable) return session.endpoints
     throw error
   }
 }
 
 function nobody(stores: readonly Pinged[]): CliError {
-  const reasons = stores.map(({ endpoint, reason }) => `${endpoint} (${reason ?? 'no answer'})`)
-  return new CliError(EXIT.unavailable, 'UNAVAILABLE', `no gateway answers at ${reasons.join(', ')}`, [
+  const reasons = stores.map(({ endpoint, reason }) => `${endpoint} (${reason ?? 'no response'})`)
+  return new CliError(EXIT.unavailable, 'UNAVAILABLE', `no gateway is reachable at ${reasons.join(', ')}`, [
     'flotilla demo                            start a cluster on this machine',
-    'flotilla ping -e http://HOST:PORT        ask a gateway elsewhere',
+    'flotilla ping -e http://HOST:PORT        use another gateway',
   ])
 }
 
@@ -118,7 +118,7 @@ async function ping(
   let version: { readonly store?: string; readonly version?: string } = {}
   let ready = false
   try {
-    // The first request pays for the connection, so it is not one of those that count.
+    // The first request includes connection setup, so it is not timed.
     const { body } = await client.send({ method: 'GET', path: '/version' })
     version = parseAnswer(body.toString('utf8'))
   } catch (error) {
@@ -152,7 +152,7 @@ async function ping(
   }
 }
 
-/** No answer is a result here; what is a fault of the program goes on. */
+/** Returns the message of an operational error, and rethrows programmer errors. */
 function reasonOf(error: unknown): string {
   if (!(error instanceof CliError)) throw error
   return error.message

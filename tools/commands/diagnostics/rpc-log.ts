@@ -1,4 +1,4 @@
-/** `flotilla rpc-log tail|query|stats|export`: the messages that a store sent to others, and what became of them. */
+/** `flotilla rpc-log tail|query|stats|export`: shows the Raft RPCs that a store sent, and their results. */
 import type { Command } from 'commander'
 import type { CallDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, formatTable, printable, shortBytes, write } from '../../cli/index.ts'
@@ -60,7 +60,7 @@ function typeText({ type, heartbeat }: { readonly type: string; readonly heartbe
 }
 
 export function addRpcLog(parent: Command, registry: Registry): void {
-  const log = parent.command('rpc-log').description('show votes, appends and snapshots that a store sent to others')
+  const log = parent.command('rpc-log').description('show the Raft RPCs that a store sent: votes, appends and snapshots')
   const add = (
     name: string,
     description: string,
@@ -72,7 +72,7 @@ export function addRpcLog(parent: Command, registry: Registry): void {
       .action(run)
   add(
     'query',
-    'the newest messages',
+    'list recent RPCs',
     ['flotilla rpc-log query --type RequestVote --since 10m'],
     (flags, command) =>
       withSession(registry, command, async (session) => {
@@ -87,16 +87,16 @@ export function addRpcLog(parent: Command, registry: Registry): void {
         const table = (): string => (document.calls.length === 0 ? 'no messages' : formatTable(document.calls, COLUMNS))
         await session.print({ document, items: document.calls, columns: COLUMNS, table, raw: text })
       }),
-    // As the events of the shells are asked for.
+    // The aliases match the event commands of the interactive shells.
   ).aliases(['list', 'filter'])
-  add('tail', 'messages as they end', ['flotilla rpc-log tail --group 3 --heartbeats'], (flags, command) =>
+  add('tail', 'stream RPCs as they complete', ['flotilla rpc-log tail --group 3 --heartbeats'], (flags, command) =>
     withSession(registry, command, (session) =>
       follow<CallDocument>(session, `/rpc-log${filterOf(flags, 'sse')}`, (call) =>
         session.format === 'table' ? lineOf(call) : JSON.stringify(call),
       ),
     ),
   )
-  add('stats', 'how many, how fast, per receiver', ['flotilla rpc-log stats --since 5m'], (flags, command) =>
+  add('stats', 'show counts and latencies by type and receiver', ['flotilla rpc-log stats --since 5m'], (flags, command) =>
     withSession(registry, command, async (session) => {
       const { document, text } = await session.getJson<Stats>(`/rpc-log/stats${filterOf(flags)}`)
       const table = (): string =>
@@ -106,7 +106,7 @@ export function addRpcLog(parent: Command, registry: Registry): void {
   )
   add(
     'export',
-    'messages for another program',
+    'export RPCs as JSON or CSV',
     ['flotilla rpc-log export --csv --limit 1000 > calls.csv'],
     (flags, command) =>
       withSession(registry, command, async (session) => {
@@ -114,17 +114,17 @@ export function addRpcLog(parent: Command, registry: Registry): void {
         const { body } = await session.client.send({ method: 'GET', path })
         await write(session.context.stdout, body.at(-1) === NEWLINE ? body : Buffer.concat([body, Buffer.of(NEWLINE)]))
       }),
-  ).option('--csv', 'as CSV that is safe to open in a spreadsheet (default: JSON)')
+  ).option('--csv', 'write CSV that is safe to open in a spreadsheet (default: JSON)')
 }
 
 function withFilters(command: Command): Command {
   return command
-    .option('--type <types>', 'only these, separated by commas, such as RequestVote')
-    .option('--group <id>', 'only those of this shard')
-    .option('--peer <store>', 'only those to or from this store')
-    .option('--since <when>', 'since a moment (ISO 8601) or a duration ago, such as 5m')
-    .option('--limit <n>', 'at most this many (default: 100, at most 1000)')
-    .option('--heartbeats', 'heartbeats too')
+    .option('--type <types>', 'RPC types, separated by commas, such as RequestVote')
+    .option('--group <id>', 'show only RPCs of this shard')
+    .option('--peer <store>', 'show only RPCs to or from this store')
+    .option('--since <when>', 'start time: ISO 8601, or a duration ago such as 5m')
+    .option('--limit <n>', 'maximum number of RPCs, up to 1000 (default: 100)')
+    .option('--heartbeats', 'include heartbeats')
 }
 
 function filterOf({ type, group, peer, since, limit, heartbeats }: RpcLogFlags, format?: string): string {

@@ -1,4 +1,4 @@
-/** `flotilla slow`: requests for data that took long, and where the time went. */
+/** `flotilla slow`: shows the slow-request log. */
 import type { Command } from 'commander'
 import type { MissingStoreDocument, SlowRequestDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, printable } from '../../cli/index.ts'
@@ -40,11 +40,11 @@ const COLUMNS: readonly Column<SlowRequestDocument>[] = [
 export function addSlow(parent: Command, registry: Registry): void {
   parent
     .command('slow')
-    .description('show requests for data that took long, and where the time went')
-    .option('--shard <id>', 'only those of this shard')
-    .option('--store <id>', 'only those that came to the gateway of this store')
-    .option('--since <when>', 'since a moment (ISO 8601) or a duration ago, such as 5m')
-    .option('--limit <n>', 'at most this many (default: 100, at most 1000)')
+    .description('show slow data requests with a latency breakdown')
+    .option('--shard <id>', 'show only requests for this shard')
+    .option('--store <id>', "show only requests received by this store's gateway")
+    .option('--since <when>', 'start time: ISO 8601, or a duration ago such as 5m')
+    .option('--limit <n>', 'maximum number of requests, up to 1000 (default: 100)')
     .addHelpText('after', examples('flotilla slow --since 2h', 'flotilla slow --shard 5 -o csv > slow.csv'))
     .action(({ shard, store, since, limit }: SlowFlags, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -60,7 +60,7 @@ export function addSlow(parent: Command, registry: Registry): void {
     )
 }
 
-/** What it was, and below that why it took so long: a sentence is too wide for a column. */
+/** Formats a request on two lines, because its summary is too wide for a column. */
 function linesOf({
   ts,
   tookMs,

@@ -1,6 +1,6 @@
 /**
- * `flotilla top`: the cluster, again and again, on the whole terminal: health, stores and the busiest shards. q or Ctrl-C leaves. In a pipe it prints a line of JSON for
- * each look, one unless more are asked for.
+ * `flotilla top`: a live, full-screen view of cluster health, stores and the busiest shards. When piped, it prints one
+ * line of JSON per sample, and takes a single sample by default.
  */
 import type { Command } from 'commander'
 import type { ShardDocument, StatusDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
@@ -53,7 +53,7 @@ const SORTS: Readonly<Record<string, (shard: Shard) => number>> = {
 const INTERVAL_MS_MAX = 60_000
 const COUNT_MAX = 1_000_000_000
 const ROWS_DEFAULT = 24
-/** Another screen, without a cursor, so that what was on the terminal is there again afterwards. */
+/** Switches to the alternate screen and hides the cursor. Leaving restores the terminal's content. */
 const ENTER = '\u001b[?1049h\u001b[?25l'
 const LEAVE = '\u001b[?25h\u001b[?1049l'
 const LEAVING = ['q', 'Q', '\u0003']
@@ -64,16 +64,16 @@ const CLEAR_BELOW = '\u001b[J'
 export function addTop(parent: Command, registry: Registry): void {
   parent
     .command('top')
-    .description('watch stores and the busiest shards; q leaves')
-    .option('--interval <duration>', 'the pause between two looks', '1s')
-    .option('-n, --count <n>', 'look so many times (default: until q on a terminal, else once)')
-    .option('--sort <by>', `shards by ${Object.keys(SORTS).join(', ')}`, 'writes')
+    .description('monitor stores and the busiest shards; press q to quit')
+    .option('--interval <duration>', 'refresh interval', '1s')
+    .option('-n, --count <n>', 'number of samples (default: unlimited on a terminal, otherwise 1)')
+    .option('--sort <by>', `sort shards by ${Object.keys(SORTS).join(', ')}`, 'writes')
     .addHelpText('after', examples('flotilla top', 'flotilla top --sort reads', 'flotilla top -n 60 | jq .status.ok'))
     .action((flags: TopFlags, command: Command) => {
       const intervalMs = parseDuration('--interval', flags.interval, INTERVAL_MS_MAX)
       const weight = SORTS[flags.sort]
       if (weight === undefined)
-        throw new UsageError(`--sort ${JSON.stringify(flags.sort)} is not known`, flags.sort, Object.keys(SORTS))
+        throw new UsageError(`--sort must be one of ${Object.keys(SORTS).join(', ')}, but is ${JSON.stringify(flags.sort)}`, flags.sort, Object.keys(SORTS))
       const count = flags.count === undefined ? undefined : parseWhole('--count', flags.count, 1, COUNT_MAX)
       return withSession(
         registry,
@@ -94,7 +94,7 @@ async function printLooks(
   weight: (shard: Shard) => number,
 ): Promise<void> {
   if (session.format === 'csv')
-    throw new UsageError('top prints a table or JSON, not csv; flotilla store ls -o csv does')
+    throw new UsageError('top does not support csv output; use flotilla store ls -o csv')
   for (let number = 0; number < count; number++) {
     if (number > 0) await pause(session.context, intervalMs)
     await write(session.context.stdout, `${JSON.stringify(await look(session, weight))}\n`)
@@ -108,7 +108,7 @@ async function watchOnTerminal(
   weight: (shard: Shard) => number,
 ): Promise<void> {
   const { stdout, stdin, onSignal } = session.context
-  // A wrong address is told on the ordinary screen.
+  // Fetch before switching screens, so that a connection error stays visible.
   let page = screen(await look(session, weight), rowsOf(stdout))
   const keys = stdin.isTTY === true && 'setRawMode' in stdin ? (stdin as typeof process.stdin) : undefined
   let isLeft = false
@@ -120,7 +120,7 @@ async function watchOnTerminal(
     }
   })
   const onKey = (typed: Buffer): void => {
-    // Ctrl-C is a key like others while keys come one by one.
+    // In raw mode, Ctrl-C arrives as input instead of as a signal.
     if ([...typed.toString('latin1')].some((key) => LEAVING.includes(key))) leave()
   }
   onSignal(leave)
@@ -144,13 +144,13 @@ async function watchOnTerminal(
   }
 }
 
-/** While the cluster does not answer, the screen says so: this is what people watch it for. */
+/** Shows an outage on the screen instead of exiting, so that monitoring continues. */
 async function lookAgain(session: Session, weight: (shard: Shard) => number): Promise<string> {
   try {
     return screen(await look(session, weight), rowsOf(session.context.stdout))
   } catch (error) {
     if (!(error instanceof CliError) || error.exitCode !== EXIT.unavailable) throw error
-    return `no answer: ${error.message}\n\ntrying again; q leaves`
+    return `no response: ${error.message}\n\nretrying; press q to quit`
   }
 }
 
@@ -173,7 +173,7 @@ function rowsOf(stdout: object): number {
   return 'rows' in stdout && typeof stdout.rows === 'number' ? stdout.rows : ROWS_DEFAULT
 }
 
-/** What fits on so many lines. */
+/** Renders a sample, truncated to the terminal's height. */
 export function screen({ ts, status, stores, shards }: Look, rows: number): string {
   const perSecond = (value: number | null): string => known(value, (number) => number.toFixed(number < 10 ? 1 : 0))
   const loadColumns = [

@@ -1,11 +1,11 @@
-/** `flotilla del KEY`: afterwards the key does not exist, whether or not it did. */
+/** `flotilla del KEY`: deletes a key if it exists. */
 import type { Command } from 'commander'
 import { type Column, type JsonKey, jsonKey, keyArgument, keyPath } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { ifRevisionHeader } from './put.ts'
 
 interface Deleted extends JsonKey {
-  /** How many there were. */
+  /** 1 if the key existed, otherwise 0. */
   readonly deleted: number
 }
 
@@ -18,16 +18,16 @@ const COLUMNS: readonly Column<Deleted>[] = [
 export function addDel(parent: Command, registry: Registry): void {
   parent
     .command('del')
-    .description('delete a key; one that does not exist is no error')
-    .argument('<key>', 'the key as text')
-    .option('--if-revision <n>', 'only when the key has this revision')
-    .option('--key-base64', 'the key is given as base64')
+    .description('delete a key if it exists')
+    .argument('<key>', 'key to delete')
+    .option('--if-revision <n>', 'delete only if the key has this revision')
+    .option('--key-base64', 'decode the key from base64')
     .addHelpText(
       'after',
       examples(
         'flotilla del greeting',
-        'flotilla del greeting --if-revision 7   exit code 4 when it has another, or does not exist',
-        'flotilla del greeting -o json           says whether it existed',
+        'flotilla del greeting --if-revision 7   exit code 4 if it has changed or is missing',
+        'flotilla del greeting -o json           report whether it existed',
       ),
     )
     .action((text: string, flags: { keyBase64?: true; ifRevision?: string }, command: Command) => {

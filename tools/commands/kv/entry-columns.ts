@@ -1,4 +1,4 @@
-/** Entries as lists show them. */
+/** Output columns for key-value entries. */
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, printable } from '../../cli/index.ts'
 
@@ -18,12 +18,12 @@ const VALUE_COLUMNS: readonly Column<EntryDocument>[] = [
 ]
 const REVISION: Column<EntryDocument> = { name: 'revision', value: (entry) => entry.revision, align: 'right' }
 
-/** Every field, for CSV. */
+/** All columns, for CSV output. */
 export function entryColumns(keysOnly: boolean): readonly Column<EntryDocument>[] {
   return [...KEY_COLUMNS, ...(keysOnly ? [] : VALUE_COLUMNS), REVISION]
 }
 
-/** Without the encodings, which a table has no need of. */
+/** The columns for tables, which omit the encodings. */
 export function entryTableColumns(keysOnly: boolean): readonly Column<EntryDocument>[] {
   return entryColumns(keysOnly).filter((column) => !column.name.toLowerCase().endsWith('encoding'))
 }

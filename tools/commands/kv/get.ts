@@ -1,4 +1,4 @@
-/** `flotilla get KEY`: the value, raw in a pipe, so that what was put comes out. */
+/** `flotilla get KEY`: prints a value. Piped output is exactly the stored bytes. */
 import type { Command } from 'commander'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import { formatDetails, keyArgument, keyPath, parseAnswer, printable, type Session, write } from '../../cli/index.ts'
@@ -8,16 +8,16 @@ import { entryColumns } from './entry-columns.ts'
 export function addGet(parent: Command, registry: Registry): void {
   parent
     .command('get')
-    .description('print the value of a key; in a pipe the raw bytes and nothing else')
-    .argument('<key>', 'the key as text')
-    .option('--key-base64', 'the key is given as base64')
+    .description('print the value of a key (raw bytes when piped)')
+    .argument('<key>', 'key to read')
+    .option('--key-base64', 'decode the key from base64')
     .addHelpText(
       'after',
       examples(
         'flotilla get greeting',
-        'flotilla get photo > photo.jpg          the bytes as they were put',
+        'flotilla get photo > photo.jpg          save the raw bytes',
         'flotilla get greeting -o json           with revision and encoding',
-        'flotilla get --key-base64 /wA=          a key that is no text',
+        'flotilla get --key-base64 /wA=          read a binary key',
       ),
     )
     .action((key: string, flags: { keyBase64?: true }, command: Command) => {

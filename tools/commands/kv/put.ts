@@ -1,4 +1,4 @@
-/** `flotilla put KEY VALUE|-`: stores a value, with or without a condition. */
+/** `flotilla put KEY VALUE|-`: writes a value, with an optional condition and TTL. */
 import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
@@ -31,12 +31,12 @@ export function addPut(parent: Command, registry: Registry): void {
   parent
     .command('put')
     .description('store a value under a key')
-    .argument('<key>', 'the key as text')
-    .argument('<value>', 'the value as text, or - for standard input')
-    .option('--if-revision <n>', 'only when the key has this revision; 0: only when it does not exist')
-    .option('--if-absent', 'only when the key does not exist')
-    .option('--ttl <seconds>', 'the key goes by itself so much later')
-    .option('--key-base64', 'the key is given as base64')
+    .argument('<key>', 'key to write')
+    .argument('<value>', 'value, or - to read it from standard input')
+    .option('--if-revision <n>', 'write only if the key has this revision (0: does not exist)')
+    .option('--if-absent', 'write only if the key does not exist')
+    .option('--ttl <seconds>', 'expire the key after this many seconds')
+    .option('--key-base64', 'decode the key from base64')
     .addHelpText(
       'after',
       examples(
@@ -45,7 +45,7 @@ export function addPut(parent: Command, registry: Registry): void {
         'flotilla put lock me --if-absent        exit code 4 when it exists',
         'flotilla put greeting hi --if-revision 7',
         'flotilla put session:42 ann --ttl 1800',
-        'flotilla put -- -key -value             words that begin with a dash',
+        'flotilla put -- -key -value             arguments that start with a dash',
       ),
     )
     .action((key: string, value: string, flags: PutFlags, command: Command) => {
@@ -61,20 +61,20 @@ export function addPut(parent: Command, registry: Registry): void {
 
 function conditionHeader({ ifRevision, ifAbsent }: PutFlags): Record<string, string> {
   if (ifRevision !== undefined && ifAbsent === true) {
-    throw new UsageError('--if-revision and --if-absent exclude each other')
+    throw new UsageError('--if-revision and --if-absent cannot be used together')
   }
   if (ifAbsent === true) return { 'If-None-Match': '*' }
   if (ifRevision === undefined) return {}
   return ifRevisionHeader(ifRevision)
 }
 
-/** The header for the value of `--if-revision`, of which 0 is that of a key that does not exist. Throws UsageError when that is no revision. */
+/** Converts `--if-revision` to a conditional header; 0 requires an absent key. Throws UsageError if it is invalid. */
 export function ifRevisionHeader(text: string): Record<string, string> {
   const revision = parseWhole('--if-revision', text, 0, Number.MAX_SAFE_INTEGER)
   return revision === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${revision}"` }
 }
 
-/** Everything up to one byte more than a value can have, which the gateway then refuses. */
+/** Reads at most one byte more than the value limit, so that the gateway rejects an oversized value. */
 async function readValue(stdin: Readable): Promise<Buffer> {
   const chunks: Buffer[] = []
   let bytes = 0
@@ -105,7 +105,7 @@ async function put(
     headers: { 'Content-Type': 'application/octet-stream', ...condition },
     body,
   })
-  // Proxies that compress alter entity tags.
+  // Prefer the revision header, because compressing proxies modify the ETag.
   const revision = answer.headers['flotilla-revision'] ?? (answer.headers.etag ?? '').replaceAll('"', '')
   const lifetime = ttl === undefined ? {} : { expiresIn: ttl }
   const written = { ...jsonKey(key), revision: Number(revision), ...lifetime }

@@ -1,6 +1,6 @@
 /**
- * `flotilla scan [PREFIX]`: keys and values in key order, page after page. NDJSON, CSV and raw output leave as the pages come; a table and a JSON document
- * need all of them first.
+ * `flotilla scan [PREFIX]`: lists entries in key order. NDJSON, CSV and raw output are streamed page by page; table and
+ * JSON output are buffered.
  */
 
 import type { Command } from 'commander'
@@ -32,21 +32,21 @@ export function addScan(parent: Command, registry: Registry): void {
   parent
     .command('scan')
     .description('list keys and values in key order')
-    .argument('[prefix]', 'only keys that begin with this text')
-    .option('--start <key>', 'from this key on (inclusive)')
-    .option('--end <key>', 'up to this key (exclusive)')
-    .option('--limit <n>', 'at most this many (default: all)')
-    .option('--reverse', 'from the highest key down')
-    .option('--keys-only', 'without values')
-    .option('--key-base64', 'prefix, start and end are given as base64')
+    .argument('[prefix]', 'list only keys with this prefix')
+    .option('--start <key>', 'start key (inclusive)')
+    .option('--end <key>', 'end key (exclusive)')
+    .option('--limit <n>', 'maximum number of keys (default: all)')
+    .option('--reverse', 'list in descending order')
+    .option('--keys-only', 'omit values')
+    .option('--key-base64', 'decode the prefix and bounds from base64')
     .addHelpText(
       'after',
       `${examples(
         'flotilla scan user:                     every key that begins with user:',
         'flotilla scan user: --limit 10 --reverse',
         'flotilla scan --start a --end b --keys-only',
-        'flotilla scan -o ndjson > backup        as it comes, however much it is',
-      )}\n\nEach page is linearizable; keys that change meanwhile may be seen before or after the change.`,
+        'flotilla scan -o ndjson > backup        stream a result of any size',
+      )}\n\nEach page is linearizable, but the scan is not a snapshot: it may or may not include concurrent writes.`,
     )
     .action((prefix: string | undefined, flags: ScanFlags, command: Command) => {
       const parameters = scanParameters(prefix, flags)

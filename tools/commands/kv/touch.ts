@@ -1,4 +1,4 @@
-/** `flotilla touch KEY --ttl S`: another lifetime for a key, whose value and revision stay as they are. */
+/** `flotilla touch KEY --ttl S`: sets a key's TTL without changing its value or revision. */
 import type { Command } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
 import {
@@ -33,16 +33,16 @@ const COLUMNS: readonly Column<Touched>[] = [
 export function addTouch(parent: Command, registry: Registry): void {
   parent
     .command('touch')
-    .description('give a key another lifetime; its value stays')
-    .argument('<key>', 'the key as text')
-    .requiredOption('--ttl <seconds>', 'how long the key has from now on')
-    .option('--if-revision <n>', 'only when the key has this revision')
-    .option('--key-base64', 'the key is given as base64')
+    .description('set the TTL of a key without changing its value')
+    .argument('<key>', 'key to update')
+    .requiredOption('--ttl <seconds>', 'expire the key this many seconds from now')
+    .option('--if-revision <n>', 'update only if the key has this revision')
+    .option('--key-base64', 'decode the key from base64')
     .addHelpText(
       'after',
       examples(
         'flotilla touch session:42 --ttl 1800',
-        'flotilla touch lock --ttl 30 --if-revision 7   exit code 4 when somebody else has it',
+        'flotilla touch lock --ttl 30 --if-revision 7   exit code 4 if the key has changed',
       ),
     )
     .action((text: string, flags: TouchFlags, command: Command) => {
@@ -56,7 +56,7 @@ export function addTouch(parent: Command, registry: Registry): void {
     })
 }
 
-/** The value of `--ttl`. Throws UsageError when that is none. */
+/** Parses `--ttl`. Throws UsageError if it is invalid. */
 export function ttlOf(text: string): number {
   return parseWhole('--ttl', text, 1, LIMITS.ttlSecondsMax)
 }
@@ -67,7 +67,7 @@ async function touch(session: Session, key: Uint8Array, ttl: number, ifRevision:
     method: 'POST',
     path: '/batch',
     headers: { 'Content-Type': 'application/json' },
-    // Atomic, so that a condition that does not hold is an answer by itself.
+    // In an atomic batch, a failed condition fails the whole request, which produces the right exit code.
     body: Buffer.from(JSON.stringify({ ops: [op], atomic: true }), 'utf8'),
   })
   const { results } = parseAnswer<{ readonly results: readonly { readonly found?: boolean }[] }>(body.toString('utf8'))

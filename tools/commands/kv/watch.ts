@@ -1,4 +1,4 @@
-/** `flotilla watch [PREFIX]`: each change of some keys as it happens. When a gateway stops, it goes on behind the last change at another one. */
+/** `flotilla watch [PREFIX]`: streams changes. If a gateway fails, resumes on another after the last event. */
 import type { Command } from 'commander'
 import type { WatchDocument } from '../../../src/gateway/documents/index.ts'
 import {
@@ -29,23 +29,23 @@ const TYPE_CHARS = 'restart'.length
 export function addWatch(parent: Command, registry: Registry): void {
   parent
     .command('watch')
-    .description('show each change of some keys as it happens')
-    .argument('[prefix]', 'only keys that begin with this text')
-    .option('--only <key>', 'only this key')
-    .option('--start <key>', 'from this key on (inclusive)')
-    .option('--end <key>', 'up to this key (exclusive)')
-    .option('--initial', 'first what is there')
-    .option('--previous', 'also what was there before each change')
-    .option('--from <token>', 'go on behind this event of an earlier watch of the same keys')
-    .option('--limit <n>', 'end after so many changes (default: go on)')
-    .option('--key-base64', 'prefix, key and bounds are given as base64')
+    .description('stream changes to a key, prefix or range')
+    .argument('[prefix]', 'watch keys with this prefix')
+    .option('--only <key>', 'watch a single key')
+    .option('--start <key>', 'start key (inclusive)')
+    .option('--end <key>', 'end key (exclusive)')
+    .option('--initial', 'list the existing keys first')
+    .option('--previous', 'include the previous value with each change')
+    .option('--from <token>', 'resume after this token from an earlier watch of the same keys')
+    .option('--limit <n>', 'exit after this many changes (default: unlimited)')
+    .option('--key-base64', 'decode the prefix, key and bounds from base64')
     .addHelpText(
       'after',
       `${examples(
-        'flotilla watch user:                     what happens to keys that begin with user:',
+        'flotilla watch user:                     watch keys with the prefix user:',
         'flotilla watch --only config --limit 1   wait for the next change of one key',
-        'flotilla watch --initial -o ndjson       all keys, then each change, a JSON object a line',
-      )}\n\nEach change of a key is shown once and in order; the tokens in JSON are where a later watch may go on.`,
+        'flotilla watch --initial -o ndjson       list all keys, then stream changes',
+      )}\n\nThe changes to each key are delivered once and in order. JSON output includes resume tokens for --from.`,
     )
     .action((prefix: string | undefined, flags: WatchFlags, command: Command) => {
       const path = `/watch${pathOf(prefix, flags)}`
@@ -59,7 +59,7 @@ export function addWatch(parent: Command, registry: Registry): void {
 
 function pathOf(prefix: string | undefined, flags: WatchFlags): string {
   if (flags.only !== undefined && (prefix ?? flags.start ?? flags.end) !== undefined)
-    throw new UsageError('--only excludes a prefix, --start and --end')
+    throw new UsageError('--only cannot be used with a prefix, --start or --end')
   const names = { prefix, key: flags.only, start: flags.start, end: flags.end }
   const words = Object.entries(names).flatMap(([name, text]) =>
     text === undefined ? [] : [`${name}=${percentEncode(argumentBytes(name, text, flags.keyBase64 === true))}`],
@@ -71,7 +71,7 @@ function pathOf(prefix: string | undefined, flags: WatchFlags): string {
 }
 
 async function watch(session: Session, path: string, limit: number): Promise<void> {
-  if (session.format === 'csv') throw new UsageError('a watch prints lines or JSON, not csv')
+  if (session.format === 'csv') throw new UsageError('watch does not support csv output; use table or json')
   const isForPeople = session.format === 'table'
   let left = limit
   const print = (change: WatchDocument, { id, type }: StreamedEvent): string | undefined => {
@@ -87,7 +87,7 @@ function lineOf(type: string, change: WatchDocument): string {
   const words = [type.padEnd(TYPE_CHARS)]
   if (key !== undefined) words.push(printable(key, keyEncoding))
   if (value !== undefined) words.push(`= ${printable(value, encoding)}`)
-  if (expired === true) words.push('(it was due)')
+  if (expired === true) words.push('(expired)')
   if (previous !== undefined) words.push(`(before: ${printable(previous.value, previous.encoding)})`)
   return words.join(' ').trimEnd()
 }

@@ -1,19 +1,19 @@
-/** `flotilla gateway -c FILE`: a gateway without a store in this process. */
+/** `flotilla gateway -c FILE`: runs a storeless gateway. */
 import type { Command } from 'commander'
 import { examples, type Registry } from '../registry.ts'
 import { serveWith } from './serve.ts'
 
-const ABOUT = `It serves what the gateway of a store serves, keeps no data, and sends each request to the store that leads
-the shard. As many may run as are wanted, near the applications or behind a load balancer.
+const ABOUT = `A storeless gateway serves the same API as a store, holds no data, and forwards each request to the shard
+leader. Run any number of them, next to applications or behind a load balancer.
 
-Sections: cluster.id, transport, gateway, observability. The file of a store does as well: what is only for
-stores has no effect, and the store's directory is not touched. It never hosts a broker.
-SIGTERM and SIGINT stop it gracefully; a second SIGINT at once. SIGHUP reads tokens and certificates again.`
+Sections: cluster.id, transport, gateway, observability. A store's configuration file also works: store settings
+are ignored, and the data directory is not opened. A gateway never runs an embedded broker.
+SIGTERM or SIGINT stops it gracefully; a second SIGINT stops it immediately. SIGHUP reloads tokens and certificates.`
 
 export function addGateway(parent: Command, registry: Registry): void {
   const command = parent
     .command('gateway')
-    .description('run a gateway without a store in this process')
+    .description('run a storeless gateway')
     .addHelpText(
       'after',
       `${examples(

@@ -1,6 +1,6 @@
 /**
- * A process that serves until a signal ends it, as the commands `start` and `gateway` run one. Exit code 0 after a signal, 1 with the reason when it cannot
- * start or cannot go on, 2 for a bad configuration.
+ * The process lifecycle shared by `start` and `gateway`. Exits with 0 after a graceful stop, 1 after a startup or
+ * runtime failure, and 2 if the configuration is invalid.
  */
 import type { Command } from 'commander'
 import { AssertionFailure } from '../../../src/base/index.ts'
@@ -10,15 +10,13 @@ import { configurationError } from '../../cli/configuration-error.ts'
 import { CliError, type Context, EXIT, type Signal, UsageError, write } from '../../cli/index.ts'
 import type { Registry } from '../registry.ts'
 
-/** What a command runs. */
 export interface Served {
-  /** The word that starts it. */
   readonly command: 'start' | 'gateway'
   readonly noun: 'store' | 'gateway'
   start(loaded: Loaded): Promise<RunningNode>
 }
 
-/** What a graceful stop may take; a store that is slower is ended, and recovers as after a crash. */
+/** Graceful shutdown timeout. After it, the process exits and the next start performs crash recovery. */
 const STOP_MS_MAX = 30_000
 
 export type Loaded = Extract<LoadResult, { readonly ok: true }>
@@ -28,10 +26,10 @@ interface Flags {
   readonly set: readonly string[]
 }
 
-/** Gives a command the options of a configuration, and has it serve. */
+/** Adds the configuration options and the action that runs the server. */
 export function serveWith(command: Command, registry: Registry, served: Served): void {
   command
-    .option('-c, --config <file>', 'YAML or JSON')
+    .option('-c, --config <file>', 'configuration file (YAML or JSON)')
     .option(
       '--set <key=value>',
       'override one setting; may be repeated',
@@ -50,7 +48,7 @@ async function serve(served: Served, flags: Flags, context: Context): Promise<nu
   const stopRequested = signals.stop
   const starting = served.start(loaded)
   const early = await Promise.race([starting.then(() => undefined, startError(served, loaded.config)), stopRequested])
-  // Nothing has been promised to anybody yet, so there is nothing to hand over.
+  // A signal arrived during startup. No request has been acknowledged, so no graceful shutdown is needed.
   if (early !== undefined) return EXIT.ok
   const node = await starting
   signals.onReload = () => reload(node, served, flags, context)
@@ -61,7 +59,7 @@ async function serve(served: Served, flags: Flags, context: Context): Promise<nu
   throw new CliError(
     EXIT.failed,
     'TIMEOUT',
-    `the ${served.noun} did not stop within ${STOP_MS_MAX / 1000} s and was ended`,
+    `the ${served.noun} did not stop within ${STOP_MS_MAX / 1000} s and was terminated`,
   )
 }
 
@@ -70,7 +68,7 @@ async function effectiveConfig({ command, noun }: Served, flags: Flags, context:
   const settings = Object.fromEntries(flags.set.map(parseSetting))
   const isSilent = !Object.keys(context.env).some((name) => /^FLOTILLA_.*__/.test(name))
   if (flags.config === undefined && flags.set.length === 0 && isSilent) {
-    throw new UsageError(`${command} needs a configuration: give -c FILE, or settings with --set`)
+    throw new UsageError(`${command} requires a configuration: use -c FILE or --set`)
   }
   const loaded = loadConfig({
     ...(flags.config === undefined ? {} : { file: flags.config, needsSettings: true }),
@@ -86,13 +84,13 @@ async function effectiveConfig({ command, noun }: Served, flags: Flags, context:
 function parseSetting(word: string): [string, string] {
   const equals = word.indexOf('=')
   if (equals > 0) return [word.slice(0, equals), word.slice(equals + 1)]
-  throw new UsageError(`--set ${JSON.stringify(word)} is not key=value, such as raft.tickMs=50`)
+  throw new UsageError(`--set must have the form key=value, such as raft.tickMs=50, but is ${JSON.stringify(word)}`)
 }
 
 interface Signals {
-  /** Resolves at the first signal that means to stop; a second SIGINT ends the process. */
+  /** Resolves on the first stop signal. A second SIGINT exits immediately. */
   readonly stop: Promise<Signal>
-  /** At SIGHUP. */
+  /** Called on SIGHUP. */
   onReload: () => Promise<void>
 }
 
@@ -105,7 +103,7 @@ function listen(context: Context): Signals {
     }),
     onReload: async () => {},
   }
-  // A terminal that is closed says SIGHUP too, and means that everything in it is to end.
+  // On a terminal, SIGHUP means that the terminal was closed, so it stops the process instead of reloading.
   const isForDaemon = (context.stdin as { readonly isTTY?: boolean }).isTTY !== true
   context.onSignal((signal) => {
     if (signal === 'SIGHUP' && isForDaemon && !isStopping) {
@@ -119,7 +117,7 @@ function listen(context: Context): Signals {
   return signals
 }
 
-/** Never ends the process: with a configuration that is wrong, everything stays as it was. */
+/** If the new configuration is invalid, reports the error and keeps running with the current one. */
 async function reload(node: RunningNode, served: Served, flags: Flags, context: Context): Promise<void> {
   try {
     const refused = node.reload((await effectiveConfig(served, flags, context)).config)
@@ -130,7 +128,7 @@ async function reload(node: RunningNode, served: Served, flags: Flags, context: 
   }
 }
 
-/** Gives what kept the process from starting its words; what is a fault of the program goes on and crashes. */
+/** Converts startup failures to CLI errors, and rethrows programmer errors. */
 function startError({ command }: Served, config: Config): (error: unknown) => never {
   return (error) => {
     if (!(error instanceof Error) || isProgrammerError(error)) throw error
@@ -141,7 +139,7 @@ function startError({ command }: Served, config: Config): (error: unknown) => ne
           `flotilla ${command} -c FILE --set gateway.listen=127.0.0.1:PORT`,
         ])
       case 'EADDRNOTAVAIL':
-        throw new CliError(EXIT.failed, 'UNAVAILABLE', `gateway.listen ${listening} is no address of this machine`)
+        throw new CliError(EXIT.failed, 'UNAVAILABLE', `gateway.listen must be an address of this machine, but is ${listening}`)
       case 'EACCES':
         throw new CliError(EXIT.failed, 'PERMISSION_DENIED', `permission denied: ${error.message}`)
       default:
@@ -154,7 +152,6 @@ function isProgrammerError(error: Error): boolean {
   return error instanceof AssertionFailure || error instanceof TypeError || error instanceof ReferenceError
 }
 
-/** Errors with a code say what they are; one without is a refusal in words. */
 function codeOf(error: Error): string {
   return 'code' in error && typeof error.code === 'string' ? error.code : 'ABORTED'
 }

@@ -1,4 +1,4 @@
-/** `flotilla start -c FILE`: one store in this process. */
+/** `flotilla start -c FILE`: runs a store in the foreground. */
 import type { Command } from 'commander'
 import { examples, type Registry } from '../registry.ts'
 import { serveWith } from './serve.ts'
@@ -8,14 +8,14 @@ const SECTIONS = 'Sections: cluster, store, transport, storage, raft, placement,
 export function addStart(parent: Command, registry: Registry): void {
   const command = parent
     .command('start')
-    .description('run one store in this process')
+    .description('run a store')
     .addHelpText(
       'after',
       `${examples(
         'flotilla start -c flotilla.yaml',
         'flotilla start -c flotilla.yaml --set store.id=s2 --set gateway.listen=127.0.0.1:8081',
         'FLOTILLA_RAFT__TICK_MS=20 flotilla start -c flotilla.yaml',
-      )}\n\n${SECTIONS}\nSIGTERM and SIGINT stop it gracefully; a second SIGINT at once. SIGHUP reads tokens and certificates again.`,
+      )}\n\n${SECTIONS}\nSIGTERM or SIGINT stops it gracefully; a second SIGINT stops it immediately. SIGHUP reloads tokens and certificates.`,
     )
   serveWith(command, registry, {
     command: 'start',

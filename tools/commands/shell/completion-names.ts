@@ -1,13 +1,13 @@
 /**
- * `flotilla completion names KIND`: what there is of a kind, a line each. The scripts that complete command lines ask for it while somebody types, so a cluster
- * that does not answer is one that has no names.
+ * `flotilla completion names KIND`: lists store ids, shard ids or other names, one per line. Completion scripts call it
+ * while the user types, and offer no names if the cluster is unreachable.
  */
 import { printable, type Session, UsageError } from '../../cli/index.ts'
 import { NAME_KINDS, type NameKind } from '../../completion/index.ts'
 
 export async function namesOf(session: Session, kind: string): Promise<readonly string[]> {
   const known = NAME_KINDS.find((each) => each === kind)
-  if (known === undefined) throw new UsageError(`there are no names of ${JSON.stringify(kind)}`, kind, NAME_KINDS)
+  if (known === undefined) throw new UsageError(`the kind must be one of ${NAME_KINDS.join(', ')}, but is ${JSON.stringify(kind)}`, kind, NAME_KINDS)
   return (await listOf(session, known)).filter((name) => name === printable(name))
 }
 

@@ -1,4 +1,4 @@
-/** `flotilla completion SHELL`: a script that teaches a shell the words of this program. Made from the commands themselves; asks nobody. */
+/** `flotilla completion SHELL`: generates a completion script from the registered commands. */
 import type { Command } from 'commander'
 import { UsageError, write } from '../../cli/index.ts'
 import { bashScript, type CommandNode, commandTree, fishScript, NAME_KINDS, zshScript } from '../../completion/index.ts'
@@ -14,8 +14,8 @@ const SCRIPTS: ReadonlyMap<string, (root: CommandNode) => string> = new Map([
 export function addCompletion(parent: Command, registry: Registry): void {
   parent
     .command('completion')
-    .description('print a script that completes command lines in bash, zsh or fish')
-    .argument('<shell>', 'bash, zsh or fish; or names, for what the scripts ask while somebody types')
+    .description('print a completion script for bash, zsh or fish')
+    .argument('<shell>', 'bash, zsh or fish (the scripts use "names" to list candidates)')
     .argument('[kind]', `with names: ${NAME_KINDS.join(', ')}`)
     .addHelpText(
       'after',
@@ -41,7 +41,7 @@ export function addCompletion(parent: Command, registry: Registry): void {
       }
       const script = SCRIPTS.get(shell)
       if (script === undefined) {
-        throw new UsageError(`there is no completion for ${JSON.stringify(shell)}`, shell, [...SCRIPTS.keys()])
+        throw new UsageError(`the shell must be bash, zsh or fish, but is ${JSON.stringify(shell)}`, shell, [...SCRIPTS.keys()])
       }
       await write(registry.context.stdout, script(commandTree(parent)))
     })

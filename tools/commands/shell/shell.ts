@@ -1,4 +1,4 @@
-/** `flotilla shell` and `flotilla manager`: interactive shells on one store and on the cluster. The work is in `shell/`. */
+/** Registers `flotilla shell` (one store) and `flotilla manager` (the cluster). Both are implemented in tools/shell. */
 import type { Command } from 'commander'
 import { UsageError } from '../../cli/index.ts'
 import { commandTree } from '../../completion/index.ts'
@@ -6,12 +6,12 @@ import { CLUSTER_DIALECT, type Dialect, runShell, storeDialect } from '../../she
 import { examples, type Registry, withSession } from '../registry.ts'
 
 const NOTES =
-  '\n\nTab completes, the arrow keys go through former lines (FLOTILLA_HISTORY, by default ~/.flotilla_history).\nEvery other command works too. From a pipe, each line is a command; the exit code is that of the last one that failed.'
+  '\n\nUse Tab to complete and the arrow keys for history (saved in FLOTILLA_HISTORY, by default ~/.flotilla_history).\nOther flotilla commands also work. Piped input runs one command per line, and exits with the code of the last failure.'
 
 export function addShell(parent: Command, registry: Registry): void {
   parent
     .command('shell')
-    .description('an interactive shell on a store: set, get, delete, all, status, log, help')
+    .description('open an interactive store shell: set, get, delete, all, status, log, help')
     .addHelpText(
       'after',
       `${examples('flotilla shell -e http://127.0.0.1:8081', 'flotilla shell < script.txt')}${NOTES}`,
@@ -22,7 +22,7 @@ export function addShell(parent: Command, registry: Registry): void {
         const { document } = await session.getJson<{ readonly store?: string }>('/version')
         store = document.store ?? ''
       })
-      if (store === '') throw new UsageError('the endpoint is no store')
+      if (store === '') throw new UsageError('the endpoint must be a store')
       await open(parent, registry, command, storeDialect(store))
     })
 }
@@ -30,14 +30,14 @@ export function addShell(parent: Command, registry: Registry): void {
 export function addManager(parent: Command, registry: Registry): void {
   parent
     .command('manager')
-    .description('an interactive shell on the cluster: nodes, events, health, replication, latency, help')
+    .description('open an interactive cluster shell: nodes, events, health, replication, latency, help')
     .addHelpText('after', `${examples('flotilla manager', 'echo "health check" | flotilla manager')}${NOTES}`)
     .action((_flags: object, command: Command) => open(parent, registry, command, CLUSTER_DIALECT))
 }
 
 async function open(parent: Command, registry: Registry, command: Command, dialect: Dialect): Promise<void> {
   const flags = command.optsWithGlobals<Record<string, string | undefined>>()
-  // Every option of the program itself, so that a new one holds for the lines of a shell too.
+  // Derive the list from the program, so that new global options automatically apply inside the shell.
   const globalWords = parent.options.flatMap((option) => {
     const value = flags[option.attributeName()]
     return value === undefined || option.long === undefined ? [] : [`${option.long}=${value}`]

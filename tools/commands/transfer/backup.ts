@@ -1,4 +1,4 @@
-/** `flotilla backup DIR`: all keys as they are at one moment, in a new folder there. */
+/** `flotilla backup DIR`: writes a point-in-time backup to a new subdirectory. */
 
 import type { Command } from 'commander'
 import { type Complete, newestBackup } from '../../backup/folders.ts'
@@ -23,11 +23,11 @@ interface Saved {
   readonly backup: string
   readonly takenAt: string
   readonly keys: number
-  /** What it adds to the disk. */
+  /** Additional disk space used. */
   readonly bytes: number
-  /** Older ones that are deleted. */
+  /** Number of older backups deleted. */
   readonly removed: number
-  /** Of an incremental one: keys that differ from the last full backup. */
+  /** For an incremental backup, the number of keys changed since the last full backup. */
   readonly changes?: number
 }
 
@@ -46,12 +46,12 @@ const KEPT_MAX = 10_000
 export function addBackup(parent: Command, registry: Registry): void {
   parent
     .command('backup')
-    .description('save all keys as they are at one moment')
-    .argument('<dir>', 'where backups are kept; each gets a folder of its own there')
-    .option('--rate <bytes>', 'read no more than this in a second, such as 100MiB', '32MiB')
-    .option('--keep <n>', 'delete all but the newest n backups there, when this one is complete')
-    .option('--every <interval>', 'keep running, and make a backup this often, such as 30m, 6h or 1d')
-    .option('--incremental', 'store only what differs from the last full backup there')
+    .description('create a point-in-time backup')
+    .argument('<dir>', 'backup directory; each backup gets its own subdirectory')
+    .option('--rate <bytes>', 'maximum bytes read per second, such as 100MiB', '32MiB')
+    .option('--keep <n>', 'after a successful backup, delete all but the newest n')
+    .option('--every <interval>', 'keep running and back up at this interval, such as 30m, 6h or 1d')
+    .option('--incremental', 'store only the changes since the last full backup')
     .addHelpText(
       'after',
       `${examples(
@@ -59,19 +59,19 @@ export function addBackup(parent: Command, registry: Registry): void {
         'flotilla backup /var/backups/flotilla --keep 7',
         'flotilla backup /var/backups/flotilla --every 1h --incremental --keep 48',
         'flotilla restore /var/backups/flotilla -e http://elsewhere:8080',
-      )}\n\nThe cluster serves on meanwhile. A backup that was killed goes on where it was when it is started again within a minute, and begins anew later.`,
+      )}\n\nThe cluster stays available during a backup. A killed backup resumes if it is restarted within a minute; otherwise it starts over.`,
     )
     .action((folder: string, flags: BackupFlags, command: Command) => {
       const bytesPerSecond = parseRate(flags.rate)
       const keep = flags.keep === undefined ? undefined : parseWhole('--keep', flags.keep, 1, KEPT_MAX)
       const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
-      // Who names a rate wants that one.
+      // An explicit rate disables adaptive throttling.
       const isPolite = command.getOptionValueSource('rate') === 'default'
       const isIncremental = flags.incremental === true
       const work = async (session: Session): Promise<void> => {
         lowerPriority()
         const stopped =
-          everyMs === undefined ? `the backup to ${folder} is interrupted` : `backups to ${folder} are stopped`
+          everyMs === undefined ? `the backup to ${folder} was interrupted` : `scheduled backups to ${folder} were stopped`
         const interrupted = onInterruption(session.context, stopped)
         let count = 0
         const save = async (): Promise<number> => {
@@ -89,7 +89,7 @@ export function addBackup(parent: Command, registry: Registry): void {
         if (everyMs === undefined) await save()
         else {
           const newest = await newestBackup(folder)
-          // A wrong address or token shows now, and not when the next backup is due.
+          // Detect a wrong address or token now, instead of at the next scheduled backup.
           await withRetries(session, (untilMs) => session.getJson('/kv?limit=1&keys_only=true', untilMs))
           await runSchedule(session.context, {
             everyMs,
@@ -109,7 +109,7 @@ function report(session: Session, { backup, manifest }: Complete, removed: numbe
   const saved: Saved = { backup, takenAt, keys, bytes, removed, ...(changes && { changes: keysOf(changes) }) }
   if (session.format === 'csv' && !isFirst) return write(session.context.stdout, `${csvLine(saved, COLUMNS)}\n`)
   const size = changes === undefined ? shortBytes(bytes) : `${saved.changes} changed, ${shortBytes(bytes)}`
-  const sentence = `saved ${keys} keys of ${takenAt} to ${backup} (${size})`
+  const sentence = `saved ${keys} keys as of ${takenAt} to ${backup} (${size})`
   return session.print({
     document: saved,
     items: [saved],
@@ -122,7 +122,7 @@ function report(session: Session, { backup, manifest }: Complete, removed: numbe
 function parseRate(text: string): number {
   const [, number = '', unit = ''] = /^([1-9][0-9]{0,5})(MiB|GiB)$/.exec(text) ?? []
   if (number !== '') return Number(number) * (UNITS[unit] ?? MIB)
-  throw new UsageError(`--rate ${JSON.stringify(text)} is no number of bytes such as 32MiB or 1GiB`)
+  throw new UsageError(`--rate must be a size in MiB or GiB, such as 32MiB, but is ${JSON.stringify(text)}`)
 }
 
 /** Returns the number of deleted backups. */

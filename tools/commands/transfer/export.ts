@@ -1,6 +1,6 @@
 /**
- * `flotilla export [PREFIX]`: keys and values as lines of JSON, in key order, each once, and every byte of them. It reads range after range from the key that it has
- * written last, so that it outlives stores that go away, and one that was interrupted goes on from its file.
+ * `flotilla export [PREFIX]`: writes entries losslessly as NDJSON in key order. Each page starts after the last key
+ * written, so an export survives store failures and can resume from its output file.
  */
 
 import { type FileHandle, open, stat } from 'node:fs/promises'
@@ -40,25 +40,25 @@ interface Exported {
   readonly bytes: number
 }
 
-/** What is written already. */
+/** The destination of an export, and the position to resume from. */
 interface Begun {
   readonly lastKey: Uint8Array | undefined
   readonly append: (text: string) => Promise<void>
-  /** Beside lines on the same terminal progress would only tear them. */
+  /** Whether to show progress. False if the data goes to the terminal, where the two would interleave. */
   readonly isShown: boolean
-  /** Asked after each page; throws where nobody wants more. */
+  /** Called between pages. Throws if the export was interrupted. */
   readonly goOn: (keys: number) => void
 }
 
 export function addExport(parent: Command, registry: Registry): void {
   parent
     .command('export')
-    .description('write keys and values as lines of JSON, which import reads')
-    .argument('[prefix]', 'only keys that begin with this text')
-    .option('--file <path>', 'into this file instead of standard output')
-    .option('--resume', 'go on with a file that an interrupted export has left')
-    .option('--stale', 'read what any store that answers has, also where most replicas are lost')
-    .option('--key-base64', 'the prefix is given as base64')
+    .description('export keys and values as newline-delimited JSON')
+    .argument('[prefix]', 'export only keys with this prefix')
+    .option('--file <path>', 'write to this file instead of standard output')
+    .option('--resume', 'resume an interrupted export to --file')
+    .option('--stale', 'read from any reachable replica, even without a quorum')
+    .option('--key-base64', 'decode the prefix from base64')
     .addHelpText(
       'after',
       `${examples(
@@ -67,12 +67,12 @@ export function addExport(parent: Command, registry: Registry): void {
         'flotilla export user: --file users.ndjson --resume',
         'flotilla export --stale --file left.ndjson',
         'flotilla export | flotilla import - -e http://elsewhere:8080',
-      )}\n\nAll keys are exported as they were at one moment. Where a store is restarted on the way, the rest is of a later one, and a warning says so; so is what --resume adds.`,
+      )}\n\nAn export is a point-in-time snapshot. If a store restarts, the export continues from a newer snapshot and prints a warning. --resume also uses a newer snapshot.`,
     )
     .action((prefix: string | undefined, flags: ExportFlags, command: Command) => {
-      if (flags.resume === true && flags.file === undefined) throw new UsageError('--resume needs --file')
+      if (flags.resume === true && flags.file === undefined) throw new UsageError('--resume requires --file')
       if (flags.stale === true && flags.resume === true)
-        throw new UsageError('--stale reads everything anew: it does not go with --resume')
+        throw new UsageError('--stale and --resume cannot be used together')
       const prefixBytes = argumentBytes('the prefix', prefix ?? '', flags.keyBase64 === true)
       return withSession(
         registry,
@@ -95,7 +95,7 @@ function linesOf(registry: Registry, { stale }: ExportFlags): ExportLines {
 async function exportToStream(session: Session, prefix: Uint8Array, exportAll: ExportLines): Promise<void> {
   const { stdout } = session.context
   if (session.format === 'csv' || session.format === 'json')
-    throw new UsageError(`export writes lines of JSON, not ${session.format}; flotilla scan -o ${session.format} does`)
+    throw new UsageError(`export writes only ndjson; use flotilla scan -o ${session.format}`)
   await exportAll(session, prefix, {
     lastKey: undefined,
     append: (text) =>
@@ -103,7 +103,7 @@ async function exportToStream(session: Session, prefix: Uint8Array, exportAll: E
         if (!(error instanceof CliError)) throw error
         const { exitCode, code, message } = error
         throw new CliError(exitCode, code, message, [
-          `${resumeCommand(prefix, 'FILE')}    goes on with what a file has`,
+          `${resumeCommand(prefix, 'FILE')}    resume from a partial file`,
         ])
       }),
     isShown: stdout.isTTY !== true,
@@ -159,14 +159,14 @@ async function exportToFile(
 async function openFile(path: string, isResumed: boolean): Promise<FileHandle> {
   try {
     const status = await stat(path).catch(() => undefined)
-    // Nothing can be cut off there, or gone on with.
+    // Only regular files can be truncated and resumed.
     if (status !== undefined && !status.isFile())
-      throw new UsageError(`${path} is no file; without --file the lines go to standard output`)
+      throw new UsageError(`${path} must be a regular file; omit --file to write to standard output`)
     return await open(path, isResumed ? 'a+' : 'ax')
   } catch (error) {
     if (fileFailureCode(error) !== 'EEXIST') throw unforeseenFileError(error, path) ?? error
-    throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', `${path} exists already`, [
-      `flotilla export --file ${shellWord(path)} --resume    go on where it ends`,
+    throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', `${path} already exists`, [
+      `flotilla export --file ${shellWord(path)} --resume    resume the export`,
     ])
   }
 }
@@ -175,7 +175,7 @@ function resumeCommand(prefix: Uint8Array, file: string): string {
   return `flotilla export ${[...shownPrefix(prefix), '--file', file].join(' ')} --resume`
 }
 
-/** As words of a command line. */
+/** Formats the prefix as command-line arguments. */
 function shownPrefix(prefix: Uint8Array): readonly string[] {
   if (prefix.length === 0) return []
   const text = Buffer.from(prefix)
@@ -184,7 +184,7 @@ function shownPrefix(prefix: Uint8Array): readonly string[] {
     : [text.toString('base64'), '--key-base64']
 }
 
-/** The key of the last whole line; the file ends with that line afterwards. */
+/** Truncates the file after its last complete line, and returns that line's key. */
 async function cutTornLine(file: FileHandle, path: string, prefix: Uint8Array): Promise<Uint8Array | undefined> {
   const { text, endOffset } = await lastWholeLine(file)
   if (text === undefined) {
@@ -193,7 +193,7 @@ async function cutTornLine(file: FileHandle, path: string, prefix: Uint8Array): 
   }
   const key = keyOfLine(text)
   if (key === undefined || !Buffer.from(key).subarray(0, prefix.length).equals(prefix))
-    throw new UsageError(`${path} does not end with a line of this export, so there is nothing to resume`)
+    throw new UsageError(`cannot resume: the last line of ${path} does not belong to this export`)
   await file.truncate(endOffset)
   return key
 }
@@ -203,7 +203,7 @@ function keyOfLine(text: string): Uint8Array | undefined {
     const { key, keyEncoding } = JSON.parse(text) as Partial<EntryDocument>
     return typeof key === 'string' ? keyBytes(key, keyEncoding) : undefined
   } catch {
-    // No line of ours.
+    // The line was not written by an export.
     return undefined
   }
 }
@@ -212,7 +212,7 @@ function keyBytes(key: string, encoding: 'base64' | undefined): Buffer {
   return Buffer.from(key, encoding ?? 'utf8')
 }
 
-/** Shard by shard, from whatever replica answers. What nobody has is named, and costs nothing else. */
+/** Exports each shard from any reachable replica. Unavailable shards are reported and skipped. */
 async function exportWhatIsLeft(
   registry: Registry,
   session: Session,
@@ -271,7 +271,7 @@ async function exportLines(
   if (isTorn) {
     await write(
       context.stderr,
-      'warning: the export is of several moments: the cluster had no snapshot, or not for as long as this took\n',
+      'warning: the export is not a point-in-time snapshot, because no snapshot was available for its whole duration\n',
     )
   }
   return { keys, bytes }

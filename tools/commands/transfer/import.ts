@@ -1,6 +1,6 @@
 /**
- * `flotilla import FILE|-`: puts the lines that export has written. A file is read to its end before anything of it is stored, so that a mistake in it costs nothing. What may be
- * tried again is; how far the import is gets noted, and whatever stops it between two batches says how to go on.
+ * `flotilla import FILE|-`: loads the output of `export`. A file is fully validated before the first write. Batches are
+ * retried and checkpointed, and an error between batches includes the command that resumes the import.
  */
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
@@ -14,7 +14,7 @@ import { putOfLine } from '../../transfer/import/line.ts'
 import { beginStream, formOfFile, type Line, LineFault, linesOf } from '../../transfer/import/line-file.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
-/** Lines between two looks at the clock. */
+/** Number of keys validated between progress updates. */
 const CHECKED_PER_LOOK = 1_000
 const WARNINGS_MAX = 20
 
@@ -26,9 +26,9 @@ interface ImportFlags {
 interface Imported {
   readonly file: string
   readonly lines: number
-  /** Those that were written now. */
+  /** Keys written by this run. */
   readonly keys: number
-  /** Those that were there already. */
+  /** Keys that already existed. */
   readonly skipped: number
 }
 
@@ -42,10 +42,10 @@ const COLUMNS: readonly Column<Imported>[] = [
 export function addImport(parent: Command, registry: Registry): void {
   parent
     .command('import')
-    .description('put the keys and values that export has written')
-    .argument('<file>', 'a file of lines of JSON, or - for standard input')
-    .option('--resume', 'go on where an interrupted import of this file ended')
-    .option('--if-absent', 'leave keys alone that exist already')
+    .description('import keys and values from an export')
+    .argument('<file>', 'newline-delimited JSON file, or - for standard input')
+    .option('--resume', 'resume an interrupted import of this file')
+    .option('--if-absent', 'skip keys that already exist')
     .addHelpText(
       'after',
       `${examples(
@@ -63,7 +63,7 @@ export function addImport(parent: Command, registry: Registry): void {
           items: [imported],
           columns: COLUMNS,
           table: () =>
-            `imported ${imported.keys} keys${imported.skipped > 0 ? `, ${imported.skipped} were there` : ''}`,
+            `imported ${imported.keys} keys${imported.skipped > 0 ? `, skipped ${imported.skipped} existing keys` : ''}`,
           raw: `${JSON.stringify(imported)}\n`,
         })
       }),
@@ -75,14 +75,14 @@ interface ImportOptions {
   readonly isResumed: boolean
 }
 
-/** What is imported, and from where on. */
+/** The input of an import, and the position to resume from. */
 interface Source {
   /** `-` for standard input. */
   readonly file: string
   readonly lines: AsyncIterable<Line>
   readonly size: number | undefined
   readonly checkpoint: CheckpointFile | undefined
-  /** Lines that an earlier import has done. */
+  /** Lines imported by an earlier run. */
   readonly linesBefore: number
 }
 
@@ -94,8 +94,8 @@ async function importStream(session: Session, options: ImportOptions): Promise<I
     return await putLines(session, source, options)
   } catch (error) {
     if (!(error instanceof LineFault)) throw error
-    const rest = error.number > 1 ? '; every line before it is imported' : ''
-    throw refusal(error, rest, 'FILE', [`tail -n +${error.number} FILE | flotilla import -    go on when it is mended`])
+    const rest = error.number > 1 ? '; all preceding lines were imported' : ''
+    throw refusal(error, rest, 'FILE', [`tail -n +${error.number} FILE | flotilla import -    resume after fixing the line`])
   }
 }
 
@@ -125,7 +125,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
   }
 }
 
-/** Reads everything once without storing anything. Rejects with LineFault. */
+/** Validates all lines without writing. Rejects with InvalidLineError. */
 async function check(session: Session, lines: AsyncIterable<Line>, size: number): Promise<void> {
   const progress = new ProgressLine(session.context, 'checked')
   let keys = 0
@@ -156,7 +156,7 @@ async function putLines(
   let bytes = 0
   let linesDone = linesBefore
   let isNoted = checkpoint !== undefined
-  // An import that was killed may have put this one batch without remembering it.
+  // A killed import may have written one batch after its last checkpoint.
   let isCompared = isResumed
   try {
     for await (const batch of batchesOf(lines, warnOncePerField(session))) {
@@ -170,7 +170,7 @@ async function putLines(
       const { endOffset } = batch.last
       if (isNoted && (await checkpoint?.write({ offset: endOffset, lines: linesDone, keys })) === false) {
         isNoted = false
-        await write(session.context.stderr, `warning: how far the import is cannot be noted: ${checkpoint?.refusal}\n`)
+        await write(session.context.stderr, `warning: cannot save the import checkpoint: ${checkpoint?.refusal}\n`)
       }
       const fraction = size === undefined ? undefined : endOffset / Math.max(1, size)
       await progress.show({ keys: keys + skipped, bytes, fraction })
@@ -179,7 +179,7 @@ async function putLines(
   } catch (error) {
     if (!(error instanceof CliError) || linesDone === 0) throw error
     const next = isNoted ? resumeCommand(file) : `tail -n +${linesDone + 1} ${sourceName(file)} | flotilla import -`
-    const done = error.exitCode === EXIT.interrupted ? '' : `; ${linesDone} lines are imported`
+    const done = error.exitCode === EXIT.interrupted ? '' : `; ${linesDone} lines were imported`
     throw new CliError(error.exitCode, error.code, `${error.message}${done}`, [next], error.hint)
   } finally {
     await progress.clear()
@@ -206,11 +206,11 @@ function sourceName(file: string): string {
   return file === '-' ? 'FILE' : shellWord(file)
 }
 
-/** `rest` says what became of the other lines. */
+/** `rest` describes what happened to the other lines. */
 function refusal(fault: LineFault, rest: string, file: string, next: readonly string[]): CliError {
   const cure = fault.isEncoding
-    ? `iconv -f WINDOWS-1252 -t UTF-8 ${file} > NEW_FILE    if that is what it is`
-    : 'flotilla export | head -1                shows what a line looks like'
+    ? `iconv -f WINDOWS-1252 -t UTF-8 ${file} > NEW_FILE    if the file is in Windows-1252`
+    : 'flotilla export | head -1                show the expected format'
   return new CliError(EXIT.usage, 'INVALID_ARGUMENT', `line ${fault.number} ${fault.message}${rest}`, [cure, ...next])
 }
 
@@ -221,5 +221,5 @@ async function sizeOf(file: string): Promise<number> {
   } catch (error) {
     throw fileError('read', file, error)
   }
-  throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${file} is no file`, [`flotilla import - < ${shellWord(file)}`])
+  throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${file} must be a regular file`, [`flotilla import - < ${shellWord(file)}`])
 }

@@ -1,4 +1,4 @@
-/** `flotilla mirror FROM TO`: keeps a second cluster as the first one is, until somebody ends it. */
+/** `flotilla mirror FROM TO`: replicates a cluster asynchronously to a standby cluster. */
 import { type Command, Option } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
 import { CliError, EXIT, readClientTls, Session, UsageError } from '../../cli/index.ts'
@@ -15,29 +15,29 @@ interface MirrorFlags {
   readonly sourceKey?: string
 }
 
-/** Leaves room for where the mirror's note is. */
+/** The checkpoint key contains the prefix, and must fit within the key size limit. */
 const PREFIX_BYTES_MAX = LIMITS.keyBytesMax - 100
 
 export function addMirror(parent: Command, registry: Registry): void {
   parent
     .command('mirror')
-    .description('keep a second cluster as the first one is')
-    .argument('<from>', 'gateways of the cluster that is written, separated by commas')
-    .argument('<to>', 'gateways of the one that is to have the same')
-    .option('--prefix <text>', 'only keys that begin with this text', '')
-    .option('--until-caught-up', 'end when everything is there that was written before (default: follow for ever)')
-    .option('--replace', 'also into a cluster that has keys: what differs is written, and what only it has is deleted')
-    .addOption(new Option('--source-token <token>', 'for <from>; better in FLOTILLA_SOURCE_TOKEN'))
-    .addOption(new Option('--source-ca <file>', 'who signed the certificates of <from> (PEM)'))
-    .addOption(new Option('--source-cert <file>', 'the certificate to show to it (PEM)'))
-    .addOption(new Option('--source-key <file>', 'its key (PEM)'))
+    .description('replicate a cluster asynchronously to a standby cluster')
+    .argument('<from>', 'source gateways, separated by commas')
+    .argument('<to>', 'target gateways, separated by commas')
+    .option('--prefix <text>', 'replicate only keys with this prefix', '')
+    .option('--until-caught-up', 'exit once all earlier writes are replicated (default: run until stopped)')
+    .option('--replace', 'allow a non-empty target: overwrite differing keys and delete extra keys')
+    .addOption(new Option('--source-token <token>', 'token for the source; prefer FLOTILLA_SOURCE_TOKEN'))
+    .addOption(new Option('--source-ca <file>', 'CA certificate of the source (PEM)'))
+    .addOption(new Option('--source-cert <file>', 'client certificate for the source (PEM)'))
+    .addOption(new Option('--source-key <file>', 'private key of that certificate (PEM)'))
     .addHelpText(
       'after',
       `${examples(
         'flotilla mirror http://a1:8080,http://a2:8080 http://b1:8080,http://b2:8080',
-        'flotilla mirror http://a1:8080 http://b1:8080 --until-caught-up    the last step before writers move',
-        'flotilla mirror http://b1:8080 http://a1:8080 --replace            the other way round',
-      )}\n\n--token, --ca, --cert and --key are for <to>. A mirror that is started again goes on where it was. Nobody else may write the same keys in <to>: the mirror ends when somebody does.`,
+        'flotilla mirror http://a1:8080 http://b1:8080 --until-caught-up    catch up before a switchover',
+        'flotilla mirror http://b1:8080 http://a1:8080 --replace            reverse the direction',
+      )}\n\n--token, --ca, --cert and --key apply to the target. A restarted mirror resumes from its checkpoint. The mirror stops if another client writes to the replicated keys in the target.`,
     )
     .action((from: string, to: string, flags: MirrorFlags, command: Command) =>
       mirror(registry, command, from, to, flags),
@@ -53,27 +53,27 @@ async function mirror(
 ): Promise<void> {
   const { context } = registry
   if (command.optsWithGlobals<{ readonly endpoint?: string }>().endpoint !== undefined)
-    throw new UsageError('mirror takes the addresses of both clusters as arguments, and no --endpoint')
+    throw new UsageError('mirror does not accept --endpoint; pass both clusters as arguments')
   if (Buffer.byteLength(flags.prefix) > PREFIX_BYTES_MAX)
-    throw new UsageError(`--prefix has more than ${PREFIX_BYTES_MAX} bytes`)
+    throw new UsageError(`--prefix must be at most ${PREFIX_BYTES_MAX} bytes`)
   const access = {
     token: flags.sourceToken ?? (context.env.FLOTILLA_SOURCE_TOKEN || undefined),
     tls: readClientTls({ ca: flags.sourceCa, cert: flags.sourceCert, key: flags.sourceKey }, '--source-'),
   }
   const source = new Session(command, context, 'ndjson', { name: '<from>', endpoints: from, access })
   const target = new Session(command, context, 'ndjson', { name: '<to>', endpoints: to })
-  if (target.format === 'csv') throw new UsageError('a mirror prints lines or JSON, not csv')
+  if (target.format === 'csv') throw new UsageError('mirror does not support csv output; use table or json')
   context.outliveReaders()
   const ending = new StopRequest(context)
   const interrupted = (): void => {
     if (ending.isRequested) throw new CliError(EXIT.interrupted, 'ABORTED', 'interrupted')
   }
   try {
-    // It knows much of the cluster that no other command needs.
+    // Imported lazily to keep other commands fast.
     const { runMirror } = await import('../../transfer/mirror/run-mirror.ts')
     await runMirror({ source, target, prefix: flags.prefix, interrupted }, flags)
   } catch (error) {
-    // To be stopped is how a mirror usually ends.
+    // A signal is the normal way to stop a mirror, so print no error.
     if (!(error instanceof CliError) || error.exitCode !== EXIT.interrupted) throw error
     registry.exitCode = EXIT.interrupted
   } finally {

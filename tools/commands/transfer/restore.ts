@@ -1,4 +1,4 @@
-/** `flotilla restore DIR`: puts a backup into a cluster, whatever its stores and shards are. */
+/** `flotilla restore DIR`: restores a backup into a cluster with any number of stores and shards. */
 
 import type { Command } from 'commander'
 import { backupsIn, type Complete, chooseBackup, readBackup } from '../../backup/folders.ts'
@@ -27,17 +27,17 @@ const COLUMNS: readonly Column<Result>[] = [
 export function addRestore(parent: Command, registry: Registry): void {
   parent
     .command('restore')
-    .description('put a backup into a cluster')
-    .argument('<dir>', 'a backup, or a folder of several, of which the newest is taken')
-    .option('--resume', 'go on with a restore that was interrupted')
-    .option('--overwrite', 'also into a cluster that has keys: those of the backup replace them, others stay')
-    .option('--salvage', 'of a damaged backup, restore what can be read')
+    .description('restore a backup into a cluster')
+    .argument('<dir>', 'a backup, or a directory of backups (restores the newest)')
+    .option('--resume', 'resume an interrupted restore')
+    .option('--overwrite', 'allow a non-empty cluster: overwrite keys that are in the backup, and keep the others')
+    .option('--salvage', 'restore the readable parts of a corrupt backup')
     .addHelpText(
       'after',
       `${examples(
         'flotilla restore /var/backups/flotilla',
         'flotilla restore /var/backups/flotilla/20260131T030000Z --resume',
-      )}\n\nFiles are checked before anything is written, and what is in the cluster is compared with them afterwards. Nobody should write meanwhile.`,
+      )}\n\nThe backup is verified before the first write, and compared with the cluster afterwards. Stop other writers during a restore.`,
     )
     .action((folder: string, flags: RestoreFlags, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -53,7 +53,7 @@ export function addRestore(parent: Command, registry: Registry): void {
         })
         const result: Result = { backup, takenAt: manifest.takenAt, ...restored }
         const { keys, lost, different } = restored
-        const sentence = `restored ${keys} keys of ${manifest.takenAt}${lost === 0 ? '' : `; ${lost} were damaged and are lost`}`
+        const sentence = `restored ${keys} keys as of ${manifest.takenAt}${lost === 0 ? '' : `; ${lost} were corrupt and could not be restored`}`
         await session.print({
           document: result,
           items: [result],
@@ -62,7 +62,7 @@ export function addRestore(parent: Command, registry: Registry): void {
           raw: `${sentence}\n`,
         })
         if (different === 0) return
-        const message = `${different} keys are not in the cluster as the backup has them: somebody has written there since`
+        const message = `${different} keys differ from the backup, because another client wrote to them during the restore`
         throw new CliError(EXIT.failed, 'PRECONDITION_FAILED', message, ['flotilla watch'])
       }),
     )

@@ -1,4 +1,4 @@
-# Who hears of alerts. It works as it is: alerts are shown at http://127.0.0.1:9093, and nobody is told. Put whom to tell under `receivers`, below.
+# By default, alerts appear at http://127.0.0.1:9093 and no notifications are sent. Configure `receivers` below.
 route:
   receiver: people
   group_by: [alertname]
@@ -6,19 +6,19 @@ route:
   group_interval: 2m
   repeat_interval: 4h
   routes:
-    # Warnings can wait for the morning, and are not repeated before the next one.
+    # Warnings are not urgent, and repeat only daily.
     - matchers: ['severity = "warning"']
       group_wait: 5m
       repeat_interval: 24h
 
 inhibit_rules:
-  # Who knows that a store cannot be asked need not hear that one is missing.
+  # An unreachable store is also missing, so suppress the second alert.
   - source_matchers: ['alertname = "FlotillaStoreUnreachable"']
     target_matchers: ['alertname = "FlotillaStoreMissing"']
 
 receivers:
   - name: people
-    # Take the `# ` away from one of these blocks, or from several, and fill in yours.
+    # Uncomment and fill in one or more of these blocks.
     #
     # webhook_configs: # any program: gets summary, action and runbook_url of each alert as JSON
     #   - url: http://127.0.0.1:8000/alerts

@@ -1,7 +1,7 @@
-# How a Prometheus in Kubernetes finds the stores of ../kubernetes.yaml. Put this job among its scrape_configs, or the file among its scrape_config_files, and
-# mount a token of role read and the certificate of who signed flotilla-tls. It also needs the right to list pods.
+# Scrape job for the stores of ../kubernetes.yaml. Add the job to scrape_configs, or this file to scrape_config_files.
+# Mount a token with the read role and the CA certificate of flotilla-tls, and allow Prometheus to list pods.
 #
-# Each store is asked under the name that its certificate has. Rules for alerts are in alerts.yaml.
+# Each store is scraped under the DNS name in its certificate. The alert rules are in alerts.yaml.
 scrape_configs:
   - job_name: flotilla
     scheme: https

@@ -1,4 +1,4 @@
-/** `docs/operations/alerts.md`, from the alert rules and what to do about them. */
+/** Generates docs/operations/alerts.md from the alert rules and the runbook. */
 import { code, MADE, table } from './markdown.ts'
 import { ALERTS } from './observability/alerts.ts'
 import { RUNBOOK } from './observability/runbook.ts'
@@ -9,7 +9,7 @@ export function alertsPage(): string {
   const rows = ALERTS.map(({ name, severity, ...alert }) => [
     `[${name}](#${headingOf(name)})`,
     severity,
-    alert.for === '0m' ? 'at once' : alert.for,
+    alert.for === '0m' ? 'immediately' : alert.for,
   ])
   const sections = ALERTS.map(({ name, expr }) => {
     const { meaning, steps } = RUNBOOK[name]
@@ -20,29 +20,41 @@ export function alertsPage(): string {
 
 # Alerts
 
-The rules are in [alerts.yaml](../../tools/deploy/observability/alerts.yaml), for any Prometheus. Each alert says what is wrong (\`summary\`), what to do first (\`action\`), and where the rest stands (\`runbook_url\`).
+[alerts.yaml](../../tools/deploy/observability/alerts.yaml) contains the Prometheus rules. Each alert has a \`summary\`,
+a first \`action\` and a \`runbook_url\`.
 
-## Who hears of them
+## Notifications
+
+Start Prometheus with these rules, and Alertmanager at http://127.0.0.1:9093:
 
 \`\`\`sh
 docker compose -f tools/deploy/observability/compose.yaml up
 \`\`\`
 
-runs Prometheus with these rules, and an Alertmanager that shows alerts at http://127.0.0.1:9093 and tells nobody yet. [alertmanager.yaml](../../tools/deploy/observability/alertmanager.yaml) has one place for those who are to hear of them, with a webhook, mail and a chat to choose from. Start it again with \`restart alertmanager\` in place of \`up\`, and try it:
+No notifications are sent until you enable a webhook, email or chat receiver in
+[alertmanager.yaml](../../tools/deploy/observability/alertmanager.yaml). After editing it, run the command above with
+\`restart alertmanager\` instead of \`up\`, and send a test alert:
 
 \`\`\`sh
 curl -X POST http://127.0.0.1:9093/api/v2/alerts -H 'Content-Type: application/json' -d '[{ "labels": { "alertname": "Trial", "severity": "critical" } }]'
 \`\`\`
 
-\`critical\` is for somebody who is woken, \`warning\` can wait for the morning. Nobody hears when Prometheus or Alertmanager themselves are gone: run them on another machine than the stores, and have somebody else ask them.
+A \`critical\` alert should page the on-call engineer; a \`warning\` can wait for working hours. No alert fires if
+Prometheus or Alertmanager fails, so run them on a different machine from the stores and monitor them externally.
 
-### In a Prometheus of your own
+### Using an existing Prometheus
 
-- **Job:** name it ${code(JOB)}, with all stores and gateways as targets. Where there are tokens, it needs one of role \`read\`. On Kubernetes take [prometheus-kubernetes.yaml](../../tools/deploy/observability/prometheus-kubernetes.yaml). [FlotillaStoreUnreachable](#flotillastoreunreachable) also knows pods that are found by their annotations with their labels copied, and the names that a ServiceMonitor or PodMonitor \`flotilla\` gives.
-- **Links:** \`runbook_url\` leads to a page that holds what follows here, \`runbook/alerts.html\` beside the rules. Prometheus serves it with \`--web.user-assets=FOLDER\`, under its \`--web.external-url\`. Where people read something else, replace \`{{ $externalURL }}/user\` in alerts.yaml.
-- **One cluster:** the rules take all that Prometheus sees for one cluster.
+- **Job:** name it ${code(JOB)}, and list all stores and gateways as targets. If authentication is enabled, it needs a
+  token with the \`read\` role. On Kubernetes, use
+  [prometheus-kubernetes.yaml](../../tools/deploy/observability/prometheus-kubernetes.yaml).
+  [FlotillaStoreUnreachable](#flotillastoreunreachable) also matches pods discovered by annotation, if their labels are
+  copied, and the jobs created by a ServiceMonitor or PodMonitor named \`flotilla\`.
+- **Links:** \`runbook_url\` points to \`runbook/alerts.html\`, a copy of the runbook stored next to the rules. With
+  \`--web.user-assets=FOLDER\`, Prometheus serves it under its \`--web.external-url\`. To host it elsewhere, replace
+  \`{{ $externalURL }}/user\` in alerts.yaml.
+- **One cluster:** the rules assume that all scraped stores belong to the same cluster.
 
-## What to do
+## Runbook
 
 ${table(['alert', 'severity', 'after'], rows)}
 

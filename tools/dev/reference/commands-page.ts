@@ -1,4 +1,4 @@
-/** `docs/reference/cli.md`: the help of every command, as the program prints it. */
+/** Generates docs/reference/cli.md from the help text of every command. */
 import { PassThrough } from 'node:stream'
 import type { Command } from 'commander'
 import type { Context } from '../../cli/index.ts'
@@ -9,22 +9,24 @@ const COLUMNS = 110
 
 const INTRODUCTION = `# Command line
 
-The program is \`flotilla\` where the package is installed, and \`node dist/tools/flotilla.js\` in a clone. It speaks HTTP to any store.
+Run the CLI as \`flotilla\` if the package is installed, or as \`node dist/tools/flotilla.js\` in a clone. It connects to
+any gateway over HTTP.
 
-- **Output:** a table on a terminal, JSON in a pipe; \`-o table|json|csv|ndjson|raw\` chooses. In a pipe \`get\` writes the raw bytes of the value and nothing else. \`NO_COLOR\` is honoured.
-- **Errors** go to standard error: the code, one sentence, and the next command to try. [errors.md](errors.md) lists the codes.
-- **What cannot be taken back** asks first; in a pipe it needs \`-y\`. \`--dry-run\` shows what would happen.
-- **\`--wait\`** follows what was started to its end; \`--wait 30s\` for so long.
+- **Output** is a table on a terminal and JSON when piped, except that a piped \`get\` writes only the raw value. Choose a
+  format with \`-o table|json|csv|ndjson|raw\`. \`NO_COLOR\` disables colours.
+- **Errors** go to standard error, with a [code](errors.md), a message and a suggested command.
+- **Irreversible actions** ask for confirmation, and require \`-y\` in scripts. \`--dry-run\` previews a change.
+- **\`--wait\`** waits up to 30 seconds for an operator to finish. Set another limit with, for example, \`--wait 5m\`.
 
 | exit code | meaning |
 |---|---|
-| 0 | ok; also \`del\` of a key that does not exist |
-| 1 | failed |
-| 2 | usage, or a bad configuration |
+| 0 | success, including \`del\` of a missing key |
+| 1 | failure |
+| 2 | invalid usage or configuration |
 | 3 | not found |
-| 4 | a condition does not hold |
-| 5 | unavailable or overloaded: the same may succeed later |
-| 6 | it is not known whether the write happened |
+| 4 | condition failed |
+| 5 | unavailable or overloaded; a retry may succeed |
+| 6 | the outcome of a write is unknown |
 | 130 | interrupted |`
 
 export async function commandsPage(): Promise<string> {
@@ -41,7 +43,7 @@ export async function commandsPage(): Promise<string> {
 
 ${INTRODUCTION}
 
-## Options of every command
+## Global options
 
 \`\`\`text
 ${helpOf(program)}
@@ -49,7 +51,7 @@ ${helpOf(program)}
 
 ## All commands
 
-${table(['command', 'does'], list)}
+${table(['command', 'description'], list)}
 
 ${details.join('\n')}`
 }
@@ -67,7 +69,7 @@ function helpOf(command: Command): string {
   return text.trimEnd()
 }
 
-/** A world in which nothing runs and nothing is read. */
+/** A context without real I/O or timers, sufficient for rendering help. */
 function nowhere(): Context {
   return {
     env: {},

@@ -1,4 +1,4 @@
-/** `docs/reference/errors.md`, from the table of errors. */
+/** Generates docs/reference/errors.md from the error table. */
 import { ERROR_TABLE, PROCESS_ERRORS } from '../../../src/protocol/index.ts'
 import { code, MADE, table } from './markdown.ts'
 
@@ -18,16 +18,19 @@ export function errorsPage(): string {
 
 # Errors
 
-Every failure has a code, the same over HTTP, in programs and on the command line. \`flotilla explain CODE\` says what stands here.
+Error codes are the same in the HTTP API, the SDK and the CLI. \`flotilla explain CODE\` prints an entry of this page.
 
-- Over HTTP an error is a problem document (\`application/problem+json\`, RFC 9457) with \`code\`, \`retryable\`, \`outcome\`, and \`shard\`, \`leader\` and \`hint\` where they apply.
-- \`reason\`, if present, refines the code: \`upgrade-required\` (a store runs an older release) or \`too-many-shards\` (a watch is too wide for HTTP).
-- In a program it is a \`FlotillaError\` with the same members.
-- The command line prints code, sentence and the next command to standard error, and ends with the exit code below.
+- The HTTP API returns a problem document (\`application/problem+json\`, RFC 9457) with \`code\`, \`retryable\` and
+  \`outcome\`, and with \`shard\`, \`leader\` and \`hint\` where they apply.
+- \`reason\`, if present, refines the code: \`upgrade-required\` (a store runs an older release) or \`too-many-shards\`
+  (a watch is too wide for HTTP).
+- The SDK throws a \`FlotillaError\` with the same fields.
+- The CLI prints the code, a message and a suggested command to standard error, and exits with the code listed below.
 
-\`outcome\` says what became of a write: \`none\` (nothing was done, sending it again is safe), \`applied\`, or \`unknown\` (it may have been applied: read before you write again). Where it is \`unknown\` the command line ends with 6, whatever the code.
+\`outcome\` reports the effect of a write: \`none\` (not applied, and safe to retry), \`applied\`, or \`unknown\` (possibly
+applied; read the key before writing again). If the outcome is \`unknown\`, the CLI always exits with code 6.
 
-${table(['code', 'HTTP', 'exit code', 'the same request may succeed later'], overview)}
+${table(['code', 'HTTP', 'exit code', 'retryable'], overview)}
 
 ${sections.join('\n')}
 ## Process errors

@@ -1,19 +1,19 @@
-/** `docs/reference/events.md`, from the catalogue of events. */
+/** Generates docs/reference/events.md from the event catalogue. */
 import { EVENT_CATALOGUE, type EventDefinition, type EventFamily } from '../../../src/base/index.ts'
 import { code, MADE, table } from './markdown.ts'
 
 const FAMILIES: readonly (readonly [EventFamily, string])[] = [
-  ['process', 'The process'],
+  ['process', 'Process'],
   ['raft', 'Elections and leaders'],
   ['replica', 'Replicas and members'],
   ['shard', 'Splits and merges'],
-  ['log', 'The log'],
+  ['log', 'Raft log'],
   ['snapshot', 'Snapshots'],
   ['storage', 'Storage'],
-  ['placement', 'The placement driver'],
+  ['placement', 'Placement driver'],
   ['transport', 'Connections'],
-  ['gateway', 'The gateway'],
-  ['events', 'The events themselves'],
+  ['gateway', 'Gateway'],
+  ['events', 'Event delivery'],
 ]
 
 export function eventsPage(): string {
@@ -28,9 +28,14 @@ export function eventsPage(): string {
 
 # Events
 
-What a store tells of itself, ${all.length} types. Each event has an \`id\`, \`ts\`, \`level\`, \`type\` and \`store\`, and where they apply \`group\` (the shard), \`term\`, \`index\`, \`peer\` (another store) and \`traceId\`; the last column
-below is its \`data\`. They go to standard error from \`observability.log.level\` on, and all of them into a bounded history in the data directory. \`GET /events\` and \`flotilla events\` show those of all stores as one list.
-Types marked \`on demand\` happen with every write; they exist only while somebody asks for exactly them: \`flotilla events -f --type log_committed\`.
+Stores emit ${all.length} types of event. Every event has \`id\`, \`ts\`, \`level\`, \`type\` and \`store\`. Where they apply, it also
+has \`group\` (the shard), \`term\`, \`index\`, \`peer\` (another store), \`traceId\` and the \`data\` fields listed below.
+
+Events at or above \`observability.log.level\` are logged to standard error. Each store also keeps a bounded event
+history in its data directory. \`GET /events\` and \`flotilla events\` merge the histories of all stores.
+
+Types marked \`on demand\` occur on every write, so they are emitted only while a client subscribes to them by name:
+\`flotilla events -f --type log_committed\`.
 
 ${sections.join('\n')}`
 }

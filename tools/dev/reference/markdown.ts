@@ -1,4 +1,4 @@
-/** What the reference pages share: the line that says who made them, tables, and text that must not end a cell. */
+/** Markdown helpers for the generated reference pages. */
 export const MADE = '<!-- Made by `npm run reference` from the sources. Do not edit. -->'
 
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -6,7 +6,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return [line(head), `|${'---|'.repeat(head.length)}`, ...rows.map(line)].join('\n')
 }
 
-/** Outside of code, `<revision>` would be taken for HTML and vanish. */
+/** Escapes a table cell. Outside code spans, text such as `<revision>` would be parsed as HTML and disappear. */
 function cell(text: string): string {
   const parts = text.split('`').map((part, place) => (place % 2 === 0 ? part.replaceAll('<', '\\<') : part))
   return parts.join('`').replaceAll('|', '\\|').replaceAll('\n', ' ')

@@ -1,4 +1,4 @@
-/** `docs/reference/metrics.md`, from the catalogue of metrics. */
+/** Generates docs/reference/metrics.md from the metric catalogue. */
 
 import { FIGURES, type FigureDefinition } from '../../../src/base/index.ts'
 import { METRICS, type MetricDefinition, type MetricOwner } from '../../../src/observe/index.ts'
@@ -26,8 +26,12 @@ export function metricsPage(): string {
 
 # Metrics
 
-What \`GET /metrics\` of a store says, ${all.length} metrics in the text format of Prometheus, and Node's own (\`nodejs_*\`, \`process_*\`) beside them. All speak of one store; a sum over stores speaks of the cluster. Series with the
-label \`group\` (a shard's id) exist for the 50 busiest replicas of a store only; totals cover all of them. Dashboards and alert rules made from this table are in [tools/deploy/observability](../../tools/deploy/observability/compose.yaml); [alerts.md](../operations/alerts.md) says what to do about each alert.
+\`GET /metrics\` returns these ${all.length} metrics in the Prometheus text format, along with the Node.js runtime metrics
+(\`nodejs_*\`, \`process_*\`). Each value describes one store; aggregate across stores for the cluster. Series with a
+\`group\` label (the shard id) are exported only for a store's 50 busiest replicas, but totals include all replicas.
+
+Dashboards and alert rules are in [tools/deploy/observability](../../tools/deploy/observability/compose.yaml). See the
+[runbook](../operations/alerts.md) for how to respond to each alert.
 
 ${sections.join('\n')}
 ${keptFigures()}`
@@ -42,8 +46,9 @@ function keptFigures(): string {
   ])
   return `## Kept for two weeks
 
-Each store keeps these figures of its own, also where nobody scrapes it: every 10 s for a day, and every 2 min for two weeks. \`GET /admin/history\`, \`flotilla history\` and the console show them; where several moments become one, it has their mean or the highest of them.
+Each store records these metrics even without Prometheus, at 10-second resolution for a day and at 2-minute resolution
+for two weeks. View them with \`GET /admin/history\`, \`flotilla history\` or the console. Downsampling keeps the mean or
+the highest value, as listed.
 
-${table(['figure', 'unit', 'joined', 'meaning'], rows)}
-`
+${table(['metric', 'unit', 'downsampling', 'meaning'], rows)}\n`
 }

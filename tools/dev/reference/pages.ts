@@ -1,7 +1,4 @@
-/**
- * The reference pages, made from the catalogues in the sources. `generate.ts` writes them; a test checks that what is committed is what these functions say.
- */
-
+/** The list of generated files. `generate.ts` writes them, and a test checks that the committed copies are current. */
 import { alertsPage } from './alerts-page.ts'
 import { apiPage } from './api-page.ts'
 import { commandsPage } from './commands-page.ts'
@@ -12,7 +9,7 @@ import { observabilityFiles } from './observability/files.ts'
 import { routesPage } from './routes-page.ts'
 import { settingsPage } from './settings-page.ts'
 
-/** Path in the repository, to the text that belongs there. */
+/** Maps repository paths to their content. */
 export async function referencePages(): Promise<ReadonlyMap<string, string>> {
   return new Map([
     ['docs/operations/alerts.md', alertsPage()],

@@ -1,4 +1,4 @@
-/** JSON Schema as the types of TypeScript, which are shorter and which every reader of the HTTP page knows. */
+/** Renders JSON Schema as TypeScript types, which are shorter and easier to read in the HTTP reference. */
 import { code } from './markdown.ts'
 
 export interface Schema {
@@ -58,7 +58,7 @@ export function nameOf(reference: string): string {
   return reference.slice(reference.lastIndexOf('/') + 1)
 }
 
-/** The members of a document, one a line, with what is said of them. */
+/** Renders a named schema with one field per line, and descriptions as comments. */
 export function documentText(name: string, schema: Schema): string {
   const { properties, required = [] } = schema
   if (properties === undefined) return `type ${name} = ${typeText(schema)}`
@@ -69,7 +69,7 @@ export function documentText(name: string, schema: Schema): string {
   return `interface ${name} {\n${lines.join('\n')}\n}`
 }
 
-/** What a parameter may be, in words. */
+/** Describes the allowed values of a parameter. */
 export function valueText(schema: Schema | undefined): string {
   if (schema === undefined || schema.type === 'string') {
     return schema?.enum?.map((value) => code(String(value))).join(', ') ?? 'text'

@@ -1,22 +1,23 @@
-/** `docs/reference/configuration.md`, from the schema of the configuration. */
+/** Generates docs/reference/configuration.md from the configuration schema. */
 import { SETTINGS, type Setting } from '../../../src/server/config/index.ts'
 import { code, MADE, table } from './markdown.ts'
 
 const SECTIONS: Readonly<Record<string, string>> = {
-  cluster: 'The cluster',
-  store: 'The store',
-  transport: 'The way to the other stores',
-  storage: 'The disk',
+  cluster: 'Cluster',
+  store: 'Store',
+  transport: 'Transport',
+  storage: 'Storage',
   watch: 'Watches',
   raft: 'Raft',
-  placement: 'Shards and their places',
-  gateway: 'The gateway',
-  observability: 'What a store tells of itself',
+  placement: 'Placement',
+  gateway: 'Gateway',
+  observability: 'Observability',
 }
 
 const INTRODUCTION = `# Configuration
 
-A store reads YAML or JSON: \`flotilla start -c FILE\`. \`flotilla init\` writes such a file with comments, \`flotilla config validate FILE\` checks one and names every mistake with its line.
+A store reads a YAML or JSON file: \`flotilla start -c FILE\`. Generate a commented file with \`flotilla init\`, and check it
+with \`flotilla config validate FILE\`.
 
 \`\`\`yaml
 cluster:
@@ -32,13 +33,16 @@ gateway:
   listen: 127.0.0.1:8080
 \`\`\`
 
-- **Who wins:** flags (\`--set raft.tickMs=20\`) beat the environment (\`FLOTILLA_RAFT__TICK_MS=20\`; only names with \`__\` are settings), which beats the file, which beats the defaults.
-- **Mistakes** are errors: unknown keys, wrong types and contradictions, all at once, with file, line and column.
-- **Sizes** are written \`64MiB\`, **durations** \`5m\`, **paths** in full, because only shells replace \`~\`.
-- **Encoding:** UTF-8, or UTF-16 as Windows saves it.
-- **While the cluster runs**, settings marked *live* can be changed for all stores, through any of them: \`flotilla config set NAME VALUE\` or \`PATCH /admin/config\`. The placement driver keeps them; they beat flags, environment and file on every store, take effect without a restart,
-  and hold for stores that start or join later. \`null\` returns a setting to what the process was started with.
-- \`flotilla config show --effective\` lists every setting with its value, default and source, \`flotilla config history\` who changed what.`
+- **Precedence**, from highest to lowest: flags (\`--set raft.tickMs=20\`), environment variables
+  (\`FLOTILLA_RAFT__TICK_MS=20\`; only names with \`__\` are settings), the file, and the defaults.
+- **Validation** reports all unknown keys, wrong types and conflicting values at once, with file, line and column.
+- **Units:** write sizes as \`64MiB\` and durations as \`5m\`. \`~\` is not expanded in paths.
+- **Encoding:** UTF-8 or UTF-16.
+- **Live settings** can be changed cluster-wide, without a restart, by \`flotilla config set NAME VALUE\` or
+  \`PATCH /admin/config\` on any store. The placement driver stores them. They override all other sources, including on
+  stores that start or join later. Setting \`null\` restores each process's startup value.
+- \`flotilla config show --effective\` lists each setting's value, default and source. \`flotilla config history\` lists
+  changes and their authors.`
 
 export function settingsPage(): string {
   const all = [...SETTINGS.values()]

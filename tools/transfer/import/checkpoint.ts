@@ -1,6 +1,7 @@
 /**
- * How far an import has come, in a small file beside the one that is imported, or under the person's own folder for such notes where that cannot be written. It is written
- * anew after every batch that the cluster has acknowledged, so an import that was killed repeats at most the one batch that was on its way, and that one is compared first.
+ * The checkpoint of an import, stored next to the input file or, if that fails, in the user's state directory. It is
+ * updated after every acknowledged batch, so a killed import repeats at most one batch, which it compares before
+ * writing.
  */
 import { createHash } from 'node:crypto'
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
@@ -10,24 +11,24 @@ import { type Context, fileError, UsageError } from '../../cli/index.ts'
 import { stateFolder } from '../../cli/state-folder.ts'
 
 export interface Checkpoint {
-  /** Of the file that is imported. */
+  /** The size of the input file in bytes. */
   readonly size: number
-  /** Everything before this byte is imported. */
+  /** All input before this byte offset has been imported. */
   readonly offset: number
   readonly lines: number
   readonly keys: number
 }
 
 export class CheckpointFile {
-  /** In the order of preference. */
+  /** Candidate paths, in order of preference. */
   readonly #places: readonly string[]
   readonly #size: number
-  /** Undefined when it can be written nowhere. */
+  /** Undefined if no candidate path is writable. */
   #place: string | undefined
-  /** Why it cannot be written beside the file. */
+  /** The first write error. */
   #refusal = ''
 
-  /** `size` is that of `imported`, in bytes. */
+  /** `size` is the size of the input file in bytes. */
   constructor(imported: string, size: number, env: Context['env']) {
     const notes = stateFolder(env)
     const name = createHash('sha256').update(path.resolve(imported)).digest('hex').slice(0, 16)
@@ -39,32 +40,31 @@ export class CheckpointFile {
     this.#size = size
   }
 
-  /** Where it is now. */
   get path(): string {
     return this.#place ?? ''
   }
 
-  /** Undefined when there is none. Rejects with UsageError when it belongs to other content. */
+  /** Returns undefined if there is no checkpoint. Rejects with UsageError if it does not match the input. */
   async read(): Promise<Checkpoint | undefined> {
     for (const place of this.#places) {
       const text = await readIfThere(place)
       if (text === undefined) continue
       const checkpoint = parse(text)
       if (checkpoint === undefined || checkpoint.size !== this.#size || checkpoint.offset > checkpoint.size)
-        throw new UsageError(`${place} belongs to another file; without it the import starts over`)
+        throw new UsageError(`${place} belongs to another file; delete it to start over`)
       this.#place = place
       return checkpoint
     }
     return undefined
   }
 
-  /** False when there is no place left for it; `refusal` says why. Nothing is tried again then. */
+  /** Returns false if no path is writable, with the reason in `writeError`. Failed paths are not retried. */
   async write(checkpoint: Omit<Checkpoint, 'size'>): Promise<boolean> {
     while (this.#place !== undefined) {
       const refusal = await this.#writeTo(this.#place, checkpoint)
       if (refusal === undefined) return true
       this.#refusal ||= refusal
-      // What stands there would be an old word beside a new one.
+      // Remove the stale checkpoint, which would take precedence over the one at the next path.
       await rm(this.#place, { force: true }).catch(() => {})
       this.#place = this.#places[this.#places.indexOf(this.#place) + 1]
     }
@@ -79,9 +79,9 @@ export class CheckpointFile {
     if (this.#place !== undefined) await rm(this.#place, { force: true })
   }
 
-  /** Why not, or undefined. */
+  /** Returns an error message, or undefined on success. */
   async #writeTo(place: string, checkpoint: Omit<Checkpoint, 'size'>): Promise<string | undefined> {
-    // Renamed, so that a crash leaves the old one or the new one.
+    // Write and rename, so that the update is atomic.
     const temporary = `${place}.new`
     try {
       if (place !== this.#places[0]) await mkdir(path.dirname(place), { recursive: true, mode: 0o700 })
@@ -112,7 +112,7 @@ function parse(text: string): Checkpoint | undefined {
     if (!isCount(size) || !isCount(offset) || !isCount(lines) || !isCount(keys)) return undefined
     return { size, offset, lines, keys }
   } catch {
-    // Somebody else's file.
+    // The file is not a checkpoint.
     return undefined
   }
 }

@@ -1,7 +1,4 @@
-/**
- * Lines of NDJSON in files and streams, in UTF-8 or whatever else the beginning says, with the places where they end, so that work that was interrupted can go on.
- * Knows nothing of what the lines say.
- */
+/** Splits UTF-8 or UTF-16 input into lines without parsing them. Tracks byte offsets so that an import can resume. */
 import { isUtf8 } from 'node:buffer'
 import { type FileHandle, open } from 'node:fs/promises'
 import { TextDecoder } from 'node:util'
@@ -9,20 +6,19 @@ import { noUtf8, TEXT_HEAD_BYTES, type TextForm, textFormOf } from '../../../src
 
 export interface Line {
   readonly text: string
-  /** Counted from 1. */
+  /** One-based line number. */
   readonly number: number
-  /** Where the next line begins, in bytes from the beginning. */
+  /** The byte offset of the next line. */
   readonly endOffset: number
 }
 
-/** What is wrong with one line. */
 export class LineFault extends Error {
   override readonly name = 'LineFault'
   readonly number: number
-  /** The line may be right, and its bytes are not. */
+  /** True if the line is not valid UTF-8. */
   readonly isEncoding: boolean
 
-  /** `why` goes on after "line 3". */
+  /** `why` must complete a sentence that starts with "line N". */
   constructor(number: number, why: string, isEncoding = false) {
     super(why)
     this.number = number
@@ -30,28 +26,28 @@ export class LineFault extends Error {
   }
 }
 
-/** Where to begin, and in which encoding. */
+/** The position and encoding with which to start reading. */
 export interface Beginning {
   readonly form: TextForm
-  /** In bytes. */
+  /** Byte offset. */
   readonly offset: number
-  /** Of the first line. */
+  /** The line number at `offset`. */
   readonly number: number
 }
 
 const NEWLINE = 0x0a
 const BLOCK_BYTES = 64 * 1024
-/** A value of the greatest length, all of it escaped, in UTF-16, needs 12 MiB. */
+/** A maximum-size value takes 12 MiB when fully escaped and encoded as UTF-16. */
 const LINE_BYTES_MAX = 16 * 1024 * 1024
 
-/** Throws LineFault for a beginning that is no text. */
+/** Detects the encoding from the first bytes. Throws InvalidLineError if they are not text. */
 export function formOf(head: Uint8Array): TextForm {
   const form = textFormOf(head)
   if ('ok' in form) throw new LineFault(form.line, form.why)
   return form
 }
 
-/** The form that a file begins with. Rejects with LineFault, or a system error. */
+/** Detects a file's encoding. Rejects with InvalidLineError or a system error. */
 export async function formOfFile(path: string): Promise<TextForm> {
   const file = await open(path)
   try {
@@ -62,7 +58,7 @@ export async function formOfFile(path: string): Promise<TextForm> {
   }
 }
 
-/** A stream from its beginning: its form, and all of its bytes. */
+/** Detects a stream's encoding, and returns its content without the byte order mark. */
 export async function beginStream(
   stream: AsyncIterable<Buffer>,
 ): Promise<{ readonly form: TextForm; readonly chunks: AsyncIterable<Buffer> }> {
@@ -81,7 +77,7 @@ export async function beginStream(
   return { form, chunks: all() }
 }
 
-/** All lines; the last one may lack its end. `chunks` begin at `offset`. Throws LineFault. */
+/** Yields all lines, including an unterminated last one. `chunks` must start at `offset`. Throws InvalidLineError. */
 export function linesOf(chunks: AsyncIterable<Buffer>, { form, offset, number }: Beginning): AsyncGenerator<Line> {
   return form.encoding === 'utf-8'
     ? linesOfUtf8(chunks, offset, number)
@@ -139,21 +135,21 @@ async function* linesOfUtf16(
   if (rest !== '') yield { text: rest, number: count, endOffset: at + 2 * rest.length }
 }
 
-/** Of the next bytes, or of the end. The fault may lie a few lines after `number`. */
+/** Decodes a chunk, or flushes the decoder if `bytes` is undefined. An error may be some lines after `number`. */
 function utf16Text(decoder: TextDecoder, bytes: Buffer | undefined, number: number): string {
   try {
     return bytes === undefined ? decoder.decode() : decoder.decode(bytes, { stream: true })
   } catch {
     // The only error of a fatal decoder is malformed input.
-    throw new LineFault(number, 'or one soon after it is not UTF-16, though the file begins as such')
+    throw new LineFault(number, 'or a later line is not valid UTF-16, although the file starts as UTF-16')
   }
 }
 
 function tooLong(number: number): LineFault {
-  return new LineFault(number, `has more than ${LINE_BYTES_MAX / 1024 / 1024} MiB, which no line of an export has`)
+  return new LineFault(number, `exceeds the limit of ${LINE_BYTES_MAX / 1024 / 1024} MiB`)
 }
 
-/** The last line of a file that has its end, and how many bytes the file has up to there; what follows is the torn beginning of another. */
+/** Returns the last newline-terminated line and its end offset. Any bytes after it are a partially written line. */
 export async function lastWholeLine(file: FileHandle): Promise<{ text: string | undefined; endOffset: number }> {
   const { size } = await file.stat()
   let tail = Buffer.alloc(0)
@@ -161,7 +157,7 @@ export async function lastWholeLine(file: FileHandle): Promise<{ text: string | 
   for (;;) {
     const end = tail.lastIndexOf(NEWLINE)
     const start = end < 0 ? -1 : tail.lastIndexOf(NEWLINE, end - 1)
-    // A newline at the very beginning of the tail ends an empty line, which nobody writes.
+    // If the only newline is the first byte of the tail, its line starts in an earlier block.
     if (end > 0 && (start >= 0 || begin === 0)) {
       return { text: tail.subarray(start + 1, end).toString('utf8'), endOffset: begin + end + 1 }
     }

@@ -1,4 +1,4 @@
-/** What one line of an import means, and what people are told about one that means nothing. Pure. */
+/** Parses and validates one line of an import, with specific errors for common mistakes. */
 import { isCount, LIMITS } from '../../../src/base/index.ts'
 import { type Line, LineFault } from './line-file.ts'
 
@@ -14,15 +14,15 @@ export interface Put {
 const FIELDS = new Set(['key', 'keyEncoding', 'value', 'encoding', 'expiresIn', 'ttl', 'revision'])
 const CONSUL_FIELDS = new Set(['key', 'flags', 'value', 'namespace', 'partition'])
 
-/** Returns undefined for an empty line, and reports each field that is not imported. Throws `LineFault`. */
+/** Returns undefined for an empty line, and reports each field that is not imported. Throws `InvalidLineError`. */
 export function putOfLine({ text, number }: Line, onIgnored?: (field: string) => void): Put | undefined {
   if (text.trim() === '') return undefined
   const refuse = (why: string): LineFault => new LineFault(number, why)
   const line = parse(text, refuse)
-  if (line.error !== undefined) throw refuse('says that the export before it failed')
+  if (line.error !== undefined) throw refuse('is an error record from a failed export')
   const { key, value } = line
-  if (typeof key !== 'string' || key === '') throw refuse('has no key')
-  if (typeof value !== 'string') throw refuse('has no value')
+  if (typeof key !== 'string' || key === '') throw refuse('must have a non-empty string "key"')
+  if (typeof value !== 'string') throw refuse('must have a string "value"')
   // `consul kv export` writes exactly these fields, with the value in base64.
   const isConsul = typeof line.flags === 'number' && Object.keys(line).every((field) => CONSUL_FIELDS.has(field))
   if (onIgnored !== undefined)
@@ -63,40 +63,40 @@ function parse(text: string, refuse: (why: string) => LineFault): Fields {
   try {
     line = JSON.parse(text)
   } catch (error) {
-    // JSON.parse rejects in this one way.
+    // JSON.parse reports the position only in its message.
     const position = / at position ([0-9]+)/.exec(String(error))?.[1]
-    const from = position === undefined ? '' : ` from character ${Number(position) + 1} on`
-    throw refuse(MISTAKEN.find(({ form }) => form.test(text))?.why ?? `is not JSON${from}`)
+    const from = position === undefined ? '' : ` at character ${Number(position) + 1}`
+    throw refuse(MISTAKEN.find(({ form }) => form.test(text))?.why ?? `is not valid JSON${from}`)
   }
   if (Array.isArray(line)) throw refuse(LIST)
-  if (typeof line !== 'object' || line === null) throw refuse('is not a JSON object')
+  if (typeof line !== 'object' || line === null) throw refuse('must be a JSON object')
   return line
 }
 
-const LIST = 'is a JSON list; import takes one object a line: jq -c ".[]" makes them of it'
+const LIST = 'is a JSON array; convert it to one object per line with jq -c ".[]"'
 
-/** What people hand over in place of lines of JSON, by how it begins or ends. */
+/** Recognises other formats that are often passed instead of NDJSON. */
 const MISTAKEN: readonly { readonly form: RegExp; readonly why: string }[] = [
-  { form: /^\s*(?:`{3}|~{3})/, why: 'belongs to a code block of Markdown; take it out' },
+  { form: /^\s*(?:`{3}|~{3})/, why: 'is a Markdown code fence; remove it' },
   { form: /^\s*\[/, why: LIST },
-  { form: /^\s*(?:#|\/\/|\/\*)/, why: 'is a comment, which JSON does not have' },
-  { form: /\}\s*\r\s*\{/, why: "is many lines that end with CR alone; tr '\\r' '\\n' mends them" },
-  { form: /\}\s*,\s*$/, why: 'ends with a comma, as items of a list do; every line stands for itself' },
-  { form: /^\s*\{\s*$/, why: 'only begins an object; import takes a whole one a line: jq -c . makes them' },
-  { form: /^\s*"?key"?\s*[,;\t]/i, why: 'looks like CSV; import takes lines of JSON, as flotilla export writes them' },
+  { form: /^\s*(?:#|\/\/|\/\*)/, why: 'is a comment, which JSON does not allow' },
+  { form: /\}\s*\r\s*\{/, why: "uses CR line endings; convert them with tr '\\r' '\\n'" },
+  { form: /\}\s*,\s*$/, why: 'must not end with a comma' },
+  { form: /^\s*\{\s*$/, why: 'starts a multi-line object; convert the file with jq -c .' },
+  { form: /^\s*"?key"?\s*[,;\t]/i, why: 'looks like CSV; the input must have one JSON object per line' },
   {
     form: /^\s*\{[\s\S]*[^}\s]\s*$/,
-    why: 'is not JSON: it breaks off, as the last line of an interrupted export does',
+    why: 'is truncated JSON, possibly from an interrupted export',
   },
 ]
 
 function isBase64(encoding: unknown, text: string, refuse: (why: string) => LineFault): boolean {
   if (encoding === undefined || encoding === 'utf8') {
-    // Half a pair has no bytes in UTF-8.
-    if (!text.isWellFormed()) throw refuse('has half a surrogate pair, which is no character')
+    // An unpaired surrogate cannot be encoded as UTF-8.
+    if (!text.isWellFormed()) throw refuse('contains an unpaired surrogate')
     return false
   }
-  if (encoding !== 'base64') throw refuse('has an encoding that is neither utf8 nor base64')
+  if (encoding !== 'base64') throw refuse('must use the encoding utf8 or base64')
   if (Buffer.from(text, 'base64').toString('base64') !== text) throw refuse('has malformed base64')
   return true
 }

@@ -1,7 +1,4 @@
-/**
- * The alert rules for Prometheus, as data: what is wrong, how long it must last, and what somebody who is woken by it does first. The rest of what to do is in
- * `runbook.ts`.
- */
+/** The Prometheus alert rules, each with a summary and a first action. The full procedures are in `runbook.ts`. */
 import { quantile, ratePerSecond, series, sumBy } from './expressions.ts'
 import { UNREACHABLE } from './scrape-jobs.ts'
 
@@ -9,7 +6,7 @@ export interface Alert {
   readonly name: string
   readonly expr: string
   readonly for: string
-  /** `critical` wakes people; `warning` waits for the morning. */
+  /** `critical` pages the on-call engineer; `warning` can wait for working hours. */
   readonly severity: 'critical' | 'warning'
   readonly summary: string
   readonly action: string
@@ -18,7 +15,7 @@ export interface Alert {
 const HTTP = 'flotilla_http_request_duration_seconds'
 const FIVE = '5m'
 
-/** Stores that belong to the cluster; one that is gone, or has yet to come, does not answer. */
+/** The states in which a store is expected to be running. */
 const MEMBERS = 'state=~"up|draining|decommissioning"'
 
 export const ALERTS = [
@@ -27,56 +24,56 @@ export const ALERTS = [
     expr: UNREACHABLE,
     for: '1m',
     severity: 'critical',
-    summary: 'Store or gateway {{ $labels.instance }} cannot be asked for its metrics.',
-    action: 'See whether its process runs; the end of its log says why not.',
+    summary: 'Store or gateway {{ $labels.instance }} cannot be scraped.',
+    action: 'Check that the process is running, and read the end of its log.',
   },
   {
     name: 'FlotillaStoreMissing',
     expr: `max(${sumBy(['instance'], series('placement_stores', MEMBERS))}) - count(${series('flotilla_replicas')}) > 0`,
     for: FIVE,
     severity: 'warning',
-    summary: 'Stores of the cluster that Prometheus hears nothing of: {{ $value }}.',
-    action: 'flotilla status names stores that do not answer; one that answers is missing in the scrape job.',
+    summary: '{{ $value }} stores of the cluster report no metrics.',
+    action: 'Run flotilla status to find unreachable stores. If all are reachable, add the missing scrape targets.',
   },
   {
     name: 'FlotillaNotWatched',
     expr: `absent(${series('flotilla_build_info')})`,
     for: FIVE,
     severity: 'critical',
-    summary: 'Prometheus hears nothing of any store or gateway, so no other alert can tell what is wrong.',
-    action: 'See whether the cluster runs (flotilla status), then the targets of Prometheus.',
+    summary: 'No store or gateway reports metrics, so alerts that depend on them cannot fire.',
+    action: 'Check the cluster with flotilla status, then check the Prometheus targets.',
   },
   {
     name: 'FlotillaStoreNotReady',
     expr: `${series('flotilla_ready')} == 0`,
     for: '2m',
     severity: 'critical',
-    summary: 'Store or gateway {{ $labels.instance }} cannot serve.',
-    action: 'GET /readyz there lists the reasons.',
+    summary: 'Store or gateway {{ $labels.instance }} is not ready.',
+    action: 'Request GET /readyz from it to see the reasons.',
   },
   {
     name: 'FlotillaGroupsWithoutLeader',
     expr: `${series('raft_leaderless_replicas')} > 0`,
     for: '1m',
     severity: 'critical',
-    summary: '{{ $value }} replicas on {{ $labels.instance }} know no leader.',
-    action: 'flotilla status names the shards; most replicas of each must be running.',
+    summary: '{{ $value }} replicas on {{ $labels.instance }} have no leader.',
+    action: 'Run flotilla status to list the shards. Each needs a majority of its replicas running.',
   },
   {
     name: 'FlotillaReplicaDamaged',
     expr: `${series('storage_damaged_groups')} > 0`,
     for: '0m',
     severity: 'critical',
-    summary: '{{ $value }} replicas on {{ $labels.instance }} cannot be read from its disk.',
-    action: 'It is made anew from its peers; flotilla events --type corruption_detected says why. Look at the disk.',
+    summary: '{{ $value }} replicas on {{ $labels.instance }} are corrupt.',
+    action: 'They are rebuilt from their peers. Check the disk and flotilla events --type corruption_detected.',
   },
   {
     name: 'FlotillaDamageFound',
     expr: `${series('storage_scrub_findings_total')} > 0`,
     for: '0m',
     severity: 'warning',
-    summary: '{{ $value }} damaged parts were found in the data engine on {{ $labels.instance }}.',
-    action: 'flotilla events --type damage_found says what they are and what follows; then look at the disk.',
+    summary: 'The scrubber found {{ $value }} corrupt regions on {{ $labels.instance }}.',
+    action: 'Run flotilla events --type damage_found for details, then check the disk.',
   },
   {
     name: 'FlotillaBrokerLost',
@@ -84,23 +81,23 @@ export const ALERTS = [
     for: '1m',
     severity: 'critical',
     summary: 'Store or gateway {{ $labels.instance }} has no connection to the NATS servers.',
-    action: 'See whether the servers of transport.servers run and can be reached from there.',
+    action: 'Check that the servers in transport.servers are running and reachable from that host.',
   },
   {
     name: 'FlotillaNoPlacementDriver',
     expr: `${sumBy([], series('placement_driver_leads'))} == 0`,
     for: '1m',
     severity: 'critical',
-    summary: 'No store acts as placement driver: reads and writes go on, nothing is moved, split or repaired.',
-    action: 'Group 1 has no leader; most of its replicas must be running.',
+    summary: 'No placement driver is active. Reads and writes continue, but shards are not moved, split or repaired.',
+    action: 'Shard 1 has no leader. Start a majority of its replicas.',
   },
   {
     name: 'FlotillaPlacementDriverSilent',
     expr: `${series('placement_unanswered_seconds')} > 30`,
     for: '1m',
     severity: 'warning',
-    summary: 'The placement driver has not answered store {{ $labels.instance }} for {{ $value }} s.',
-    action: 'flotilla status names the driver; see whether the two can reach each other.',
+    summary: 'The placement driver has not responded to store {{ $labels.instance }} for {{ $value }} s.',
+    action: 'Find the placement driver with flotilla status, and check its connectivity to this store.',
   },
   {
     name: 'FlotillaRequestsFail',
@@ -108,15 +105,15 @@ export const ALERTS = [
     for: FIVE,
     severity: 'critical',
     summary: '{{ $value | humanizePercentage }} of all requests fail.',
-    action: 'The code in the answers says why; flotilla explain CODE says what to do.',
+    action: 'Look up the error code of the responses with flotilla explain CODE.',
   },
   {
     name: 'FlotillaRequestsSlow',
     expr: `${quantile(0.99, HTTP, ['instance'], 'route=~"/kv.*",method!="DELETE"', FIVE)} > 1`,
     for: FIVE,
     severity: 'warning',
-    summary: 'One request of a hundred takes more than {{ $value | humanizeDuration }} at {{ $labels.instance }}.',
-    action: 'The dashboard on performance shows whether disk, quorum or processor is late.',
+    summary: 'The p99 request latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}.',
+    action: 'Check disk, replication and CPU on the performance dashboard.',
   },
   {
     name: 'FlotillaDiskFull',
@@ -124,9 +121,9 @@ export const ALERTS = [
     for: '0m',
     severity: 'critical',
     summary:
-      'The disk of store {{ $labels.instance }} has {{ $value | humanize1024 }}B left, less than its reserve: shards that need it take no writes that grow data.',
+      'Store {{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left, less than its reserve. Shards that depend on it reject writes that add data.',
     action:
-      'Free or add disk there, or add a store; flotilla explain with the name of the store says what moves away from it.',
+      'Free or add disk space, or add a store. Run flotilla explain STORE to see which replicas are moving.',
   },
   {
     name: 'FlotillaDiskFilling',
@@ -134,15 +131,15 @@ export const ALERTS = [
     for: FIVE,
     severity: 'warning',
     summary: 'The disk of store {{ $labels.instance }} is {{ $value | humanizePercentage }} full.',
-    action: 'Add disk or a store before it reaches its reserve: flotilla store ls shows the room of each.',
+    action: 'Add disk space or a store before the reserve is reached. Run flotilla store ls to see free space.',
   },
   {
     name: 'FlotillaDiskSlow',
     expr: `${quantile(0.99, 'storage_sync_duration_seconds', ['instance'], '', FIVE)} > 0.1`,
     for: FIVE,
     severity: 'warning',
-    summary: 'Making the log durable takes {{ $value | humanizeDuration }} at {{ $labels.instance }}.',
-    action: 'Look for others who use that disk.',
+    summary: 'The p99 log sync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}.',
+    action: 'Check for other processes that use the disk.',
   },
   {
     name: 'FlotillaLeadersChange',
@@ -151,22 +148,22 @@ export const ALERTS = [
     severity: 'warning',
     summary: 'Store {{ $labels.instance }} keeps winning elections.',
     action:
-      'flotilla events --type election_won,quorum_lost; pauses of a process or a network that loses messages are the usual causes.',
+      'Run flotilla events --type election_won,quorum_lost. Process pauses and packet loss are the usual causes.',
   },
   {
     name: 'FlotillaApplyingLate',
     expr: `${series('raft_commit_lag_entries')} > 10000`,
     for: FIVE,
     severity: 'warning',
-    summary: 'Store {{ $labels.instance }} is {{ $value }} entries behind what is committed.',
-    action: 'Look at its processor and its flushes on the dashboard on performance.',
+    summary: 'Store {{ $labels.instance }} has {{ $value }} committed entries waiting to be applied.',
+    action: 'Check its CPU and flush latency on the performance dashboard.',
   },
   {
     name: 'FlotillaLoopFull',
     expr: `${ratePerSecond('flotilla_loop_busy_seconds_total', '', FIVE)} > 0.9`,
     for: FIVE,
     severity: 'warning',
-    summary: 'The loop of store {{ $labels.instance }} has no time left.',
+    summary: 'The store loop on {{ $labels.instance }} is saturated.',
     action: 'Move leaders away, or add a store: flotilla rebalance plan.',
   },
   {
@@ -174,8 +171,8 @@ export const ALERTS = [
     expr: `${series('nodejs_eventloop_lag_p99_seconds')} > 0.25`,
     for: FIVE,
     severity: 'warning',
-    summary: 'The event loop of store {{ $labels.instance }} is late by {{ $value | humanizeDuration }}.',
-    action: 'flotilla debug profile shows what takes the time.',
+    summary: 'The p99 event loop delay on {{ $labels.instance }} is {{ $value | humanizeDuration }}.',
+    action: 'Record a profile with flotilla debug profile cpu.',
   },
   {
     name: 'FlotillaFilesRunOut',
@@ -190,15 +187,15 @@ export const ALERTS = [
     expr: `${ratePerSecond('transport_malformed_frames_total', '', FIVE)} > 0`,
     for: FIVE,
     severity: 'warning',
-    summary: 'Store {{ $labels.instance }} receives frames that it cannot read.',
-    action: 'Somebody else publishes on the subjects of this cluster: look at the permissions of the NATS servers.',
+    summary: 'Store {{ $labels.instance }} is receiving malformed frames.',
+    action: 'Check the NATS permissions: another client may be publishing on the subjects of this cluster.',
   },
   {
     name: 'FlotillaEventsLost',
     expr: `${ratePerSecond('flotilla_events_dropped_total', '', FIVE)} > 0`,
     for: FIVE,
     severity: 'warning',
-    summary: 'Store {{ $labels.instance }} loses events.',
+    summary: 'Store {{ $labels.instance }} is dropping events.',
     action: 'An output cannot keep up: see the events of type events_dropped.',
   },
   {
@@ -222,7 +219,7 @@ export const ALERTS = [
     expr: `count(count by (version) (${series('flotilla_build_info')})) > 1`,
     for: '1h',
     severity: 'warning',
-    summary: 'Stores of {{ $value }} versions run beside each other.',
+    summary: 'The cluster is running {{ $value }} different versions.',
     action: 'Finish the rolling upgrade.',
   },
 ] as const satisfies readonly Alert[]

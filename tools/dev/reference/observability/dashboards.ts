@@ -1,6 +1,6 @@
 /**
- * The dashboards for Grafana, as data: which metrics of the catalogue stand where, and the few panels that put several together. What a panel asks and how
- * its numbers are written follows from the catalogue; `grafana.ts` makes the documents.
+ * The Grafana dashboard layouts. Most panels name a metric, and derive their query and unit from the metric catalogue.
+ * `grafana.ts` renders the layouts as JSON.
  */
 import type { MetricName } from '../../../../src/observe/index.ts'
 import { type Query, quantile, ratePerSecond, series, sumBy } from './expressions.ts'
@@ -15,16 +15,16 @@ export interface CustomPanel {
 
 export interface Row {
   readonly title: string
-  /** A name stands for the panel that its catalogue row makes. */
+  /** A metric name selects the default panel for that metric. */
   readonly panels: readonly (MetricName | CustomPanel)[]
 }
 
 export interface Dashboard {
-  /** Part of its address in Grafana, and the name of its file. */
+  /** Used in the dashboard's URL and as its file name. */
   readonly uid: string
   readonly title: string
   readonly description: string
-  /** `instance`: of the stores that are chosen at its top. `cluster`: of all of them together. */
+  /** `instance` shows the stores chosen in a selector; `cluster` aggregates all stores. */
   readonly scope: 'instance' | 'cluster'
   readonly rows: readonly Row[]
 }
@@ -41,30 +41,30 @@ const CHOSEN = 'instance=~"$instance"'
 const HTTP = 'flotilla_http_request_duration_seconds'
 const requestRate = (matcher: string): string => `rate(${HTTP}_count${matcher}[$__rate_interval])`
 
-/** Gateways without a store are ready, too, and have no replicas. */
+/** Excludes storeless gateways, which report readiness but no replicas. */
 const STORES_READY = `${series('flotilla_ready')} and ${series('flotilla_replicas')}`
 
 const OVERVIEW: Dashboard = {
   uid: 'flotilla-overview',
   title: 'Flotilla: cluster overview',
-  description: 'Is it well, how much does it do, and who does it.',
+  description: 'Cluster health, throughput and load distribution.',
   scope: 'cluster',
   rows: [
     {
       title: 'Health',
       panels: [
         stat('Stores ready', 'Stores that can serve', sumBy([], STORES_READY)),
-        stat('Stores asked', 'Stores that Prometheus asks', `count(${series('flotilla_replicas')})`),
-        stat('Replicas without a leader', 'None when all is well', sumBy([], series('raft_leaderless_replicas'))),
-        stat('Damaged replicas', 'None when all is well', sumBy([], series('storage_damaged_groups'))),
-        stat('Shards', 'Shards in the newest map that a store knows', `max(${series('placement_shards')})`),
-        stat('Placement drivers', 'One when all is well', sumBy([], series('placement_driver_leads'))),
+        stat('Stores scraped', 'Stores that report metrics', `count(${series('flotilla_replicas')})`),
+        stat('Replicas without a leader', 'Should be 0', sumBy([], series('raft_leaderless_replicas'))),
+        stat('Corrupt replicas', 'Should be 0', sumBy([], series('storage_damaged_groups'))),
+        stat('Shards', 'Highest shard count reported by a store', `max(${series('placement_shards')})`),
+        stat('Placement drivers', 'Should be 1', sumBy([], series('placement_driver_leads'))),
       ],
     },
     {
-      title: 'Work',
+      title: 'Traffic',
       panels: [
-        graph('Requests by status', 'HTTP requests that ended', 'reqps', {
+        graph('Requests by status', 'Completed HTTP requests', 'reqps', {
           expr: sumBy(['status'], requestRate('')),
           legend: '{{status}}',
         }),
@@ -76,7 +76,7 @@ const OVERVIEW: Dashboard = {
       ],
     },
     {
-      title: 'Who does it',
+      title: 'Distribution',
       panels: [
         graph('Leaders by store', 'Groups led by each store', 'short', {
           expr: sumBy(['instance'], series('flotilla_leaders')),
@@ -86,7 +86,7 @@ const OVERVIEW: Dashboard = {
           expr: sumBy(['instance'], series('flotilla_replicas')),
           legend: '{{instance}}',
         }),
-        graph('Processor by store', 'Share of one core', 'percentunit', {
+        graph('CPU by store', 'Fraction of one core', 'percentunit', {
           expr: sumBy(['instance'], ratePerSecond('process_cpu_seconds_total')),
           legend: '{{instance}}',
         }),
@@ -104,7 +104,7 @@ const OVERVIEW: Dashboard = {
 const NODES: Dashboard = {
   uid: 'flotilla-nodes',
   title: 'Flotilla: node details',
-  description: 'One store, or several beside each other: process, disk, connections.',
+  description: 'Process, disk and connection metrics for the selected stores.',
   scope: 'instance',
   rows: [
     {
@@ -112,13 +112,13 @@ const NODES: Dashboard = {
       panels: [
         'flotilla_ready',
         'flotilla_uptime_seconds',
-        graph('Processor', 'Share of one core', 'percentunit', {
+        graph('CPU', 'Fraction of one core', 'percentunit', {
           expr: sumBy(['instance'], ratePerSecond('process_cpu_seconds_total', CHOSEN)),
           legend: '{{instance}}',
         }),
         graph(
           'Memory',
-          'Resident, and the heap in it',
+          'Resident, heap and external memory',
           'bytes',
           { expr: series('process_resident_memory_bytes', CHOSEN), legend: 'resident {{instance}}' },
           { expr: series('nodejs_heap_size_used_bytes', CHOSEN), legend: 'heap used {{instance}}' },
@@ -126,8 +126,8 @@ const NODES: Dashboard = {
           { expr: series('nodejs_external_memory_bytes', CHOSEN), legend: 'external {{instance}}' },
         ),
         graph(
-          'Delay of the event loop',
-          'How late timers come',
+          'Event loop delay',
+          'How late timers fire',
           's',
           { expr: series('nodejs_eventloop_lag_p50_seconds', CHOSEN), legend: 'p50 {{instance}}' },
           { expr: series('nodejs_eventloop_lag_p99_seconds', CHOSEN), legend: 'p99 {{instance}}' },
@@ -186,7 +186,7 @@ const NODES: Dashboard = {
       ],
     },
     {
-      title: 'What it writes down',
+      title: 'Events and RPC log',
       panels: [
         'flotilla_events_total',
         'flotilla_events_dropped_total',
@@ -201,17 +201,17 @@ const NODES: Dashboard = {
 const PERFORMANCE: Dashboard = {
   uid: 'flotilla-performance',
   title: 'Flotilla: performance',
-  description: 'Where the time of a request goes: gateway, router, quorum, disk.',
+  description: 'Request latency by component: gateway, router, replication and disk.',
   scope: 'instance',
   rows: [
     {
       title: 'Requests',
       panels: [
-        graph('Requests by route', 'HTTP requests that ended', 'reqps', {
+        graph('Requests by route', 'Completed HTTP requests', 'reqps', {
           expr: sumBy(['method', 'route'], requestRate(`{${CHOSEN}}`)),
           legend: '{{method}} {{route}}',
         }),
-        graph('p99 by route', 'Seconds until the end of the answer', 's', {
+        graph('p99 by route', 'Time until the response is complete', 's', {
           expr: quantile(0.99, HTTP, ['method', 'route'], CHOSEN),
           legend: '{{method}} {{route}}',
         }),
@@ -259,11 +259,11 @@ const PERFORMANCE: Dashboard = {
 const SHARDS: Dashboard = {
   uid: 'flotilla-shards',
   title: 'Flotilla: shards and placement',
-  description: 'Where the load and the bytes are, who leads, and what the placement driver knows.',
+  description: 'Shard load and size, leadership, and placement driver state.',
   scope: 'instance',
   rows: [
     {
-      title: 'The busiest shards',
+      title: 'Busiest shards',
       panels: [
         'flotilla_shard_reads_per_second',
         'flotilla_shard_writes_per_second',
@@ -287,7 +287,7 @@ const SHARDS: Dashboard = {
       ],
     },
     {
-      title: 'The placement driver',
+      title: 'Placement driver',
       panels: [
         'placement_driver_leads',
         'placement_map_version',

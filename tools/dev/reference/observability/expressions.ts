@@ -1,10 +1,7 @@
-/**
- * What a dashboard asks Prometheus for a metric of the catalogue, made from the metric's type and labels. Everything that names metrics in queries does it
- * through these, so that a name which is no metric does not compile.
- */
+/** PromQL builders for dashboards and alerts. Metric names are typed, so an unknown name fails to compile. */
 import { METRICS, type MetricDefinition, type MetricName } from '../../../../src/observe/index.ts'
 
-/** What `prom-client` exports of the process, as far as dashboards and alerts use it. */
+/** The `prom-client` default metrics that dashboards and alerts use. */
 export type NodeMetricName =
   | 'process_cpu_seconds_total'
   | 'process_resident_memory_bytes'
@@ -28,7 +25,7 @@ export function definitionOf(name: MetricName): MetricDefinition {
   return METRICS[name]
 }
 
-/** The metric itself, narrowed by a matcher such as `state="down"`. */
+/** A series selector, with an optional matcher such as `state="down"`. */
 export function series(name: AnyMetricName, matcher = ''): string {
   return matcher === '' ? name : `${name}{${matcher}}`
 }
@@ -41,7 +38,7 @@ export function sumBy(labels: readonly string[], expr: string): string {
   return labels.length === 0 ? `sum(${expr})` : `sum by (${labels.join(', ')}) (${expr})`
 }
 
-/** A quantile of a histogram over everything that the labels do not keep apart. */
+/** A histogram quantile, grouped by `labels`. */
 export function quantile(
   share: number,
   name: AnyMetricName,
@@ -53,11 +50,14 @@ export function quantile(
   return `histogram_quantile(${share}, ${sumBy(['le', ...labels], buckets)})`
 }
 
-/** Series with a label for each group are many: these are the largest. */
+/** Per-shard panels show only this many of the largest series. */
 const LARGEST = 10
 const SHARES = [0.5, 0.95, 0.99] as const
 
-/** What a panel of this metric shows: rates of counters, quantiles of histograms, values of gauges; per store unless `isCluster`. */
+/**
+ * The default queries: rates for counters, quantiles for histograms and values for gauges. They are grouped by store
+ * unless `isCluster` is set.
+ */
 export function queriesOf(name: MetricName, matcher: string, isCluster: boolean): Query[] {
   const { type, labels } = definitionOf(name)
   const place = isCluster ? [] : ['instance']
@@ -77,7 +77,7 @@ export function queriesOf(name: MetricName, matcher: string, isCluster: boolean)
   return [{ expr: sumBy(kept, value), legend: legend === '' ? name : legend }]
 }
 
-/** Grafana's name of the unit. */
+/** Returns the Grafana unit id. */
 export function unitOf(name: MetricName): string {
   const { type, unit } = definitionOf(name)
   if (type === 'counter') return unit === 'bytes' ? 'Bps' : unit === 'seconds' ? 'percentunit' : 'cps'

@@ -1,7 +1,7 @@
 /**
- * The files of `tools/deploy/observability`: dashboards and alert rules, and what Prometheus, Grafana and Jaeger need to run beside a cluster on one machine.
- * They are made, so that none can name a metric that does not exist. Two belong to those who use them and are written by hand: who hears of alerts
- * (`alertmanager.yaml`), and how Prometheus finds stores on Kubernetes (`prometheus-kubernetes.yaml`).
+ * Generates tools/deploy/observability: dashboards, alert rules, and a local Prometheus, Grafana and Jaeger setup.
+ * Generating them ensures that they reference only existing metrics. `alertmanager.yaml` and
+ * `prometheus-kubernetes.yaml` are not generated, because users edit them.
  */
 import { stringify } from 'yaml'
 import { ALERTS } from './alerts.ts'
@@ -13,10 +13,10 @@ import { JOB } from './scrape-jobs.ts'
 const FOLDER = 'tools/deploy/observability'
 const MADE = 'Made by `npm run reference` from the catalogue of metrics. Do not edit.'
 const ALERTMANAGER = '127.0.0.1:9093'
-/** Where `flotilla demo` has its gateways. */
+/** The gateway addresses of `flotilla demo`. */
 const STORES = ['127.0.0.1:8080', '127.0.0.1:8081', '127.0.0.1:8082']
 
-/** Path in the repository, to the text that belongs there. */
+/** Returns pairs of repository path and content. */
 export function observabilityFiles(): [string, string][] {
   return [
     ...DASHBOARDS.map((dashboard): [string, string] => [
@@ -24,7 +24,7 @@ export function observabilityFiles(): [string, string][] {
       `${JSON.stringify(grafanaDocument(dashboard), null, 2)}\n`,
     ]),
     yamlFile('alerts.yaml', MADE, { groups: [{ name: 'flotilla', rules: ALERTS.map(ruleOf) }] }),
-    yamlFile('prometheus.yaml', `${MADE} Other stores than those of the demo: list them under targets.`, {
+    yamlFile('prometheus.yaml', `${MADE}\nTo monitor a cluster other than the demo, copy this file and change the targets.`, {
       global: { scrape_interval: '5s', evaluation_interval: '15s' },
       rule_files: ['alerts.yaml'],
       alerting: { alertmanagers: [{ static_configs: [{ targets: [ALERTMANAGER] }] }] },
@@ -60,9 +60,9 @@ const COMPOSE_TEXT = `Prometheus, Alertmanager, Grafana and Jaeger beside a clus
   docker compose -f ${FOLDER}/compose.yaml up
   FLOTILLA_OBSERVABILITY__TRACING__OTLP=http://127.0.0.1:4318 npm start
 
-Grafana is at http://127.0.0.1:3000, Prometheus at http://127.0.0.1:9090, Alertmanager at http://127.0.0.1:9093, Jaeger at http://127.0.0.1:16686. Who is
-to hear of alerts is said in alertmanager.yaml. They share the network of the machine, because
-stores listen on its loopback address unless they are told otherwise, and so do these.`
+Grafana is at http://127.0.0.1:3000, Prometheus at http://127.0.0.1:9090, Alertmanager at http://127.0.0.1:9093 and
+Jaeger at http://127.0.0.1:16686. Configure notifications in alertmanager.yaml. The containers use the host network,
+because stores listen on the loopback address by default.`
 
 function composeDocument(): unknown {
   const service = { network_mode: 'host', restart: 'unless-stopped' }
@@ -75,7 +75,7 @@ function composeDocument(): unknown {
         command: [
           '--config.file=/etc/prometheus/prometheus.yaml',
           '--web.listen-address=127.0.0.1:9090',
-          // Alerts link to what to do, which Prometheus itself serves under this address.
+          // Prometheus serves the runbook, to which alerts link, under this URL.
           '--web.external-url=http://127.0.0.1:9090',
           '--web.user-assets=/etc/prometheus/runbook',
         ],
@@ -92,7 +92,7 @@ function composeDocument(): unknown {
           '--config.file=/etc/alertmanager/alertmanager.yaml',
           `--web.listen-address=${ALERTMANAGER}`,
           `--web.external-url=http://${ALERTMANAGER}`,
-          // One alone needs no port for others.
+          // A single instance needs no clustering port.
           '--cluster.listen-address=',
         ],
         volumes: ['./alertmanager.yaml:/etc/alertmanager/alertmanager.yaml:ro'],

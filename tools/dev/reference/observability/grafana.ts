@@ -1,15 +1,15 @@
-/** The documents that Grafana reads, made from the dashboards: panels three in a row, each with what its metric means. */
+/** Renders a dashboard layout as Grafana JSON, with three graphs per row. */
 import type { MetricName } from '../../../../src/observe/index.ts'
 import type { CustomPanel, Dashboard, Row } from './dashboards.ts'
 import { definitionOf, queriesOf, unitOf } from './expressions.ts'
 
-/** As Grafana is told it when it starts. */
+/** Must match the provisioned data source. */
 export const DATASOURCE_UID = 'flotilla-prometheus'
 const DATASOURCE = { type: 'prometheus', uid: DATASOURCE_UID }
 const COLUMNS = 24
 const PANEL = { width: 8, height: 8 }
 const STAT = { width: 4, height: 4 }
-/** Of Grafana's format for dashboards; older ones are read by every newer Grafana. */
+/** The dashboard schema version. Newer Grafana releases migrate older versions. */
 const SCHEMA_VERSION = 39
 
 export function grafanaDocument(dashboard: Dashboard): unknown {
@@ -54,7 +54,7 @@ function layOut({ rows, scope }: Dashboard): unknown[] {
   return panels
 }
 
-/** Answers where the next row begins. */
+/** Returns the y coordinate of the next row. */
 function layOutRow(row: Row, top: number, scope: Dashboard['scope'], panels: unknown[]): number {
   let x = 0
   let y = top

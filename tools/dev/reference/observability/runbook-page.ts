@@ -1,18 +1,18 @@
 /**
- * `runbook/alerts.html`: what `docs/operations/alerts.md` says of each alert, as the page that alerts link to. Prometheus serves it beside itself, so the links work wherever
- * it is, without a site of ours and without the Internet.
+ * Renders the runbook as `runbook/alerts.html`. Prometheus serves this page itself, so the links in alerts need no
+ * external site or Internet access.
  */
 import { ALERTS, type AlertName } from './alerts.ts'
 import { RUNBOOK } from './runbook.ts'
 
 const FILE = 'alerts.html'
 
-/** Prometheus puts its own address in. */
+/** Prometheus replaces `$externalURL` with its own address. */
 export function runbookUrl(alert: AlertName): string {
   return `{{ $externalURL }}/user/${FILE}#${headingOf(alert)}`
 }
 
-/** As links name the heading, here and in `docs/operations/alerts.md`. */
+/** The alert's anchor, both in this page and in docs/operations/alerts.md. */
 export function headingOf(alert: AlertName): string {
   return alert.toLowerCase()
 }
@@ -43,7 +43,7 @@ ${sections.join('\n')}
 `
 }
 
-/** Markdown with code, bold words and links. Links within the page stay links; of other pages the name is said, because only this one is served. */
+/** Converts code spans, bold text and links. Links to other pages become file paths, because those are not served. */
 function html(markdown: string): string {
   const escaped = markdown.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
   return escaped

@@ -1,6 +1,6 @@
 /**
- * What somebody does who is told of an alert: what it means for users of the cluster, and the steps, most likely cause first. `docs/operations/alerts.md` and the page to
- * which the alerts link are made from this. Texts are Markdown with code and links to other pages of `docs/`.
+ * The runbook: the impact of each alert and the steps to resolve it, most likely cause first. The texts are Markdown,
+ * with links relative to docs/operations.
  */
 import type { AlertName } from './alerts.ts'
 
@@ -9,184 +9,184 @@ export interface Runbook {
   readonly steps: readonly string[]
 }
 
-const LOST = '[operating.md](failures.md#when-something-is-lost)'
+const LOST = '[failures.md](failures.md#when-something-is-lost)'
 
 export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
   FlotillaStoreUnreachable: {
     meaning:
-      'The process does not run, hangs, or cannot be reached from Prometheus. The cluster goes on without one store; with two of three away, shards refuse everything.',
+      'The process is down, hung or unreachable from Prometheus. With three replicas, shards tolerate the loss of one store and become unavailable if two are lost.',
     steps: [
-      '`flotilla status` through another store says whether the cluster hears it, and what is missing. If the cluster does, look at the scrape job: address, certificate, and a token of role `read`.',
-      'On its machine, see whether the process runs. The end of its log says why it ended (`journalctl -u flotilla`, `kubectl logs --previous`); `disk_full` and `store_failed` are the events to look for.',
-      'Start it again with the same directory: it catches up by itself.',
-      `When machine or disk are lost for good, its replicas are made anew elsewhere after \`placement.downAfter\`. Join a new store under a new id, and decommission the old one: ${LOST}.`,
+      'Run `flotilla status` against another store. If the cluster can reach this store, check the scrape job: address, certificate, and a token with the `read` role.',
+      'Check that the process is running. If it exited, look for `disk_full` or `store_failed` at the end of its log (`journalctl -u flotilla`, `kubectl logs --previous`).',
+      'Restart it with the same data directory. It catches up automatically.',
+      `If the machine or disk is permanently lost, its replicas are rebuilt on other stores after \`placement.downAfter\`. Add a store with a new id and decommission the old one. See ${LOST}.`,
     ],
   },
   FlotillaStoreMissing: {
     meaning:
-      'The shard map has more stores than answer Prometheus: some are down and no longer among its targets, as pods that cannot be scheduled, or have never been.',
+      'The cluster has more stores than Prometheus scrapes. A store was never added as a target, or has dropped out of service discovery, for example because its pod cannot be scheduled.',
     steps: [
-      '`flotilla status` names stores that do not answer. Bring them back as for [FlotillaStoreUnreachable](#flotillastoreunreachable).',
-      'When all answer, compare `flotilla store ls` with the targets of Prometheus, and add those that lack.',
-      'A store that will never return belongs to the cluster until it is decommissioned: `flotilla store decommission ID -y`.',
+      'Run `flotilla status` to list unreachable stores, and follow [FlotillaStoreUnreachable](#flotillastoreunreachable) for each.',
+      'If all are reachable, compare `flotilla store ls` with the Prometheus targets and add the missing ones.',
+      'Remove a permanently lost store with `flotilla store decommission ID -y`. It remains a member until then.',
     ],
   },
   FlotillaNotWatched: {
     meaning:
-      'Either nothing runs, or Prometheus looks for it in the wrong place. Until that is mended nobody hears of anything else.',
+      'The whole cluster is down, or the scrape configuration is wrong. Alerts that depend on metrics cannot fire.',
     steps: [
-      '`flotilla status` says whether the cluster serves. If nobody answers, begin with the machines and the broker.',
-      'If it does, the page `/targets` of Prometheus says why it gets no metrics: no target at all is a wrong scrape job, `401` a missing token, an error of TLS a missing `ca_file`.',
+      'Run `flotilla status`. If no store responds, check the machines and the broker.',
+      'If the cluster is up, open `/targets` in Prometheus. No targets indicates a wrong scrape job, `401` a missing token, and a TLS error a missing `ca_file`.',
     ],
   },
   FlotillaStoreNotReady: {
-    meaning: 'Load balancers send it no requests. Others serve them, as long as they are ready.',
+    meaning: 'Load balancers route requests away from this process to the ones that are ready.',
     steps: [
-      '`GET /readyz` of this store lists the reasons, and `flotilla ping` says who else is not ready. [Ready and healthy](monitoring.md#ready-and-healthy) says what ends each of them.',
-      'Catching up after a start takes as long as what it has to read; `flotilla debug log` shows how far its replicas are.',
-      'Cut off from the others: look at the broker, as for [FlotillaBrokerLost](#flotillabrokerlost).',
+      '`GET /readyz` on this store lists the reasons, and `flotilla ping` checks the other stores. [Monitoring](monitoring.md#ready-and-healthy) explains each reason.',
+      'After a restart, the store needs time to catch up. Follow its progress with `flotilla debug log`.',
+      'If the store is isolated, follow [FlotillaBrokerLost](#flotillabrokerlost).',
     ],
   },
   FlotillaGroupsWithoutLeader: {
     meaning:
-      'The shards of these replicas can be neither written nor read linearizably, unless only this store is cut off from them.',
+      'The affected shards cannot serve writes or linearizable reads, unless only this store is isolated.',
     steps: [
-      '`flotilla status` names the shards without a leader, and the stores that do not answer. A majority of the replicas of each shard has to run: start those stores.',
-      'If all stores answer, they do not hear each other: look at the broker, and at `flotilla events --type quorum_lost,election_lost --since 15m`.',
-      'If most replicas of a shard are lost for good, go on with [recovery.md](recovery.md): `flotilla recover plan` changes nothing and says what is left.',
+      'Run `flotilla status` to list leaderless shards and unreachable stores. Start enough stores to give each shard a majority.',
+      'If all stores are up, they cannot reach each other. Check the broker and `flotilla events --type quorum_lost,election_lost --since 15m`.',
+      'If a shard has permanently lost its majority, follow [recovery.md](recovery.md). `flotilla recover plan` shows the surviving replicas without changing anything.',
     ],
   },
   FlotillaReplicaDamaged: {
-    meaning: 'The replica takes no part any more. Its shard serves from the others, with one less to spare.',
+    meaning: 'A corrupt replica has stopped. Its shard is served by the other replicas, with reduced redundancy.',
     steps: [
-      '`flotilla events --type corruption_detected,replica_damaged` names the shard and what could not be read.',
-      'The replica is made anew from its peers. `flotilla shard show SHARD` shows when it has caught up, and the alert ends.',
-      `If no other store has a copy, \`/readyz\` says so. Then keep the directory and export what can still be read: ${LOST}.`,
-      'Look at the disk (`dmesg`, `smartctl`). Where damage comes again, decommission the store and give it another disk.',
+      'Run `flotilla events --type corruption_detected,replica_damaged` to identify the shard and the corrupt data.',
+      'The replica is rebuilt from its peers, which resolves the alert. Follow its progress with `flotilla shard show SHARD`.',
+      `If \`/readyz\` reports that no other copy exists, preserve the data directory and export the readable data. See ${LOST}.`,
+      'Check the disk (`dmesg`, `smartctl`). If corruption recurs, decommission the store and replace the disk.',
     ],
   },
   FlotillaDamageFound: {
-    meaning: 'The search for damage has found some before anybody read it. What is hit is made anew from other stores.',
+    meaning: 'The background scrubber found corrupt data. The affected replicas are rebuilt from other stores.',
     steps: [
-      '`flotilla events --type damage_found` says which file, and what follows.',
-      'Look at the disk (`dmesg`, `smartctl`), and replace it where damage comes again.',
-      'The count begins anew with the process, so the alert ends when you restart the store, once the disk is in order.',
+      'Run `flotilla events --type damage_found` to see the file and the consequences.',
+      'Check the disk (`dmesg`, `smartctl`), and replace it if corruption recurs.',
+      'Once the disk is healthy, restart the store to reset the counter and resolve the alert.',
     ],
   },
   FlotillaBrokerLost: {
     meaning:
-      'The process hears and reaches no other store. Its shards are led by others, if those are connected; without any broker the whole cluster waits, and loses nothing.',
+      'The process cannot reach any other store. Connected stores take over its leaders. If no broker is available, the whole cluster is unavailable but loses no data.',
     steps: [
-      'See whether the servers in `transport.servers` run, and can be reached from this machine: address, port, firewall.',
-      'Look into the log of nats-server: refused credentials, an expired certificate, or `Slow Consumer`, which wants a larger `max_pending`, as [operating.md](deployment.md#three-machines) says.',
-      'Nothing has to be restarted here: the process connects again by itself.',
+      'Check that the servers in `transport.servers` are running and reachable from this machine: address, port and firewall.',
+      'Check the nats-server log for rejected credentials, an expired certificate or `Slow Consumer`. The last requires a larger `max_pending`; see [deployment.md](deployment.md#three-machines).',
+      'No restart is needed. The process reconnects automatically.',
     ],
   },
   FlotillaNoPlacementDriver: {
-    meaning: 'Reads and writes go on. Nothing is moved, split or repaired, and no store can join.',
+    meaning: 'Reads and writes continue, but shards are not moved, split or repaired, and no store can join.',
     steps: [
-      '`flotilla shard show 1` shows the replicas of its group. A majority of them has to run and to hear each other: start those stores.',
-      'If most of them are lost for good, `flotilla recover plan` leads on: [recovery.md](recovery.md).',
+      'Run `flotilla shard show 1` to list the placement replicas. A majority must be running and connected.',
+      'If the majority is permanently lost, run `flotilla recover plan` and follow [recovery.md](recovery.md).',
     ],
   },
   FlotillaPlacementDriverSilent: {
     meaning:
-      'This store serves with the shard map that it has, and learns of no change. If the driver does not hear it either, it counts as down after `placement.downAfter`, and its replicas are made anew elsewhere.',
+      'The store serves from its cached shard map and receives no updates. If the driver cannot reach it either, it is marked down after `placement.downAfter` and its replicas are rebuilt elsewhere.',
     steps: [
-      '`flotilla status` names the store that acts as placement driver. See whether it is overloaded (`flotilla top`).',
-      'If only this store is concerned, look at its connection to the broker: `flotilla events --type transport_reconnecting --store ID`.',
+      'Find the placement leader with `flotilla status`, and check its load with `flotilla top`.',
+      'If only this store is affected, check its broker connection: `flotilla events --type transport_reconnecting --store ID`.',
     ],
   },
   FlotillaRequestsFail: {
-    meaning: 'More than one request of twenty got an answer with a status of 5xx.',
+    meaning: 'More than 5% of requests return a 5xx status.',
     steps: [
-      'The `code` in the answers says why; `flotilla explain CODE` and [errors.md](../reference/errors.md) say what to do.',
-      '`flotilla status` shows shards without a leader and stores that do not answer, the usual causes of `NO_LEADER`, `QUORUM_LOST` and `TIMEOUT`.',
-      '`DISK_FULL`: go on with [FlotillaDiskFull](#flotilladiskfull). `INTERNAL` is a bug: `flotilla events --type request_failed` has it, and `flotilla debug bundle` packs what a report needs.',
+      'Look up the `code` of the responses with `flotilla explain CODE` or in [errors.md](../reference/errors.md).',
+      'Run `flotilla status` to find leaderless shards and unreachable stores, the usual causes of `NO_LEADER`, `QUORUM_LOST` and `TIMEOUT`.',
+      'For `DISK_FULL`, follow [FlotillaDiskFull](#flotilladiskfull). `INTERNAL` indicates a bug: report it with the output of `flotilla events --type request_failed` and `flotilla debug bundle`.',
     ],
   },
   FlotillaRequestsSlow: {
-    meaning: 'Users wait. The requests that took longest are kept, with where their time went.',
+    meaning: 'The p99 latency exceeds one second. The slow-request log has a breakdown of the slowest requests.',
     steps: [
-      '`flotilla slow --since 1h` names the part that took longest: disk, quorum, processor or network. [Why was it slow?](monitoring.md#why-was-it-slow) explains the parts.',
-      '`flotilla history --since 3h` shows whether disks, loops or garbage collections were late at that time.',
-      'One busy shard or key: `flotilla hot read`, `flotilla hot write`, `flotilla hot keys`. Everything busy: add a store, or [gateways without one](gateways.md#gateways-without-a-store).',
+      'Run `flotilla slow --since 1h` to see whether disk, replication, CPU or network dominates. [Monitoring](monitoring.md#why-was-it-slow) explains the phases.',
+      'Run `flotilla history --since 3h` to check for slow syncs, event loop delay and garbage collection pauses.',
+      'Look for hot spots with `flotilla hot read`, `flotilla hot write` and `flotilla hot keys`. If the load is even, add a store or [storeless gateways](gateways.md#gateways-without-a-store).',
     ],
   },
   FlotillaDiskFull: {
     meaning:
-      'Shards whose quorum needs this store refuse writes that grow data with `DISK_FULL`. Reads and deletes go on.',
+      'Shards that need this store for a quorum reject writes that add data with `DISK_FULL`. Reads and deletes continue.',
     steps: [
-      'See what else fills the disk, and remove that. **Delete nothing in the data directory**, with one exception: `level.damaged-*`, when the store is ready.',
-      'Enlarge the disk, or add a store: replicas move away by themselves. `flotilla explain STORE` says what does.',
-      'Deleted keys make room within minutes, when the engine has compacted its files.',
+      'Remove unrelated files from the disk. **Delete nothing in the data directory**, except `level.damaged-*` once the store is ready.',
+      'Enlarge the disk or add a store. Replicas move automatically; follow them with `flotilla explain STORE`.',
+      'Deleting keys frees space within minutes, after compaction.',
     ],
   },
   FlotillaDiskFilling: {
-    meaning: 'Everything still works. Below `storage.disk.reserve` the store takes no more data.',
+    meaning: 'There is no impact yet. The store stops accepting data when free space falls below `storage.disk.reserve`.',
     steps: [
-      '`flotilla store ls` shows the room of each store. If only one is short of it, others use its disk: find them.',
-      'If all are, add disk, or [stores](scaling.md#more-stores-fewer-stores).',
+      'Compare free space with `flotilla store ls`. If only one store is low, look for other users of its disk.',
+      'If all are low, add disk space or [stores](scaling.md#more-stores-fewer-stores).',
     ],
   },
   FlotillaDiskSlow: {
     meaning:
-      'Each write waits for a quorum of disks, so one slow disk of three is noticed little, and two are noticed by everybody.',
+      'Every write waits for a quorum of disks. One slow disk out of three has little effect, but two slow down all writes.',
     steps: [
-      '`flotilla history sync_p99 --since 3h` compares the stores. One alone: other stores take over the lead of its shards; look for others who use that disk (`iostat -x 5`), and for errors in `dmesg`.',
-      'All of them: cloud disks have limits of operations and bytes a second, which a burst uses up. Choose faster ones, or write in batches.',
+      'Compare stores with `flotilla history sync_p99 --since 3h`. If one is slow, its leaders move away automatically. Check for competing I/O (`iostat -x 5`) and for errors in `dmesg`.',
+      'If all are slow, a burst may have exhausted the IOPS or throughput limit of your cloud disks. Use faster disks or batch the writes.',
     ],
   },
   FlotillaLeadersChange: {
-    meaning: 'Each election stops a shard for about a second.',
+    meaning: 'Each election makes a shard unavailable for about a second.',
     steps: [
-      '`flotilla events --type election_won,quorum_lost --since 30m` shows which shards and stores are concerned.',
-      'One store: it pauses. See its processor, swapping, and `flotilla history loop_delay_p99,gc_pause_max --since 1h`.',
-      'All of them: messages are lost or late. Look at the broker and the network between the machines.',
+      'Run `flotilla events --type election_won,quorum_lost --since 30m` to find the affected shards and stores.',
+      'If one store is affected, it is probably stalling. Check its CPU, swap and `flotilla history loop_delay_p99,gc_pause_max --since 1h`.',
+      'If all are affected, messages are being lost or delayed. Check the broker and the network.',
     ],
   },
   FlotillaApplyingLate: {
     meaning: 'Linearizable reads from this store wait until it has caught up, and a restart takes longer.',
     steps: [
-      'After a start, or when it receives replicas, this passes. `flotilla debug log` shows how far each is.',
-      'Otherwise its processor or its disk is too slow for what is written: the dashboard on performance shows both, `flotilla top` the busiest shards. Move some away, or add a store.',
+      'Temporary lag is normal after a restart or while receiving replicas. Follow it with `flotilla debug log`.',
+      'Persistent lag means that the CPU or disk cannot keep up; see the performance dashboard. Find the busiest shards with `flotilla top` and move some, or add a store.',
     ],
   },
   FlotillaLoopFull: {
-    meaning: 'All groups of a store share one loop. Requests to it queue, and its leaders may be taken for dead.',
+    meaning: 'All Raft groups of a store share one loop. When it is saturated, requests queue and peers may suspect that the store has failed.',
     steps: [
-      '`flotilla top` shows whether one store does the work of all. `flotilla rebalance plan` says what would be moved, `flotilla rebalance run` does it.',
-      'One busy key cannot be divided: `flotilla hot keys` shows it.',
-      'If all stores are busy, add some; a large machine [runs several](scaling.md#several-stores-on-a-machine). [Gateways without a store](gateways.md#gateways-without-a-store) take the HTTP work off them.',
+      'Check for uneven load with `flotilla top`. Preview moves with `flotilla rebalance plan`, and start them with `flotilla rebalance run`.',
+      'Run `flotilla hot keys`. Splitting cannot spread the load of a single key.',
+      'If all stores are busy, add more; a large machine can [run several](scaling.md#several-stores-on-a-machine). [Storeless gateways](gateways.md#gateways-without-a-store) offload HTTP processing.',
     ],
   },
   FlotillaEventLoopLate: {
-    meaning: 'The process does not get to its work in time: requests wait, and heartbeats may come too late.',
+    meaning: 'The event loop is blocked or short of CPU, which delays requests and heartbeats.',
     steps: [
-      '`flotilla debug profile cpu -e URL` at that store shows what takes the time.',
-      'If the profile is mostly idle, the machine is short of processor time or swaps: look at its other processes, and at limits of the container.',
+      'Profile the store with `flotilla debug profile cpu -e URL`.',
+      'If the profile is mostly idle, the machine is short of CPU or is swapping. Check other processes and container limits.',
     ],
   },
   FlotillaFilesRunOut: {
-    meaning: 'At the limit the process refuses connections, and cannot open files of its data.',
+    meaning: 'At the limit, the process cannot accept connections or open data files.',
     steps: [
-      'Most descriptors are connections of clients. `ss -tnp` on the machine shows whose: clients should keep connections, and use them again.',
-      'Raise the limit: `LimitNOFILE` in the unit, `ulimit -n` elsewhere, and restart the store.',
+      'Most descriptors are client connections. Identify the clients with `ss -tnp`, and make them reuse connections.',
+      'Raise the limit (`LimitNOFILE` under systemd, otherwise `ulimit -n`) and restart the store.',
     ],
   },
   FlotillaFramesMalformed: {
     meaning:
-      'Something else than a store or client of this cluster publishes on its subjects, or changes messages on their way. They are thrown away.',
+      'An unrelated client is publishing on the subjects of this cluster, or messages are modified in transit. The frames are discarded.',
     steps: [
       'Only users of this cluster may publish on `flotilla.CLUSTER.>`: compare the permissions of the NATS servers with [nats.conf](../../tools/deploy/nats.conf).',
-      'See whether another cluster has the same `cluster.id`, or a process runs a release that is too old: `flotilla store ls` shows the versions.',
+      'Check for another cluster with the same `cluster.id`, and for unsupported old releases in `flotilla store ls`.',
     ],
   },
   FlotillaEventsLost: {
-    meaning: 'The history of events has gaps. Data is not concerned.',
+    meaning: 'The event history has gaps. User data is not affected.',
     steps: [
-      '`flotilla events --type events_dropped,event_output_failed` names the output that cannot keep up, mostly a slow disk or whoever reads the log.',
-      'Let it have less: `observability.events.level` at `info`.',
+      'Run `flotilla events --type events_dropped,event_output_failed` to identify the output. The usual cause is a slow disk or log collector.',
+      'Reduce the volume by setting `observability.events.level` to `info`.',
     ],
   },
   FlotillaFeedFailing: {
@@ -204,10 +204,10 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     ],
   },
   FlotillaVersionsDiffer: {
-    meaning: 'That is right during an upgrade. Left like that, what is new in the later release cannot be used.',
+    meaning: 'Mixed versions are normal during a rolling upgrade. New features stay disabled until it is complete.',
     steps: [
-      '`flotilla store ls` shows the version of each store. Gateways without a store have one, too: the metric `flotilla_build_info` tells it.',
-      'Finish the upgrade, one store after the other, as [operating.md](upgrades.md#restarts-and-upgrades) says.',
+      'List store versions with `flotilla store ls`. For storeless gateways, use the `flotilla_build_info` metric.',
+      'Upgrade the remaining stores one at a time, as described in [upgrades.md](upgrades.md#restarts-and-upgrades).',
     ],
   },
 }

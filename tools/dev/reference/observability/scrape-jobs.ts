@@ -1,16 +1,16 @@
 /**
- * By what Prometheus knows the processes of Flotilla: the job that our own configurations scrape them under, and the names that other ways to find them give.
- * The alert on processes that cannot be asked depends on these, because `up` is all that is left of them.
+ * The job names and labels that identify Flotilla targets under each service discovery method. The unreachable-store
+ * alert depends on them, because a failed scrape produces `up` but no Flotilla metrics.
  */
 
-/** Of `prometheus.yaml` and `prometheus-kubernetes.yaml`. */
+/** The job name in `prometheus.yaml` and `prometheus-kubernetes.yaml`. */
 export const JOB = 'flotilla'
 
-/** Pods carry it as a label, `app.kubernetes.io/name`; jobs that take pods by their annotations copy their labels. */
+/** The pod label `app.kubernetes.io/name`, as copied by annotation-based discovery. */
 const POD_NAME_LABEL = 'app_kubernetes_io_name'
 
 /** A ServiceMonitor names the job after the service, a PodMonitor after itself and its namespace. */
 const JOBS = `(.+/)?${JOB}(-gateway)?`
 
-/** Processes that Prometheus is to ask for metrics, and cannot. */
+/** Selects the Flotilla targets whose last scrape failed. */
 export const UNREACHABLE = `up{job=~"${JOBS}"} == 0 or up{${POD_NAME_LABEL}="${JOB}"} == 0`
