@@ -10,6 +10,7 @@ export {
 } from './embedded.ts'
 export type { TracingOptions } from './embedded-tracing.ts'
 export { type CreateEventsOptions, createEvents } from './events.ts'
+export { IdentityRefusal } from './identity/refusal.ts'
 export { readStamps, type Stamps } from './identity/stamps.ts'
 export { composeNode, type Node, type NodeOptions } from './node.ts'
 export type { NodeStorage } from './node-storage.ts'

@@ -1,4 +1,5 @@
 /** A `flotilla start` child process of the demo, with its configuration file and log file. */
+import { DUPLICATE_STORE } from './duplicate-store.ts'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -40,6 +41,8 @@ export class ChildStore {
   readonly ended: Promise<ChildEnd>
   /** The last error that the process printed, such as `UNAVAILABLE: gateway.listen ... is in use`. */
   lastError: string | undefined
+  /** True if startup failed because the store's id is already in use on the broker. */
+  isDuplicate = false
   /** The configuration of an earlier run. */
   readonly #formerConfig: string | undefined
   readonly #process: ChildProcess
@@ -67,6 +70,9 @@ export class ChildStore {
     for (const stream of [this.#process.stdout, this.#process.stderr]) {
       if (stream !== null) createInterface({ input: stream }).on('line', (line) => this.#see(line, onLine))
     }
+    this.#process.on('message', (message) => {
+ if (message === DUPLICATE_STORE) this.isDuplicate = true
+})
     this.ended = new Promise((resolve) => {
       this.#process.once('error', (error) => {
         this.lastError = error.message

@@ -36,8 +36,6 @@ const BROKER_MS_MAX = 1_000
 const READY_MS_MAX = 60_000
 const STOP_MS_MAX = 30_000
 const POLL_INTERVAL_MS = 100
-/** What a store says that finds another one of its name on the broker. */
-const RUNS_ALREADY = /^STORE_LOCKED: store \S+ of cluster \S+ runs already/
 
 /** Returns the exit code. Rejects with CliError if the demo cannot start. */
 export async function runDemo(options: DemoOptions): Promise<number> {
@@ -223,7 +221,7 @@ class Demo {
   #startFailure(store: ChildStore, reason: string): CliError {
     for (const each of this.#stores) each.restoreConfiguration()
     const { cluster, directory, port } = this.#options
-    if (RUNS_ALREADY.test(reason)) {
+    if (store.isDuplicate) {
       return new CliError(
         EXIT.failed,
         'STORE_LOCKED',

@@ -1,4 +1,5 @@
 /** `flotilla start -c FILE`: runs a store in the foreground. */
+import { reportDuplicateStore } from '../../demo/duplicate-store.ts'
 import type { Command } from 'commander'
 import { examples, type Registry } from '../registry.ts'
 import { serveWith } from './serve.ts'
@@ -21,8 +22,13 @@ export function addStart(parent: Command, registry: Registry): void {
     command: 'start',
     noun: 'store',
     async start({ config, sources }) {
-      const { startNode } = await import('../../../src/server/index.ts')
-      return await startNode(config, sources)
+      const { IdentityRefusal, startNode } = await import('../../../src/server/index.ts')
+      try {
+return await startNode(config, sources)
+} catch (error) {
+if (error instanceof IdentityRefusal && error.code === 'STORE_LOCKED') await reportDuplicateStore()
+throw error
+}
     },
   })
 }
