@@ -2,6 +2,7 @@
  * Renders the runbook as `runbook/alerts.html`. Prometheus serves this page itself, so the links in alerts need no
  * external site or Internet access.
  */
+import path from 'node:path'
 import { ALERTS, type AlertName } from './alerts.ts'
 import { RUNBOOK } from './runbook.ts'
 
@@ -50,7 +51,8 @@ function html(markdown: string): string {
     .replace(/`([^`]+)`/g, '<code>$1</code>')
     .replace(/\*\*([^*]+)\*\*/g, '<strong>$1</strong>')
     .replace(/\[([^\]]+)\]\((#[^)]+)\)/g, '<a href="$2">$1</a>')
-    .replace(/\[([^\]]+)\]\(([^)#]+)[^)]*\)/g, (_, text: string, file: string) =>
-      text === file ? `docs/${file}` : `${text} (${file.startsWith('../') ? file.slice(3) : `docs/${file}`})`,
-    )
+    .replace(/\[([^\]]+)\]\(([^)#]+)[^)]*\)/g, (_, text: string, file: string) => {
+const page = path.posix.join('docs/operations', file)
+return text === file ? page : `${text} (${page})`
+})
 }
