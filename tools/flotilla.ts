@@ -5,7 +5,7 @@ import path from 'node:path'
 import { performance } from 'node:perf_hooks'
 import type { Clock } from '../src/base/index.ts'
 import { type Context, lostArgument, type Signal } from './cli/index.ts'
-import { refuse, runProgram } from './program.ts'
+import { reportError, runProgram } from './program.ts'
 
 const SIGNAL_EXIT_CODES = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 } as const
 const KEEP_ALIVE_INTERVAL_MS = 60_000
@@ -27,10 +27,10 @@ for (const signal of Object.keys(SIGNAL_EXIT_CODES) as Signal[]) process.on(sign
 // SIGKILL because exit hooks flush the log, which can block forever on a pipe without a reader.
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
 
-let isForReaders = true
+let exitsOnClosedPipe = true
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // EPIPE means that the reader, such as `head`, has finished. `write` reports other errors to its caller.
-  if (error.code === 'EPIPE' && isForReaders) process.exit(0)
+  if (error.code === 'EPIPE' && exitsOnClosedPipe) process.exit(0)
 })
 // Ignore errors on stderr: a store must keep running if its log collector dies.
 process.stderr.on('error', () => {})
@@ -53,7 +53,7 @@ const context: Context = {
     onSignal = handler
   },
   outliveReaders: () => {
-    isForReaders = false
+    exitsOnClosedPipe = false
   },
   exit: (exitCode) => process.exit(exitCode),
 }
@@ -62,7 +62,7 @@ const context: Context = {
 const keepAlive = setInterval(() => {}, KEEP_ALIVE_INTERVAL_MS)
 const words = process.argv.slice(2)
 const lost = lostArgument(words)
-const exitCode = lost === undefined ? await runProgram(words, context) : await refuse(lost, context)
+const exitCode = lost === undefined ? await runProgram(words, context) : await reportError(lost, context)
 clearInterval(keepAlive)
 // Flush both streams, because `process.exit` discards buffered pipe output.
 await new Promise<void>((resolve) => process.stdout.write('', () => resolve()))

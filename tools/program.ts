@@ -58,7 +58,7 @@ import {
   addVersion,
   addWatch,
   completeWait,
-  keepBenchWords,
+  isolateBenchArguments,
   programVersion,
   type Registry,
 } from './commands/index.ts'
@@ -132,10 +132,10 @@ export async function runProgram(words: readonly string[], context: Context): Pr
   try {
     // Commander throws after showing help, possibly before the write has completed.
     await program
-      .parseAsync(completeWait(keepBenchWords(words, program)), { from: 'user' })
+      .parseAsync(completeWait(isolateBenchArguments(words, program)), { from: 'user' })
       .finally(() => Promise.all(printed))
   } catch (error) {
-    registry.exitCode = await explain(error, program, words, context)
+    registry.exitCode = await handleError(error, program, words, context)
   }
   return registry.exitCode
 }
@@ -201,37 +201,42 @@ function configure(command: Command, context: Context, printed: Promise<void>[])
 }
 
 /** Prints an operational error and returns its exit code. Rethrows programmer errors. */
-async function explain(error: unknown, program: Command, words: readonly string[], context: Context): Promise<number> {
+async function handleError(
+  error: unknown,
+  program: Command,
+  words: readonly string[],
+  context: Context,
+): Promise<number> {
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return EXIT.ok
     // Commander has already printed help because a subcommand was missing.
     if (error.code === 'commander.help') return EXIT.usage
     const sentence = error.message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ')
-    await complain(context, new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [helpCommand(program, words)]))
+    await printError(context, new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [helpCommand(program, words)]))
     return EXIT.usage
   }
   if (!(error instanceof CliError)) {
     const foreseeable = unforeseenFileError(error)
     if (foreseeable === undefined) throw error
-    await complain(context, foreseeable)
+    await printError(context, foreseeable)
     return foreseeable.exitCode
   }
-  if (error instanceof UsageError) await complain(context, await withSuggestion(error, program, words))
-  else if (error.exitCode !== EXIT.usage || error.next.length > 0) await complain(context, error)
+  if (error instanceof UsageError) await printError(context, await withSuggestion(error, program, words))
+  else if (error.exitCode !== EXIT.usage || error.next.length > 0) await printError(context, error)
   else {
     const { exitCode, code, message, hint } = error
-    await complain(context, new CliError(exitCode, code, message, [helpCommand(program, words)], hint))
+    await printError(context, new CliError(exitCode, code, message, [helpCommand(program, words)], hint))
   }
   return error.exitCode
 }
 
 /** Reports an error found before argument parsing, and returns its exit code. */
-export async function refuse(error: CliError, context: Context): Promise<number> {
-  await complain(context, error)
+export async function reportError(error: CliError, context: Context): Promise<number> {
+  await printError(context, error)
   return error.exitCode
 }
 
-async function complain(context: Context, { code, message, hint, next }: CliError): Promise<void> {
+async function printError(context: Context, { code, message, hint, next }: CliError): Promise<void> {
   // Escape text from the server, which could contain terminal control sequences.
   const advice = hint === undefined ? '' : `  hint: ${printable(hint)}\n`
   // Skip a suggestion that repeats the hint.

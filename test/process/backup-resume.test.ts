@@ -7,11 +7,11 @@ import path from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { mergedLines } from '../../tools/backup/changes.ts'
+import { readCheckpoint } from '../../tools/backup/checkpoint.ts'
 import { FILE_BYTES } from '../../tools/backup/file-series.ts'
 import { backupsIn, UNFINISHED } from '../../tools/backup/folders.ts'
 import { MANIFEST, readManifest } from '../../tools/backup/manifest.ts'
 import { readRecordFile } from '../../tools/backup/record-file.ts'
-import { readUnfinished } from '../../tools/backup/unfinished.ts'
 import { shellWord } from '../../tools/cli/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
@@ -79,7 +79,7 @@ async function inTwoGoes(backups: string, firstFile: string): Promise<void> {
     isOver = true
   })
   let backup: string | undefined
-  while (!isOver && (backup === undefined || (await readUnfinished(backup))?.files.length === 0)) {
+  while (!isOver && (backup === undefined || (await readCheckpoint(backup))?.files.length === 0)) {
     await delay(1)
     backup ??= (await backupsIn(backups)).unfinished[0]
   }

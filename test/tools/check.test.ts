@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { latenciesOf } from '../../tools/cli/percentiles.ts'
 import { differencesOf } from '../../tools/commands/check/check-consistency.ts'
 import { finding } from '../../tools/commands/check/check-finding.ts'
-import { judge } from '../../tools/commands/check/check-perf.ts'
+import { evaluatePerformance } from '../../tools/commands/check/check-perf.ts'
 import { coverageProblems } from '../../tools/commands/check/check-ranges.ts'
 
 function shard(id: number, start: string, end: string | null): Parameters<typeof coverageProblems>[0][number] {
@@ -42,7 +42,8 @@ test('consistency: reports differing values, differing revisions and missing key
 
 test('performance: fails on high latency, low throughput or errors', () => {
   const fast = Array.from({ length: 1000 }, () => 5)
-  const oks = (...all: Parameters<typeof judge>): boolean[] => judge(...all).map(({ ok }) => ok)
+  const oks = (...all: Parameters<typeof evaluatePerformance>): boolean[] =>
+    evaluatePerformance(...all).map(({ ok }) => ok)
   assert.deepEqual(oks(fast, new Map(), 100, 10_000), [true, true, true])
   assert.deepEqual(oks(fast.slice(200), new Map(), 100, 10_000), [false, true, true])
   assert.deepEqual(oks([...fast, ...Array(20).fill(900)], new Map(), 100, 10_000), [true, false, true])

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
 import { LogFile } from '../../tools/demo/log-file.ts'
-import { portRefusal } from '../../tools/demo/ports.ts'
-import { noticeable, styleOf } from '../../tools/demo/welcome.ts'
+import { probePort } from '../../tools/demo/ports.ts'
+import { formatWarning, styleOf } from '../../tools/demo/welcome.ts'
 
 test('a log file appends, and rotates when full', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-log-'))
@@ -36,12 +36,12 @@ test('a log file appends, and rotates when full', async () => {
 })
 
 test("shows only warnings and errors from a store's log", () => {
-  assert.equal(noticeable('{"level":30,"time":"t","store":"s1","msg":"fine"}'), undefined)
-  assert.equal(noticeable('{"level":40,"time":"t","store":"s1","group":3,"msg":"slow"}'), 'warning: slow group=3')
-  assert.equal(noticeable('{"level":50,"time":"t","store":"s1","msg":"bad"}'), 'error: bad')
-  assert.equal(noticeable('{"level":40'), undefined)
-  assert.equal(noticeable('error: UNAVAILABLE: taken'), 'error: UNAVAILABLE: taken')
-  assert.equal(noticeable('  try: something'), undefined)
+  assert.equal(formatWarning('{"level":30,"time":"t","store":"s1","msg":"fine"}'), undefined)
+  assert.equal(formatWarning('{"level":40,"time":"t","store":"s1","group":3,"msg":"slow"}'), 'warning: slow group=3')
+  assert.equal(formatWarning('{"level":50,"time":"t","store":"s1","msg":"bad"}'), 'error: bad')
+  assert.equal(formatWarning('{"level":40'), undefined)
+  assert.equal(formatWarning('error: UNAVAILABLE: taken'), 'error: UNAVAILABLE: taken')
+  assert.equal(formatWarning('  try: something'), undefined)
 })
 
 test('detects a port in use', async () => {
@@ -49,9 +49,9 @@ test('detects a port in use', async () => {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const address = server.address()
   const port = typeof address === 'object' ? (address?.port ?? 0) : 0
-  assert.equal(await portRefusal(port), 'EADDRINUSE')
+  assert.equal(await probePort(port), 'EADDRINUSE')
   await new Promise((resolve) => server.close(resolve))
-  assert.equal(await portRefusal(port), undefined)
+  assert.equal(await probePort(port), undefined)
 })
 
 test('uses colours only when enabled', () => {

@@ -11,7 +11,7 @@ import { Command } from 'commander'
 import fc from 'fast-check'
 import { commandTree } from '../../tools/completion/index.ts'
 import { completeLine } from '../../tools/shell/complete-line.ts'
-import { CLUSTER_DIALECT, storeDialect, translate } from '../../tools/shell/dialect.ts'
+import { CLUSTER_DIALECT, expandAlias, storeDialect } from '../../tools/shell/dialect.ts'
 import { readHistory, writeHistory } from '../../tools/shell/history-file.ts'
 import { splitWords } from '../../tools/shell/split-words.ts'
 import { FLOTILLA } from '../support/places.ts'
@@ -58,11 +58,11 @@ test('splits arguments with shell quoting rules', () => {
 
 test('expands aliases and passes other commands through', () => {
   const store = storeDialect('s1')
-  assert.deepEqual(translate(store, ['set', 'k', 'v', '--if-absent']).words, ['put', 'k', 'v', '--if-absent'])
-  assert.deepEqual(translate(store, ['all']).words, ['scan'])
-  assert.deepEqual(translate(store, ['log', '2']).words, ['debug', 'log', '--store', 's1', '2'])
-  assert.deepEqual(translate(store, ['shard', 'ls']).words, ['shard', 'ls'])
-  const cluster = (...words: string[]): unknown => translate(CLUSTER_DIALECT, words)
+  assert.deepEqual(expandAlias(store, ['set', 'k', 'v', '--if-absent']).words, ['put', 'k', 'v', '--if-absent'])
+  assert.deepEqual(expandAlias(store, ['all']).words, ['scan'])
+  assert.deepEqual(expandAlias(store, ['log', '2']).words, ['debug', 'log', '--store', 's1', '2'])
+  assert.deepEqual(expandAlias(store, ['shard', 'ls']).words, ['shard', 'ls'])
+  const cluster = (...words: string[]): unknown => expandAlias(CLUSTER_DIALECT, words)
   assert.deepEqual(cluster('cluster', 'status'), { words: ['status'], file: undefined })
   assert.deepEqual(cluster('node', 'status', 's2'), { words: ['store', 'show', 's2'], file: undefined })
   assert.deepEqual(cluster('node', 'register', 's9', 'h:1'), {

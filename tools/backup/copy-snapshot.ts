@@ -8,17 +8,17 @@ import { keysInAll } from '../cli/shard-ranges.ts'
 import { PageSize } from '../transfer/page-size.ts'
 import { scanPages } from '../transfer/scan.ts'
 import { Comparison } from './changes.ts'
+import { type BackupCheckpoint, renewOwnership, writeCheckpoint } from './checkpoint.ts'
 import { FILE_BYTES, FileSeries } from './file-series.ts'
 import { CHANGES_PREFIX, keysOf, type Manifest } from './manifest.ts'
-import { type Pace, restMs } from './pace.ts'
 import { keyBytesOf } from './record-file.ts'
-import { sayAlive, type Unfinished, writeUnfinished } from './unfinished.ts'
+import { type Pace, throttleDelayMs } from './throttle.ts'
 
 const ALIVE_EVERY_MS = 1_000
 
-export interface Place {
+export interface BackupInProgress {
   readonly backup: string
-  readonly state: Unfinished
+  readonly state: BackupCheckpoint
 }
 
 export interface CopyOptions extends Pace {
@@ -29,7 +29,7 @@ export interface CopyOptions extends Pace {
 /** Resumes from `state`. Rejects with CliError or UnusableBase. */
 export async function copySnapshot(
   session: Session,
-  { backup, state }: Place,
+  { backup, state }: BackupInProgress,
   options: CopyOptions,
 ): Promise<Pick<Manifest, 'keys' | 'files' | 'changes'>> {
   const { context } = session
@@ -39,46 +39,46 @@ export async function copySnapshot(
   const done = incremental ?? { keys: keysOf(state.files), last: state.files.at(-1)?.last }
   const after = done.last === undefined ? undefined : Buffer.from(done.last, 'base64')
   let aliveMs = context.clock.wallMs()
-  const stayWriter = (): Promise<void> => {
+  const heartbeat = (): Promise<void> => {
     aliveMs = context.clock.wallMs()
-    return sayAlive(backup, aliveMs)
+    return renewOwnership(backup, aliveMs)
   }
   // After a mass deletion, many base files are read between two pages. Renew the snapshot and ownership meanwhile.
-  const stayAlive = async (): Promise<void> => {
+  const keepAlive = async (): Promise<void> => {
     options.interrupted()
     await keepSnapshot(session, snapshot)
-    await stayWriter()
+    await heartbeat()
   }
-  const comparison = incremental && new Comparison(backup, incremental.base, after, stayAlive)
+  const comparison = incremental && new Comparison(backup, incremental.base, after, keepAlive)
   const series = new FileSeries(backup, incremental === undefined ? '' : CHANGES_PREFIX, state.files)
   let { keys } = done
   let bytes = 0
-  let notedBytes = 0
+  let checkpointBytes = 0
   const startedMs = context.clock.nowMs()
   try {
     const scan = { parameters: [`snapshot=${snapshot.id}`], after: after?.toString('latin1'), pageSize: new PageSize() }
     for await (const { items, tookMs } of scanPages(session, scan)) {
-      if (Math.abs(context.clock.wallMs() - aliveMs) >= ALIVE_EVERY_MS) await stayWriter()
+      if (Math.abs(context.clock.wallMs() - aliveMs) >= ALIVE_EVERY_MS) await heartbeat()
       const lines = items.map((item) => JSON.stringify(item))
       await series.add(comparison?.changesUpTo(lines) ?? lines)
       keys += lines.length
       for (const line of lines) bytes += Buffer.byteLength(line) + 1
       await progress.show({ keys, bytes, fraction: total === undefined ? undefined : keys / total })
       const lastItem = items.at(-1)
-      if (lastItem !== undefined && bytes - notedBytes >= FILE_BYTES) {
+      if (lastItem !== undefined && bytes - checkpointBytes >= FILE_BYTES) {
         const last = keyBytesOf(lastItem).toString('base64')
         const files = await series.cut()
-        await stayWriter()
-        await writeUnfinished(backup, { ...state, files, incremental: incremental && { ...incremental, keys, last } })
-        notedBytes = bytes
+        await heartbeat()
+        await writeCheckpoint(backup, { ...state, files, incremental: incremental && { ...incremental, keys, last } })
+        checkpointBytes = bytes
       }
       options.interrupted()
-      const delayMs = restMs(options, bytes, context.clock.nowMs() - startedMs, tookMs)
+      const delayMs = throttleDelayMs(options, bytes, context.clock.nowMs() - startedMs, tookMs)
       if (delayMs > 0) await pause(context, delayMs)
     }
     await series.add(comparison?.rest() ?? [])
     const files = await series.cut()
-    await stayWriter()
+    await heartbeat()
     return incremental === undefined ? { keys, files } : { keys, files: incremental.base, changes: files }
   } finally {
     await series.close()

@@ -62,11 +62,11 @@ export function keysOf(files: readonly BackupFile[]): number {
 export async function writeManifest(folder: string, manifest: Manifest): Promise<void> {
   const document = { kind: KIND, format: manifest.changes === undefined ? 1 : FORMAT, ...manifest }
   const text = `${JSON.stringify({ ...document, checksum: checksumOf(document) }, undefined, 1)}\n`
-  await writeWhole(path.join(folder, MANIFEST), text)
+  await writeAtomically(path.join(folder, MANIFEST), text)
 }
 
 /** Replaces a file atomically and durably. */
-export async function writeWhole(file: string, text: string): Promise<void> {
+export async function writeAtomically(file: string, text: string): Promise<void> {
   const temporary = `${file}.new`
   const handle = await open(temporary, 'w')
   try {

@@ -5,8 +5,8 @@ import path from 'node:path'
 import { fileFailureCode } from '../../src/base/index.ts'
 import type { EntryDocument } from '../../src/gateway/documents/index.ts'
 import { fileError } from '../cli/index.ts'
+import { encodeMember, readMember } from './gzip-member.ts'
 import { type BackupFile, sha256 } from './manifest.ts'
-import { encodeMember, readMember } from './member.ts'
 
 export class RecordFileWriter {
   readonly #name: string

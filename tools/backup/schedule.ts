@@ -12,7 +12,7 @@ const DAYS_MAX = 366
 /** Shorter than a snapshot's one-minute idle timeout, so that the retry can resume. */
 const RETRY_MS = 30_000
 /** Polling detects signals, system suspension and clock changes promptly. */
-const LOOK_MS = 500
+const POLL_MS = 500
 
 export interface Schedule {
   readonly everyMs: number
@@ -43,7 +43,7 @@ export async function runSchedule(context: Context, { everyMs, lastMs, interrupt
     if (leftMs() > 0) await write(stderr, `the next backup begins at ${new Date(sinceMs + waitMs).toISOString()}\n`)
     interrupted()
     while (leftMs() > 0) {
-      await pause(context, Math.min(LOOK_MS, Math.max(1, leftMs())))
+      await pause(context, Math.min(POLL_MS, Math.max(1, leftMs())))
       interrupted()
     }
     try {

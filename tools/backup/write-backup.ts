@@ -9,10 +9,10 @@ import { programVersion } from '../commands/version.ts'
 import { clusterIds } from '../transfer/identity.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../transfer/snapshot.ts'
 import { type Base, chooseBase, linkBase, UnusableBase } from './base.ts'
-import { type CopyOptions, copySnapshot, keepSnapshot, type Place } from './copy-snapshot.ts'
+import { readCheckpoint, removeCheckpoint, renewOwnership, writeCheckpoint, writerOf } from './checkpoint.ts'
+import { type BackupInProgress, type CopyOptions, copySnapshot, keepSnapshot } from './copy-snapshot.ts'
 import { backupsIn, type Complete, newBackup, removeBackup } from './folders.ts'
 import { writeManifest } from './manifest.ts'
-import { readUnfinished, removeUnfinished, sayAlive, writerOf, writeUnfinished } from './unfinished.ts'
 
 /** Gives up after losing this many snapshots, which indicates that stores keep restarting. */
 const SNAPSHOTS_MAX = 3
@@ -26,7 +26,7 @@ export interface BackupOptions extends CopyOptions {
 export async function writeBackup(session: Session, options: BackupOptions): Promise<Complete> {
   const { folder } = options
   let { isIncremental } = options
-  let resumed = await takeUp(session, options)
+  let resumed = await takeOver(session, options)
   for (let lost = 0; ; resumed = undefined) {
     const base = resumed === undefined && isIncremental ? await chooseBase(folder) : undefined
     const place = resumed ?? (await begin(session, folder, base))
@@ -36,20 +36,23 @@ export async function writeBackup(session: Session, options: BackupOptions): Pro
     } catch (error) {
       // A process that took over closes the snapshot when it is done. Its backup must not be deleted for that.
       if (error instanceof UnusableBase || error instanceof CliError)
-        await sayAlive(place.backup, session.context.clock.wallMs())
+        await renewOwnership(place.backup, session.context.clock.wallMs())
       if (error instanceof UnusableBase) {
         await write(session.context.stderr, `warning: ${error.message}; this backup will be a full one\n`)
         isIncremental = false
       } else if (isSnapshotLost(error) && ++lost < SNAPSHOTS_MAX)
         await write(session.context.stderr, 'warning: the snapshot was lost; restarting the backup\n')
-      else throw withWayOn(unforeseenFileError(error, place.backup) ?? error, options)
+      else throw withResumeCommand(unforeseenFileError(error, place.backup) ?? error, options)
       await abandon(session, place)
     }
   }
 }
 
 /** Takes over the unfinished backup of a dead process. Returns undefined if there is none that can be resumed. */
-async function takeUp(session: Session, { folder, isIncremental }: BackupOptions): Promise<Place | undefined> {
+async function takeOver(
+  session: Session,
+  { folder, isIncremental }: BackupOptions,
+): Promise<BackupInProgress | undefined> {
   const { unfinished } = await backupsIn(folder)
   const backup = unfinished.at(-1)
   if (backup === undefined) return undefined
@@ -58,7 +61,7 @@ async function takeUp(session: Session, { folder, isIncremental }: BackupOptions
     const message = `process ${writer} is writing a backup to ${backup}`
     throw new CliError(EXIT.failed, 'OPERATOR_CONFLICT', message, [`flotilla backup ANOTHER_FOLDER`])
   }
-  const state = await readUnfinished(backup)
+  const state = await readCheckpoint(backup)
   if (state === undefined) return undefined
   if (state.incremental !== undefined && !isIncremental) {
     await abandon(session, { backup, state })
@@ -67,7 +70,7 @@ async function takeUp(session: Session, { folder, isIncremental }: BackupOptions
   try {
     await keepSnapshot(session, state.snapshot)
     // Take ownership only after checking the snapshot, so that an expired backup is deleted even on a full disk.
-    await writeUnfinished(backup, state)
+    await writeCheckpoint(backup, state)
     return { backup, state }
   } catch (error) {
     if (!isSnapshotLost(error)) throw unforeseenFileError(error, backup) ?? error
@@ -76,7 +79,7 @@ async function takeUp(session: Session, { folder, isIncremental }: BackupOptions
   }
 }
 
-async function begin(session: Session, folder: string, base: Base | undefined): Promise<Place> {
+async function begin(session: Session, folder: string, base: Base | undefined): Promise<BackupInProgress> {
   const snapshot = await takeSnapshot(session, new Uint8Array(0), 'backup')
   if (snapshot === undefined) {
     const message = 'snapshots are unavailable until all stores have been upgraded'
@@ -87,11 +90,11 @@ async function begin(session: Session, folder: string, base: Base | undefined): 
   // Record the base before linking it, so that a full backup never resumes in a directory with base files.
   const incremental = base && { base: base.files, keys: 0, last: undefined }
   const state = { takenAt: new Date(nowMs).toISOString(), snapshot, files: [], incremental }
-  await writeUnfinished(backup, state)
+  await writeCheckpoint(backup, state)
   return { backup, state }
 }
 
-async function complete(session: Session, place: Place, options: CopyOptions): Promise<Complete> {
+async function complete(session: Session, place: BackupInProgress, options: CopyOptions): Promise<Complete> {
   const { backup } = place
   const { takenAt, snapshot } = place.state
   // Reading the snapshot afterwards proves that these ids belong to its cluster.
@@ -99,18 +102,18 @@ async function complete(session: Session, place: Place, options: CopyOptions): P
   const contents = await copySnapshot(session, place, options)
   const manifest = { version: programVersion(), takenAt, revision: snapshot.revision, cluster, ...contents }
   await writeManifest(backup, manifest)
-  await removeUnfinished(backup)
+  await removeCheckpoint(backup)
   await closeSnapshot(session, snapshot)
   return { backup, manifest }
 }
 
-async function abandon(session: Session, { backup, state }: Place): Promise<void> {
+async function abandon(session: Session, { backup, state }: BackupInProgress): Promise<void> {
   await removeBackup(backup)
   await closeSnapshot(session, state.snapshot)
 }
 
 /** Adds the command that resumes the backup. */
-function withWayOn(error: unknown, { folder, isIncremental }: BackupOptions): unknown {
+function withResumeCommand(error: unknown, { folder, isIncremental }: BackupOptions): unknown {
   if (!(error instanceof CliError) || isSnapshotLost(error)) return error
   const command = `flotilla backup ${shellWord(folder)}${isIncremental ? ' --incremental' : ''}`
   const next = `${command}    resumes if run within a minute`

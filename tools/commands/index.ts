@@ -1,6 +1,6 @@
 /** Registration functions for all CLI commands. */
 
-export { addBench, keepBenchWords } from './check/bench.ts'
+export { addBench, isolateBenchArguments } from './check/bench.ts'
 export { addCheck } from './check/check.ts'
 export { addExplain } from './cluster/explain.ts'
 export { addOperator } from './cluster/operator.ts'

@@ -1,5 +1,5 @@
 /** A `flotilla start` child process of the demo, with its configuration file and log file. */
-import { DUPLICATE_STORE } from './duplicate-store.ts'
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline'
 import { formatSettings } from '../../src/server/config/index.ts'
 import { makeDirectory } from '../../src/storage/index.ts'
 import { STORE_ENVIRONMENT } from '../store-environment.ts'
+import { DUPLICATE_STORE } from './duplicate-store.ts'
 import { LogFile } from './log-file.ts'
 import { HOST } from './ports.ts'
 
@@ -17,7 +18,7 @@ export interface ChildStoreOptions {
   readonly cluster: string
   /** The store's data, configuration and log go in a subdirectory named after its id. */
   readonly directory: string
-  readonly founders: readonly string[]
+  readonly initialMembers: readonly string[]
   readonly shards: number
   readonly brokers: readonly string[]
   /** The executable and the arguments that precede the subcommand. */
@@ -68,11 +69,11 @@ export class ChildStore {
       env: { ...STORE_ENVIRONMENT, ...withoutSettings(options.env), NO_COLOR: '1' },
     })
     for (const stream of [this.#process.stdout, this.#process.stderr]) {
-      if (stream !== null) createInterface({ input: stream }).on('line', (line) => this.#see(line, onLine))
+      if (stream !== null) createInterface({ input: stream }).on('line', (line) => this.#handleLine(line, onLine))
     }
     this.#process.on('message', (message) => {
- if (message === DUPLICATE_STORE) this.isDuplicate = true
-})
+      if (message === DUPLICATE_STORE) this.isDuplicate = true
+    })
     this.ended = new Promise((resolve) => {
       this.#process.once('error', (error) => {
         this.lastError = error.message
@@ -101,7 +102,7 @@ export class ChildStore {
     if (this.#formerConfig !== undefined) writeFileSync(this.configFile, this.#formerConfig)
   }
 
-  #see(line: string, onLine: (line: string) => void): void {
+  #handleLine(line: string, onLine: (line: string) => void): void {
     const error = /^error: (.*)$/.exec(line)?.[1]
     const more = /^ {2}(?!try: |hint: )(.*)$/.exec(line)?.[1]
     if (error !== undefined) this.lastError = error
@@ -119,8 +120,8 @@ function withoutSettings(env: ChildStoreOptions['env']): NodeJS.ProcessEnv {
 function configurationOf(options: ChildStoreOptions, directory: string): string {
   const settings = {
     'cluster.id': options.cluster,
-    'cluster.bootstrap.stores': options.founders,
-    'cluster.bootstrap.replicas': options.founders.length,
+    'cluster.bootstrap.stores': options.initialMembers,
+    'cluster.bootstrap.replicas': options.initialMembers.length,
     'cluster.bootstrap.shards': options.shards,
     'store.id': options.id,
     'store.dir': directory,

@@ -8,9 +8,9 @@ import { type Broker, BrokerListenError, startBroker } from '../../src/broker/in
 import { IDENTIFIER, IDENTIFIER_EXPECTED, withoutCredentials } from '../../src/server/config/index.ts'
 import { CliError, type Context, EXIT, isColoured, shellWord, UsageError, write } from '../cli/index.ts'
 import { ChildStore } from './child-store.ts'
-import { HOST, portRefusal } from './ports.ts'
-import { Steps } from './steps.ts'
-import { goneNotice, noticeable, styleOf, welcome } from './welcome.ts'
+import { HOST, probePort } from './ports.ts'
+import { StartupProgress } from './startup-progress.ts'
+import { exitNotice, formatWarning, styleOf, welcome } from './welcome.ts'
 
 export interface DemoOptions {
   readonly context: Context
@@ -30,7 +30,7 @@ const STORES = [
 const SHARDS = 8
 const BROKER_PORT = 4222
 /** A recently killed demo may not have released its ports yet. */
-const PORT_PATIENCE_MS = 3_000
+const PORT_WAIT_MS = 3_000
 /** How long the check of an external broker may delay startup. */
 const BROKER_MS_MAX = 1_000
 const READY_MS_MAX = 60_000
@@ -54,7 +54,7 @@ class Demo {
   readonly #options: DemoOptions
   readonly #context: Context
   readonly #stores: ChildStore[] = []
-  readonly #steps: Steps
+  readonly #steps: StartupProgress
   #broker: Broker | undefined
   #isStopping = false
 
@@ -62,7 +62,7 @@ class Demo {
     this.#options = options
     this.#context = options.context
     const ids = STORES.map(({ id }) => id)
-    this.#steps = new Steps(this.#context.clock, ids, (text) => this.#print(text))
+    this.#steps = new StartupProgress(this.#context.clock, ids, (text) => this.#print(text))
   }
 
   async run(): Promise<number> {
@@ -73,7 +73,7 @@ class Demo {
       this.#broker === undefined
         ? brokers.map(withoutCredentials).join(', ')
         : `${this.#broker.url} (this process, pid ${process.pid})`
-    this.#steps.tell('broker', broker)
+    this.#steps.report('broker', broker)
     this.#startStores(brokers)
     const ready = await Promise.race([this.#allReady(), stopRequested])
     this.#steps.end()
@@ -127,13 +127,13 @@ class Demo {
 
   async #checkPorts(): Promise<void> {
     const { clock } = this.#context
-    const deadlineMs = clock.nowMs() + PORT_PATIENCE_MS
+    const deadlineMs = clock.nowMs() + PORT_WAIT_MS
     for (let i = 0; i < STORES.length; i++) {
       const port = this.#options.port + i
-      let refusal = await portRefusal(port)
+      let refusal = await probePort(port)
       while (refusal === 'EADDRINUSE' && clock.nowMs() < deadlineMs) {
         await this.#pause()
-        refusal = await portRefusal(port)
+        refusal = await probePort(port)
       }
       if (refusal === undefined) continue
       if (refusal === 'EADDRINUSE') {
@@ -153,7 +153,7 @@ class Demo {
     if (named.length > 0) {
       // Import lazily, and check before the starting stores saturate the CPU.
       const { brokerTrouble } = await import('../../src/server/index.ts')
-      await Promise.race([this.#reportTrouble(brokerTrouble(named)), this.#pause(BROKER_MS_MAX)])
+      await Promise.race([this.#warnAboutBroker(brokerTrouble(named)), this.#pause(BROKER_MS_MAX)])
       return named
     }
     // If the default port is taken, use any free port.
@@ -165,7 +165,7 @@ class Demo {
   }
 
   /** Stores wait for their broker indefinitely, so warn the user if it is unreachable. */
-  async #reportTrouble(looking: Promise<string | undefined>): Promise<void> {
+  async #warnAboutBroker(looking: Promise<string | undefined>): Promise<void> {
     const trouble = await looking.catch((error: Error) => error.message)
     if (trouble === undefined || this.#isStopping) return
     await write(this.#context.stderr, `warning: FLOTILLA_NATS: ${trouble}\n`)
@@ -180,16 +180,16 @@ class Demo {
     const { self, env } = this.#context
     STORES.forEach(({ id, host }, index) => {
       const onLine = (line: string): void => {
-        this.#steps.see(id, line)
-        const text = isVerbose ? line : this.#isStopping ? undefined : noticeable(line)
+        this.#steps.handleLogLine(id, line)
+        const text = isVerbose ? line : this.#isStopping ? undefined : formatWarning(line)
         if (text !== undefined) void write(this.#context.stderr, `${id} | ${text}\n`)
       }
-      const founders = STORES.map((store) => store.id)
+      const initialMembers = STORES.map((store) => store.id)
       try {
         const place = { id, host, port: port + index, cluster, directory }
-        const store = new ChildStore({ ...place, founders, shards: SHARDS, brokers, program: self.argv, env }, onLine)
+        const store = new ChildStore({ ...place, initialMembers, shards: SHARDS, brokers, program: self.argv, env }, onLine)
         this.#stores.push(store)
-        this.#steps.tell(id, `started process ${store.pid}`)
+        this.#steps.report(id, `started process ${store.pid}`)
       } catch (error) {
         throw directoryError(error as NodeJS.ErrnoException, path.join(directory, id))
       }
@@ -238,7 +238,7 @@ class Demo {
     const end = await store.ended
     if (this.#isStopping) return
     const running = this.#stores.filter((candidate) => candidate.isRunning).length
-    this.#print(goneNotice(store, end, running, this.#context.self.command))
+    this.#print(exitNotice(store, end, running, this.#context.self.command))
   }
 
   /** Does not wait for the write, because the output may have no reader. */

@@ -4,7 +4,7 @@ import { createServer } from 'node:net'
 export const HOST = '127.0.0.1'
 
 /** Returns the system error code, or undefined if the port is available. */
-export function portRefusal(port: number): Promise<string | undefined> {
+export function probePort(port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer()
     server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message))

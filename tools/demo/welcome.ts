@@ -52,7 +52,7 @@ ${style.dim('Ctrl-C stops everything; the data is kept for the next run.')}
 }
 
 /** Describes the unexpected exit of a store. */
-export function goneNotice(store: ChildStore, end: ChildEnd, running: number, command: string): string {
+export function exitNotice(store: ChildStore, end: ChildEnd, running: number, command: string): string {
   const how = end.signal === null ? `exit code ${end.exitCode}` : end.signal
   const why = store.lastError === undefined ? '' : `: ${store.lastError}`
   const rest =
@@ -63,7 +63,7 @@ export function goneNotice(store: ChildStore, end: ChildEnd, running: number, co
 }
 
 /** Formats a log line if it is a warning or an error, and otherwise returns undefined. */
-export function noticeable(line: string): string | undefined {
+export function formatWarning(line: string): string | undefined {
   if (!line.startsWith('{')) return line.startsWith('warning: ') || line.startsWith('error: ') ? line : undefined
   try {
     const { level, msg, ...fields } = JSON.parse(line) as Record<string, unknown>

@@ -3,23 +3,23 @@ import type { CommandNode } from '../completion/index.ts'
 import type { Dialect } from './dialect.ts'
 
 /** Commands that the shell handles itself. */
-export const OWN_WORDS = ['help', 'exit', 'quit'] as const
+export const BUILTINS = ['help', 'exit', 'quit'] as const
 
 /** A readline completer: returns the candidates for the last word, and that word. */
 export function completeLine(root: CommandNode, dialect: Dialect, line: string): [string[], string] {
   const words = line.trimStart().split(/\s+/)
   const begun = words.pop() ?? ''
-  const candidates = [...phraseWords(dialect, words), ...commandWords(root, words, begun)]
-  const own = words.length === 0 ? OWN_WORDS : []
+  const candidates = [...aliasWords(dialect, words), ...commandWords(root, words, begun)]
+  const own = words.length === 0 ? BUILTINS : []
   const fitting = [...new Set([...candidates, ...own])].filter((word) => word.startsWith(begun)).sort()
   // Append a space so that the user can type the next word immediately.
   return [fitting.map((word) => `${word} `), begun]
 }
 
-function phraseWords({ phrases }: Dialect, before: readonly string[]): readonly string[] {
-  return phrases.flatMap((phrase) => {
-    const next = phrase.words[before.length]
-    return next !== undefined && before.every((word, position) => phrase.words[position] === word) ? [next] : []
+function aliasWords({ aliases }: Dialect, before: readonly string[]): readonly string[] {
+  return aliases.flatMap((alias) => {
+    const next = alias.words[before.length]
+    return next !== undefined && before.every((word, position) => alias.words[position] === word) ? [next] : []
   })
 }
 

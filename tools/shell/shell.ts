@@ -7,8 +7,8 @@ import { createInterface, type Interface } from 'node:readline'
 import type { Writable } from 'node:stream'
 import { type Context, EXIT, formatTable, printable, type Signal, wrapFor, write } from '../cli/index.ts'
 import type { CommandNode } from '../completion/index.ts'
-import { completeLine, OWN_WORDS } from './complete-line.ts'
-import { type Dialect, isKnown, mistaken, translate } from './dialect.ts'
+import { BUILTINS, completeLine } from './complete-line.ts'
+import { type Dialect, expandAlias, isKnown, suggestionInput } from './dialect.ts'
 import { gateBefore } from './gate.ts'
 import { HISTORY_LINES_MAX, historyPath, readHistory, writeHistory } from './history-file.ts'
 import { splitWords } from './split-words.ts'
@@ -23,7 +23,7 @@ export interface ShellOptions {
 }
 
 /** Commands that take over the terminal or the process, and so cannot run inside a shell. */
-const REFUSED: ReadonlySet<string> = new Set(['shell', 'manager', 'demo', 'start', 'gateway', 'top'])
+const UNSUPPORTED_COMMANDS: ReadonlySet<string> = new Set(['shell', 'manager', 'demo', 'start', 'gateway', 'top'])
 
 /** Runs until `exit` or the end of input. Returns the exit code of the last failed command, or 0. */
 export async function runShell(options: ShellOptions): Promise<number> {
@@ -69,7 +69,7 @@ class Shell {
   async run(): Promise<number> {
     this.#prompt()
     for await (const line of this.#lines) {
-      if (!(await this.#take(line))) break
+      if (!(await this.#handleLine(line))) break
       this.#prompt()
     }
     this.#lines.close()
@@ -81,7 +81,7 @@ class Shell {
   }
 
   /** Returns false if the shell should exit. */
-  async #take(line: string): Promise<boolean> {
+  async #handleLine(line: string): Promise<boolean> {
     const { context, dialect } = this.#options
     const split = splitWords(line)
     if (!split.ok) {
@@ -97,13 +97,13 @@ class Shell {
       return true
     }
     const commands = this.#options.tree.children.map(({ path }) => path[0] ?? '')
-    if (!isKnown(dialect, split.words, [...commands, ...OWN_WORDS])) {
+    if (!isKnown(dialect, split.words, [...commands, ...BUILTINS])) {
       this.#exitCode = EXIT.usage
-      await this.#refuse(split.words, commands)
+      await this.#reportUnknownCommand(split.words, commands)
       return true
     }
-    const { words, file } = translate(dialect, split.words)
-    if (REFUSED.has(words[0] ?? '')) {
+    const { words, file } = expandAlias(dialect, split.words)
+    if (UNSUPPORTED_COMMANDS.has(words[0] ?? '')) {
       this.#exitCode = EXIT.usage
       await write(context.stderr, `error: INVALID_ARGUMENT: ${words[0]} cannot run inside a shell\n`)
       return true
@@ -113,9 +113,9 @@ class Shell {
     return true
   }
 
-  async #refuse(words: readonly string[], commands: readonly string[]): Promise<void> {
+  async #reportUnknownCommand(words: readonly string[], commands: readonly string[]): Promise<void> {
     const { context, dialect } = this.#options
-    const { typed, candidates } = mistaken(dialect, words, [...commands, ...OWN_WORDS])
+    const { typed, candidates } = suggestionInput(dialect, words, [...commands, ...BUILTINS])
     // Imported lazily, because loading the configuration schema takes longer than most commands.
     const { suggest } = await import('../../src/server/config/index.ts')
     const near = suggest(typed, candidates)
@@ -176,7 +176,7 @@ class Shell {
 
   async #help(): Promise<void> {
     const { context, dialect, tree } = this.#options
-    const rows = dialect.phrases.map(({ words, rest, description }) => ({
+    const rows = dialect.aliases.map(({ words, rest, description }) => ({
       words: `${words.join(' ')} ${rest}`.trimEnd(),
       description,
     }))
@@ -184,12 +184,12 @@ class Shell {
       { name: 'words', value: (row) => row.words },
       { name: 'meaning', value: (row) => row.description },
     ])
-    const commands = tree.children.map(({ path }) => path.join(' ')).filter((name) => !REFUSED.has(name))
+    const commands = tree.children.map(({ path }) => path.join(' ')).filter((name) => !UNSUPPORTED_COMMANDS.has(name))
     await write(
       context.stdout,
       wrapFor(
         context.stdout,
-        `${table}\n\nCLI commands: ${commands.join(', ')}\nShell commands: ${OWN_WORDS.join(', ')}. Use COMMAND --help for details.\n`,
+        `${table}\n\nCLI commands: ${commands.join(', ')}\nShell commands: ${BUILTINS.join(', ')}. Use COMMAND --help for details.\n`,
       ),
     )
   }

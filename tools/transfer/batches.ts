@@ -3,7 +3,7 @@ import { LIMITS } from '../../src/base/index.ts'
 import { CliError, EXIT, parseAnswer, printable, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 import { type Put, putOfLine } from './import/line.ts'
-import { type Line, LineFault } from './import/line-file.ts'
+import { type Line, InvalidLineError } from './import/line-file.ts'
 
 export interface Batch {
   readonly puts: readonly Put[]
@@ -47,19 +47,19 @@ const OPS_MAX = LIMITS.batchOpsMax / 2
 const BYTES_MAX = 1024 * 1024
 
 /**
- * A batch contains each key at most once, so a retry cannot overtake a later line. An invalid line throws `LineFault`,
+ * A batch contains each key at most once, so a retry cannot overtake a later line. An invalid line throws `InvalidLineError`,
  * after all earlier lines have been yielded.
  */
 export async function* batchesOf(
   lines: AsyncIterable<Line>,
   onIgnored?: (field: string) => void,
 ): AsyncGenerator<Batch> {
-  let fault: LineFault | undefined
+  let fault: InvalidLineError | undefined
   async function* sound(): AsyncGenerator<{ readonly line: Line; readonly put: Put | undefined }> {
     try {
       for await (const line of lines) yield { line, put: putOfLine(line, onIgnored) }
     } catch (error) {
-      if (!(error instanceof LineFault)) throw error
+      if (!(error instanceof InvalidLineError)) throw error
       fault = error
     }
   }

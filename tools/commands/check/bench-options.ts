@@ -8,7 +8,7 @@ interface BenchCommand {
   readonly options: readonly (readonly [flags: string, description: string])[]
 }
 
-const OF_SERVERS: BenchCommand['options'] = [
+const LOCAL_CLUSTER_OPTIONS: BenchCommand['options'] = [
   ['-k, --keys <n>', 'number of keys'],
   ['-s, --value-bytes <n>', 'value size in bytes'],
   ['--dir <path>', 'directory for temporary data'],
@@ -53,7 +53,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
       ['--systems <list>', 'systems to compare'],
       ['--workloads <list>', 'workloads to run'],
       ['--all-goals', 'also check the targets for many shards, a slow disk, idle shards and failover'],
-      ...OF_SERVERS,
+      ...LOCAL_CLUSTER_OPTIONS,
     ],
   },
   {
@@ -65,13 +65,12 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
       ['--peak-connections <n>', 'connections used to measure the peak'],
       ['-c, --connections <n>', 'connections used during the overload'],
       ['--read-ratio <share>', 'fraction of gets'],
-      ...OF_SERVERS,
+      ...LOCAL_CLUSTER_OPTIONS,
     ],
   },
   {
     name: 'scale',
-    description:
-      'measure the cost of many shards, a slow disk, idle shards, failover and key expiry on local clusters',
+    description: 'measure the cost of many shards, a slow disk, idle shards, failover and key expiry on local clusters',
     options: [
       ['--parts <list>', 'scenarios to run'],
       ['--shards <n>', 'shards under load'],
@@ -83,7 +82,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
       ['--rounds <n>', 'number of measurements per workload'],
       ['-d, --duration <time>', 'duration of each measurement'],
       ['--run-in <time>', 'duration of the initial mixed load'],
-      ...OF_SERVERS,
+      ...LOCAL_CLUSTER_OPTIONS,
     ],
   },
 ]

@@ -14,7 +14,7 @@ const MAIN = fileURLToPath(
   new URL(`../../../bench/main.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url),
 )
 /** Global options that do not apply to the benchmark. The endpoint and token are forwarded. */
-const MEANINGLESS = ['ca', 'cert', 'key', 'output', 'timeout'] as const
+const UNSUPPORTED_OPTIONS = ['ca', 'cert', 'key', 'output', 'timeout'] as const
 
 export function addBench(parent: Command, registry: Registry): void {
   const start = async (words: readonly string[], command: Command): Promise<void> => {
@@ -46,7 +46,7 @@ export function addBench(parent: Command, registry: Registry): void {
  * Inserts `--` after `bench`. Global options are otherwise accepted anywhere on the command line, and some have the
  * same names as benchmark options.
  */
-export function keepBenchWords(words: readonly string[], program: Command): readonly string[] {
+export function isolateBenchArguments(words: readonly string[], program: Command): readonly string[] {
   for (let place = 0; place < words.length; place++) {
     const word = words[place] ?? ''
     if (word === '--') return words
@@ -63,7 +63,7 @@ export function keepBenchWords(words: readonly string[], program: Command): read
 async function runBench(words: readonly string[], command: Command, context: Context): Promise<ExitCode> {
   const flags = command.parent?.name() === NAME ? command.parent.parent?.opts() : command.parent?.opts()
   const { endpoint, token, ...others } = (flags ?? {}) as Readonly<Record<string, string | undefined>>
-  const meaningless = MEANINGLESS.find((name) => others[name] !== undefined)
+  const meaningless = UNSUPPORTED_OPTIONS.find((name) => others[name] !== undefined)
   if (meaningless !== undefined)
     throw new UsageError(`the global option --${meaningless} does not apply; benchmark options must follow "bench"`)
   const child = spawn(process.execPath, [...process.execArgv, MAIN, ...words], {

@@ -19,7 +19,7 @@ interface Reader extends Member {
 
 /** A healthy follower catches up well within this time. */
 const AGREE_MS_MAX = 10_000
-const AGAIN_MS = 250
+const RETRY_DELAY_MS = 250
 
 export async function checkConsistency(session: Session, prefix: Uint8Array): Promise<readonly Finding[]> {
   const readers = (await clusterMembers(session)).map((member) => ({
@@ -55,7 +55,7 @@ async function compareRange(session: Session, readers: readonly Reader[], span: 
     const contents = await Promise.all(readers.map(({ client }) => readRange(session, client, span)))
     const differences = differencesOf(readers, contents)
     if (differences.length === 0 || clock.nowMs() > deadlineMs) return differences
-    await pause(session.context, AGAIN_MS)
+    await pause(session.context, RETRY_DELAY_MS)
   }
 }
 
@@ -70,10 +70,10 @@ export function differencesOf(
     const texts = versions.map((entry) => JSON.stringify([entry?.value, entry?.encoding, entry?.revision]))
     if (new Set(texts).size === 1) return []
     const key = versions.find((entry) => entry !== undefined)
-    const told = versions.map((entry, position) => {
+    const descriptions = versions.map((entry, position) => {
       return `${members[position]?.store} ${entry === undefined ? 'lacks the key' : `has revision ${entry.revision}`}`
     })
-    return [`${printable(key?.key ?? '', key?.keyEncoding)}: ${told.join(', ')}`]
+    return [`${printable(key?.key ?? '', key?.keyEncoding)}: ${descriptions.join(', ')}`]
   })
 }
 

@@ -6,10 +6,10 @@ export interface Finding {
 }
 
 /** Passes, with `successDetail` as its text, if there are no problems. */
-export function finding(what: string, problems: readonly string[], fine: string): Finding {
+export function finding(what: string, problems: readonly string[], successDetail: string): Finding {
   const shown = problems.slice(0, SHOWN_MAX).join('; ')
   const rest = problems.length > SHOWN_MAX ? `; and ${problems.length - SHOWN_MAX} more` : ''
-  return { what, ok: problems.length === 0, detail: problems.length === 0 ? fine : `${shown}${rest}` }
+  return { what, ok: problems.length === 0, detail: problems.length === 0 ? successDetail : `${shown}${rest}` }
 }
 
 const SHOWN_MAX = 5

@@ -18,9 +18,9 @@ interface LinearizableOptions {
 
 /** Few keys, so that clients contend. */
 const KEYS = 5
-const REFUSED_PAUSE_MS = 50
+const FAILURE_PAUSE_MS = 50
 /** Time limit for checking the history. */
-const JUDGE_MS_MAX = 30_000
+const CHECK_MS_MAX = 30_000
 
 export async function checkLinearizable(
   session: Session,
@@ -43,7 +43,7 @@ export async function checkLinearizable(
       const calledMs = clock.nowMs()
       const outcome = await perform(client, key, action)
       operations.push({ client: `c${number}`, key, action, calledMs, returnedMs: clock.nowMs(), outcome })
-      if (outcome !== REFUSED && !isAnswer(outcome)) await pause(session.context, REFUSED_PAUSE_MS)
+      if (outcome !== CONDITION_FAILED && !isSuccess(outcome)) await pause(session.context, FAILURE_PAUSE_MS)
     }
   }
   try {
@@ -52,21 +52,17 @@ export async function checkLinearizable(
     await removeKeys(session, run)
   }
   const startedMs = clock.nowMs()
-  const isOver = (): boolean => clock.nowMs() - startedMs > JUDGE_MS_MAX
+  const isOver = (): boolean => clock.nowMs() - startedMs > CHECK_MS_MAX
   const verdict = checkHistory({ operations, staleReads: [], pages: [] }, { isOver })
-  const answered = operations.filter(({ outcome }) => isAnswer(outcome)).length
-  const refused = operations.filter(({ outcome }) => outcome === REFUSED).length
+  const answered = operations.filter(({ outcome }) => isSuccess(outcome)).length
+  const refused = operations.filter(({ outcome }) => outcome === CONDITION_FAILED).length
   return [
     finding(
       'answers',
       answered === 0 ? ['no operation succeeded'] : [],
       `${answered} of ${operations.length} operations succeeded, and ${refused} failed their condition`,
     ),
-    finding(
-      'order',
-      verdict.ok ? [] : [`${verdict.kind}: ${verdict.reason}`],
-      'the history is linearizable',
-    ),
+    finding('order', verdict.ok ? [] : [`${verdict.kind}: ${verdict.reason}`], 'the history is linearizable'),
   ]
 }
 
@@ -106,9 +102,9 @@ async function perform(client: HttpClient, key: string, action: Action): Promise
 }
 
 /** A failed condition is recorded as having no effect. The checker does not need the revision that it observed. */
-const REFUSED: Outcome = { kind: 'none' }
+const CONDITION_FAILED: Outcome = { kind: 'none' }
 
-function isAnswer({ kind }: Outcome): boolean {
+function isSuccess({ kind }: Outcome): boolean {
   return kind !== 'none' && kind !== 'unknown'
 }
 
@@ -117,7 +113,7 @@ function outcomeOf(error: unknown, action: Action): Outcome {
   if (!(error instanceof CliError)) throw error
   if (error.code === 'KEY_NOT_FOUND' && action.kind === 'get') return { kind: 'read', found: undefined }
   if (error.exitCode === EXIT.unknownOutcome) return { kind: 'unknown' }
-  if (error.exitCode === EXIT.precondition) return REFUSED
+  if (error.exitCode === EXIT.precondition) return CONDITION_FAILED
   if (error.exitCode === EXIT.unavailable) return { kind: 'none' }
   throw error
 }

@@ -62,7 +62,7 @@ export async function checkPerformance(session: Session, options: PerformanceOpt
   } finally {
     await removeKeys(session, run)
   }
-  return judge(samplesMs, failures, perSecond, durationMs)
+  return evaluatePerformance(samplesMs, failures, perSecond, durationMs)
 }
 
 /** Returns the error code, or undefined on success. */
@@ -77,7 +77,7 @@ async function put(client: HttpClient, key: string, value: Uint8Array): Promise<
   }
 }
 
-export function judge(
+export function evaluatePerformance(
   samplesMs: readonly number[],
   failures: ReadonlyMap<string, number>,
   perSecond: number,

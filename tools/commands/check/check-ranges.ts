@@ -10,13 +10,13 @@ const PAUSE_MS = 300
 /** Shards can change during the check, so a problem is reported only if every attempt fails. */
 export async function checkRanges(session: Session): Promise<readonly Finding[]> {
   for (let attempt = 1; ; attempt++) {
-    const findings = await lookOnce(session)
+    const findings = await checkOnce(session)
     if (attempt === ATTEMPTS_MAX || findings.every(({ ok }) => ok)) return findings
     await new Promise<void>((resolve) => void session.context.clock.after(PAUSE_MS, resolve))
   }
 }
 
-async function lookOnce(session: Session): Promise<readonly Finding[]> {
+async function checkOnce(session: Session): Promise<readonly Finding[]> {
   const members = await clusterMembers(session)
   const all = await allShards(session.client)
   const data = all.filter(({ start }) => start !== undefined)
@@ -39,11 +39,7 @@ async function lookOnce(session: Session): Promise<readonly Finding[]> {
       all.filter(({ leader }) => leader === null).map(({ id }) => `shard ${id} has no leader`),
       `all ${all.length} shards have a leader`,
     ),
-    finding(
-      'replicas',
-      replicaProblems(all, stores),
-      'the replicas of each shard are on distinct, known stores',
-    ),
+    finding('replicas', replicaProblems(all, stores), 'the replicas of each shard are on distinct, known stores'),
     finding('agreement', disagreeing, `${members.length} stores have the same map`),
   ]
 }

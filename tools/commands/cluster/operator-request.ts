@@ -52,7 +52,7 @@ export function operatorOptions(command: Command): Command {
 }
 
 /** Adds the `dry_run` parameter to a path if the command has `--dry-run`. */
-export function tried(path: string, command: Command): string {
+export function withDryRun(path: string, command: Command): string {
   return command.opts<OperatorFlags>().dryRun === true ? `${path}?dry_run=true` : path
 }
 
@@ -68,13 +68,13 @@ export function requestOperator(
   registry: Registry,
   command: Command,
   flags: OperatorFlags,
-  request: { readonly path: string; readonly body: object; readonly lookAt: string },
+  request: { readonly path: string; readonly body: object; readonly inspectCommand: string },
 ): Promise<void> {
   const waitMs = parseWait(flags)
   const isDryRun = flags.dryRun === true
   return withSession(registry, command, async (session) => {
     const { raw, operator } = await start(session, request, isDryRun, waitMs)
-    if (!isDryRun) refuseFailure(operator, waitMs, request.lookAt)
+    if (!isDryRun) throwIfUnsuccessful(operator, waitMs, request.inspectCommand)
     await printOperator(session, operator, raw)
   })
 }
@@ -83,7 +83,7 @@ export function parseWait(flags: OperatorFlags): number | undefined {
   return flags.wait === undefined ? undefined : parseDuration('--wait', flags.wait, WAIT_MS_MAX)
 }
 
-interface Shown {
+interface OperatorResponse {
   readonly raw: string
   readonly operator: OperatorDocument
 }
@@ -93,7 +93,7 @@ async function start(
   request: { readonly path: string; readonly body: object },
   isDryRun: boolean,
   waitMs: number | undefined,
-): Promise<Shown> {
+): Promise<OperatorResponse> {
   // On a terminal the CLI polls to display progress, so the gateway does not need to wait.
   const isShown = waitMs !== undefined && !isDryRun && session.context.stderr.isTTY === true
   const query = isDryRun ? '?dry_run=true' : waitMs === undefined || isShown ? '' : `?wait=${waitMs}ms`
@@ -106,11 +106,11 @@ async function start(
   })
   const raw = answer.body.toString('utf8')
   const operator = parseAnswer<OperatorDocument>(raw)
-  return isShown && operator.id !== null ? await follow(session, operator.id, waitMs) : { raw, operator }
+  return isShown && operator.id !== null ? await waitForOperator(session, operator.id, waitMs) : { raw, operator }
 }
 
 /** Polls an operator until it ends or `waitMs` passes. On a terminal, prints each step as it starts. */
-export async function follow(session: Session, id: string, waitMs: number): Promise<Shown> {
+export async function waitForOperator(session: Session, id: string, waitMs: number): Promise<OperatorResponse> {
   const { clock, stderr, onSignal, exit } = session.context
   onSignal(() => {
     // A signal stops the wait but does not cancel the operator.
@@ -119,7 +119,7 @@ export async function follow(session: Session, id: string, waitMs: number): Prom
     )
   })
   const untilMs = clock.nowMs() + waitMs
-  let told = ''
+  let lastLine = ''
   for (;;) {
     const { document: operator, text: raw } = await session.getJson<OperatorDocument>(operatorPath(id))
     const running = operator.steps.findIndex(({ state }) => state === 'running')
@@ -128,8 +128,8 @@ export async function follow(session: Session, id: string, waitMs: number): Prom
       what === undefined
         ? ''
         : `step ${running + 1} of ${operator.steps.length}: ${printable(what)}${operator.waitsFor === undefined ? '' : ` (${printable(operator.waitsFor)})`}`
-    if (line !== '' && line !== told && stderr.isTTY === true) await write(stderr, `${line} ...\n`)
-    told = line
+    if (line !== '' && line !== lastLine && stderr.isTTY === true) await write(stderr, `${line} ...\n`)
+    lastLine = line
     const leftMs = untilMs - clock.nowMs()
     if (operator.state !== 'running' || leftMs <= 0) return { raw, operator }
     await new Promise<void>((resolve) => {
@@ -142,12 +142,12 @@ export function operatorPath(id: string): string {
   return `/admin/operators/${percentEncode(Buffer.from(id, 'utf8'))}`
 }
 
-export function refuseFailure(
+export function throwIfUnsuccessful(
   { id, state, error }: OperatorDocument,
   waitMs: number | undefined,
-  lookAt: string,
+  inspectCommand: string,
 ): void {
-  const next = [lookAt, `flotilla operator show ${id}`]
+  const next = [inspectCommand, `flotilla operator show ${id}`]
   if (state === 'failed' || state === 'cancelled') {
     const why = error === null ? '' : `: ${error}`
     throw new CliError(

@@ -5,14 +5,14 @@ import { type Column, formatTable, parseAnswer } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import {
   DRY_RUN_HELP,
-  follow,
   OPERATOR_COLUMNS,
   operatorPath,
   parseWait,
   printOperator,
-  refuseFailure,
-  tried,
+  throwIfUnsuccessful,
   WAIT_DEFAULT,
+  waitForOperator,
+  withDryRun,
 } from './operator-request.ts'
 
 const TABLE_COLUMNS: readonly Column<OperatorDocument>[] = [
@@ -33,7 +33,9 @@ function progress({ steps }: OperatorDocument): string {
 }
 
 export function addOperator(parent: Command, registry: Registry): void {
-  const operator = parent.command('operator').description('inspect and cancel operators (moves, splits and other placement changes)')
+  const operator = parent
+    .command('operator')
+    .description('inspect and cancel operators (moves, splits and other placement changes)')
   operator
     .command('ls')
     .description('list running and recently finished operators')
@@ -69,7 +71,7 @@ export function addOperator(parent: Command, registry: Registry): void {
     .addHelpText('after', examples('flotilla operator cancel 7', 'flotilla operator cancel 7 --dry-run'))
     .action((id: string, _flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
-        const answer = await session.client.send({ method: 'DELETE', path: tried(operatorPath(id), command) })
+        const answer = await session.client.send({ method: 'DELETE', path: withDryRun(operatorPath(id), command) })
         const raw = answer.body.toString('utf8')
         await printOperator(session, parseAnswer<OperatorDocument>(raw), raw)
       }),
@@ -83,8 +85,8 @@ export function addOperator(parent: Command, registry: Registry): void {
     .action((id: string, flags: { wait: string }, command: Command) => {
       const waitMs = parseWait(flags) ?? 0
       return withSession(registry, command, async (session) => {
-        const { raw, operator: ended } = await follow(session, id, waitMs)
-        refuseFailure(ended, waitMs, 'flotilla operator ls')
+        const { raw, operator: ended } = await waitForOperator(session, id, waitMs)
+        throwIfUnsuccessful(ended, waitMs, 'flotilla operator ls')
         await printOperator(session, ended, raw)
       })
     })

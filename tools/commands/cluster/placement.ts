@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import type { OperatorDocument, SchedulerDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, formatTable, parseAnswer, parseWhole, percentEncode } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { DRY_RUN_HELP, OPERATOR_COLUMNS, tried } from './operator-request.ts'
+import { DRY_RUN_HELP, OPERATOR_COLUMNS, withDryRun } from './operator-request.ts'
 
 const SCHEDULER_COLUMNS: readonly Column<SchedulerDocument>[] = [
   { name: 'name', value: (scheduler) => scheduler.name },
@@ -65,7 +65,7 @@ export function addScheduler(parent: Command, registry: Registry): void {
     withSession(registry, command, async (session) => {
       const answer = await session.client.send({
         method: 'POST',
-        path: tried(`/admin/schedulers/${percentEncode(Buffer.from(name, 'utf8'))}/${what}`, command),
+        path: withDryRun(`/admin/schedulers/${percentEncode(Buffer.from(name, 'utf8'))}/${what}`, command),
         headers: { 'Content-Type': 'application/json' },
         body: Buffer.from(JSON.stringify(body), 'utf8'),
       })

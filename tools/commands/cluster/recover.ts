@@ -47,9 +47,7 @@ const COLUMNS: readonly Column<LostShard>[] = [
 ]
 
 export function addRecover(parent: Command, registry: Registry): void {
-  const recover = parent
-    .command('recover')
-    .description('recover shards that have permanently lost their quorum')
+  const recover = parent.command('recover').description('recover shards that have permanently lost their quorum')
   recover
     .command('plan')
     .description('show shards without a quorum, their surviving replicas and the possible data loss')
@@ -58,10 +56,10 @@ export function addRecover(parent: Command, registry: Registry): void {
     .addHelpText('after', examples('flotilla recover plan', 'flotilla recover plan --dir /mnt/s2'))
     .action((flags: RecoverFlags, command: Command) =>
       withSession(registry, command, async (session) => {
-        const shown = await look(session, storesOf(flags))
+        const shown = await fetchPlan(session, storesOf(flags))
         await print(session, shown)
         for (const path of flags.dir ?? [])
-          await write(session.context.stderr, `${await findingOf(path, shown.document)}\n`)
+          await write(session.context.stderr, `${await describeDirectory(path, shown.document)}\n`)
         if (!shown.document.ok) registry.exitCode = EXIT.unavailable
       }),
     )
@@ -82,7 +80,7 @@ export function addRecover(parent: Command, registry: Registry): void {
 const LOST_HELP = 'permanently lost stores, separated by commas'
 
 /** Describes the data that an offline directory has beyond the best reachable replicas. */
-async function findingOf(path: string, { lost }: RecoveryDocument): Promise<string> {
+async function describeDirectory(path: string, { lost }: RecoveryDocument): Promise<string> {
   let found: DirectorySurvey
   try {
     // Imported lazily to keep other commands fast.
@@ -108,11 +106,11 @@ async function findingOf(path: string, { lost }: RecoveryDocument): Promise<stri
         : `newer entries of shard ${shard}`,
     ]
   })
-  const whose = `${path} (store ${found.store})`
-  if (more.length === 0) return printable(`${whose} has no data that the reachable stores lack`)
+  const label = `${path} (store ${found.store})`
+  if (more.length === 0) return printable(`${label} has no data that the reachable stores lack`)
   const rest = more.length > NAMED_MAX ? ` and newer data of ${more.length - NAMED_MAX} other shards` : ''
   return printable(
-    `${whose} has ${more.slice(0, NAMED_MAX).join(', ')}${rest}: start store ${found.store} on this directory before recovering`,
+    `${label} has ${more.slice(0, NAMED_MAX).join(', ')}${rest}: start store ${found.store} on this directory before recovering`,
   )
 }
 
@@ -125,34 +123,39 @@ function storesOf({ lost }: RecoverFlags): readonly string[] {
   return [...new Set(stores)]
 }
 
-interface Shown {
+interface RecoveryResponse {
   readonly document: RecoveryDocument
   readonly text: string
 }
 
-function look(session: Session, lost: readonly string[]): Promise<Shown> {
+function fetchPlan(session: Session, lost: readonly string[]): Promise<RecoveryResponse> {
   return session.getJson<RecoveryDocument>(`/admin/recovery?lost=${percentEncode(Buffer.from(lost.join(','), 'utf8'))}`)
 }
 
 async function apply(registry: Registry, session: Session, flags: RecoverFlags, isSure: boolean): Promise<void> {
   const lost = storesOf(flags)
-  const planned = await look(session, lost)
+  const planned = await fetchPlan(session, lost)
   const isWanted = ({ state }: LostShard): boolean => (flags.beginEmpty === true ? true : state !== 'gone')
   const count = planned.document.lost.filter(isWanted).length
   // If an unreachable store was not declared lost, the gateway rejects the request, so there is nothing to confirm.
   if (count > 0 && planned.document.stores.silent.length === 0) {
     if (session.context.stderr.isTTY === true)
       await write(session.context.stderr, `${tableOf(session, planned.document)}\n\n`)
-    const without = lost.length === 0 ? '' : ` and permanently fence ${lost.map((store) => printable(store)).join(', ')}`
+    const without =
+      lost.length === 0 ? '' : ` and permanently fence ${lost.map((store) => printable(store)).join(', ')}`
     await confirm(registry.context, isSure, `force recovery of ${count} ${count === 1 ? 'shard' : 'shards'}${without}`)
   }
-  const done = await repeat(session, lost, flags.beginEmpty === true)
+  const done = await applyUntilDone(session, lost, flags.beginEmpty === true)
   await print(session, done)
   if (!done.document.ok) registry.exitCode = EXIT.unavailable
 }
 
 /** Repeats the request until all shards are recovered. After an interruption, the next request resumes the work. */
-async function repeat(session: Session, lost: readonly string[], beginEmpty: boolean): Promise<Shown> {
+async function applyUntilDone(
+  session: Session,
+  lost: readonly string[],
+  beginEmpty: boolean,
+): Promise<RecoveryResponse> {
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const answer = await session.client.send({
       method: 'POST',
@@ -173,7 +176,7 @@ async function repeat(session: Session, lost: readonly string[], beginEmpty: boo
   ])
 }
 
-function print(session: Session, { document, text }: Shown): Promise<void> {
+function print(session: Session, { document, text }: RecoveryResponse): Promise<void> {
   return session.print({
     document,
     items: document.lost,

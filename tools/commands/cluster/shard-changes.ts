@@ -8,7 +8,7 @@ import { type OperatorFlags, operatorOptions, requestOperator } from './operator
 export function addShardChanges(shard: Command, registry: Registry): void {
   const send = (command: Command, flags: OperatorFlags, kind: string, id: string, body: object): Promise<void> => {
     const number = parseShardId(id)
-    const request = { path: `/admin/shards/${number}/${kind}`, body, lookAt: `flotilla shard show ${number}` }
+    const request = { path: `/admin/shards/${number}/${kind}`, body, inspectCommand: `flotilla shard show ${number}` }
     return requestOperator(registry, command, flags, request)
   }
   operatorOptions(shard.command('transfer-leader'))
@@ -75,10 +75,10 @@ export function addShardChanges(shard: Command, registry: Registry): void {
     .action((id: string, other: string | undefined, flags: OperatorFlags, command: Command) =>
       send(command, flags, 'merge', id, other === undefined ? {} : { with: parseShardId(other) }),
     )
-  addShardUpkeep(shard, registry)
+  addShardMaintenance(shard, registry)
 }
 
-function addShardUpkeep(shard: Command, registry: Registry): void {
+function addShardMaintenance(shard: Command, registry: Registry): void {
   operatorOptions(shard.command('compact'))
     .description('compact the Raft log of a shard on all its replicas')
     .argument('<id>', 'shard id')
@@ -87,7 +87,7 @@ function addShardUpkeep(shard: Command, registry: Registry): void {
       requestOperator(registry, command, flags, {
         path: `/admin/shards/${parseShardId(id)}/compact`,
         body: {},
-        lookAt: `flotilla shard show ${id}`,
+        inspectCommand: `flotilla shard show ${id}`,
       }),
     )
   operatorOptions(shard.command('flush'))
@@ -99,7 +99,7 @@ function addShardUpkeep(shard: Command, registry: Registry): void {
       requestOperator(registry, command, flags, {
         path: '/admin/snapshot',
         body: id === undefined ? {} : { shard: parseShardId(id) },
-        lookAt: 'flotilla store ls',
+        inspectCommand: 'flotilla store ls',
       }),
     )
 }

@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { confirm, parseAnswer, percentEncode, printable, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { DRY_RUN_HELP, type OperatorFlags, operatorOptions, requestOperator, tried } from './operator-request.ts'
+import { DRY_RUN_HELP, type OperatorFlags, operatorOptions, requestOperator, withDryRun } from './operator-request.ts'
 
 const CHANGES = [
   ['drain', 'move all leaders off a store, keeping its replicas'],
@@ -34,7 +34,7 @@ export function addStoreChanges<Store>(
         await requestOperator(registry, command, flags, {
           path: `${storePath(id)}/${name}`,
           body: {},
-          lookAt: `flotilla store show ${id}`,
+          inspectCommand: `flotilla store show ${id}`,
         })
       })
   }
@@ -50,7 +50,7 @@ export function addStoreChanges<Store>(
       return withSession(registry, command, async (session) => {
         const answer = await session.client.send({
           method: 'PATCH',
-          path: tried(storePath(id), command),
+          path: withDryRun(storePath(id), command),
           headers: { 'Content-Type': 'application/json' },
           body: Buffer.from(JSON.stringify({ labels }), 'utf8'),
         })
@@ -58,10 +58,10 @@ export function addStoreChanges<Store>(
         await print(session, parseAnswer<Store>(raw), raw)
       })
     })
-  addStoreNames(store, registry, print)
+  addStoreRegistration(store, registry, print)
 }
 
-function addStoreNames<Store>(
+function addStoreRegistration<Store>(
   store: Command,
   registry: Registry,
   print: (session: Session, document: Store, raw: string) => Promise<void>,
@@ -82,7 +82,7 @@ function addStoreNames<Store>(
       return withSession(registry, command, async (session) => {
         const answer = await session.client.send({
           method: 'POST',
-          path: tried('/admin/nodes', command),
+          path: withDryRun('/admin/nodes', command),
           headers: { 'Content-Type': 'application/json' },
           body: Buffer.from(JSON.stringify({ id, address, labels }), 'utf8'),
         })
@@ -99,7 +99,7 @@ function addStoreNames<Store>(
     .action((id: string, flags: OperatorFlags, command: Command) =>
       withSession(registry, command, async (session) => {
         const path = `/admin/nodes/${percentEncode(Buffer.from(id, 'utf8'))}`
-        const answer = await session.client.send({ method: 'DELETE', path: tried(path, command) })
+        const answer = await session.client.send({ method: 'DELETE', path: withDryRun(path, command) })
         const raw = answer.body.toString('utf8')
         const document = parseAnswer<{ readonly store: string }>(raw)
         await session.print({

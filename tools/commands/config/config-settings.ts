@@ -161,7 +161,8 @@ function addSet(config: Command, registry: Registry): void {
 /** Converts the name `a.b` to `{a: {b: value}}`. */
 function nested(name: string, value: unknown): unknown {
   const keys = name.split('.')
-  if (keys.some((key) => key === '')) throw new UsageError(`a setting name must consist of words separated by dots, but is ${JSON.stringify(name)}`)
+  if (keys.some((key) => key === ''))
+    throw new UsageError(`a setting name must consist of words separated by dots, but is ${JSON.stringify(name)}`)
   return keys.reduceRight<unknown>((inner, key) => Object.fromEntries([[key, inner]]), value)
 }
 
@@ -176,7 +177,7 @@ type ValueText = (name: string, value: unknown) => string
 
 /** CSV has plain numbers; tables add units, as in a configuration file. */
 function changeColumns(shown: ValueText): readonly Column<Change>[] {
-  const told = ({ settings }: Change, text: ValueText): string =>
+  const describeChange = ({ settings }: Change, text: ValueText): string =>
     settings
       .map(({ name, before, after }) => {
         const [from, to] = [before, after].map((value) => (value === null ? 'not set' : text(name, value)))
@@ -189,8 +190,8 @@ function changeColumns(shown: ValueText): readonly Column<Change>[] {
     { name: 'by', value: ({ by }) => by, show: ({ by }) => printable(by) },
     {
       name: 'settings',
-      value: (change) => told(change, (_, value) => String(plainValue(value))),
-      show: (change) => printable(told(change, shown)),
+      value: (change) => describeChange(change, (_, value) => String(plainValue(value))),
+      show: (change) => printable(describeChange(change, shown)),
     },
   ]
 }

@@ -19,7 +19,7 @@ export function writeNewFile({ file, text, mode, overwrite }: NewFile): void {
       create(file, text, mode)
       return
     }
-    const target = behindLinks(file)
+    const target = resolveLinks(file)
     if (isDevice(target)) {
       writeFileSync(target, text)
       return
@@ -32,7 +32,7 @@ export function writeNewFile({ file, text, mode, overwrite }: NewFile): void {
       rmSync(temporary, { force: true })
     }
   } catch (error) {
-    throw refusal(file, error as NodeJS.ErrnoException)
+    throw writeError(file, error as NodeJS.ErrnoException)
   }
 }
 
@@ -57,7 +57,7 @@ function isDevice(file: string): boolean {
 }
 
 /** Resolves symbolic links, so that overwriting replaces the target and preserves the link. */
-function behindLinks(file: string): string {
+function resolveLinks(file: string): string {
   try {
     return realpathSync(file)
   } catch {
@@ -66,7 +66,7 @@ function behindLinks(file: string): string {
   }
 }
 
-function refusal(file: string, error: NodeJS.ErrnoException): Error {
+function writeError(file: string, error: NodeJS.ErrnoException): Error {
   const failed = (code: string, sentence: string, next: readonly string[] = []): CliError =>
     new CliError(EXIT.failed, code, sentence, next)
   switch (error.code) {

@@ -40,7 +40,7 @@ const FLAGS: Readonly<Record<string, string>> = {
 export function textsOf(flags: InitFlags): Readonly<Record<string, string>> {
   const { tokenHash } = flags
   const id = flags.id
-  const said: Readonly<Record<string, string | undefined>> = {
+  const values: Readonly<Record<string, string | undefined>> = {
     'store.id': id,
     'store.dir': flags.dir,
     'store.labels':
@@ -56,7 +56,7 @@ export function textsOf(flags: InitFlags): Readonly<Record<string, string>> {
       tokenHash === undefined ? undefined : JSON.stringify([{ name: 'admin', role: 'admin', hash: tokenHash }]),
     'gateway.allowAnonymous': flags.allowAnonymous === true ? 'true' : undefined,
   }
-  const texts = Object.entries(said).flatMap(([name, text]): [string, string][] =>
+  const texts = Object.entries(values).flatMap(([name, text]): [string, string][] =>
     text === undefined ? [] : [[name, text]],
   )
   return Object.fromEntries([...texts, ...flags.set.map(pairOf('--set'))])
@@ -66,7 +66,9 @@ function pairOf(flag: string): (word: string) => [string, string] {
   return (word) => {
     const equals = word.indexOf('=')
     if (equals > 0) return [word.slice(0, equals), word.slice(equals + 1)]
-    throw new UsageError(`${flag} must have the form ${flag === '--set' ? 'key=value' : 'name=value'}, but is ${JSON.stringify(word)}`)
+    throw new UsageError(
+      `${flag} must have the form ${flag === '--set' ? 'key=value' : 'name=value'}, but is ${JSON.stringify(word)}`,
+    )
   }
 }
 

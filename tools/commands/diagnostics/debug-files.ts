@@ -37,7 +37,8 @@ export function addDebugFiles(debug: Command, registry: Registry): void {
     )
     .action((kind: string, flags: FileFlags & { readonly seconds?: string }, command: Command) => {
       const known = KINDS.find((each) => each === kind)
-      if (known === undefined) throw new UsageError(`the profile kind must be ${KINDS.join(' or ')}, but is ${JSON.stringify(kind)}`)
+      if (known === undefined)
+        throw new UsageError(`the profile kind must be ${KINDS.join(' or ')}, but is ${JSON.stringify(kind)}`)
       const seconds =
         flags.seconds === undefined ? SECONDS_DEFAULT[known] : parseWhole('--seconds', flags.seconds, 1, SECONDS_MAX)
       return withSession(registry, command, (session) =>
@@ -60,8 +61,13 @@ export function addDebugFiles(debug: Command, registry: Registry): void {
     )
 }
 
-async function fetchFile(session: Session, path: string, lookMs: number, wanted: string | undefined): Promise<void> {
-  const answer = await session.client.send({ method: 'GET', path, extraMs: lookMs + EXTRA_MS })
+async function fetchFile(
+  session: Session,
+  path: string,
+  samplingMs: number,
+  wanted: string | undefined,
+): Promise<void> {
+  const answer = await session.client.send({ method: 'GET', path, extraMs: samplingMs + EXTRA_MS })
   if (wanted === '-') {
     await write(session.context.stdout, answer.body)
     return

@@ -5,7 +5,7 @@ import type { EventDocument, MissingStoreDocument } from '../../../src/gateway/d
 import { type Column, formatTable, printable, type Session, UsageError } from '../../cli/index.ts'
 import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { follow, type HistoryFlags, queryOf, tellMissing } from './history-query.ts'
+import { follow, type HistoryFlags, queryOf, warnAboutMissingStores } from './history-query.ts'
 
 /** Release 0.1.0 omits `data` if it is empty. */
 type Event = Older<EventDocument, 'data'>
@@ -82,7 +82,7 @@ export function addEvents(parent: Command, registry: Registry): void {
           const table = (): string =>
             document.events.length === 0 ? 'no events' : formatTable(document.events, COLUMNS)
           await session.print({ document, items: document.events, columns: COLUMNS, table, raw: text })
-          await tellMissing(session, document.missing)
+          await warnAboutMissingStores(session, document.missing)
           return
         }
         if (session.format === 'csv') throw new UsageError('--follow does not support csv output; use table or json')
@@ -119,7 +119,7 @@ async function printCounts(session: Session, flags: EventsFlags): Promise<void> 
   const items = [...counts.values()].sort((left, right) => right.count - left.count)
   const table = (): string => (items.length === 0 ? 'no events' : formatTable(items, COUNT_COLUMNS))
   await session.print({ document: { types: items }, items, columns: COUNT_COLUMNS, table, raw: text })
-  await tellMissing(session, document.missing)
+  await warnAboutMissingStores(session, document.missing)
 }
 
 function lineOf(event: Event): string {

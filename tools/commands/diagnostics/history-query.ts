@@ -28,12 +28,12 @@ export function queryOf(parameters: Readonly<Record<string, string | undefined>>
 }
 
 /** Warns about stores missing from a cluster-wide result. Older gateways return only local data and no such list. */
-export async function tellMissing(session: Session, missing: readonly MissingStoreDocument[] = []): Promise<void> {
+export async function warnAboutMissingStores(
+  session: Session,
+  missing: readonly MissingStoreDocument[] = [],
+): Promise<void> {
   for (const { store, reason } of missing)
-    await write(
-      session.context.stderr,
-      `warning: no data from store ${printable(store)}: ${printable(reason)}\n`,
-    )
+    await write(session.context.stderr, `warning: no data from store ${printable(store)}: ${printable(reason)}\n`)
 }
 
 const RETRY_MS = 1_000
@@ -54,7 +54,7 @@ export async function follow<Item>(
   const last = { id: undefined as string | undefined }
   for (let isFirst = true; !isEnough(); isFirst = false) {
     try {
-      await pass(session, path, print, last, isEnough)
+      await streamOnce(session, path, print, last, isEnough)
     } catch (error) {
       // Retry through an outage, except on the first connection, where a wrong address is more likely.
       const isBeginning = isFirst && last.id === undefined
@@ -68,7 +68,7 @@ export async function follow<Item>(
 }
 
 /** Prints the events of one connection, keeping `last.id` current for resumption. */
-async function pass<Item>(
+async function streamOnce<Item>(
   session: Session,
   path: string,
   print: Print<Item>,
@@ -76,7 +76,8 @@ async function pass<Item>(
   isEnough: () => boolean,
 ): Promise<void> {
   for await (const event of streamEvents(session.client, path, last.id)) {
-    if (event.type === 'missing') await tellMissing(session, [JSON.parse(event.data) as MissingStoreDocument])
+    if (event.type === 'missing')
+      await warnAboutMissingStores(session, [JSON.parse(event.data) as MissingStoreDocument])
     if (event.id === undefined) continue
     const text = print(JSON.parse(event.data) as Item, event)
     if (text !== undefined) await write(session.context.stdout, `${text}\n`)

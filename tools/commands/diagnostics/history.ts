@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import type { HistoryDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, formatTable, printable, shortBytes, write } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { queryOf, tellMissing } from './history-query.ts'
+import { queryOf, warnAboutMissingStores } from './history-query.ts'
 
 interface HistoryFlags {
   readonly since?: string
@@ -11,7 +11,7 @@ interface HistoryFlags {
   readonly store?: string
 }
 
-const USUAL = 'requests,read_p99,write_p99,sync_p99,loop_delay_p99,gc_pause_max,cpu,memory'
+const DEFAULT_METRICS = 'requests,read_p99,write_p99,sync_p99,loop_delay_p99,gc_pause_max,cpu,memory'
 /** The sparkline width that fits a terminal next to the other columns. */
 const POINTS = 48
 const BARS = '▁▂▃▄▅▆▇█'
@@ -45,7 +45,7 @@ export function addHistory(parent: Command, registry: Registry): void {
   parent
     .command('history')
     .description('show metric history for up to two weeks')
-    .argument('[figures]', `metric names, separated by commas, or all (default: ${USUAL})`)
+    .argument('[figures]', `metric names, separated by commas, or all (default: ${DEFAULT_METRICS})`)
     .option('--since <when>', 'start time: ISO 8601, or a duration ago such as 6h (default: 1h)')
     .option('--until <when>', 'end time, in the same format (default: now)')
     .option('--store <id>', 'show only this store')
@@ -57,7 +57,7 @@ export function addHistory(parent: Command, registry: Registry): void {
         'flotilla history all --since 24h -o csv > figures.csv',
       ),
     )
-    .action((figures: string = USUAL, { since, until, store }: HistoryFlags, command: Command) =>
+    .action((figures: string = DEFAULT_METRICS, { since, until, store }: HistoryFlags, command: Command) =>
       withSession(registry, command, async (session) => {
         const query = { since, until, store, ...(figures === 'all' ? {} : { figures }) }
         if (session.format === 'csv') {
@@ -71,9 +71,9 @@ export function addHistory(parent: Command, registry: Registry): void {
           `/admin/history${queryOf({ ...query, points })}`,
         )
         const lines = linesOf(document)
-        const table = (): string => `${formatTable(lines, COLUMNS)}\n\n${told(document)}`
+        const table = (): string => `${formatTable(lines, COLUMNS)}\n\n${footer(document)}`
         await session.print({ document, items: lines, columns: COLUMNS, table, raw: text })
-        await tellMissing(session, document.missing)
+        await warnAboutMissingStores(session, document.missing)
       }),
     )
 }
@@ -96,7 +96,7 @@ function sparkline(values: readonly (number | null)[]): string {
     .join('')
 }
 
-function told({ from, to, stepSeconds, marks }: HistoryDocument): string {
+function footer({ from, to, stepSeconds, marks }: HistoryDocument): string {
   const axis = `${from} to ${to}, ${stepSeconds} s per bar`
   return [axis, ...marks.map(({ ts, text }) => `${ts}  ${printable(text)}`)].join('\n')
 }

@@ -22,7 +22,7 @@ interface PingFlags {
   readonly interval: string
 }
 
-interface Pinged extends Latencies {
+interface PingResult extends Latencies {
   readonly store: string | null
   readonly endpoint: string
   readonly sent: number
@@ -33,12 +33,12 @@ interface Pinged extends Latencies {
   readonly reason: string | null
 }
 
-const COLUMNS: readonly Column<Pinged>[] = [
+const COLUMNS: readonly Column<PingResult>[] = [
   { name: 'store', value: ({ store }) => store },
   { name: 'endpoint', value: ({ endpoint }) => endpoint },
   { name: 'sent', value: ({ sent }) => sent, align: 'right' },
   { name: 'answered', value: ({ answered }) => answered, align: 'right' },
-  ...latencyColumns<Pinged>(['minMs', 'avgMs', 'maxMs']),
+  ...latencyColumns<PingResult>(['minMs', 'avgMs', 'maxMs']),
   { name: 'ready', value: ({ ready }) => ready, show: ({ ready }) => (ready ? 'yes' : 'no') },
   { name: 'version', value: ({ version }) => version },
   { name: 'reason', value: ({ reason }) => reason, show: ({ reason }) => (reason === null ? '' : printable(reason)) },
@@ -69,7 +69,7 @@ export function addPing(parent: Command, registry: Registry): void {
         const stores = await Promise.all(
           targets.map((endpoint) => ping(session, endpoint, session.clientAt(endpoint), count, intervalMs)),
         )
-        if (stores.every(({ answered }) => answered === 0)) throw nobody(stores)
+        if (stores.every(({ answered }) => answered === 0)) throw unreachableError(stores)
         await session.print({
           document: { stores },
           items: stores,
@@ -79,7 +79,10 @@ export function addPing(parent: Command, registry: Registry): void {
         })
         if (stores.some(({ ready, answered, sent }) => !ready || answered < sent)) {
           registry.exitCode = EXIT.unavailable
-          await write(session.context.stderr, 'warning: some stores are unreachable or not ready\n  try: flotilla status\n')
+          await write(
+            session.context.stderr,
+            'warning: some stores are unreachable or not ready\n  try: flotilla status\n',
+          )
         }
       })
     })
@@ -98,7 +101,7 @@ async function endpointsOf(session: Session): Promise<readonly string[]> {
   }
 }
 
-function nobody(stores: readonly Pinged[]): CliError {
+function unreachableError(stores: readonly PingResult[]): CliError {
   const reasons = stores.map(({ endpoint, reason }) => `${endpoint} (${reason ?? 'no response'})`)
   return new CliError(EXIT.unavailable, 'UNAVAILABLE', `no gateway is reachable at ${reasons.join(', ')}`, [
     'flotilla demo                            start a cluster on this machine',
@@ -112,7 +115,7 @@ async function ping(
   client: HttpClient,
   count: number,
   intervalMs: number,
-): Promise<Pinged> {
+): Promise<PingResult> {
   const samplesMs: number[] = []
   let reason: string | null = null
   let version: { readonly store?: string; readonly version?: string } = {}

@@ -5,7 +5,7 @@ import { type Column, formatTable, printable, shortBytes, write } from '../../cl
 import { examples, type Registry, withSession } from '../registry.ts'
 import { follow, type HistoryFlags, queryOf } from './history-query.ts'
 
-interface Figures {
+interface RpcStatistics {
   readonly type: string
   readonly to: string
   readonly heartbeat: boolean
@@ -19,7 +19,7 @@ interface Figures {
 interface Stats {
   readonly calls: number
   readonly errors: number
-  readonly figures: readonly Figures[]
+  readonly figures: readonly RpcStatistics[]
 }
 
 interface RpcLogFlags extends HistoryFlags {
@@ -42,7 +42,7 @@ const COLUMNS: readonly Column<CallDocument>[] = [
   { name: 'error', value: (call) => call.error },
 ]
 
-const FIGURE_COLUMNS: readonly Column<Figures>[] = [
+const STATISTICS_COLUMNS: readonly Column<RpcStatistics>[] = [
   { name: 'type', value: typeText },
   { name: 'to', value: (figures) => printable(figures.to) },
   { name: 'calls', value: (figures) => figures.calls, align: 'right' },
@@ -60,7 +60,9 @@ function typeText({ type, heartbeat }: { readonly type: string; readonly heartbe
 }
 
 export function addRpcLog(parent: Command, registry: Registry): void {
-  const log = parent.command('rpc-log').description('show the Raft RPCs that a store sent: votes, appends and snapshots')
+  const log = parent
+    .command('rpc-log')
+    .description('show the Raft RPCs that a store sent: votes, appends and snapshots')
   const add = (
     name: string,
     description: string,
@@ -96,13 +98,17 @@ export function addRpcLog(parent: Command, registry: Registry): void {
       ),
     ),
   )
-  add('stats', 'show counts and latencies by type and receiver', ['flotilla rpc-log stats --since 5m'], (flags, command) =>
-    withSession(registry, command, async (session) => {
-      const { document, text } = await session.getJson<Stats>(`/rpc-log/stats${filterOf(flags)}`)
-      const table = (): string =>
-        document.figures.length === 0 ? 'no messages' : formatTable(document.figures, FIGURE_COLUMNS)
-      await session.print({ document, items: document.figures, columns: FIGURE_COLUMNS, table, raw: text })
-    }),
+  add(
+    'stats',
+    'show counts and latencies by type and receiver',
+    ['flotilla rpc-log stats --since 5m'],
+    (flags, command) =>
+      withSession(registry, command, async (session) => {
+        const { document, text } = await session.getJson<Stats>(`/rpc-log/stats${filterOf(flags)}`)
+        const table = (): string =>
+          document.figures.length === 0 ? 'no messages' : formatTable(document.figures, STATISTICS_COLUMNS)
+        await session.print({ document, items: document.figures, columns: STATISTICS_COLUMNS, table, raw: text })
+      }),
   )
   add(
     'export',

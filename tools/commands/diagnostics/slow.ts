@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import type { MissingStoreDocument, SlowRequestDocument } from '../../../src/gateway/documents/index.ts'
 import { type Column, printable } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { type HistoryFlags, queryOf, tellMissing } from './history-query.ts'
+import { type HistoryFlags, queryOf, warnAboutMissingStores } from './history-query.ts'
 
 interface SlowFlags extends Pick<HistoryFlags, 'since' | 'limit'> {
   readonly shard?: string
@@ -55,7 +55,7 @@ export function addSlow(parent: Command, registry: Registry): void {
         const { requests, missing } = document
         const table = (): string => (requests.length === 0 ? 'no slow requests' : requests.map(linesOf).join('\n'))
         await session.print({ document, items: requests, columns: COLUMNS, table, raw: text })
-        await tellMissing(session, missing)
+        await warnAboutMissingStores(session, missing)
       }),
     )
 }

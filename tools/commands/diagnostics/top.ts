@@ -36,7 +36,7 @@ type Store = Pick<
 type Shard = Pick<ShardDocument, 'bytes' | 'load' | 'lastKnown' | 'id' | 'kind' | 'leader' | 'start' | 'keys'>
 type Loaded = Store | Shard
 
-export interface Look {
+export interface Sample {
   readonly ts: string
   readonly status: Older<Pick<StatusDocument, 'health' | 'ok' | 'next'>, 'next'>
   readonly stores: readonly Store[]
@@ -56,7 +56,7 @@ const ROWS_DEFAULT = 24
 /** Switches to the alternate screen and hides the cursor. Leaving restores the terminal's content. */
 const ENTER = '\u001b[?1049h\u001b[?25l'
 const LEAVE = '\u001b[?25h\u001b[?1049l'
-const LEAVING = ['q', 'Q', '\u0003']
+const QUIT_KEYS = ['q', 'Q', '\u0003']
 const HOME = '\u001b[H'
 const CLEAR_REST_OF_LINE = '\u001b[K'
 const CLEAR_BELOW = '\u001b[J'
@@ -73,7 +73,11 @@ export function addTop(parent: Command, registry: Registry): void {
       const intervalMs = parseDuration('--interval', flags.interval, INTERVAL_MS_MAX)
       const weight = SORTS[flags.sort]
       if (weight === undefined)
-        throw new UsageError(`--sort must be one of ${Object.keys(SORTS).join(', ')}, but is ${JSON.stringify(flags.sort)}`, flags.sort, Object.keys(SORTS))
+        throw new UsageError(
+          `--sort must be one of ${Object.keys(SORTS).join(', ')}, but is ${JSON.stringify(flags.sort)}`,
+          flags.sort,
+          Object.keys(SORTS),
+        )
       const count = flags.count === undefined ? undefined : parseWhole('--count', flags.count, 1, COUNT_MAX)
       return withSession(
         registry,
@@ -81,23 +85,22 @@ export function addTop(parent: Command, registry: Registry): void {
         (session) =>
           session.format === 'table'
             ? watchOnTerminal(session, intervalMs, count ?? Number.POSITIVE_INFINITY, weight)
-            : printLooks(session, intervalMs, count ?? 1, weight),
+            : printSamples(session, intervalMs, count ?? 1, weight),
         'ndjson',
       )
     })
 }
 
-async function printLooks(
+async function printSamples(
   session: Session,
   intervalMs: number,
   count: number,
   weight: (shard: Shard) => number,
 ): Promise<void> {
-  if (session.format === 'csv')
-    throw new UsageError('top does not support csv output; use flotilla store ls -o csv')
+  if (session.format === 'csv') throw new UsageError('top does not support csv output; use flotilla store ls -o csv')
   for (let number = 0; number < count; number++) {
     if (number > 0) await pause(session.context, intervalMs)
-    await write(session.context.stdout, `${JSON.stringify(await look(session, weight))}\n`)
+    await write(session.context.stdout, `${JSON.stringify(await takeSample(session, weight))}\n`)
   }
 }
 
@@ -109,7 +112,7 @@ async function watchOnTerminal(
 ): Promise<void> {
   const { stdout, stdin, onSignal } = session.context
   // Fetch before switching screens, so that a connection error stays visible.
-  let page = screen(await look(session, weight), rowsOf(stdout))
+  let page = screen(await takeSample(session, weight), rowsOf(stdout))
   const keys = stdin.isTTY === true && 'setRawMode' in stdin ? (stdin as typeof process.stdin) : undefined
   let isLeft = false
   let leave = (): void => {}
@@ -121,7 +124,7 @@ async function watchOnTerminal(
   })
   const onKey = (typed: Buffer): void => {
     // In raw mode, Ctrl-C arrives as input instead of as a signal.
-    if ([...typed.toString('latin1')].some((key) => LEAVING.includes(key))) leave()
+    if ([...typed.toString('latin1')].some((key) => QUIT_KEYS.includes(key))) leave()
   }
   onSignal(leave)
   keys?.setRawMode(true)
@@ -129,7 +132,7 @@ async function watchOnTerminal(
   await write(stdout, ENTER)
   try {
     for (let number = 0; number < count && !isLeft; number++) {
-      if (number > 0) page = await lookAgain(session, weight)
+      if (number > 0) page = await refresh(session, weight)
       await write(
         stdout,
         `${HOME}${page.split('\n').join(`${CLEAR_REST_OF_LINE}\n`)}${CLEAR_REST_OF_LINE}${CLEAR_BELOW}`,
@@ -145,20 +148,20 @@ async function watchOnTerminal(
 }
 
 /** Shows an outage on the screen instead of exiting, so that monitoring continues. */
-async function lookAgain(session: Session, weight: (shard: Shard) => number): Promise<string> {
+async function refresh(session: Session, weight: (shard: Shard) => number): Promise<string> {
   try {
-    return screen(await look(session, weight), rowsOf(session.context.stdout))
+    return screen(await takeSample(session, weight), rowsOf(session.context.stdout))
   } catch (error) {
     if (!(error instanceof CliError) || error.exitCode !== EXIT.unavailable) throw error
     return `no response: ${error.message}\n\nretrying; press q to quit`
   }
 }
 
-async function look(session: Session, weight: (shard: Shard) => number): Promise<Look> {
+async function takeSample(session: Session, weight: (shard: Shard) => number): Promise<Sample> {
   const [status, stores, shards] = [
-    await session.getJson<Look['status']>('/admin/status'),
-    await session.getJson<Pick<Look, 'stores'>>('/admin/stores'),
-    await session.getJson<Pick<Look, 'shards'>>('/admin/shards'),
+    await session.getJson<Sample['status']>('/admin/status'),
+    await session.getJson<Pick<Sample, 'stores'>>('/admin/stores'),
+    await session.getJson<Pick<Sample, 'shards'>>('/admin/shards'),
   ]
   const sorted = [...shards.document.shards].sort((left, right) => weight(right) - weight(left) || left.id - right.id)
   return {
@@ -174,7 +177,7 @@ function rowsOf(stdout: object): number {
 }
 
 /** Renders a sample, truncated to the terminal's height. */
-export function screen({ ts, status, stores, shards }: Look, rows: number): string {
+export function screen({ ts, status, stores, shards }: Sample, rows: number): string {
   const perSecond = (value: number | null): string => known(value, (number) => number.toFixed(number < 10 ? 1 : 0))
   const loadColumns = [
     {

@@ -107,8 +107,8 @@ async function put(
   })
   // Prefer the revision header, because compressing proxies modify the ETag.
   const revision = answer.headers['flotilla-revision'] ?? (answer.headers.etag ?? '').replaceAll('"', '')
-  const lifetime = ttl === undefined ? {} : { expiresIn: ttl }
-  const written = { ...jsonKey(key), revision: Number(revision), ...lifetime }
+  const expiry = ttl === undefined ? {} : { expiresIn: ttl }
+  const written = { ...jsonKey(key), revision: Number(revision), ...expiry }
   await session.print({
     document: written,
     items: [written],

@@ -72,11 +72,11 @@ function pathOf(prefix: string | undefined, flags: WatchFlags): string {
 
 async function watch(session: Session, path: string, limit: number): Promise<void> {
   if (session.format === 'csv') throw new UsageError('watch does not support csv output; use table or json')
-  const isForPeople = session.format === 'table'
+  const isTable = session.format === 'table'
   let left = limit
   const print = (change: WatchDocument, { id, type }: StreamedEvent): string | undefined => {
     if (change.key !== undefined) left--
-    if (!isForPeople) return JSON.stringify({ type, ...change, token: id })
+    if (!isTable) return JSON.stringify({ type, ...change, token: id })
     return type === 'progress' ? undefined : lineOf(type, change)
   }
   await follow<WatchDocument>(session, path, print, () => left <= 0)

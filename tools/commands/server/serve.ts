@@ -10,7 +10,7 @@ import { configurationError } from '../../cli/configuration-error.ts'
 import { CliError, type Context, EXIT, type Signal, UsageError, write } from '../../cli/index.ts'
 import type { Registry } from '../registry.ts'
 
-export interface Served {
+export interface ServerKind {
   readonly command: 'start' | 'gateway'
   readonly noun: 'store' | 'gateway'
   start(loaded: Loaded): Promise<RunningNode>
@@ -27,7 +27,7 @@ interface Flags {
 }
 
 /** Adds the configuration options and the action that runs the server. */
-export function serveWith(command: Command, registry: Registry, served: Served): void {
+export function serveWith(command: Command, registry: Registry, served: ServerKind): void {
   command
     .option('-c, --config <file>', 'configuration file (YAML or JSON)')
     .option(
@@ -41,7 +41,7 @@ export function serveWith(command: Command, registry: Registry, served: Served):
     })
 }
 
-async function serve(served: Served, flags: Flags, context: Context): Promise<number> {
+async function serve(served: ServerKind, flags: Flags, context: Context): Promise<number> {
   context.outliveReaders()
   const loaded = await effectiveConfig(served, flags, context)
   const signals = listen(context)
@@ -63,7 +63,7 @@ async function serve(served: Served, flags: Flags, context: Context): Promise<nu
   )
 }
 
-async function effectiveConfig({ command, noun }: Served, flags: Flags, context: Context): Promise<Loaded> {
+async function effectiveConfig({ command, noun }: ServerKind, flags: Flags, context: Context): Promise<Loaded> {
   const { loadConfig } = await import('../../../src/server/config/index.ts')
   const settings = Object.fromEntries(flags.set.map(parseSetting))
   const isSilent = !Object.keys(context.env).some((name) => /^FLOTILLA_.*__/.test(name))
@@ -118,7 +118,7 @@ function listen(context: Context): Signals {
 }
 
 /** If the new configuration is invalid, reports the error and keeps running with the current one. */
-async function reload(node: RunningNode, served: Served, flags: Flags, context: Context): Promise<void> {
+async function reload(node: RunningNode, served: ServerKind, flags: Flags, context: Context): Promise<void> {
   try {
     const refused = node.reload((await effectiveConfig(served, flags, context)).config)
     if (refused !== undefined) await write(context.stderr, `error: the configuration was not reloaded: ${refused}\n`)
@@ -129,7 +129,7 @@ async function reload(node: RunningNode, served: Served, flags: Flags, context: 
 }
 
 /** Converts startup failures to CLI errors, and rethrows programmer errors. */
-function startError({ command }: Served, config: Config): (error: unknown) => never {
+function startError({ command }: ServerKind, config: Config): (error: unknown) => never {
   return (error) => {
     if (!(error instanceof Error) || isProgrammerError(error)) throw error
     const listening = config.gateway.listen.text
@@ -139,7 +139,11 @@ function startError({ command }: Served, config: Config): (error: unknown) => ne
           `flotilla ${command} -c FILE --set gateway.listen=127.0.0.1:PORT`,
         ])
       case 'EADDRNOTAVAIL':
-        throw new CliError(EXIT.failed, 'UNAVAILABLE', `gateway.listen must be an address of this machine, but is ${listening}`)
+        throw new CliError(
+          EXIT.failed,
+          'UNAVAILABLE',
+          `gateway.listen must be an address of this machine, but is ${listening}`,
+        )
       case 'EACCES':
         throw new CliError(EXIT.failed, 'PERMISSION_DENIED', `permission denied: ${error.message}`)
       default:

@@ -66,7 +66,7 @@ export function addBackup(parent: Command, registry: Registry): void {
       const keep = flags.keep === undefined ? undefined : parseWhole('--keep', flags.keep, 1, KEPT_MAX)
       const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
       // An explicit rate disables adaptive throttling.
-      const isPolite = command.getOptionValueSource('rate') === 'default'
+      const isAdaptive = command.getOptionValueSource('rate') === 'default'
       const isIncremental = flags.incremental === true
       const work = async (session: Session): Promise<void> => {
         lowerPriority()
@@ -75,7 +75,7 @@ export function addBackup(parent: Command, registry: Registry): void {
         const interrupted = onInterruption(session.context, stopped)
         let count = 0
         const save = async (): Promise<number> => {
-          const made = await writeBackup(session, { folder, bytesPerSecond, isPolite, isIncremental, interrupted })
+          const made = await writeBackup(session, { folder, bytesPerSecond, isAdaptive, isIncremental, interrupted })
           if (isEmptyBackup(made.manifest))
             await write(session.context.stderr, `warning: the cluster has no keys, so ${made.backup} is empty\n`)
           await report(

@@ -41,13 +41,13 @@ interface Exported {
 }
 
 /** The destination of an export, and the position to resume from. */
-interface Begun {
+interface ExportOutput {
   readonly lastKey: Uint8Array | undefined
   readonly append: (text: string) => Promise<void>
   /** Whether to show progress. False if the data goes to the terminal, where the two would interleave. */
   readonly isShown: boolean
   /** Called between pages. Throws if the export was interrupted. */
-  readonly goOn: (keys: number) => void
+  readonly throwIfInterrupted: (keys: number) => void
 }
 
 export function addExport(parent: Command, registry: Registry): void {
@@ -89,7 +89,7 @@ export function addExport(parent: Command, registry: Registry): void {
 type ExportLines = typeof exportLines
 
 function linesOf(registry: Registry, { stale }: ExportFlags): ExportLines {
-  return stale === true ? (session, prefix, begun) => exportWhatIsLeft(registry, session, prefix, begun) : exportLines
+  return stale === true ? (session, prefix, begun) => exportStale(registry, session, prefix, begun) : exportLines
 }
 
 async function exportToStream(session: Session, prefix: Uint8Array, exportAll: ExportLines): Promise<void> {
@@ -102,12 +102,10 @@ async function exportToStream(session: Session, prefix: Uint8Array, exportAll: E
       write(stdout, text).catch((error: unknown) => {
         if (!(error instanceof CliError)) throw error
         const { exitCode, code, message } = error
-        throw new CliError(exitCode, code, message, [
-          `${resumeCommand(prefix, 'FILE')}    resume from a partial file`,
-        ])
+        throw new CliError(exitCode, code, message, [`${resumeCommand(prefix, 'FILE')}    resume from a partial file`])
       }),
     isShown: stdout.isTTY !== true,
-    goOn: () => {},
+    throwIfInterrupted: () => {},
   })
 }
 
@@ -125,13 +123,13 @@ async function exportToFile(
     if (isInterrupted) session.context.exit(EXIT.interrupted)
     isInterrupted = true
   })
-  const goOn = (keys: number): void => {
+  const throwIfInterrupted = (keys: number): void => {
     if (isInterrupted) throw new CliError(EXIT.interrupted, 'ABORTED', `interrupted after ${keys} keys`)
   }
   try {
-    const lastKey = isResumed ? await cutTornLine(file, path, prefix) : undefined
+    const lastKey = isResumed ? await truncatePartialLine(file, path, prefix) : undefined
     const append = async (text: string): Promise<void> => void (await file.appendFile(text))
-    exported = { file: path, ...(await exportAll(session, prefix, { lastKey, append, isShown: true, goOn })) }
+    exported = { file: path, ...(await exportAll(session, prefix, { lastKey, append, isShown: true, throwIfInterrupted })) }
     await file.sync()
   } catch (error) {
     if (error instanceof UsageError) throw error
@@ -185,7 +183,11 @@ function shownPrefix(prefix: Uint8Array): readonly string[] {
 }
 
 /** Truncates the file after its last complete line, and returns that line's key. */
-async function cutTornLine(file: FileHandle, path: string, prefix: Uint8Array): Promise<Uint8Array | undefined> {
+async function truncatePartialLine(
+  file: FileHandle,
+  path: string,
+  prefix: Uint8Array,
+): Promise<Uint8Array | undefined> {
   const { text, endOffset } = await lastWholeLine(file)
   if (text === undefined) {
     await file.truncate(0)
@@ -213,11 +215,11 @@ function keyBytes(key: string, encoding: 'base64' | undefined): Buffer {
 }
 
 /** Exports each shard from any reachable replica. Unavailable shards are reported and skipped. */
-async function exportWhatIsLeft(
+async function exportStale(
   registry: Registry,
   session: Session,
   prefix: Uint8Array,
-  begun: Begun,
+  begun: ExportOutput,
 ): Promise<{ keys: number; bytes: number }> {
   const total = { keys: 0, bytes: 0 }
   for (const { id, start = '', end } of await dataShards(session)) {
@@ -242,7 +244,7 @@ async function exportWhatIsLeft(
 async function exportLines(
   session: Session,
   prefix: Uint8Array,
-  { lastKey, append, isShown, goOn }: Begun,
+  { lastKey, append, isShown, throwIfInterrupted }: ExportOutput,
   more: readonly string[] = [],
 ): Promise<{ keys: number; bytes: number }> {
   const { context } = session
@@ -263,7 +265,7 @@ async function exportLines(
       keys += items.length
       bytes += Buffer.byteLength(text)
       if (isShown) await progress.show({ keys, bytes, fraction: total === undefined ? undefined : keys / total })
-      if (next !== null) goOn(keys)
+      if (next !== null) throwIfInterrupted(keys)
     }
   } finally {
     if (isShown) await progress.clear()

@@ -11,11 +11,11 @@ import { ProgressLine } from '../../cli/progress.ts'
 import { batchesOf, missingOf, writeBatch } from '../../transfer/batches.ts'
 import { CheckpointFile } from '../../transfer/import/checkpoint.ts'
 import { putOfLine } from '../../transfer/import/line.ts'
-import { beginStream, formOfFile, type Line, LineFault, linesOf } from '../../transfer/import/line-file.ts'
+import { beginStream, formOfFile, type Line, InvalidLineError, linesOf } from '../../transfer/import/line-file.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 /** Number of keys validated between progress updates. */
-const CHECKED_PER_LOOK = 1_000
+const KEYS_PER_PROGRESS_UPDATE = 1_000
 const WARNINGS_MAX = 20
 
 interface ImportFlags {
@@ -93,9 +93,11 @@ async function importStream(session: Session, options: ImportOptions): Promise<I
     const source = { file: '-', lines, size: undefined, checkpoint: undefined, linesBefore: 0 }
     return await putLines(session, source, options)
   } catch (error) {
-    if (!(error instanceof LineFault)) throw error
+    if (!(error instanceof InvalidLineError)) throw error
     const rest = error.number > 1 ? '; all preceding lines were imported' : ''
-    throw refusal(error, rest, 'FILE', [`tail -n +${error.number} FILE | flotilla import -    resume after fixing the line`])
+    throw lineError(error, rest, 'FILE', [
+      `tail -n +${error.number} FILE | flotilla import -    resume after fixing the line`,
+    ])
   }
 }
 
@@ -119,7 +121,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
     await check(session, read(), size)
     return await putLines(session, { file, lines: read(), size, checkpoint, linesBefore }, options)
   } catch (error) {
-    if (error instanceof LineFault) throw refusal(error, '; nothing was stored', shellWord(file), [])
+    if (error instanceof InvalidLineError) throw lineError(error, '; nothing was stored', shellWord(file), [])
     if (error instanceof CliError || fileFailureCode(error) === undefined) throw error
     throw fileError('read', file, error)
   }
@@ -132,7 +134,7 @@ async function check(session: Session, lines: AsyncIterable<Line>, size: number)
   try {
     for await (const line of lines) {
       if (putOfLine(line) !== undefined) keys++
-      if (keys % CHECKED_PER_LOOK === 0)
+      if (keys % KEYS_PER_PROGRESS_UPDATE === 0)
         await progress.show({ keys, bytes: line.endOffset, fraction: line.endOffset / Math.max(1, size) })
     }
   } finally {
@@ -155,7 +157,7 @@ async function putLines(
   let skipped = 0
   let bytes = 0
   let linesDone = linesBefore
-  let isNoted = checkpoint !== undefined
+  let isCheckpointed = checkpoint !== undefined
   // A killed import may have written one batch after its last checkpoint.
   let isCompared = isResumed
   try {
@@ -168,9 +170,9 @@ async function putLines(
       bytes += batch.bytes
       linesDone = batch.last.number
       const { endOffset } = batch.last
-      if (isNoted && (await checkpoint?.write({ offset: endOffset, lines: linesDone, keys })) === false) {
-        isNoted = false
-        await write(session.context.stderr, `warning: cannot save the import checkpoint: ${checkpoint?.refusal}\n`)
+      if (isCheckpointed && (await checkpoint?.write({ offset: endOffset, lines: linesDone, keys })) === false) {
+        isCheckpointed = false
+        await write(session.context.stderr, `warning: cannot save the import checkpoint: ${checkpoint?.writeError}\n`)
       }
       const fraction = size === undefined ? undefined : endOffset / Math.max(1, size)
       await progress.show({ keys: keys + skipped, bytes, fraction })
@@ -178,7 +180,9 @@ async function putLines(
     }
   } catch (error) {
     if (!(error instanceof CliError) || linesDone === 0) throw error
-    const next = isNoted ? resumeCommand(file) : `tail -n +${linesDone + 1} ${sourceName(file)} | flotilla import -`
+    const next = isCheckpointed
+      ? resumeCommand(file)
+      : `tail -n +${linesDone + 1} ${sourceName(file)} | flotilla import -`
     const done = error.exitCode === EXIT.interrupted ? '' : `; ${linesDone} lines were imported`
     throw new CliError(error.exitCode, error.code, `${error.message}${done}`, [next], error.hint)
   } finally {
@@ -207,11 +211,11 @@ function sourceName(file: string): string {
 }
 
 /** `rest` describes what happened to the other lines. */
-function refusal(fault: LineFault, rest: string, file: string, next: readonly string[]): CliError {
-  const cure = fault.isEncoding
+function lineError(fault: InvalidLineError, rest: string, file: string, next: readonly string[]): CliError {
+  const hint = fault.isEncoding
     ? `iconv -f WINDOWS-1252 -t UTF-8 ${file} > NEW_FILE    if the file is in Windows-1252`
     : 'flotilla export | head -1                show the expected format'
-  return new CliError(EXIT.usage, 'INVALID_ARGUMENT', `line ${fault.number} ${fault.message}${rest}`, [cure, ...next])
+  return new CliError(EXIT.usage, 'INVALID_ARGUMENT', `line ${fault.number} ${fault.message}${rest}`, [hint, ...next])
 }
 
 async function sizeOf(file: string): Promise<number> {
@@ -221,5 +225,7 @@ async function sizeOf(file: string): Promise<number> {
   } catch (error) {
     throw fileError('read', file, error)
   }
-  throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${file} must be a regular file`, [`flotilla import - < ${shellWord(file)}`])
+  throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${file} must be a regular file`, [
+    `flotilla import - < ${shellWord(file)}`,
+  ])
 }

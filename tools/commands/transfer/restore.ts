@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { backupsIn, type Complete, chooseBackup, readBackup } from '../../backup/folders.ts'
 import { isEmptyBackup, readManifest } from '../../backup/manifest.ts'
-import { type Restored, restoreBackup } from '../../backup/read-backup.ts'
+import { type Restored, restoreBackup } from '../../backup/restore-backup.ts'
 import { CliError, type Column, EXIT, type Session, write } from '../../cli/index.ts'
 import { isReplaced } from '../../transfer/identity.ts'
 import { examples, type Registry, withSession } from '../registry.ts'

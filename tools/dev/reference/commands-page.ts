@@ -30,7 +30,7 @@ any gateway over HTTP.
 | 130 | interrupted |`
 
 export async function commandsPage(): Promise<string> {
-  const program = assembleProgram({ context: nowhere(), exitCode: 0, runProgram }, [])
+  const program = assembleProgram({ context: stubContext(), exitCode: 0, runProgram }, [])
   const commands = allCommands(program)
     .filter((command) => command.name() !== 'help')
     .map((command) => ({ name: nameOf(command), command }))
@@ -70,7 +70,7 @@ function helpOf(command: Command): string {
 }
 
 /** A context without real I/O or timers, sufficient for rendering help. */
-function nowhere(): Context {
+function stubContext(): Context {
   return {
     env: {},
     stdin: new PassThrough(),

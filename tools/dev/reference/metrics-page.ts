@@ -34,10 +34,10 @@ Dashboards and alert rules are in [tools/deploy/observability](../../tools/deplo
 [runbook](../operations/alerts.md) for how to respond to each alert.
 
 ${sections.join('\n')}
-${keptFigures()}`
+${historySection()}`
 }
 
-function keptFigures(): string {
+function historySection(): string {
   const rows = Object.entries<FigureDefinition>(FIGURES).map(([name, { unit, joined, meaning }]) => [
     code(name),
     unit,

@@ -21,38 +21,38 @@ export interface Checkpoint {
 
 export class CheckpointFile {
   /** Candidate paths, in order of preference. */
-  readonly #places: readonly string[]
+  readonly #paths: readonly string[]
   readonly #size: number
   /** Undefined if no candidate path is writable. */
-  #place: string | undefined
+  #path: string | undefined
   /** The first write error. */
-  #refusal = ''
+  #writeError = ''
 
   /** `size` is the size of the input file in bytes. */
   constructor(imported: string, size: number, env: Context['env']) {
     const notes = stateFolder(env)
     const name = createHash('sha256').update(path.resolve(imported)).digest('hex').slice(0, 16)
-    this.#places = [
+    this.#paths = [
       `${imported}.progress`,
       ...(notes === undefined ? [] : [path.join(notes, `import-${name}.progress`)]),
     ]
-    this.#place = this.#places[0]
+    this.#path = this.#paths[0]
     this.#size = size
   }
 
   get path(): string {
-    return this.#place ?? ''
+    return this.#path ?? ''
   }
 
   /** Returns undefined if there is no checkpoint. Rejects with UsageError if it does not match the input. */
   async read(): Promise<Checkpoint | undefined> {
-    for (const place of this.#places) {
+    for (const place of this.#paths) {
       const text = await readIfThere(place)
       if (text === undefined) continue
       const checkpoint = parse(text)
       if (checkpoint === undefined || checkpoint.size !== this.#size || checkpoint.offset > checkpoint.size)
         throw new UsageError(`${place} belongs to another file; delete it to start over`)
-      this.#place = place
+      this.#path = place
       return checkpoint
     }
     return undefined
@@ -60,23 +60,23 @@ export class CheckpointFile {
 
   /** Returns false if no path is writable, with the reason in `writeError`. Failed paths are not retried. */
   async write(checkpoint: Omit<Checkpoint, 'size'>): Promise<boolean> {
-    while (this.#place !== undefined) {
-      const refusal = await this.#writeTo(this.#place, checkpoint)
+    while (this.#path !== undefined) {
+      const refusal = await this.#writeTo(this.#path, checkpoint)
       if (refusal === undefined) return true
-      this.#refusal ||= refusal
+      this.#writeError ||= refusal
       // Remove the stale checkpoint, which would take precedence over the one at the next path.
-      await rm(this.#place, { force: true }).catch(() => {})
-      this.#place = this.#places[this.#places.indexOf(this.#place) + 1]
+      await rm(this.#path, { force: true }).catch(() => {})
+      this.#path = this.#paths[this.#paths.indexOf(this.#path) + 1]
     }
     return false
   }
 
-  get refusal(): string {
-    return this.#refusal
+  get writeError(): string {
+    return this.#writeError
   }
 
   async remove(): Promise<void> {
-    if (this.#place !== undefined) await rm(this.#place, { force: true })
+    if (this.#path !== undefined) await rm(this.#path, { force: true })
   }
 
   /** Returns an error message, or undefined on success. */
@@ -84,7 +84,7 @@ export class CheckpointFile {
     // Write and rename, so that the update is atomic.
     const temporary = `${place}.new`
     try {
-      if (place !== this.#places[0]) await mkdir(path.dirname(place), { recursive: true, mode: 0o700 })
+      if (place !== this.#paths[0]) await mkdir(path.dirname(place), { recursive: true, mode: 0o700 })
       await writeFile(temporary, JSON.stringify({ size: this.#size, ...checkpoint }))
       await rename(temporary, place)
       return undefined

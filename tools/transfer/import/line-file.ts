@@ -12,8 +12,8 @@ export interface Line {
   readonly endOffset: number
 }
 
-export class LineFault extends Error {
-  override readonly name = 'LineFault'
+export class InvalidLineError extends Error {
+  override readonly name = 'InvalidLineError'
   readonly number: number
   /** True if the line is not valid UTF-8. */
   readonly isEncoding: boolean
@@ -27,7 +27,7 @@ export class LineFault extends Error {
 }
 
 /** The position and encoding with which to start reading. */
-export interface Beginning {
+export interface ReadPosition {
   readonly form: TextForm
   /** Byte offset. */
   readonly offset: number
@@ -43,7 +43,7 @@ const LINE_BYTES_MAX = 16 * 1024 * 1024
 /** Detects the encoding from the first bytes. Throws InvalidLineError if they are not text. */
 export function formOf(head: Uint8Array): TextForm {
   const form = textFormOf(head)
-  if ('ok' in form) throw new LineFault(form.line, form.why)
+  if ('ok' in form) throw new InvalidLineError(form.line, form.why)
   return form
 }
 
@@ -78,7 +78,7 @@ export async function beginStream(
 }
 
 /** Yields all lines, including an unterminated last one. `chunks` must start at `offset`. Throws InvalidLineError. */
-export function linesOf(chunks: AsyncIterable<Buffer>, { form, offset, number }: Beginning): AsyncGenerator<Line> {
+export function linesOf(chunks: AsyncIterable<Buffer>, { form, offset, number }: ReadPosition): AsyncGenerator<Line> {
   return form.encoding === 'utf-8'
     ? linesOfUtf8(chunks, offset, number)
     : linesOfUtf16(chunks, offset, number, new TextDecoder(form.encoding, { fatal: true, ignoreBOM: true }))
@@ -109,7 +109,7 @@ async function* linesOfUtf8(chunks: AsyncIterable<Buffer>, offset: number, numbe
 }
 
 function utf8Text(bytes: Buffer, number: number): string {
-  if (!isUtf8(bytes)) throw new LineFault(number, noUtf8(bytes).why, true)
+  if (!isUtf8(bytes)) throw new InvalidLineError(number, noUtf8(bytes).why, true)
   return bytes.toString('utf8')
 }
 
@@ -141,12 +141,12 @@ function utf16Text(decoder: TextDecoder, bytes: Buffer | undefined, number: numb
     return bytes === undefined ? decoder.decode() : decoder.decode(bytes, { stream: true })
   } catch {
     // The only error of a fatal decoder is malformed input.
-    throw new LineFault(number, 'or a later line is not valid UTF-16, although the file starts as UTF-16')
+    throw new InvalidLineError(number, 'or a later line is not valid UTF-16, although the file starts as UTF-16')
   }
 }
 
-function tooLong(number: number): LineFault {
-  return new LineFault(number, `exceeds the limit of ${LINE_BYTES_MAX / 1024 / 1024} MiB`)
+function tooLong(number: number): InvalidLineError {
+  return new InvalidLineError(number, `exceeds the limit of ${LINE_BYTES_MAX / 1024 / 1024} MiB`)
 }
 
 /** Returns the last newline-terminated line and its end offset. Any bytes after it are a partially written line. */

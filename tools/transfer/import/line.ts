@@ -1,6 +1,6 @@
 /** Parses and validates one line of an import, with specific errors for common mistakes. */
 import { isCount, LIMITS } from '../../../src/base/index.ts'
-import { type Line, LineFault } from './line-file.ts'
+import { type Line, InvalidLineError } from './line-file.ts'
 
 export interface Put {
   readonly op: 'put'
@@ -17,7 +17,7 @@ const CONSUL_FIELDS = new Set(['key', 'flags', 'value', 'namespace', 'partition'
 /** Returns undefined for an empty line, and reports each field that is not imported. Throws `InvalidLineError`. */
 export function putOfLine({ text, number }: Line, onIgnored?: (field: string) => void): Put | undefined {
   if (text.trim() === '') return undefined
-  const refuse = (why: string): LineFault => new LineFault(number, why)
+  const refuse = (why: string): InvalidLineError => new InvalidLineError(number, why)
   const line = parse(text, refuse)
   if (line.error !== undefined) throw refuse('is an error record from a failed export')
   const { key, value } = line
@@ -46,7 +46,7 @@ export function putOfLine({ text, number }: Line, onIgnored?: (field: string) =>
 }
 
 /** `expiresIn` is the remaining TTL at export, where 0 means about to expire. A `ttl` of null, 0 or -1 means none. */
-function ttlOfLine({ expiresIn, ttl }: Fields, refuse: (why: string) => LineFault): number | undefined {
+function ttlOfLine({ expiresIn, ttl }: Fields, refuse: (why: string) => InvalidLineError): number | undefined {
   if (expiresIn === undefined && (ttl === undefined || ttl === null || ttl === 0 || ttl === -1)) return undefined
   const [field, seconds] = expiresIn === undefined ? ['ttl', ttl] : ['expiresIn', expiresIn]
   if (!isCount(seconds) || seconds > LIMITS.ttlSecondsMax)
@@ -58,7 +58,7 @@ type Fields = Partial<
   Record<'key' | 'keyEncoding' | 'value' | 'encoding' | 'expiresIn' | 'ttl' | 'flags' | 'error', unknown>
 >
 
-function parse(text: string, refuse: (why: string) => LineFault): Fields {
+function parse(text: string, refuse: (why: string) => InvalidLineError): Fields {
   let line: unknown
   try {
     line = JSON.parse(text)
@@ -66,7 +66,7 @@ function parse(text: string, refuse: (why: string) => LineFault): Fields {
     // JSON.parse reports the position only in its message.
     const position = / at position ([0-9]+)/.exec(String(error))?.[1]
     const from = position === undefined ? '' : ` at character ${Number(position) + 1}`
-    throw refuse(MISTAKEN.find(({ form }) => form.test(text))?.why ?? `is not valid JSON${from}`)
+    throw refuse(COMMON_MISTAKES.find(({ form }) => form.test(text))?.why ?? `is not valid JSON${from}`)
   }
   if (Array.isArray(line)) throw refuse(LIST)
   if (typeof line !== 'object' || line === null) throw refuse('must be a JSON object')
@@ -76,7 +76,7 @@ function parse(text: string, refuse: (why: string) => LineFault): Fields {
 const LIST = 'is a JSON array; convert it to one object per line with jq -c ".[]"'
 
 /** Recognises other formats that are often passed instead of NDJSON. */
-const MISTAKEN: readonly { readonly form: RegExp; readonly why: string }[] = [
+const COMMON_MISTAKES: readonly { readonly form: RegExp; readonly why: string }[] = [
   { form: /^\s*(?:`{3}|~{3})/, why: 'is a Markdown code fence; remove it' },
   { form: /^\s*\[/, why: LIST },
   { form: /^\s*(?:#|\/\/|\/\*)/, why: 'is a comment, which JSON does not allow' },
@@ -90,7 +90,7 @@ const MISTAKEN: readonly { readonly form: RegExp; readonly why: string }[] = [
   },
 ]
 
-function isBase64(encoding: unknown, text: string, refuse: (why: string) => LineFault): boolean {
+function isBase64(encoding: unknown, text: string, refuse: (why: string) => InvalidLineError): boolean {
   if (encoding === undefined || encoding === 'utf8') {
     // An unpaired surrogate cannot be encoded as UTF-8.
     if (!text.isWellFormed()) throw refuse('contains an unpaired surrogate')

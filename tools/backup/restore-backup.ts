@@ -20,7 +20,7 @@ import { onInterruption } from './interruption.ts'
 import { type BackupFile, keysOf, MANIFEST, type Manifest } from './manifest.ts'
 import { blocksOf, readRecordFile } from './record-file.ts'
 
-const BATCHES_AT_ONCE = 4
+const CONCURRENT_BATCHES = 4
 
 export interface RestoreOptions {
   readonly backup: string
@@ -54,7 +54,7 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
     ])
   }
   const skipped = await feedKeys(session)
-  if (!mayOverwrite && !isBegun) await refuseKeys(session, backup, skipped)
+  if (!mayOverwrite && !isBegun) await requireEmptyCluster(session, backup, skipped)
   await checkFiles(session, options, interrupted)
   await withRetries(session, (untilMs) => raiseRevisions(session, manifest.revision, untilMs))
   const readable = await putAll(session, options, skipped, checkpoint, begun?.offset ?? 0, interrupted)
@@ -72,14 +72,11 @@ function resumeCommand(backup: string): string {
 }
 
 /** Rejects a non-empty cluster, because restored and existing records would be hard to separate afterwards. */
-async function refuseKeys(session: Session, backup: string, skipped: ReadonlySet<Key>): Promise<void> {
+async function requireEmptyCluster(session: Session, backup: string, skipped: ReadonlySet<Key>): Promise<void> {
   if (!(await hasKey(session, ALL_KEYS, (key) => isUserKey(key) && !skipped.has(key)))) return
-  throw new CliError(
-    EXIT.precondition,
-    'PRECONDITION_FAILED',
-    'the cluster is not empty; nothing was restored',
-    [`flotilla restore ${shellWord(backup)} --overwrite    overwrite matching keys and keep the others`],
-  )
+  throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', 'the cluster is not empty; nothing was restored', [
+    `flotilla restore ${shellWord(backup)} --overwrite    overwrite matching keys and keep the others`,
+  ])
 }
 
 /** Unless salvaging, rejects with CliError at the first corrupt file and reports how much of it is readable. */
@@ -96,7 +93,7 @@ async function checkFiles(
   try {
     for (const file of files) {
       const { damage, bytes: content } = await readRecordFile(backup, file)
-      if (damage !== undefined && !isSalvage) throw await damaged(backup, file, damage, content)
+      if (damage !== undefined && !isSalvage) throw await corruptionError(backup, file, damage, content)
       keys += file.keys
       bytes += content.length
       await progress.show({ keys, bytes, fraction: keys / total })
@@ -107,7 +104,7 @@ async function checkFiles(
   }
 }
 
-async function damaged(backup: string, file: BackupFile, damage: string, content: Buffer): Promise<CliError> {
+async function corruptionError(backup: string, file: BackupFile, damage: string, content: Buffer): Promise<CliError> {
   let readable = 0
   for await (const lines of blocksOf(content)) readable += lines.length
   const rest = `${readable} of its ${file.keys} keys can still be read`
@@ -204,7 +201,7 @@ async function* groupsOf(batches: AsyncIterable<Batch>): AsyncGenerator<readonly
   let group: Batch[] = []
   for await (const batch of batches) {
     group.push(batch)
-    if (group.length < BATCHES_AT_ONCE) continue
+    if (group.length < CONCURRENT_BATCHES) continue
     yield group
     group = []
   }

@@ -10,9 +10,9 @@ import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import { CliError, EXIT } from '../cli/index.ts'
 import { isGone } from '../cli/other-process.ts'
 import { UNFINISHED } from './folders.ts'
-import { type BackupFile, writeWhole } from './manifest.ts'
+import { type BackupFile, writeAtomically } from './manifest.ts'
 
-export interface Unfinished {
+export interface BackupCheckpoint {
   readonly takenAt: string
   readonly snapshot: SnapshotDocument
   /** The completed data files or, for an incremental backup, delta files. */
@@ -28,29 +28,29 @@ export interface Unfinished {
 }
 
 /** The stored checkpoint, which also identifies the writing process. */
-interface Noted extends Unfinished {
+interface StoredCheckpoint extends BackupCheckpoint {
   readonly format: number
   readonly pid: number
   readonly host: string
 }
 
 /** Another process may take over if the writer has not called `renewOwnership` for this long. */
-const SILENT_MS_MAX = 30_000
+const OWNERSHIP_TIMEOUT_MS = 30_000
 
-export async function writeUnfinished(
+export async function writeCheckpoint(
   backup: string,
-  { takenAt, snapshot, files, incremental }: Unfinished,
+  { takenAt, snapshot, files, incremental }: BackupCheckpoint,
 ): Promise<void> {
   // A release that supports only format 1 would mistake the delta for a full backup.
   const format = incremental === undefined ? 1 : 2
   const document = { format, pid: process.pid, host: hostname(), takenAt, snapshot, files, incremental }
-  await writeWhole(path.join(backup, UNFINISHED), JSON.stringify(document))
+  await writeAtomically(path.join(backup, UNFINISHED), JSON.stringify(document))
 }
 
 /** Returns undefined if the checkpoint is missing, corrupt or in an unknown format. */
-export async function readUnfinished(backup: string): Promise<Noted | undefined> {
+export async function readCheckpoint(backup: string): Promise<StoredCheckpoint | undefined> {
   try {
-    const document = JSON.parse(await readFile(path.join(backup, UNFINISHED), 'utf8')) as Noted
+    const document = JSON.parse(await readFile(path.join(backup, UNFINISHED), 'utf8')) as StoredCheckpoint
     return document.format === 1 || document.format === 2 ? document : undefined
   } catch (error) {
     if (!(error instanceof SyntaxError) && fileFailureCode(error) === undefined) throw error
@@ -62,9 +62,9 @@ export async function readUnfinished(backup: string): Promise<Noted | undefined>
 export async function writerOf(backup: string, nowMs: number): Promise<number | undefined> {
   const file = path.join(backup, UNFINISHED)
   try {
-    const { pid, host } = JSON.parse(await readFile(file, 'utf8')) as Noted
+    const { pid, host } = JSON.parse(await readFile(file, 'utf8')) as StoredCheckpoint
     const { mtimeMs } = await stat(file)
-    const isSilent = nowMs - mtimeMs > SILENT_MS_MAX
+    const isSilent = nowMs - mtimeMs > OWNERSHIP_TIMEOUT_MS
     return isSilent || pid === process.pid || isGone({ pid, host }) ? undefined : pid
   } catch (error) {
     if (!(error instanceof SyntaxError) && fileFailureCode(error) === undefined) throw error
@@ -73,14 +73,14 @@ export async function writerOf(backup: string, nowMs: number): Promise<number | 
 }
 
 /** Rejects with CliError if this process no longer owns the backup. */
-export async function sayAlive(backup: string, nowMs: number): Promise<void> {
-  const noted = await readUnfinished(backup)
+export async function renewOwnership(backup: string, nowMs: number): Promise<void> {
+  const noted = await readCheckpoint(backup)
   if (noted?.pid !== process.pid || noted.host !== hostname())
     throw new CliError(EXIT.failed, 'OPERATOR_CONFLICT', `another process has taken over or deleted ${backup}`)
   const now = new Date(nowMs)
   await utimes(path.join(backup, UNFINISHED), now, now)
 }
 
-export function removeUnfinished(backup: string): Promise<void> {
+export function removeCheckpoint(backup: string): Promise<void> {
   return rm(path.join(backup, UNFINISHED), { force: true })
 }

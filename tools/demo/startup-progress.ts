@@ -14,7 +14,7 @@ const LOGGED: Readonly<Record<string, string>> = {
   cluster_bootstrapped: 'bootstrapped the cluster',
 }
 
-export class Steps {
+export class StartupProgress {
   readonly #clock: Clock
   readonly #print: (text: string) => void
   readonly #startedMs: number
@@ -27,25 +27,25 @@ export class Steps {
     this.#print = print
     this.#startedMs = clock.nowMs()
     this.#missing = new Set(stores)
-    this.#listen()
+    this.#resetReminder()
   }
 
-  tell(who: string, what: string): void {
+  report(who: string, what: string): void {
     if (this.#isOver) return
     this.#print(`  ${who.padEnd(NAME_WIDTH)} ${what}\n`)
-    this.#listen()
+    this.#resetReminder()
   }
 
   /** Prints a progress message if the log line is a startup event. */
-  see(store: string, line: string): void {
+  handleLogLine(store: string, line: string): void {
     const name = /"msg":"(\w+)"\}$/.exec(line)?.[1] ?? ''
     const step = Object.hasOwn(LOGGED, name) ? LOGGED[name] : undefined
-    if (step !== undefined) this.tell(store, step)
+    if (step !== undefined) this.report(store, step)
   }
 
   ready(store: string): void {
     this.#missing.delete(store)
-    this.tell(store, 'is ready')
+    this.report(store, 'is ready')
   }
 
   end(): void {
@@ -53,11 +53,11 @@ export class Steps {
     this.#timer?.cancel()
   }
 
-  #listen(): void {
+  #resetReminder(): void {
     this.#timer?.cancel()
     this.#timer = this.#clock.after(SILENCE_MS_MAX, () => {
       const seconds = Math.round((this.#clock.nowMs() - this.#startedMs) / 1000)
-      this.tell('', `still waiting for ${[...this.#missing].join(', ')} after ${seconds} s`)
+      this.report('', `still waiting for ${[...this.#missing].join(', ')} after ${seconds} s`)
     })
   }
 }

@@ -1,19 +1,24 @@
 /** Throttles a backup to limit its effect on other clients. */
 
 /** Caps the adaptive delay, because a slow page may reflect a failover instead of load. */
-const REST_MS_MAX = 1_000
+const ADAPTIVE_DELAY_MS_MAX = 1_000
 
 export interface Pace {
   /** Limit on uncompressed bytes read. */
   readonly bytesPerSecond: number
   /** Pauses after each page for as long as it took to read, so that the backup slows down when the cluster is busy. */
-  readonly isPolite: boolean
+  readonly isAdaptive: boolean
 }
 
 /**
  * Returns the delay before the next page, given that `bytes` were read in `passedMs` and the last page took `pageMs`.
  */
-export function restMs({ bytesPerSecond, isPolite }: Pace, bytes: number, passedMs: number, pageMs: number): number {
+export function throttleDelayMs(
+  { bytesPerSecond, isAdaptive }: Pace,
+  bytes: number,
+  passedMs: number,
+  pageMs: number,
+): number {
   const aheadMs = Math.max(0, (bytes * 1000) / bytesPerSecond - passedMs)
-  return isPolite ? Math.max(aheadMs, Math.min(pageMs, REST_MS_MAX)) : aheadMs
+  return isAdaptive ? Math.max(aheadMs, Math.min(pageMs, ADAPTIVE_DELAY_MS_MAX)) : aheadMs
 }
