@@ -8,8 +8,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Store or gateway {{ $labels.instance }} cannot be asked for its metrics.
-          action: See whether its process runs; the end of its log says why not.
+          summary: Store or gateway {{ $labels.instance }} cannot be scraped.
+          action: Check that the process is running, and read the end of its log.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillastoreunreachable"
       - alert: FlotillaStoreMissing
         expr: max(sum by (instance) (placement_stores{state=~"up|draining|decommissioning"})) - count(flotilla_replicas) > 0
@@ -17,8 +17,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Stores of the cluster that Prometheus hears nothing of: {{ $value }}."
-          action: flotilla status names stores that do not answer; one that answers is missing in the scrape job.
+          summary: "{{ $value }} stores of the cluster report no metrics."
+          action: Run flotilla status to find unreachable stores. If all are reachable, add the missing scrape targets.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillastoremissing"
       - alert: FlotillaNotWatched
         expr: absent(flotilla_build_info)
@@ -26,8 +26,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Prometheus hears nothing of any store or gateway, so no other alert can tell what is wrong.
-          action: See whether the cluster runs (flotilla status), then the targets of Prometheus.
+          summary: No store or gateway reports metrics, so alerts that depend on them cannot fire.
+          action: Check the cluster with flotilla status, then check the Prometheus targets.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillanotwatched"
       - alert: FlotillaStoreNotReady
         expr: flotilla_ready == 0
@@ -35,8 +35,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Store or gateway {{ $labels.instance }} cannot serve.
-          action: GET /readyz there lists the reasons.
+          summary: Store or gateway {{ $labels.instance }} is not ready.
+          action: Request GET /readyz from it to see the reasons.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillastorenotready"
       - alert: FlotillaGroupsWithoutLeader
         expr: raft_leaderless_replicas > 0
@@ -44,8 +44,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} know no leader."
-          action: flotilla status names the shards; most replicas of each must be running.
+          summary: "{{ $value }} replicas on {{ $labels.instance }} have no leader."
+          action: Run flotilla status to list the shards. Each needs a majority of its replicas running.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillagroupswithoutleader"
       - alert: FlotillaReplicaDamaged
         expr: storage_damaged_groups > 0
@@ -53,8 +53,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} cannot be read from its disk."
-          action: It is made anew from its peers; flotilla events --type corruption_detected says why. Look at the disk.
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are corrupt."
+          action: They are rebuilt from their peers. Check the disk and flotilla events --type corruption_detected.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillareplicadamaged"
       - alert: FlotillaDamageFound
         expr: storage_scrub_findings_total > 0
@@ -62,8 +62,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} damaged parts were found in the data engine on {{ $labels.instance }}."
-          action: flotilla events --type damage_found says what they are and what follows; then look at the disk.
+          summary: The scrubber found {{ $value }} corrupt regions on {{ $labels.instance }}.
+          action: Run flotilla events --type damage_found for details, then check the disk.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotilladamagefound"
       - alert: FlotillaBrokerLost
         expr: transport_connected == 0
@@ -72,7 +72,7 @@ groups:
           severity: critical
         annotations:
           summary: Store or gateway {{ $labels.instance }} has no connection to the NATS servers.
-          action: See whether the servers of transport.servers run and can be reached from there.
+          action: Check that the servers in transport.servers are running and reachable from that host.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillabrokerlost"
       - alert: FlotillaNoPlacementDriver
         expr: sum(placement_driver_leads) == 0
@@ -80,8 +80,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No store acts as placement driver: reads and writes go on, nothing is moved, split or repaired."
-          action: Group 1 has no leader; most of its replicas must be running.
+          summary: No placement driver is active. Reads and writes continue, but shards are not moved, split or repaired.
+          action: Shard 1 has no leader. Start a majority of its replicas.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillanoplacementdriver"
       - alert: FlotillaPlacementDriverSilent
         expr: placement_unanswered_seconds > 30
@@ -89,8 +89,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The placement driver has not answered store {{ $labels.instance }} for {{ $value }} s.
-          action: flotilla status names the driver; see whether the two can reach each other.
+          summary: The placement driver has not responded to store {{ $labels.instance }} for {{ $value }} s.
+          action: Find the placement driver with flotilla status, and check its connectivity to this store.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaplacementdriversilent"
       - alert: FlotillaRequestsFail
         expr: sum(rate(flotilla_http_request_duration_seconds_count{status=~"5.."}[5m])) / sum(rate(flotilla_http_request_duration_seconds_count[5m])) > 0.05
@@ -99,7 +99,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value | humanizePercentage }} of all requests fail."
-          action: The code in the answers says why; flotilla explain CODE says what to do.
+          action: Look up the error code of the responses with flotilla explain CODE.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillarequestsfail"
       - alert: FlotillaRequestsSlow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(flotilla_http_request_duration_seconds_bucket{route=~"/kv.*",method!="DELETE"}[5m]))) > 1
@@ -107,8 +107,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: One request of a hundred takes more than {{ $value | humanizeDuration }} at {{ $labels.instance }}.
-          action: The dashboard on performance shows whether disk, quorum or processor is late.
+          summary: The p99 request latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}.
+          action: Check disk, replication and CPU on the performance dashboard.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillarequestsslow"
       - alert: FlotillaDiskFull
         expr: storage_disk_available_bytes < storage_disk_reserve_bytes
@@ -116,8 +116,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The disk of store {{ $labels.instance }} has {{ $value | humanize1024 }}B left, less than its reserve: shards that need it take no writes that grow data."
-          action: Free or add disk there, or add a store; flotilla explain with the name of the store says what moves away from it.
+          summary: Store {{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left, less than its reserve. Shards that depend on it reject writes that add data.
+          action: Free or add disk space, or add a store. Run flotilla explain STORE to see which replicas are moving.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotilladiskfull"
       - alert: FlotillaDiskFilling
         expr: 1 - storage_disk_available_bytes / storage_disk_capacity_bytes > 0.85
@@ -126,7 +126,7 @@ groups:
           severity: warning
         annotations:
           summary: The disk of store {{ $labels.instance }} is {{ $value | humanizePercentage }} full.
-          action: "Add disk or a store before it reaches its reserve: flotilla store ls shows the room of each."
+          action: Add disk space or a store before the reserve is reached. Run flotilla store ls to see free space.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotilladiskfilling"
       - alert: FlotillaDiskSlow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(storage_sync_duration_seconds_bucket[5m]))) > 0.1
@@ -134,8 +134,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Making the log durable takes {{ $value | humanizeDuration }} at {{ $labels.instance }}.
-          action: Look for others who use that disk.
+          summary: The p99 log sync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}.
+          action: Check for other processes that use the disk.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotilladiskslow"
       - alert: FlotillaLeadersChange
         expr: rate(raft_leader_elections_total[10m]) > 0.1
@@ -144,7 +144,7 @@ groups:
           severity: warning
         annotations:
           summary: Store {{ $labels.instance }} keeps winning elections.
-          action: flotilla events --type election_won,quorum_lost; pauses of a process or a network that loses messages are the usual causes.
+          action: Run flotilla events --type election_won,quorum_lost. Process pauses and packet loss are the usual causes.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaleaderschange"
       - alert: FlotillaApplyingLate
         expr: raft_commit_lag_entries > 10000
@@ -152,8 +152,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Store {{ $labels.instance }} is {{ $value }} entries behind what is committed.
-          action: Look at its processor and its flushes on the dashboard on performance.
+          summary: Store {{ $labels.instance }} has {{ $value }} committed entries waiting to be applied.
+          action: Check its CPU and flush latency on the performance dashboard.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaapplyinglate"
       - alert: FlotillaLoopFull
         expr: rate(flotilla_loop_busy_seconds_total[5m]) > 0.9
@@ -161,7 +161,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The loop of store {{ $labels.instance }} has no time left.
+          summary: The store loop on {{ $labels.instance }} is saturated.
           action: "Move leaders away, or add a store: flotilla rebalance plan."
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaloopfull"
       - alert: FlotillaEventLoopLate
@@ -170,8 +170,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The event loop of store {{ $labels.instance }} is late by {{ $value | humanizeDuration }}.
-          action: flotilla debug profile shows what takes the time.
+          summary: The p99 event loop delay on {{ $labels.instance }} is {{ $value | humanizeDuration }}.
+          action: Record a profile with flotilla debug profile cpu.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaeventlooplate"
       - alert: FlotillaFilesRunOut
         expr: process_open_fds / process_max_fds > 0.8
@@ -188,8 +188,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Store {{ $labels.instance }} receives frames that it cannot read.
-          action: "Somebody else publishes on the subjects of this cluster: look at the permissions of the NATS servers."
+          summary: Store {{ $labels.instance }} is receiving malformed frames.
+          action: "Check the NATS permissions: another client may be publishing on the subjects of this cluster."
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaframesmalformed"
       - alert: FlotillaEventsLost
         expr: rate(flotilla_events_dropped_total[5m]) > 0
@@ -197,7 +197,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Store {{ $labels.instance }} loses events.
+          summary: Store {{ $labels.instance }} is dropping events.
           action: "An output cannot keep up: see the events of type events_dropped."
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaeventslost"
       - alert: FlotillaFeedFailing
@@ -224,6 +224,6 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Stores of {{ $value }} versions run beside each other.
+          summary: The cluster is running {{ $value }} different versions.
           action: Finish the rolling upgrade.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaversionsdiffer"

@@ -3,9 +3,9 @@
 #   docker compose -f tools/deploy/observability/compose.yaml up
 #   FLOTILLA_OBSERVABILITY__TRACING__OTLP=http://127.0.0.1:4318 npm start
 #
-# Grafana is at http://127.0.0.1:3000, Prometheus at http://127.0.0.1:9090, Alertmanager at http://127.0.0.1:9093, Jaeger at http://127.0.0.1:16686. Who is
-# to hear of alerts is said in alertmanager.yaml. They share the network of the machine, because
-# stores listen on its loopback address unless they are told otherwise, and so do these.
+# Grafana is at http://127.0.0.1:3000, Prometheus at http://127.0.0.1:9090, Alertmanager at http://127.0.0.1:9093 and
+# Jaeger at http://127.0.0.1:16686. Configure notifications in alertmanager.yaml. The containers use the host network,
+# because stores listen on the loopback address by default.
 #
 # Made by `npm run reference` from the catalogue of metrics. Do not edit.
 name: flotilla-observability

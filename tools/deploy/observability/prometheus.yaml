@@ -1,4 +1,5 @@
-# Made by `npm run reference` from the catalogue of metrics. Do not edit. Other stores than those of the demo: list them under targets.
+# Made by `npm run reference` from the catalogue of metrics. Do not edit.
+# To monitor a cluster other than the demo, copy this file and change the targets.
 global:
   scrape_interval: 5s
   evaluation_interval: 15s
