@@ -148,10 +148,7 @@ test('a directory that is none is one clear sentence and exit code 1', async () 
   writeFileSync(file, '')
   const child = demo(await freePorts(), file)
   assert.deepEqual(await child.ended(START_MS_MAX), { code: 1, signal: null })
-  assert.match(
-    child.lines.join('\n'),
-    /^error: INVALID_ARGUMENT: .*file\/s1 .*\n {2}try: flotilla demo --dir PATH$/m,
-  )
+  assert.match(child.lines.join('\n'), /^error: INVALID_ARGUMENT: .*file\/s1 .*\n {2}try: flotilla demo --dir PATH$/m)
 })
 
 test('a directory where nothing can be made is one clear sentence and exit code 1, at once', async () => {
@@ -172,10 +169,7 @@ test('data of a store that runs elsewhere is one clear sentence and exit code 1'
   const config = readFileSync(configFile, 'utf8')
   const other = demo(await freePorts(), dir)
   assert.deepEqual(await other.ended(START_MS_MAX), { code: 1, signal: null }, other.output())
-  assert.match(
-    other.lines.join('\n'),
-    /^error: NOT_READY: store s\d .*STORE_LOCKED: .*process/m,
-  )
+  assert.match(other.lines.join('\n'), /^error: NOT_READY: store s\d .*STORE_LOCKED: .*process/m)
   assert.equal(readFileSync(configFile, 'utf8'), config)
   holder.signal('SIGTERM')
   assert.equal((await holder.ended(STOP_MS_MAX)).code, 0)

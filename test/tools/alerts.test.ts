@@ -2,6 +2,7 @@
  * Checks that the alert rules match every service discovery method and fire only in their scenarios, that Alertmanager
  * accepts each example receiver, and that runbook links and commands are valid.
  */
+
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,6 +12,7 @@ import { test } from 'node:test'
 import { parse, parseAllDocuments, stringify } from 'yaml'
 import { EVENT_CATALOGUE, FIGURES } from '../../src/base/index.ts'
 import { SETTINGS } from '../../src/server/config/settings.ts'
+import { ALERTS } from '../../tools/dev/reference/observability/alerts.ts'
 import { ROOT } from '../support/places.ts'
 import { run } from './run.ts'
 
@@ -306,7 +308,7 @@ test('each failure scenario fires exactly its expected alerts', { skip: skipWith
           {
             exp_labels: { job: 'flotilla', instance: 'b', severity: 'critical' },
             exp_annotations: {
-              summary: 'Store or gateway b cannot be asked for its metrics.',
+              summary: ALERTS[0].summary.replace('{{ $labels.instance }}', 'b'),
               action: annotations.action,
               runbook_url: 'http://prometheus.example/user/alerts.html#flotillastoreunreachable',
             },

@@ -21,7 +21,7 @@ test("shows the benchmark's help under the invoked name", async () => {
   assert.match((await run(['bench', 'run', '--help'])).stdout, /^Usage: flotilla bench run \[options\]/)
   const none = await run(['bench'])
   assert.deepEqual([none.exitCode, none.stdout], [2, top.stdout])
-  assert.match((await run(['help', 'bench'])).stdout, /^ {2}compare .*ratios$/ms)
+  assert.match((await run(['help', 'bench'])).stdout, /^ {2}compare .*etcd/ms)
 })
 
 test("completion offers exactly the benchmark's options", async () => {

@@ -32,7 +32,7 @@ test('consistency: reports differing values, differing revisions and missing key
   const members = ['s1', 's2'].map((store) => ({ store, endpoint: '' }))
   const entry = { key: 'k', value: 'v', encoding: 'utf8', revision: 7 } as const
   assert.deepEqual(differencesOf(members, [[entry], [entry]]), [])
-  assert.deepEqual(differencesOf(members, [[entry], []]), ['k: s1 has revision 7, s2 has none'])
+  assert.deepEqual(differencesOf(members, [[entry], []]), ['k: s1 has revision 7, s2 lacks the key'])
   assert.deepEqual(differencesOf(members, [[entry], [{ ...entry, revision: 8 }]]), [
     'k: s1 has revision 7, s2 has revision 8',
   ])

@@ -115,7 +115,7 @@ test('a degraded cluster shows missing stores and advice, and exits with 5', asy
     /\ns1,127\.0\.0\.1:8080,down,3,,,,,0\.1\.0,,"[^\n]*",2048,75,,\n$/,
   )
   const alone = (await flotilla('store show s1', ON_TERMINAL)).stdout
-  assert.match(alone, /^up for +-\ndisk free +-\nlast heard +1m ago$/m)
+  assert.match(alone, /^uptime +-\ndisk free +-\nlast seen +1m ago$/m)
 })
 
 test('a leaderless shard shows its last known values', async (t) => {
@@ -216,14 +216,8 @@ test('start rejects a missing, invalid or unusable configuration', async () => {
   const cases: [string[], RegExp][] = [
     [['start'], /INVALID_ARGUMENT: start .*-c FILE/],
     [['start', '--set', 'raft'], /--set .*key=value.*"raft"/],
-    [
-      ['start', '--set', 'raft.tickMz=5'],
-      /--set raft\.tickMz: .*raft\.tickMs/,
-    ],
-    [
-      ['start', '--set', 'gateway.tokens=hush'],
-      /gateway\.tokens .*flotilla token new/,
-    ],
+    [['start', '--set', 'raft.tickMz=5'], /--set raft\.tickMz: .*raft\.tickMs/],
+    [['start', '--set', 'gateway.tokens=hush'], /gateway\.tokens .*flotilla token new/],
     [['start', '-c', '/nonexistent.yaml'], /\/nonexistent\.yaml/],
     [['gateway'], /INVALID_ARGUMENT: gateway .*-c FILE/],
     [['gateway', '-c', '/nonexistent.yaml'], /\/nonexistent\.yaml/],

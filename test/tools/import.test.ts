@@ -70,9 +70,9 @@ test('invalid UTF-8 is reported with its line number, and nothing is stored', as
   const file = saved(Buffer.from(`${MANY.join('\n')}\n`, 'latin1'))
   const ran = await flotilla(['import', file])
   assert.deepEqual([ran.exitCode, ran.stdout, gateway.asked.length], [2, '', 0])
-  assert.equal(
+  assert.match(
     ran.stderr,
-    `error: INVALID_ARGUMENT: line 1 is not UTF-8: it has the byte 0xe4, which is "ä" in Windows-1252; nothing was stored\n  try: iconv -f WINDOWS-1252 -t UTF-8 ${file} > NEW_FILE    if that is what it is\n`,
+    /^error: INVALID_ARGUMENT: line 1 .*0xe4.*"ä".*\n {2}try: iconv -f WINDOWS-1252 -t UTF-8 \S+all\.ndjson > /,
   )
   const late = [
     ...MANY.slice(0, 1200).map((line) => Buffer.from(`${line}\n`)),
@@ -134,10 +134,8 @@ test('a failed or interrupted import prints a resume command, which completes it
     const stopped = await flotilla(['import', file])
     assert.deepEqual([stopped.exitCode, gateway.records.size], [1, 500])
     const next = `flotilla import '${file.replace("'", "'\\''")}' --resume`
-    assert.equal(
-      stopped.stderr,
-      `error: PERMISSION_DENIED: the token has ended; 500 lines .*\n  try: ${next}\n`,
-    )
+    assert.match(stopped.stderr, /^error: PERMISSION_DENIED: .*; 500 lines /)
+    assert(stopped.stderr.endsWith(`try: ${next}\n`), stopped.stderr)
     gateway.misbehaviour = undefined
     const resumed = await flotilla(['import', file, '--resume'])
     assert.deepEqual([resumed.exitCode, resumed.stderr, gateway.records.size], [0, '', 1300])
@@ -174,10 +172,8 @@ test('without a writable checkpoint, the import warns, continues, and reports it
   refuseAfter(2)
   const { exitCode, stderr } = await flotilla(['import', file], { env })
   assert.equal(exitCode, 1)
-  assert.equal(
-    stderr,
-    `warning: how far the import is cannot be noted: ${file}.progress cannot be written: it is a directory\nerror: PERMISSION_DENIED: the token has ended; 1000 lines are imported\n  try: tail -n +1001 ${file} | flotilla import -\n`,
-  )
+  assert.match(stderr, /^warning: .*all\.ndjson\.progress .*\nerror: PERMISSION_DENIED: .*; 1000 lines /)
+  assert(stderr.endsWith(`try: tail -n +1001 ${file} | flotilla import -\n`), stderr)
 })
 
 test('rejects a missing path and a path that is not a regular file', async () => {

@@ -187,7 +187,10 @@ class Demo {
       const initialMembers = STORES.map((store) => store.id)
       try {
         const place = { id, host, port: port + index, cluster, directory }
-        const store = new ChildStore({ ...place, initialMembers, shards: SHARDS, brokers, program: self.argv, env }, onLine)
+        const store = new ChildStore(
+          { ...place, initialMembers, shards: SHARDS, brokers, program: self.argv, env },
+          onLine,
+        )
         this.#stores.push(store)
         this.#steps.report(id, `started process ${store.pid}`)
       } catch (error) {

@@ -3,7 +3,7 @@ import { LIMITS } from '../../src/base/index.ts'
 import { CliError, EXIT, parseAnswer, printable, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 import { type Put, putOfLine } from './import/line.ts'
-import { type Line, InvalidLineError } from './import/line-file.ts'
+import { InvalidLineError, type Line } from './import/line-file.ts'
 
 export interface Batch {
   readonly puts: readonly Put[]

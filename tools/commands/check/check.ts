@@ -13,9 +13,7 @@ const DURATION_MS_MAX = SECONDS_MAX * 1000
 const CLIENTS_MAX = 100
 
 export function addCheck(parent: Command, registry: Registry): void {
-  const check = parent
-    .command('check')
-    .description('verify a running cluster; exit code 1 if a check fails')
+  const check = parent.command('check').description('verify a running cluster; exit code 1 if a check fails')
   check
     .command('ranges')
     .description('check that shards cover all keys, have leaders and replicas, and match on all stores')

@@ -84,7 +84,9 @@ export function addExplain(parent: Command, registry: Registry): void {
 }
 
 function explainCode({ context }: Registry, command: Command, meaning: CodeMeaning): Promise<void> {
-  const retry = meaning.retryable ? 'may succeed; first check whether a write with an unknown outcome was applied' : 'will fail in the same way'
+  const retry = meaning.retryable
+    ? 'may succeed; first check whether a write with an unknown outcome was applied'
+    : 'will fail in the same way'
   const lines = [
     `${meaning.code}: ${meaning.title}`,
     '',

@@ -159,8 +159,7 @@ function resultOf(
 function report({ file, next, others, secret }: Initialized, config: Config): string {
   const { store, cluster } = config
   const { stores, replicas } = cluster.bootstrap
-  const alone =
-    'Data is not replicated. Use --bootstrap s1,s2,s3 for a cluster that tolerates the loss of a store.'
+  const alone = 'Data is not replicated. Use --bootstrap s1,s2,s3 for a cluster that tolerates the loss of a store.'
   return [
     `wrote ${file}: store ${store.id} of cluster ${cluster.id}${secret ? ', readable by its owner only' : ''}`,
     ...(stores.length === 1 && replicas === 1 ? [alone] : []),

@@ -103,7 +103,9 @@ async function describeLogs(
 ): Promise<ReplicaLog[]> {
   const members = await clusterMembers(session)
   if (store !== undefined && !members.some((member) => member.store === store))
-    throw new CliError(EXIT.notFound, 'STORE_NOT_FOUND', `store ${printable(store)} does not exist`, ['flotilla store ls'])
+    throw new CliError(EXIT.notFound, 'STORE_NOT_FOUND', `store ${printable(store)} does not exist`, [
+      'flotilla store ls',
+    ])
   const shards = (await allShards(session.client)).filter((shard) => id === undefined || shard.id === id)
   if (shards.length === 0)
     throw new CliError(EXIT.notFound, 'SHARD_NOT_FOUND', `shard ${id} does not exist`, ['flotilla shard ls'])

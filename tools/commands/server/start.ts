@@ -1,6 +1,7 @@
 /** `flotilla start -c FILE`: runs a store in the foreground. */
-import { reportDuplicateStore } from '../../demo/duplicate-store.ts'
+
 import type { Command } from 'commander'
+import { reportDuplicateStore } from '../../demo/duplicate-store.ts'
 import { examples, type Registry } from '../registry.ts'
 import { serveWith } from './serve.ts'
 
@@ -24,11 +25,11 @@ export function addStart(parent: Command, registry: Registry): void {
     async start({ config, sources }) {
       const { IdentityRefusal, startNode } = await import('../../../src/server/index.ts')
       try {
-return await startNode(config, sources)
-} catch (error) {
-if (error instanceof IdentityRefusal && error.code === 'STORE_LOCKED') await reportDuplicateStore()
-throw error
-}
+        return await startNode(config, sources)
+      } catch (error) {
+        if (error instanceof IdentityRefusal && error.code === 'STORE_LOCKED') await reportDuplicateStore()
+        throw error
+      }
     },
   })
 }

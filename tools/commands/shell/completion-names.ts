@@ -7,7 +7,12 @@ import { NAME_KINDS, type NameKind } from '../../completion/index.ts'
 
 export async function namesOf(session: Session, kind: string): Promise<readonly string[]> {
   const known = NAME_KINDS.find((each) => each === kind)
-  if (known === undefined) throw new UsageError(`the kind must be one of ${NAME_KINDS.join(', ')}, but is ${JSON.stringify(kind)}`, kind, NAME_KINDS)
+  if (known === undefined)
+    throw new UsageError(
+      `the kind must be one of ${NAME_KINDS.join(', ')}, but is ${JSON.stringify(kind)}`,
+      kind,
+      NAME_KINDS,
+    )
   return (await listOf(session, known)).filter((name) => name === printable(name))
 }
 

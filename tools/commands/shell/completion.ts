@@ -41,7 +41,9 @@ export function addCompletion(parent: Command, registry: Registry): void {
       }
       const script = SCRIPTS.get(shell)
       if (script === undefined) {
-        throw new UsageError(`the shell must be bash, zsh or fish, but is ${JSON.stringify(shell)}`, shell, [...SCRIPTS.keys()])
+        throw new UsageError(`the shell must be bash, zsh or fish, but is ${JSON.stringify(shell)}`, shell, [
+          ...SCRIPTS.keys(),
+        ])
       }
       await write(registry.context.stdout, script(commandTree(parent)))
     })

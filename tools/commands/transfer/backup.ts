@@ -71,7 +71,9 @@ export function addBackup(parent: Command, registry: Registry): void {
       const work = async (session: Session): Promise<void> => {
         lowerPriority()
         const stopped =
-          everyMs === undefined ? `the backup to ${folder} was interrupted` : `scheduled backups to ${folder} were stopped`
+          everyMs === undefined
+            ? `the backup to ${folder} was interrupted`
+            : `scheduled backups to ${folder} were stopped`
         const interrupted = onInterruption(session.context, stopped)
         let count = 0
         const save = async (): Promise<number> => {

@@ -129,7 +129,10 @@ async function exportToFile(
   try {
     const lastKey = isResumed ? await truncatePartialLine(file, path, prefix) : undefined
     const append = async (text: string): Promise<void> => void (await file.appendFile(text))
-    exported = { file: path, ...(await exportAll(session, prefix, { lastKey, append, isShown: true, throwIfInterrupted })) }
+    exported = {
+      file: path,
+      ...(await exportAll(session, prefix, { lastKey, append, isShown: true, throwIfInterrupted })),
+    }
     await file.sync()
   } catch (error) {
     if (error instanceof UsageError) throw error

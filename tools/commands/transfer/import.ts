@@ -11,7 +11,7 @@ import { ProgressLine } from '../../cli/progress.ts'
 import { batchesOf, missingOf, writeBatch } from '../../transfer/batches.ts'
 import { CheckpointFile } from '../../transfer/import/checkpoint.ts'
 import { putOfLine } from '../../transfer/import/line.ts'
-import { beginStream, formOfFile, type Line, InvalidLineError, linesOf } from '../../transfer/import/line-file.ts'
+import { beginStream, formOfFile, InvalidLineError, type Line, linesOf } from '../../transfer/import/line-file.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 /** Number of keys validated between progress updates. */

@@ -1,6 +1,6 @@
 /** Parses and validates one line of an import, with specific errors for common mistakes. */
 import { isCount, LIMITS } from '../../../src/base/index.ts'
-import { type Line, InvalidLineError } from './line-file.ts'
+import { InvalidLineError, type Line } from './line-file.ts'
 
 export interface Put {
   readonly op: 'put'

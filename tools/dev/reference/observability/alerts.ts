@@ -122,8 +122,7 @@ export const ALERTS = [
     severity: 'critical',
     summary:
       'Store {{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left, less than its reserve. Shards that depend on it reject writes that add data.',
-    action:
-      'Free or add disk space, or add a store. Run flotilla explain STORE to see which replicas are moving.',
+    action: 'Free or add disk space, or add a store. Run flotilla explain STORE to see which replicas are moving.',
   },
   {
     name: 'FlotillaDiskFilling',
@@ -147,8 +146,7 @@ export const ALERTS = [
     for: '10m',
     severity: 'warning',
     summary: 'Store {{ $labels.instance }} keeps winning elections.',
-    action:
-      'Run flotilla events --type election_won,quorum_lost. Process pauses and packet loss are the usual causes.',
+    action: 'Run flotilla events --type election_won,quorum_lost. Process pauses and packet loss are the usual causes.',
   },
   {
     name: 'FlotillaApplyingLate',

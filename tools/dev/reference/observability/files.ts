@@ -24,12 +24,16 @@ export function observabilityFiles(): [string, string][] {
       `${JSON.stringify(grafanaDocument(dashboard), null, 2)}\n`,
     ]),
     yamlFile('alerts.yaml', MADE, { groups: [{ name: 'flotilla', rules: ALERTS.map(ruleOf) }] }),
-    yamlFile('prometheus.yaml', `${MADE}\nTo monitor a cluster other than the demo, copy this file and change the targets.`, {
-      global: { scrape_interval: '5s', evaluation_interval: '15s' },
-      rule_files: ['alerts.yaml'],
-      alerting: { alertmanagers: [{ static_configs: [{ targets: [ALERTMANAGER] }] }] },
-      scrape_configs: [{ job_name: JOB, static_configs: [{ targets: STORES }] }],
-    }),
+    yamlFile(
+      'prometheus.yaml',
+      `${MADE}\nTo monitor a cluster other than the demo, copy this file and change the targets.`,
+      {
+        global: { scrape_interval: '5s', evaluation_interval: '15s' },
+        rule_files: ['alerts.yaml'],
+        alerting: { alertmanagers: [{ static_configs: [{ targets: [ALERTMANAGER] }] }] },
+        scrape_configs: [{ job_name: JOB, static_configs: [{ targets: STORES }] }],
+      },
+    ),
     yamlFile('grafana/provisioning/datasources/flotilla.yaml', MADE, {
       apiVersion: 1,
       datasources: [

@@ -52,7 +52,7 @@ function html(markdown: string): string {
     .replace(/\*\*([^*]+)\*\*/g, '<strong>$1</strong>')
     .replace(/\[([^\]]+)\]\((#[^)]+)\)/g, '<a href="$2">$1</a>')
     .replace(/\[([^\]]+)\]\(([^)#]+)[^)]*\)/g, (_, text: string, file: string) => {
-const page = path.posix.join('docs/operations', file)
-return text === file ? page : `${text} (${page})`
-})
+      const page = path.posix.join('docs/operations', file)
+      return text === file ? page : `${text} (${page})`
+    })
 }

@@ -48,8 +48,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     ],
   },
   FlotillaGroupsWithoutLeader: {
-    meaning:
-      'The affected shards cannot serve writes or linearizable reads, unless only this store is isolated.',
+    meaning: 'The affected shards cannot serve writes or linearizable reads, unless only this store is isolated.',
     steps: [
       'Run `flotilla status` to list leaderless shards and unreachable stores. Start enough stores to give each shard a majority.',
       'If all stores are up, they cannot reach each other. Check the broker and `flotilla events --type quorum_lost,election_lost --since 15m`.',
@@ -123,7 +122,8 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     ],
   },
   FlotillaDiskFilling: {
-    meaning: 'There is no impact yet. The store stops accepting data when free space falls below `storage.disk.reserve`.',
+    meaning:
+      'There is no impact yet. The store stops accepting data when free space falls below `storage.disk.reserve`.',
     steps: [
       'Compare free space with `flotilla store ls`. If only one store is low, look for other users of its disk.',
       'If all are low, add disk space or [stores](scaling.md#more-stores-fewer-stores).',
@@ -153,7 +153,8 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     ],
   },
   FlotillaLoopFull: {
-    meaning: 'All Raft groups of a store share one loop. When it is saturated, requests queue and peers may suspect that the store has failed.',
+    meaning:
+      'All Raft groups of a store share one loop. When it is saturated, requests queue and peers may suspect that the store has failed.',
     steps: [
       'Check for uneven load with `flotilla top`. Preview moves with `flotilla rebalance plan`, and start them with `flotilla rebalance run`.',
       'Run `flotilla hot keys`. Splitting cannot spread the load of a single key.',
