@@ -3,7 +3,7 @@ import { bytesToLatin1, LIMITS, prefixEnd, utf8Encode } from '../base/index.ts'
 import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
 import type { Bytes, ScanOptions, WatchOptions } from './types.ts'
 
-/** Checks what callers pass, so that a mistake is told where it was made and nothing of it is sent. */
+/** Validates and converts keys, values and ranges before anything is sent. */
 interface KeyRange {
   start: Key
   end: Key | undefined
@@ -21,7 +21,7 @@ export function invalid(code: ErrorCode, message: string, hint?: string): Flotil
 
 export function toBytes(value: Bytes, what: string): Uint8Array {
   if (typeof value === 'string') {
-    // Half of a pair has no UTF-8; replacing it would store something else than was given.
+    // A lone surrogate has no UTF-8 encoding, and replacing it would store different data.
     if (!value.isWellFormed()) throw invalid('INVALID_ARGUMENT', `${what} must be valid Unicode, or bytes`)
     return utf8Encode(value)
   }
@@ -31,47 +31,47 @@ export function toBytes(value: Bytes, what: string): Uint8Array {
 
 export function toKey(key: Bytes): Key {
   const bytes = toBytes(key, 'a key')
-  if (bytes.length === 0) throw invalid('INVALID_ARGUMENT', 'a key has at least one byte')
+  if (bytes.length === 0) throw invalid('INVALID_ARGUMENT', 'a key must have at least one byte')
   if (bytes.length > LIMITS.keyBytesMax)
-    throw invalid('KEY_TOO_LARGE', `a key has at most ${LIMITS.keyBytesMax} bytes, this one ${bytes.length}`)
+    throw invalid('KEY_TOO_LARGE', `a key must have at most ${LIMITS.keyBytesMax} bytes, but has ${bytes.length}`)
   return bytesToLatin1(bytes)
 }
 
-/** Not copied: the caller must leave the buffer alone until the promise settles. */
+/** The value is not copied, so the caller must not modify it until the call settles. */
 export function toValue(value: Bytes): Uint8Array {
   const bytes = toBytes(value, 'a value')
   if (bytes.length > LIMITS.valueBytesMax) {
-    throw invalid('VALUE_TOO_LARGE', `a value has at most ${LIMITS.valueBytesMax} bytes, this one ${bytes.length}`)
+    throw invalid('VALUE_TOO_LARGE', `a value must have at most ${LIMITS.valueBytesMax} bytes, but has ${bytes.length}`)
   }
   return bytes
 }
 
-/** For callers that no compiler checks. */
+/** Checks the type as well as the length, for JavaScript callers. */
 export function toList<T>(list: readonly T[], what: string, itemsMax: number): readonly T[] {
-  if (!Array.isArray(list)) throw invalid('INVALID_ARGUMENT', `${what} must be a list, not ${typeof list}`)
+  if (!Array.isArray(list)) throw invalid('INVALID_ARGUMENT', `${what} must be an array, not ${typeof list}`)
   if (list.length > itemsMax)
-    throw invalid('BATCH_TOO_LARGE', `at most ${itemsMax} ${what} at once, not ${list.length}`)
+    throw invalid('BATCH_TOO_LARGE', `a request must have at most ${itemsMax} ${what}, but has ${list.length}`)
   return list
 }
 
-/** The range of a watch: one key, or what prefix, start and end name. */
+/** Returns the range of a watch on either one key or a range. */
 export function toWatchedRange(options: WatchOptions): KeyRange {
   const { key, prefix, start, end } = options
   if (key === undefined) return toOneRange(options)
   if (prefix !== undefined || start !== undefined || end !== undefined)
-    throw invalid('INVALID_ARGUMENT', 'key excludes prefix, start and end')
+    throw invalid('INVALID_ARGUMENT', 'key must not be combined with prefix, start or end')
   const name = toKey(key)
   return { start: name, end: `${name}\0` }
 }
 
-/** The same where a range without keys is a mistake. */
+/** Like `toRange`, but rejects an empty range. */
 export function toOneRange(options: Pick<ScanOptions, 'prefix' | 'start' | 'end'>): KeyRange {
   const range = toRange(options)
   if (range.end === undefined || range.start < range.end) return range
-  throw invalid('INVALID_ARGUMENT', 'no key lies between start and end')
+  throw invalid('INVALID_ARGUMENT', 'the range given by prefix, start and end must not be empty')
 }
 
-/** The range that prefix, start and end name together. */
+/** Returns the intersection of `prefix` and [`start`, `end`). */
 export function toRange(options: Pick<ScanOptions, 'prefix' | 'start' | 'end'>): KeyRange {
   let start = options.start === undefined ? '' : bytesToLatin1(toBytes(options.start, 'start'))
   let end = options.end === undefined ? undefined : bytesToLatin1(toBytes(options.end, 'end'))

@@ -3,11 +3,11 @@ import { extended, latin1ToBytes } from '../base/index.ts'
 import type { Found } from '../protocol/index.ts'
 import type { EntryOf } from './types.ts'
 
-/** What a router has found, as callers get it. */
+/** Converts router results to the public types. */
 
 /**
- * The caller's own: what a store of this process answers is the very memory that it will answer others from and write to disk, and what came over a wire is
- * a piece of a large frame.
+ * Copies bytes for the caller. An in-process result aliases the store's own memory, and a remote one is a slice of a
+ * large frame.
  */
 export function ownBytes(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes)

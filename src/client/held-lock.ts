@@ -3,33 +3,33 @@ import { FlotillaError } from '../protocol/index.ts'
 import type { Bytes, Client, Lock, Signal } from './types.ts'
 
 /**
- * One lock that this process has, or had: how long it can count on it, and when to extend that. `locks.ts` looks after it ten times a second; it has no timer.
+ * The holder's side of one lock: its lease and renewals. `Locks` polls it ten times per second.
  *
- * The key lives for the lifetime at least, from when the last request that gave it one arrived. This side counts from before that request was sent, on a clock that counts the sleep of its
- * machine and may run slower than the cluster's. So it ends here first.
+ * The key lives for at least its TTL from the arrival of the last renewal. The holder counts from before it sent that
+ * renewal, includes time spent suspended, and allows for clock drift. The lease therefore always ends here first.
  */
 export interface HeldLockOptions {
   readonly client: Client
   readonly key: Bytes
-  /** For people. */
+  /** The key as shown in messages. */
   readonly name: string
   readonly ttlSeconds: number
-  /** The revision under which the key is ours. */
+  /** The revision of the write that acquired the lock. */
   readonly token: number
-  /** When the request left that made or extended the key. */
+  /** When the request that created or renewed the key was sent. */
   readonly sentMs: number
-  /** Counts time that the machine slept. */
+  /** A clock that includes time spent suspended. */
   readonly nowMs: () => number
-  /** How often somebody looks. */
+  /** The polling interval. */
   readonly lookMs: number
-  /** Nobody has to look after it any more. */
+  /** Called once when the lock is lost or released. */
   readonly ended: (lock: HeldLock) => void
 }
 
-/** It is extended so many times in its life: one of the requests may fail. */
+/** Renewals per TTL, so that one may fail. */
 const TOUCHES = 3
 const REQUEST_MS_MAX = 10_000
-/** A request that failed is repeated after this part of a life. */
+/** A failed renewal is retried after this fraction of the TTL, or after `RETRY_MS_MAX` if that is shorter. */
 const RETRIES = 12
 const RETRY_MS_MAX = 500
 
@@ -37,7 +37,7 @@ export class HeldLock implements Lock {
   readonly token: number
   readonly #options: HeldLockOptions
   readonly #ended = new AbortController()
-  /** On `nowMs`; from then on somebody else may have the lock. */
+  /** The end of the lease, after which another client may hold the lock. */
   #untilMs: number
   #touchMs: number
   #isTouching = false
@@ -69,15 +69,15 @@ export class HeldLock implements Lock {
     return this.release()
   }
 
-  /** Ends what has run out, and extends it in time. */
+  /** Ends an expired lease, or starts a renewal if one is due. */
   look(): void {
     if (this.#ended.signal.aborted) return
     const nowMs = this.#options.nowMs()
-    if (nowMs >= this.#untilMs) this.end('it could not be extended in time')
+    if (nowMs >= this.#untilMs) this.end('it could not be renewed in time')
     else if (nowMs >= this.#touchMs && !this.#isTouching) void this.#touch(nowMs)
   }
 
-  /** The lock is ours no more, or not for long. */
+  /** Marks the lock as lost and aborts its signal. */
   end(why: string): void {
     if (this.#ended.signal.aborted) return
     const message = `the lock ${this.#options.name} is lost: ${why}`
@@ -85,7 +85,7 @@ export class HeldLock implements Lock {
     this.#options.ended(this)
   }
 
-  /** A look comes a little late. */
+  /** Subtracts one polling interval, since expiry is noticed only at the next poll. */
   #endOf(sentMs: number): number {
     const { ttlSeconds, lookMs } = this.#options
     return sentMs + (ttlSeconds * 1000) / CLOCKS_APART_MAX - lookMs
@@ -100,29 +100,29 @@ export class HeldLock implements Lock {
     const { client, key, ttlSeconds, nowMs } = this.#options
     this.#isTouching = true
     try {
-      // One that gets no answer leaves time for another.
+      // A renewal that times out must leave time for another.
       const timeout = Math.max(1, Math.min(REQUEST_MS_MAX, (ttlSeconds * 1000) / TOUCHES, this.#untilMs - sentMs))
       const isThere = await client.touch(key, { ttl: ttlSeconds, ifRevision: this.token, timeout })
       if (isThere) {
         this.#untilMs = this.#endOf(sentMs)
         this.#touchMs = this.#nextTouch(sentMs)
-      } else this.end('its key is gone')
+      } else this.end('its key no longer exists')
     } catch (error) {
-      if (isCertain(error)) this.end(error.code === 'CLOSED' ? 'the client is closed' : 'somebody else has its key')
-      // Whatever else happened, there may be time for another request.
+      if (isCertain(error)) this.end(error.code === 'CLOSED' ? 'the client is closed' : 'its key was deleted or overwritten')
+      // Any other error may be transient.
       else this.#touchMs = nowMs() + Math.min(RETRY_MS_MAX, (ttlSeconds * 1000) / RETRIES)
     }
     this.#isTouching = false
-    // The answer may have waited for a process that stood still.
+    // The process may have been paused while the response was waiting.
     this.look()
   }
 
   async #release(): Promise<void> {
-    // From here on others may have it.
+    // Abort the signal before another client can acquire the lock.
     this.end('it was released')
     const { client, key } = this.#options
     await client.del(key, { ifRevision: this.token }).catch(() => {
-      // It is somebody else's by now, or ends by itself.
+      // The key has a new owner, or will expire.
     })
   }
 }

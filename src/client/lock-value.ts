@@ -1,10 +1,10 @@
-/** What stands under the key of a lock: JSON, so that people can read who has it. */
+/** The value stored under a lock's key. It is JSON, so that operators can read it. */
 import { utf8Decode } from '../base/index.ts'
 
 export interface LockValue {
-  /** As the holder has named itself. */
+  /** The holder's self-chosen name. */
   readonly holder: string | undefined
-  /** Nobody else ever writes the same. */
+  /** Unique to one call of `lock`. */
   readonly id: string
 }
 
@@ -12,7 +12,7 @@ export function encodeLock({ holder, id }: LockValue): string {
   return JSON.stringify({ holder, id })
 }
 
-/** Undefined for what no lock has written. */
+/** Returns undefined if the value was not written by a lock. */
 export function decodeLock(value: Uint8Array): LockValue | undefined {
   const text = utf8Decode(value)
   if (text === undefined) return undefined
@@ -20,7 +20,7 @@ export function decodeLock(value: Uint8Array): LockValue | undefined {
     const { holder, id } = Object(JSON.parse(text)) as { readonly holder?: unknown; readonly id?: unknown }
     return typeof id === 'string' ? { holder: typeof holder === 'string' ? holder : undefined, id } : undefined
   } catch {
-    // The only error of JSON.parse is malformed text.
+    // `JSON.parse` throws only for invalid syntax.
     return undefined
   }
 }

@@ -7,21 +7,22 @@ import { refuseAborted, toCallOptions } from './options.ts'
 import type { Bytes, Client, Lock, LockOptions, RequestOptions } from './types.ts'
 
 /**
- * The locks of one client, over its public methods alone: a key that is written only where it is absent, and lives only while its holder extends it. The revision of that write is the
- * token of the lock. What stands under the key names the holder, for people, and this very attempt: so a write whose answer got lost is recognised later.
+ * Lease-based locks, built on the public client API. A lock is a key created with `ifAbsent` and a TTL that its holder
+ * renews. The revision of that write is the fencing token. The value contains a unique id, by which the client
+ * recognises its own write after a lost response.
  */
 export interface LocksOptions {
   readonly clock: Clock
-  /** Timers that keep the process alive, as a program that waits for a lock expects. */
+  /** Timers that keep the process alive while a caller waits. */
   readonly awaited: Pick<Clock, 'after'>
-  /** Of this client; nobody else has it. */
+  /** A unique name for this client. */
   readonly name: string
 }
 
-/** How late a lost lock may be noticed. */
+/** Bounds the delay until a lost lock's signal aborts. */
 const LOOK_MS = 100
 const WAIT_MS_DEFAULT = 10_000
-/** Between two looks at a lock that somebody else has. */
+/** Backoff between polls of a lock that another client holds. */
 const PAUSE_MS_MIN = 20
 const PAUSE_MS_MAX = 500
 const SHOWN_CHARS_MAX = 100
@@ -30,11 +31,11 @@ interface Wanted {
   readonly key: Bytes
   readonly options: LockOptions
   readonly request: RequestOptions
-  /** Of this attempt. */
+  /** The unique id stored in the lock's value. */
   readonly id: string
   readonly untilMs: number
   pauseMs: number
-  /** A write of ours without an answer may have made, or may yet make, the key. */
+  /** Whether a write with an unknown outcome may have created the key, or may still do so. */
   isPending: boolean
 }
 
@@ -60,7 +61,7 @@ export class Locks {
   async take(key: Bytes, options: LockOptions): Promise<Lock> {
     toCallOptions('lock', options)
     if (options.ttl === undefined)
-      throw invalid('INVALID_ARGUMENT', 'a lock needs a ttl: the seconds after which it ends when its holder dies')
+      throw invalid('INVALID_ARGUMENT', 'a lock must have a ttl: the seconds after which it expires if its holder dies')
     const { ttl: _, wait = WAIT_MS_DEFAULT, holder: __, ...request } = options
     const wanted: Wanted = {
       key,
@@ -83,19 +84,19 @@ export class Locks {
     }
   }
 
-  /** The client closes: nobody extends its locks any more. */
+  /** Stops renewing all locks and marks them as lost. */
   close(): void {
     for (const lock of [...this.#held]) lock.end('the client is closed')
   }
 
-  /** The lock, or why the cluster could not be asked this time. */
+  /** Returns the lock, or a transient error after which the caller should retry. */
   async #attempt(wanted: Wanted): Promise<Lock | FlotillaError> {
     const { key, request, id } = wanted
     try {
       for (;;) {
         const made = await this.#write(wanted)
         if (made !== undefined) return made
-        // Looking costs less than trying to write.
+        // Poll with reads, which are cheaper than conditional writes.
         let entry = await this.#client.getEntry(key, request)
         while (entry !== undefined && decodeLock(entry.value)?.id !== id) {
           await this.#pause(wanted, taken(key, entry.value, entry.revision))
@@ -110,7 +111,7 @@ export class Locks {
     }
   }
 
-  /** Undefined where the key exists, or nobody knows. */
+  /** Tries to create the key. Returns undefined if it exists or the outcome is unknown. */
   async #write(wanted: Wanted): Promise<HeldLock | undefined> {
     const { key, options, request, id } = wanted
     const sentMs = this.#passed.nowMs()
@@ -128,7 +129,7 @@ export class Locks {
     }
   }
 
-  /** An earlier write of ours made the key after all: it is ours once it has a whole life again. */
+  /** Adopts a key that an earlier write of this call created. A renewal establishes when its lease started. */
   async #extend(wanted: Wanted, revision: number): Promise<HeldLock | undefined> {
     const { key, options, request } = wanted
     const sentMs = this.#passed.nowMs()
@@ -136,7 +137,7 @@ export class Locks {
       const isThere = await this.#client.touch(key, { ...request, ttl: options.ttl, ifRevision: revision })
       return isThere ? this.#hold(wanted, revision, sentMs) : undefined
     } catch (error) {
-      // It ended since it was read, and somebody else was faster.
+      // The key expired or changed owner after it was read.
       if (error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED') return undefined
       throw error
     }
@@ -167,7 +168,7 @@ export class Locks {
     })
   }
 
-  /** Rejects with `obstacle` when the time to wait is over. */
+  /** Backs off, or rejects with `cause` if the wait time is used up. */
   #pause(wanted: Wanted, obstacle: FlotillaError): Promise<void> {
     const leftMs = wanted.untilMs - this.#clock.nowMs()
     const { signal } = wanted.options
@@ -190,25 +191,26 @@ export class Locks {
     })
   }
 
-  /** Nobody waits for this lock any more. Where it was taken all the same, others need not wait for its end. Never rejects. */
+  /**
+   * Deletes the key if an abandoned call created it, so that other clients need not wait for its TTL. Never rejects.
+   */
   async #abandon({ key, id }: Wanted): Promise<void> {
     try {
       const entry = await this.#client.getEntry(key)
       if (entry !== undefined && decodeLock(entry.value)?.id === id)
         await this.#client.del(key, { ifRevision: entry.revision })
     } catch {
-      // It ends by itself.
+      // The key will expire.
     }
   }
 }
 
-/** Whether it is worth while to ask the cluster again. */
 function mayPass({ code, retryable, outcome }: FlotillaError): boolean {
   return code !== 'ABORTED' && code !== 'CLOSED' && (retryable || outcome === 'unknown')
 }
 
 function taken(key: Bytes, value: Uint8Array, revision: number): FlotillaError {
-  const who = decodeLock(value)?.holder?.slice(0, SHOWN_CHARS_MAX) ?? 'somebody else'
+  const who = decodeLock(value)?.holder?.slice(0, SHOWN_CHARS_MAX) ?? 'another client'
   const message = `the lock ${shown(key)} is held by ${who}`
   return new FlotillaError({ code: 'PRECONDITION_FAILED', message, outcome: 'none', retryable: true, revision })
 }
@@ -216,13 +218,13 @@ function taken(key: Bytes, value: Uint8Array, revision: number): FlotillaError {
 function gaveUp(): FlotillaError {
   return new FlotillaError({
     code: 'ABORTED',
-    message: 'the caller gave the lock up',
+    message: 'the wait for the lock was aborted',
     outcome: 'none',
     retryable: true,
   })
 }
 
 function shown(key: Bytes): string {
-  const text = typeof key === 'string' ? key : (utf8Decode(key) ?? 'of bytes')
+  const text = typeof key === 'string' ? key : (utf8Decode(key) ?? '(binary key)')
   return JSON.stringify(text.slice(0, SHOWN_CHARS_MAX))
 }

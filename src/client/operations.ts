@@ -4,35 +4,35 @@ import { invalid, toKey, toList, toValue } from './arguments.ts'
 import { checkOperation } from './options.ts'
 import type { BatchOperation, WriteOptions } from './types.ts'
 
-/** What programs write down, as the operations of the key-value machine: the same for both clients, whichever way they travel. */
+/** Converts public batch operations and conditions to those of the key-value state machine. */
 
 /**
- * What `ifRevision` and `ifAbsent` demand, once their types are checked. Revisions begin with 1, so 0 is that of a key that does not exist, as in other
- * stores: `ifRevision: entry?.revision ?? 0` writes only if nobody else has written.
+ * Converts type-checked `ifRevision` and `ifAbsent`. Revisions start at 1 and, as in etcd, 0 denotes an absent key, so
+ * `ifRevision: entry?.revision ?? 0` is a complete compare-and-swap.
  */
 export function toCondition({ ifRevision, ifAbsent }: Pick<WriteOptions, 'ifRevision' | 'ifAbsent'>): KvCondition {
   if (ifRevision !== undefined && ifAbsent === true)
-    throw invalid('INVALID_ARGUMENT', 'ifRevision and ifAbsent exclude each other')
+    throw invalid('INVALID_ARGUMENT', 'ifRevision and ifAbsent must not be combined')
   if (ifAbsent === true || ifRevision === 0) return { kind: 'absent' }
   return ifRevision === undefined ? { kind: 'none' } : { kind: 'revision', revision: ifRevision }
 }
 
-/** Of a touch, whose lifetime is all that it is for. */
+/** Returns the mandatory TTL of a touch. */
 export function toTtl({ ttl }: { readonly ttl?: number }): number {
   if (ttl === undefined)
-    throw invalid('INVALID_ARGUMENT', 'a touch needs a ttl: the seconds that the key has from now on')
+    throw invalid('INVALID_ARGUMENT', 'a touch must have a ttl, in seconds')
   return ttl
 }
 
-/** Of a batch; all of them are understood, or it is refused. */
+/** Converts a batch. One invalid operation rejects all of it. */
 export function toOperations(operations: readonly BatchOperation[]): KvOperation[] {
   const parsed = toList(operations, 'operations', LIMITS.batchOpsMax).map(toOperation)
   let bytes = 0
   for (const operation of parsed)
     bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0)
   if (bytes <= LIMITS.batchBytesMax) return parsed
-  const most = `the keys and values of a batch have at most ${LIMITS.batchBytesMax} bytes`
-  throw invalid('BATCH_TOO_LARGE', `${most}, here ${bytes}`)
+  const most = `the keys and values of a batch must total at most ${LIMITS.batchBytesMax} bytes`
+  throw invalid('BATCH_TOO_LARGE', `${most}, but total ${bytes}`)
 }
 
 function toOperation(operation: BatchOperation): KvOperation {

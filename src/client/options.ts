@@ -4,9 +4,8 @@ import { invalid } from './arguments.ts'
 import type { RequestOptions } from './types.ts'
 
 /**
- * The options of calls and the fields of operations, as tables: what each may be, and who keeps it. Whatever a program names is kept or refused, because a
- * condition that is left out in silence is a write that should not have happened. `undefined` names nothing: programs pass options on. Both clients ask here,
- * before anything is sent.
+ * Table-driven validation of call options and operation fields. Unsupported options are rejected, because silently
+ * ignoring a condition would allow a write that should have failed. An `undefined` value counts as absent.
  */
 export type Call =
   | 'get'
@@ -24,10 +23,10 @@ export type Call =
   | 'lock'
 
 interface Rule {
-  /** What a value must be, for people. */
+  /** The requirement, as shown in error messages. */
   readonly is: string
   readonly accepts: (value: unknown) => boolean
-  /** The calls that keep it; all of them when absent. */
+  /** The calls that support the option. Defaults to all. */
   readonly calls?: readonly Call[]
 }
 
@@ -38,11 +37,11 @@ const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (val
 const FLAG = { is: 'true or false', accepts: isBoolean }
 const BOUND: Rule = { is: 'a string or a Uint8Array', accepts: isBytes, calls: ['scan', 'snapshot', 'watch'] }
 const CONDITIONS = {
-  ifRevision: { is: 'a revision: a whole number below 2^53, or 0 for a key that does not exist', accepts: isCount },
+  ifRevision: { is: 'a non-negative safe integer (0 for a key that does not exist)', accepts: isCount },
   ifAbsent: FLAG,
 }
 const TTL = {
-  is: `a whole number of seconds from 1 to ${LIMITS.ttlSecondsMax}`,
+  is: `an integer number of seconds from 1 to ${LIMITS.ttlSecondsMax}`,
   accepts: (value: unknown): boolean => isCount(value) && value !== 0 && (value as number) <= LIMITS.ttlSecondsMax,
 }
 
@@ -55,15 +54,15 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
     is: `a number of milliseconds from 1 to ${LIMITS.requestTimeoutMsMax}`,
     accepts: (value) => typeof value === 'number' && value >= 1 && value <= LIMITS.requestTimeoutMsMax,
   },
-  // Of a malformed one only the type is refused: a trace that is lost spoils no request.
+  // Only the type is checked, because a malformed trace context must not fail the request.
   traceparent: { is: 'a string', accepts: (value) => typeof value === 'string' },
-  // Writes take it because they never do with less: a program may keep one set of options for reads and writes.
+  // Writes accept this option and are always linearizable, so one options object can serve reads and writes.
   consistency: { is: 'linearizable or stale', accepts: (value) => value === 'linearizable' || value === 'stale' },
   ifRevision: { ...CONDITIONS.ifRevision, calls: ['put', 'touch', 'del'] },
   ifAbsent: { ...CONDITIONS.ifAbsent, calls: ['put', 'del'] },
   ttl: { ...TTL, calls: ['put', 'touch', 'lock'] },
   idempotencyKey: {
-    is: `a string of 1 to ${LIMITS.idempotencyKeyCharsMax} printable ASCII characters, without blanks at its ends`,
+    is: `a string of 1 to ${LIMITS.idempotencyKeyCharsMax} printable ASCII characters, without leading or trailing spaces`,
     accepts: (value) =>
       typeof value === 'string' &&
       value.length <= LIMITS.idempotencyKeyCharsMax &&
@@ -72,12 +71,12 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
   },
   revisions: { ...FLAG, calls: ['txn'] },
   attempts: {
-    is: 'a whole number from 1 on',
+    is: 'a positive integer',
     accepts: (value) => isCount(value) && value !== 0,
     calls: ['transact'],
   },
   wait: {
-    is: 'a number of milliseconds from 0 on, or Infinity',
+    is: 'a non-negative number of milliseconds, or Infinity',
     accepts: (value) => typeof value === 'number' && value >= 0,
     calls: ['lock'],
   },
@@ -96,14 +95,14 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
   initial: { ...FLAG, calls: ['watch'] },
   previous: { ...FLAG, calls: ['watch'] },
   limit: {
-    is: 'a whole number from 0 on',
+    is: 'a non-negative integer',
     accepts: (value) => value === Number.POSITIVE_INFINITY || isCount(value),
     calls: ['scan'],
   },
 }
 
 const NAMED: Rule = { is: 'anything', accepts: () => true }
-/** The reader of these says what is wrong with them. */
+/** These fields are validated when they are converted. */
 const TARGET = { op: NAMED, key: NAMED }
 const OPERATIONS: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
   put: { ...TARGET, value: NAMED, ...CONDITIONS, ttl: TTL },
@@ -114,10 +113,10 @@ const OPERATIONS: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
 
 const SHOWN_CHARS_MAX = 50
 
-/** The time-out and the signal of a call, when all of its options make sense; throws INVALID_ARGUMENT, or ABORTED. */
+/** Validates all options and returns the timeout and signal. Throws INVALID_ARGUMENT or ABORTED. */
 export function toCallOptions(call: Call, options: RequestOptions): { timeoutMs?: number; signal?: AbortSignal } {
   checkObject(options, 'options')
-  // Inherited ones too: whatever reads an option finds them.
+  // Includes inherited properties, because property reads find them too.
   for (const name in options) {
     const rule = Object.hasOwn(OPTIONS, name) ? OPTIONS[name] : undefined
     const isKept = rule !== undefined && (rule.calls === undefined || rule.calls.includes(call))
@@ -128,7 +127,7 @@ export function toCallOptions(call: Call, options: RequestOptions): { timeoutMs?
   return { ...(timeout === undefined ? {} : { timeoutMs: timeout }), ...(signal === undefined ? {} : { signal }) }
 }
 
-/** Throws INVALID_ARGUMENT unless it is an operation of a batch whose fields all mean something. */
+/** Throws INVALID_ARGUMENT unless this is a batch operation with only valid fields. */
 export function checkOperation(operation: object): void {
   checkObject(operation, 'an operation')
   const op = String((operation as { readonly op?: unknown }).op)
@@ -144,51 +143,50 @@ export function checkOperation(operation: object): void {
   }
 }
 
-/** Throws INVALID_ARGUMENT for fields that mean nothing: a condition that is misspelt must not vanish. */
+/** Throws INVALID_ARGUMENT for unknown fields, so that a misspelt condition is not ignored. */
 export function refuseStrangeFields(value: object, what: string, known: readonly string[]): void {
   checkObject(value, what)
   for (const name in value) {
     if (known.includes(name) || value[name as keyof typeof value] === undefined) continue
     throw invalid(
       'INVALID_ARGUMENT',
-      `${name.slice(0, SHOWN_CHARS_MAX)} means nothing here: ${what} takes ${known.join(', ')}`,
+      `${name.slice(0, SHOWN_CHARS_MAX)} is not supported here: ${what} takes ${known.join(', ')}`,
     )
   }
 }
 
-/** What was given up before it began was certainly not done. */
+/** Throws ABORTED with outcome `none`, so it must not be used while a write is in flight. */
 export function refuseAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted !== true) return
   throw new FlotillaError({
     code: 'ABORTED',
-    message: 'the caller gave the request up',
+    message: 'the request was aborted',
     outcome: 'none',
     retryable: true,
   })
 }
 
-/** `rule`: undefined where nobody knows the name. `isKept`: this call or operation does what it asks for. */
+/** `rule` is undefined for an unknown name. `isSupported` says whether this call or operation honours the option. */
 function checkValue(name: string, value: unknown, rule: Rule | undefined, isKept: boolean, cure: () => string): void {
   if (value === undefined) return
   if (rule !== undefined && !rule.accepts(value)) {
     throw invalid('INVALID_ARGUMENT', `${name} must be ${rule.is}, not ${shown(value)}`)
   }
-  // A flag that is down asks for nothing.
+  // An unsupported flag is harmless if it is false.
   if (isKept || (rule !== undefined && value === false)) return
-  throw invalid('INVALID_ARGUMENT', `${name.slice(0, SHOWN_CHARS_MAX)} means nothing here: ${cure()}`)
+  throw invalid('INVALID_ARGUMENT', `${name.slice(0, SHOWN_CHARS_MAX)} is not supported here: ${cure()}`)
 }
 
 function takes(call: Call, rule: Rule | undefined): string {
   if ((call === 'batch' || call === 'txn') && rule?.calls?.includes('put') === true) {
     return rule === OPTIONS.ttl
-      ? `in a ${call} each operation has its own lifetime: { op: 'put', key, value, ttl: 30 }`
+      ? `in a ${call} each operation has its own TTL: { op: 'put', key, value, ttl: 30 }`
       : `in a ${call} each operation has its own condition: { op: 'put', key, value, ifAbsent: true }`
   }
   const names = Object.entries(OPTIONS).filter(([, { calls }]) => calls === undefined || calls.includes(call))
   return `${call} takes ${names.map(([name]) => name).join(', ')}`
 }
 
-/** For callers that no compiler checks. */
 function checkObject(value: object, what: string): void {
   if (typeof value === 'object' && value !== null) return
   throw invalid('INVALID_ARGUMENT', `${what} must be an object, not ${shown(value)}`)

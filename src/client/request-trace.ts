@@ -1,7 +1,4 @@
-/**
- * The span `request` of a call on a client in the process of a store: it begins where a program asks and ends with the answer, as that of the gateway does for
- * HTTP. While nothing is traced a call costs one look at a flag.
- */
+/** Records the `request` span for calls on an embedded client, as the gateway does for HTTP requests. */
 import { type Clock, parseTraceParent, type TraceContext, type Tracer } from '../base/index.ts'
 
 const SAMPLED = 1
@@ -11,7 +8,7 @@ export interface ClientTracing {
   readonly clock: Clock
 }
 
-/** Runs `call` with the context of its span, undefined where it is not traced; the name of what failed is told, keys and values are not. */
+/** Runs `call` with its span's context, or undefined if it is not sampled. Spans never contain keys or values. */
 export async function tracedCall<T>(
   { tracer, clock }: ClientTracing,
   operation: string,
@@ -29,7 +26,7 @@ export async function tracedCall<T>(
     failure = undefined
     return result
   } catch (error) {
-    // Rejections have a code, which is all that the span tells of them.
+    // Only the error code is recorded.
     if (error instanceof Error && 'code' in error) failure = String(error.code)
     throw error
   } finally {

@@ -1,4 +1,6 @@
-/** What a transaction has seen of a range: as far as it has looked, and the keys that were there. What lies behind that may change without harm. */
+/**
+ * The read-set entry of one scan: the part of the range that was consumed, and its keys. The rest may change freely.
+ */
 import type { Key } from '../../shard-map/index.ts'
 import { latin1ToBytes } from '../base/index.ts'
 import type { TxnCondition } from './types.ts'
@@ -8,7 +10,7 @@ export class SeenRange {
   readonly #end: Key | undefined
   readonly #isReverse: boolean
   readonly #found: { readonly key: Uint8Array; readonly revision: number }[] = []
-  /** The key that was reached last. */
+  /** The last key consumed. */
   #reached: Key | undefined
   #isWhole = false
 
@@ -22,7 +24,7 @@ export class SeenRange {
     return key >= this.#start && (this.#end === undefined || key < this.#end)
   }
 
-  /** In the direction of the scan. */
+  /** Compares keys in the direction of the scan. */
   isBefore(one: Key, other: Key): boolean {
     return this.#isReverse ? one > other : one < other
   }

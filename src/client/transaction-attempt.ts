@@ -1,4 +1,4 @@
-/** One run of a transaction's function: what it has read, and what it wants to write. It remembers what it needs to tell whether all of that is still so. */
+/** One attempt of an optimistic transaction: its read set and its buffered writes. */
 import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, extended, LIMITS, latin1ToBytes, present } from '../base/index.ts'
 import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
@@ -8,7 +8,7 @@ import type { BatchOperation, Bytes, Client, RequestOptions, ScanOptions, Tx, Tx
 
 type Write = Extract<BatchOperation, { readonly op: 'put' | 'delete' }>
 
-/** What a key had when it was read first. The same key is read once. */
+/** The first read of a key, which later reads reuse. */
 interface Seen {
   readonly revision: number
   readonly value: Uint8Array | undefined
@@ -16,7 +16,7 @@ interface Seen {
 
 export class Attempt implements Tx {
   readonly #client: Pick<Client, 'batch' | 'scan' | 'txn'>
-  /** With the time that is left; throws when there is none. */
+  /** Returns request options with the remaining time. Throws if the deadline has passed. */
   readonly #options: () => RequestOptions
   readonly #seen = new Map<Key, Seen>()
   readonly #ranges: SeenRange[] = []
@@ -32,7 +32,7 @@ export class Attempt implements Tx {
     this.#options = options
   }
 
-  /** One of its own calls was rejected: whatever the function threw then is about that. */
+  /** Whether one of its own reads failed. The function's error is then not caused by an inconsistent view. */
   get hasFailed(): boolean {
     return this.#hasFailed
   }
@@ -80,7 +80,7 @@ export class Attempt implements Tx {
   put(key: Bytes, value: Bytes, options: { readonly ttl?: number } = {}): void {
     refuseStrangeFields(options, 'a put in a transaction', ['ttl'])
     const { ttl } = options
-    // The caller may use its buffer again before the end.
+    // Copy the value, because the caller may reuse its buffer before the commit.
     const name = toKey(key)
     const put = { op: 'put', key: latin1ToBytes(name), value: new Uint8Array(toValue(value)) } as const
     this.#write(name, ttl === undefined ? put : extended(put, { ttl }))
@@ -91,23 +91,25 @@ export class Attempt implements Tx {
     this.#write(name, { op: 'delete', key: latin1ToBytes(name) })
   }
 
-  /** Nothing that the function has left behind may change the transaction any more. */
+  /** Rejects further use, for example by promises that the function did not await. */
   end(): void {
     this.#isOver = true
   }
 
-  /** False when something that was read has changed; then nothing was written. */
+  /** Returns false, with nothing written, if validation of the read set fails. */
   async commit(): Promise<boolean> {
     const writes = [...this.#writes.values()]
     return (writes.length === 0 && this.#isOneMoment) || (await this.#send(writes))
   }
 
-  /** Whether what was read may have been true at one moment. Also when nobody can say: then the function has the word. */
+  /**
+   * Validates the read set without writing. Returns true if that cannot be done, so the function's error is reported.
+   */
   async isStill(): Promise<boolean> {
     return this.#isOneMoment || (await this.#send([]).catch(() => true))
   }
 
-  /** One read was that anyway. */
+  /** A single read is always consistent. */
   get #isOneMoment(): boolean {
     return this.#seen.size <= 1 && this.#ranges.length === 0
   }
@@ -122,7 +124,7 @@ export class Attempt implements Tx {
 
   #check(): void {
     if (this.#isOver)
-      throw invalid('INVALID_ARGUMENT', 'the transaction is over: its function must await all that it does')
+      throw invalid('INVALID_ARGUMENT', 'the transaction has ended; its function must await all of its operations')
   }
 
   async #noting<T>(call: () => Promise<T>): Promise<T> {
@@ -138,27 +140,30 @@ export class Attempt implements Tx {
   async #read(names: readonly Key[]): Promise<void> {
     if (names.length === 0) return
     if (this.#seen.size + names.length > LIMITS.transactionChecksMax)
-      throw tooLarge(`a transaction reads at most ${LIMITS.transactionChecksMax} keys`)
+      throw tooLarge(`a transaction must read at most ${LIMITS.transactionChecksMax} keys`)
     const gets = names.map((name) => ({ op: 'get', key: latin1ToBytes(name) }) as const)
     const results = await this.#client.batch(gets, this.#options())
     for (const [i, name] of names.entries()) {
       const result = present(results[i], 'a result')
       if (!result.ok) throw result.error
-      // Two reads at once: the first one counts.
+      // Of two concurrent reads of a key, the first to complete wins.
       if (this.#seen.has(name)) continue
       this.#hold(result.value)
       this.#seen.set(name, { revision: result.revision ?? 0, value: result.value })
     }
   }
 
-  /** What the function sees under a key that was read, or that it has written: a copy, which is its own. */
+  /** Returns a copy of the key's buffered write or cached read. */
   #now(name: Key): Uint8Array | undefined {
     const write = this.#writes.get(name)
     const value = write === undefined ? this.#seen.get(name)?.value : writtenValue(write)
     return value && new Uint8Array(value)
   }
 
-  /** The range with what was written before; deleted keys without a value. It notes what was found up to where its reader has come, and nothing behind that. */
+  /**
+   * Merges stored entries with buffered writes; deleted keys have no value. Only entries that the consumer reaches are
+   * added to the read set.
+   */
   async *#merged(
     range: SeenRange,
     { prefix, start, end, reverse = false, limit = Number.POSITIVE_INFINITY }: ScanOptions,
@@ -184,7 +189,7 @@ export class Attempt implements Tx {
       for (let mine = own[next]; mine !== undefined && range.isBefore(mine[0], name); mine = own[++next])
         yield [mine[0], writtenValue(mine[1])]
       if (--this.#foundLeft < 0)
-        throw tooLarge(`the scans of a transaction find at most ${LIMITS.transactionFoundMax} keys`)
+        throw tooLarge(`the scans of a transaction must return at most ${LIMITS.transactionFoundMax} keys`)
       range.found(key, revision)
       const mine = own[next]
       if (mine?.[0] === name) {
@@ -202,16 +207,16 @@ export class Attempt implements Tx {
     this.#bytesWritten += bytesOf(name, write) - (before === undefined ? 0 : bytesOf(name, before))
     this.#writes.set(name, write)
     if (this.#writes.size > LIMITS.batchOpsMax)
-      throw tooLarge(`a transaction writes at most ${LIMITS.batchOpsMax} keys`)
+      throw tooLarge(`a transaction must write at most ${LIMITS.batchOpsMax} keys`)
     if (this.#bytesWritten > LIMITS.batchBytesMax)
-      throw tooLarge(`a transaction writes at most ${LIMITS.batchBytesMax} bytes of keys and values`)
+      throw tooLarge(`a transaction must write at most ${LIMITS.batchBytesMax} bytes of keys and values`)
   }
 
-  /** Values are kept so that the same key is the same all the time. */
+  /** Accounts for a value that is cached for repeatable reads. */
   #hold(value: Uint8Array | undefined): void {
     this.#bytesLeft -= value?.length ?? 0
     if (this.#bytesLeft < 0)
-      throw tooLarge(`a transaction reads at most ${LIMITS.batchAnswerBytesMax} bytes key by key`)
+      throw tooLarge(`the point reads of a transaction must total at most ${LIMITS.batchAnswerBytesMax} bytes`)
   }
 }
 

@@ -1,6 +1,7 @@
 /**
- * Transactions that are written as a function, over the public methods of a client alone. Reads lock nothing and remember what they have seen; writes wait here. In the end all of it is one `txn`, with the condition that
- * everything which was read is still so. When it is not, the function runs again.
+ * Interactive transactions with optimistic concurrency control, built on the public client API. Reads take no locks,
+ * and writes are buffered. The commit is one `txn` that validates the read set; on a conflict the function is retried
+ * with backoff.
  */
 import { type Clock, LIMITS, type Random } from '../base/index.ts'
 import { errorValue, FlotillaError } from '../protocol/index.ts'
@@ -10,7 +11,7 @@ import { refuseAborted, toCallOptions } from './options.ts'
 import { Attempt } from './transaction-attempt.ts'
 import type { Client, RequestOptions, TransactOptions, Tx } from './types.ts'
 
-/** What a client needs of the world around it for what lasts longer than a request. */
+/** The time, randomness and identity that locks and transactions need. */
 export interface ClientWorld extends LocksOptions {
   readonly random: Random
 }
@@ -18,7 +19,7 @@ export interface ClientWorld extends LocksOptions {
 const ATTEMPTS_DEFAULT = 10
 const PAUSE_MS_MAX = 50
 
-/** Something that was read has changed. */
+/** Marks an attempt whose read set failed validation. */
 const CHANGED = Symbol('changed')
 
 export class Transactions {
@@ -36,7 +37,7 @@ export class Transactions {
 
   /** See `Client.transact`. */
   async run<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions): Promise<T> {
-    if (typeof run !== 'function') throw invalid('INVALID_ARGUMENT', 'transact takes a function that reads and writes')
+    if (typeof run !== 'function') throw invalid('INVALID_ARGUMENT', 'the first argument of transact must be a function')
     toCallOptions('transact', options)
     const { attempts = ATTEMPTS_DEFAULT, timeout = LIMITS.requestTimeoutMsDefault, ...request } = options
     const deadlineMs = this.#clock.nowMs() + timeout
@@ -57,7 +58,7 @@ export class Transactions {
       answer = await run(tx)
     } catch (error) {
       tx.end()
-      // What it had read may never have been true together, and then its error means nothing.
+      // An error caused by an inconsistent view is discarded, and the function is retried.
       if (tx.hasFailed || (await tx.isStill())) throw error
       return CHANGED
     }
@@ -68,12 +69,12 @@ export class Transactions {
   #left(deadlineMs: number): number {
     const leftMs = deadlineMs - this.#clock.nowMs()
     if (leftMs > 0) return Math.max(1, leftMs)
-    const message = 'the transaction was not done within its timeout; nothing was written'
-    throw new FlotillaError(errorValue('TIMEOUT', message, { hint: 'give it a longer timeout, or less to do' }))
+    const message = 'the transaction timed out; nothing was written'
+    throw new FlotillaError(errorValue('TIMEOUT', message, { hint: 'increase the timeout, or make the transaction smaller' }))
   }
 }
 
 function tooSlow(attempts: number): FlotillaError {
-  const message = `others have written what the transaction had read, ${attempts} times in a row; nothing was written`
+  const message = `the transaction conflicted with other writes in all ${attempts} attempts; nothing was written`
   return new FlotillaError(errorValue('TRANSACTION_CONFLICT', message))
 }

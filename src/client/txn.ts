@@ -1,4 +1,4 @@
-/** If, then, else as programs write it down, as the router takes it: the same for both clients. */
+/** Validates an if/then/else transaction and converts it to the router's form. */
 import { LIMITS } from '../base/index.ts'
 import type { KvCheck } from '../machine/index.ts'
 import type { TxnCondition as RoutedCondition, TxnRequest as RoutedRequest } from '../router/index.ts'
@@ -7,7 +7,7 @@ import { toOperations } from './operations.ts'
 import { refuseStrangeFields } from './options.ts'
 import type { TxnCondition, TxnRequest } from './types.ts'
 
-/** By the field that says what is compared. */
+/** The allowed fields of each kind of condition. */
 const FIELDS_OF = {
   revision: ['key', 'revision'],
   exists: ['key', 'exists'],
@@ -27,7 +27,7 @@ export function toTxn(request: TxnRequest): RoutedRequest {
   }
 }
 
-/** Whether it may be sent again under a name: see `Router.txn`. */
+/** Whether the transaction supports an idempotency key; see `Router.txn`. */
 export function isRepeatable({ conditions, whenTrue, whenFalse }: RoutedRequest): boolean {
   const isJudged = conditions.every(({ kind }) => kind === 'revision' || kind === 'range')
   return isJudged && whenFalse.length === 0 && whenTrue.length > 0 && whenTrue.every(({ kind }) => kind !== 'get')
@@ -39,7 +39,7 @@ function toRouted(condition: TxnCondition): RoutedCondition {
     (name) => (condition as { readonly [name]?: unknown })[name] !== undefined,
   )
   if (target === undefined)
-    throw invalid('INVALID_ARGUMENT', 'a condition compares revision, exists or value of a key, or what a range holds')
+    throw invalid('INVALID_ARGUMENT', 'a condition must have one of revision, exists, value or holds')
   refuseStrangeFields(condition, `a condition on ${target}`, FIELDS_OF[target])
   if ('holds' in condition) return toRangeCondition(condition)
   const key = toKey(condition.key)
@@ -51,14 +51,14 @@ function toRouted(condition: TxnCondition): RoutedCondition {
 
 function toRangeCondition(condition: Extract<TxnCondition, { readonly holds: unknown }>): RoutedCondition {
   const { start, end } = toRange(condition)
-  if (end !== undefined && start >= end) throw invalid('INVALID_ARGUMENT', 'no key lies between start and end')
+  if (end !== undefined && start >= end) throw invalid('INVALID_ARGUMENT', 'the range given by prefix, start and end must not be empty')
   const found: KvCheck[] = []
   for (const item of toList(condition.holds, 'keys of a range', LIMITS.transactionFoundMax)) {
     const check = { key: toKey(item.key), revision: toRevision(item.revision) }
     const last = found.at(-1)?.key
     const isInside = check.key >= start && (end === undefined || check.key < end)
     if (!isInside || (last !== undefined && check.key <= last) || check.revision === 0)
-      throw invalid('INVALID_ARGUMENT', 'holds must have the keys of the range, in their order, with their revisions')
+      throw invalid('INVALID_ARGUMENT', 'holds must list keys of the range in ascending order, with positive revisions')
     found.push(check)
   }
   return { kind: 'range', start, end, found }
@@ -66,5 +66,5 @@ function toRangeCondition(condition: Extract<TxnCondition, { readonly holds: unk
 
 function toRevision(revision: number): number {
   if (Number.isSafeInteger(revision) && revision >= 0) return revision
-  throw invalid('INVALID_ARGUMENT', 'a revision is a whole number below 2^53, or 0 for a key that does not exist')
+  throw invalid('INVALID_ARGUMENT', 'revision must be a non-negative safe integer (0 for a key that does not exist)')
 }

@@ -1,74 +1,80 @@
 /**
- * The public client: the same interface whether the data is in this process, behind NATS or behind HTTP. Keys and values are text
- * (taken as UTF-8) or bytes going in, always bytes coming out. Every rejection is a FlotillaError.
+ * The public client API, which is the same in-process, over NATS and over HTTP. Keys and values are accepted as UTF-8
+ * strings or bytes, and returned as bytes. Calls reject with `FlotillaError`.
  */
-// For programs whose own settings do not know `AsyncDisposable`.
+// For projects whose `lib` setting lacks `AsyncDisposable`.
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { FlotillaError } from '../protocol/index.ts'
 
 export type Bytes = string | Uint8Array
 
-/** The global `AbortSignal`, spelled so that programs compile that have neither the types of Node nor those of browsers. */
+/** The global `AbortSignal`, declared so that it compiles without Node or DOM types. */
 export type Signal = typeof globalThis extends { AbortSignal: { prototype: infer Known } } ? Known : never
 
 export interface RequestOptions {
   readonly signal?: Signal
-  /** Milliseconds, 1 to 60,000; 10,000 when absent. */
+  /** Milliseconds, from 1 to 60,000. Defaults to 10,000. */
   readonly timeout?: number
-  /** Of the caller's span (W3C Trace Context): where the cluster traces, what it does for this request becomes a part of that trace. Ignored when it is malformed. */
+  /** A W3C Trace Context header. The cluster's spans for this request join that trace. Ignored if malformed. */
   readonly traceparent?: string
 }
 
 export interface ReadOptions extends RequestOptions {
-  /** `stale` reads any replica, without asking the leader. */
+  /** Defaults to `linearizable`. A `stale` read may be served by any replica and may miss recent writes. */
   readonly consistency?: 'linearizable' | 'stale'
 }
 
 export interface RepeatableOptions extends RequestOptions {
   /**
-   * A name for this request, 1 to 256 printable ASCII characters. Asked again with the same one within ten minutes, by whatever client, it happens once and is answered like the first time. The same name on another
-   * request rejects with IDEMPOTENCY_KEY_REUSED.
+   * 1 to 256 printable ASCII characters. A retry with the same key within ten minutes, from any client, is not applied
+   * again and returns the original result. Using the key for a different request rejects with IDEMPOTENCY_KEY_REUSED.
    */
   readonly idempotencyKey?: string
 }
 
 export interface WriteOptions extends RepeatableOptions {
-  /** The write happens only if the key's revision is this one; 0 is that of a key that does not exist. */
+  /** Write only if the key has this revision. 0 means that the key must not exist. */
   readonly ifRevision?: number
-  /** The write happens only if the key does not exist. */
+  /** Write only if the key does not exist. */
   readonly ifAbsent?: boolean
 }
 
 export interface PutOptions extends WriteOptions {
-  /** Seconds after which the key goes by itself, 1 to 1,000,000,000. Without it the key stays, also one that had a lifetime before. */
+  /** Seconds until the key expires, from 1 to 1,000,000,000. A put without a TTL removes any existing one. */
   readonly ttl?: number
 }
 
 export interface TouchOptions extends RepeatableOptions {
-  /** Seconds from now on. */
+  /** The new TTL in seconds, counted from now. */
   readonly ttl: number
-  /** Only if the key's revision is this one: it is what you have written, and not what somebody else has since. */
+  /** Set the TTL only if the key has this revision. */
   readonly ifRevision?: number
 }
 
 export interface LockOptions extends RequestOptions {
-  /** Seconds after which others can have the lock when its holder dies, 1 to 1,000,000,000. */
+  /** Seconds after which the lock expires if its holder stops renewing it, from 1 to 1,000,000,000. */
   readonly ttl: number
-  /** Milliseconds to wait while somebody else has the lock, or the cluster cannot be asked; 10,000 when absent, 0 tries once, Infinity waits for ever. */
+  /**
+   * Milliseconds to wait while the lock is held or the cluster is unreachable. Defaults to 10,000; 0 tries once, and
+   * Infinity waits indefinitely.
+   */
   readonly wait?: number
-  /** Who you are, for people. */
+  /** A name for the holder, shown in the key's value and in other clients' errors. */
   readonly holder?: string
 }
 
-/** A lock that this client has taken. It ends by itself where it cannot be extended, and when the client is closed. */
+/** An acquired lock, renewed automatically. It is lost if renewal fails for too long or the client is closed. */
 export interface Lock extends AsyncDisposable {
-  /** Larger for each later holder: a system that refuses smaller ones cannot be spoiled by a holder that stood still. */
+  /**
+   * Fencing token; increases with each new holder. Send it with writes to other systems, so that they can reject a
+   * holder whose lock expired while it was paused.
+   */
   readonly token: number
-  /** Aborts when the lock is lost, before anybody else can have it, and when it is released. */
+  /** Aborts when the lock is released or lost. */
   readonly signal: Signal
-  /** The same as of this very moment, also in a process that has just stood still. */
+  /** Whether the lease is still valid. Evaluated on access, so it is correct immediately after a process pause. */
   readonly isHeld: boolean
-  /** Lets others have it. Never rejects. */
+  /** Releases the lock. Never rejects. */
   release(): Promise<void>
 }
 
@@ -79,7 +85,7 @@ export interface ScanOptions extends ReadOptions {
   /** Exclusive. */
   readonly end?: Bytes
   readonly reverse?: boolean
-  /** At most this many records; all of the range when absent. */
+  /** The maximum number of entries. Unlimited by default. */
   readonly limit?: number
 }
 
@@ -94,44 +100,47 @@ export interface SnapshotOptions extends RequestOptions {
 export type SnapshotScanOptions = Omit<ScanOptions, 'consistency'>
 
 /**
- * Keys as they all were at one moment, whatever is written since. It is given up when nobody has read it for a minute; a read rejects with SNAPSHOT_LOST then, and when a store that has a part of it was
- * restarted.
+ * A point-in-time view of a key range. It expires after a minute without reads. Reads reject with SNAPSHOT_LOST after
+ * that, or after a store that holds part of it has restarted.
  */
 export interface Snapshot extends AsyncDisposable {
-  /** By which `GET /kv?snapshot=` reads it, through every gateway. */
+  /** Identifies the snapshot at any gateway, as in `GET /kv?snapshot=ID`. */
   readonly id: string
-  /** The value, undefined when there was none. */
+  /** Returns the value, or undefined if the key did not exist. */
   get(key: Bytes, options?: RequestOptions): Promise<Uint8Array | undefined>
-  /** In the order of the keys. */
+  /** Returns the values in the order of `keys`. */
   getMany(keys: readonly Bytes[], options?: RequestOptions): Promise<(Uint8Array | undefined)[]>
-  /** Records in key order. `expiresIn` counts from the moment of the snapshot. */
+  /** Iterates in key order. `expiresIn` is relative to the time of the snapshot. */
   scan(options?: SnapshotScanOptions): AsyncIterableIterator<EntryOf>
-  /** Lets the stores forget it. */
+  /** Releases the snapshot on the stores. */
   close(): Promise<void>
 }
 
 export interface EntryOf {
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** Grows with each write of this key; not comparable between keys. */
+  /** Increases with each write to this key. Revisions of different keys are not comparable. */
   readonly revision: number
-  /** Whole seconds after which the key goes by itself, not sooner; absent for keys that stay. */
+  /** The remaining TTL in whole seconds; the key does not expire sooner. Absent if it has no TTL. */
   readonly expiresIn?: number
 }
 
 export interface WatchOptions extends RequestOptions {
-  /** Only this key. */
+  /** Watches a single key. Cannot be combined with `prefix`, `start` or `end`. */
   readonly key?: Bytes
   readonly prefix?: Bytes
   /** Inclusive. */
   readonly start?: Bytes
   /** Exclusive. */
   readonly end?: Bytes
-  /** The `token` of an earlier event of a watch of the same keys: this one goes on behind it. */
+  /** Resumes after the event with this `token`, which must come from a watch of the same keys. */
   readonly from?: string
-  /** First a `put` for each key that is there, then `synced`, then what changes. Where the past is gone, the watch says `restart` and begins again by itself. */
+  /**
+   * First emits a `put` for each existing key, followed by `synced`. If the history is compacted, the watch emits
+   * `restart` and repeats the initial scan instead of failing.
+   */
   readonly initial?: boolean
-  /** Changes bring what was there before. Every write of these shards then has to read it. */
+  /** Includes previous values. Every write to the watched shards must then read the old value. */
   readonly previous?: boolean
 }
 
@@ -149,7 +158,7 @@ export type WatchEvent =
       readonly key: Uint8Array
       readonly revision: number
       readonly previous?: Uint8Array
-      /** It was due, and nobody deleted it. */
+      /** Set if the key was deleted because its TTL expired. */
       readonly expired?: true
       readonly token: string
     }
@@ -178,7 +187,7 @@ export type BatchResult =
     }
   | { readonly ok: false; readonly error: FlotillaError }
 
-/** What must hold: the revision of a key (0: it does not exist), whether it exists, its value; or what a range holds, as a scan has found it. */
+/** Compares a key's revision (0 if absent), existence or value, or the exact keys and revisions in a range. */
 export type TxnCondition =
   | { readonly key: Bytes; readonly revision: number }
   | { readonly key: Bytes; readonly exists: boolean }
@@ -189,39 +198,42 @@ export type TxnCondition =
       readonly start?: Bytes
       /** Exclusive. */
       readonly end?: Bytes
-      /** All keys of the range, in their order. */
+      /** All keys of the range, in ascending order. */
       readonly holds: readonly { readonly key: Bytes; readonly revision: number }[]
     }
 
 export interface TxnRequest {
-  /** All of them must hold. */
+  /** The conditions, all of which must hold. */
   readonly if?: readonly TxnCondition[]
   readonly then: readonly BatchOperation[]
   readonly else?: readonly BatchOperation[]
 }
 
 export interface TxnResult {
-  /** Whether the conditions held: then `results` are those of `then`, otherwise those of `else`. */
+  /** Whether the conditions held. If so, `results` belongs to `then`; otherwise to `else`. */
   readonly succeeded: boolean
   readonly results: readonly Extract<BatchResult, { readonly ok: true }>[]
 }
 
 export interface TxnOptions extends RepeatableOptions {
-  /** `false`: over several shards the answer comes a round earlier, and writes in other shards than the first key's may have revision 0. */
+  /**
+   * With `false`, a cross-shard transaction returns one round earlier, but writes outside the first key's shard may
+   * report revision 0.
+   */
   readonly revisions?: boolean
 }
 
 export interface TransactOptions extends RequestOptions {
-  /** How often the function runs at most; 10 when absent. `timeout` is for all attempts together. */
+  /** The maximum number of times to run the function. Defaults to 10. `timeout` covers all attempts. */
   readonly attempts?: number
 }
 
-/** What a transaction can do. Reads see what it has written itself; nobody else sees that before the end. */
+/** An open transaction. Writes are buffered until commit, and are visible only to its own reads until then. */
 export interface Tx {
   get(key: Bytes): Promise<Uint8Array | undefined>
-  /** In the order of the keys. */
+  /** Returns the values in the order of `keys`. */
   getMany(keys: readonly Bytes[]): Promise<(Uint8Array | undefined)[]>
-  /** In key order. It sees what the transaction had written when the loop began. */
+  /** Iterates in key order, including the transaction's writes made before the iteration started. */
   scan(
     options?: Pick<ScanOptions, 'prefix' | 'start' | 'end' | 'reverse' | 'limit'>,
   ): AsyncIterableIterator<{ readonly key: Uint8Array; readonly value: Uint8Array }>
@@ -230,47 +242,113 @@ export interface Tx {
 }
 
 export interface Client extends AsyncDisposable {
-  /** The value, undefined when the key does not exist. */
+  /**
+   * Returns the value, or undefined if the key does not exist.
+   * @example
+   * const value = await db.get('user/1')
+   */
   get(key: Bytes, options?: ReadOptions): Promise<Uint8Array | undefined>
-  /** The value with its revision. */
+  /**
+   * Returns the value with its revision and remaining TTL, or undefined if the key does not exist.
+   * @example
+   * const entry = await db.getEntry('user/1')
+   * await db.put('user/1', 'Ada', { ifRevision: entry?.revision ?? 0 })
+   */
   getEntry(key: Bytes, options?: ReadOptions): Promise<EntryOf | undefined>
-  /** Values in the order of the keys. Each is linearizable; together they are not one snapshot. */
+  /**
+   * Returns the values of up to 1,000 keys, in order. Each read is linearizable, but together they are not a snapshot.
+   * @example
+   * const [ada, grace] = await db.getMany(['user/1', 'user/2'])
+   */
   getMany(keys: readonly Bytes[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  /** Rejects with PRECONDITION_FAILED (and the current `revision`) when the condition does not hold. */
+  /**
+   * Writes a value of up to 1 MiB under a key of up to 4 KiB. Rejects with PRECONDITION_FAILED, and the current
+   * `revision`, if a condition fails.
+   * @example
+   * const { revision } = await db.put('session/7', 'Ada', { ifAbsent: true, ttl: 60 })
+   */
   put(key: Bytes, value: Bytes, options?: PutOptions): Promise<{ readonly revision: number }>
-  /** Gives the key another lifetime and leaves its value and revision as they are. False when it does not exist. */
+  /**
+   * Sets a new TTL without changing the value or revision. Returns false if the key does not exist.
+   * @example
+   * await db.touch('session/7', { ttl: 60 })
+   */
   touch(key: Bytes, options: TouchOptions): Promise<boolean>
-  /** Whether the key existed. */
+  /**
+   * Deletes a key and returns whether it existed.
+   * @example
+   * const existed = await db.del('user/1')
+   */
   del(key: Bytes, options?: WriteOptions): Promise<boolean>
-  /** One result per operation, in order. `atomic`: all or nothing, within one shard. */
+  /**
+   * Runs up to 1,000 operations, with up to 4 MiB of keys and values, and returns one result for each. With `atomic`,
+   * all or none are applied, even across shards.
+   * @example
+   * await db.batch([{ op: 'put', key: 'new', value: 'x' }, { op: 'delete', key: 'old' }], { atomic: true })
+   */
   batch(
     operations: readonly BatchOperation[],
     options?: RepeatableOptions & { readonly atomic?: boolean },
   ): Promise<BatchResult[]>
   /**
-   * Runs `run` and writes what it has written, all at one moment at which everything that it had read was still so. Otherwise it runs again: it must have no other effects. What it returns is the answer.
-   * Rejects with TRANSACTION_CONFLICT when others were faster each time, and with whatever `run` throws: then nothing is written. The keys must lie in one shard.
+   * Runs an optimistic, serializable transaction, which may span up to 64 shards, and returns the result of `run`.
+   * Reads are validated at commit. On a conflict `run` is retried, so it must have no side effects.
+   *
+   * Rejects with TRANSACTION_CONFLICT if every attempt conflicts, or with the error that `run` throws. Nothing is
+   * written in either case.
+   * @example
+   * await db.transact(async (tx) => {
+   *   const job = await tx.get('todo/1')
+   *   if (job === undefined) return
+   *   tx.put('done/1', job)
+   *   tx.del('todo/1')
+   * })
    */
   transact<T>(run: (tx: Tx) => Promise<T>, options?: TransactOptions): Promise<T>
-  /** Does the operations of `then` if all conditions hold, and otherwise those of `else`: all of it at one moment, and all or nothing. */
+  /**
+   * Atomically evaluates the conditions and runs `then` if all hold, or `else` otherwise.
+   * @example
+   * const { succeeded } = await db.txn({
+   *   if: [{ key: 'state', value: 'open' }],
+   *   then: [{ op: 'put', key: 'state', value: 'closed' }],
+   * })
+   */
   txn(request: TxnRequest, options?: TxnOptions): Promise<TxnResult>
   /**
-   * Takes the lock with this name, which is a key of its own. Rejects with PRECONDITION_FAILED when somebody else has it for longer than `wait`. The options `signal` and `timeout` concern
-   * the waiting.
+   * Acquires the lock stored under `key`. Rejects with PRECONDITION_FAILED if another client holds it for longer than
+   * `wait`. `signal` and `timeout` apply only to the acquisition.
+   * @example
+   * await using lock = await db.lock('locks/report', { ttl: 10 })
+   * await buildReport({ signal: lock.signal })
    */
   lock(key: Bytes, options: LockOptions): Promise<Lock>
-  /** Records in key order, fetched page by page: each page is linearizable, the whole is not one snapshot. */
+  /**
+   * Iterates over a range in key order. Each page is linearizable, but the scan as a whole is not a snapshot.
+   * @example
+   * for await (const { key, value } of db.scan({ prefix: 'user/', limit: 10 })) console.log(key, value)
+   */
   scan(options?: ScanOptions): AsyncIterableIterator<EntryOf>
   /**
-   * All keys of a range at one moment, across shards; without options all that there are. A reader that sees a write in it sees everything that was acknowledged before that write began. Writes to
-   * these shards take some milliseconds longer while it is being taken, and none is slower while it is read. Close it: stores keep eight at a time.
+   * Takes a point-in-time snapshot of a range, by default of all keys. If it contains a write, it contains every write
+   * acknowledged before that one began. Taking it delays writes by a few milliseconds; reading it does not block them.
+   * Close it promptly, because a store keeps at most eight.
+   * @example
+   * await using snapshot = await db.snapshot({ prefix: 'account/' })
+   * const [a, b] = await snapshot.getMany(['account/a', 'account/b'])
    */
   snapshot(options?: SnapshotOptions): Promise<Snapshot>
   /**
-   * For each key every change, in order, once, through splits, merges, moves and restarts of single stores, until the loop over it ends. It begins with the first step of that loop,
-   * and says `progress` as soon as it hears of everything: what is written from then on is told. A quiet watch says so again at least every 10 s. `timeout` is how long it may take to begin.
-   * Rejects with WATCH_COMPACTED where the history after `from` is gone.
+   * Delivers every change of each key once and in order, across splits, merges, moves and single-store restarts.
+   *
+   * The watch starts at the first step of the iteration, within `timeout`, and ends with it. Every write after the
+   * first `progress` event is delivered. An idle watch receives `progress` at least every 10 s. Rejects with
+   * WATCH_COMPACTED if the history after `from` is no longer retained.
+   * @example
+   * for await (const event of db.watch({ prefix: 'order/' })) {
+   *   if (event.type === 'put') console.log(event.key, event.value)
+   * }
    */
   watch(options?: WatchOptions): AsyncIterableIterator<WatchEvent>
+  /** Ends all watches and stops renewing locks. Later calls reject with CLOSED. */
   close(): Promise<void>
 }

@@ -1,6 +1,7 @@
 /**
- * The changes of a watch as an async iterator that behaves like an async generator, except that `return` does not wait for the next change. A generator that waits keeps a chain of promises;
- * programs have thousands of watches that wait for seconds, and V8 would copy those chains again and again.
+ * Adapts a router watch to an async iterator. It behaves like an async generator, except that `return` does not wait
+ * for the next event. A suspended generator retains a chain of promises, which V8 would copy repeatedly for thousands
+ * of idle watches.
  */
 import { latin1ToBytes } from '../base/index.ts'
 import type { WatchEvent as RoutedEvent, Watch } from '../router/index.ts'
@@ -12,13 +13,13 @@ type Result = IteratorResult<WatchEvent, undefined>
 const NO_EVENTS: readonly RoutedEvent[] = []
 
 export class WatchIterator implements AsyncIterableIterator<WatchEvent> {
-  /** Begins the watch, which is not before somebody wants to know of changes. */
+  /** Starts the watch at the first call of `next`. */
   readonly #begin: () => Watch
   #watch: Watch | undefined
   #isOver = false
   #events: readonly RoutedEvent[] = NO_EVENTS
   #taken = 0
-  /** What `next` has answered and nothing has happened for. */
+  /** The unresolved promise returned by `next`, if any. */
   #waiting: Promise<Result> | undefined
   #resolve: ((result: Result) => void) | undefined
   #reject: ((error: unknown) => void) | undefined
@@ -64,7 +65,7 @@ export class WatchIterator implements AsyncIterableIterator<WatchEvent> {
     await this.return()
   }
 
-  /** Undefined when nothing has happened. */
+  /** Returns undefined if no event is available. */
   #take(): Result | undefined {
     if (this.#isOver) return { done: true, value: undefined }
     try {
@@ -97,7 +98,7 @@ export class WatchIterator implements AsyncIterableIterator<WatchEvent> {
     return { done: false, value: eventOf(event) }
   }
 
-  /** Answers who waits, if there is something to say. */
+  /** Settles the pending `next` if an event or error is available. */
   #goOn(): void {
     try {
       const result = this.#take()

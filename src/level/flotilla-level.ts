@@ -15,39 +15,44 @@ import { type OpenOptions, openDirectory } from './open-directory.ts'
 import { RecordIterator } from './record-iterator.ts'
 import { deletesOf, partsOf, type WriteOperation, writeParts } from './write-parts.ts'
 
-/**
- * An `abstract-level` database whose records lie in Flotilla. abstract-level itself validates, encodes, defers and emits; the methods here that begin with `_` are its hooks,
- * which get keys and values as bytes.
- */
+/** Options of `FlotillaLevel`, in addition to those of abstract-level. */
 export interface FlotillaLevelOptions<K = string, V = string> extends AbstractDatabaseOptions<K, V> {
-  /** What all keys of the database begin with where they are stored; `level/` when absent. With an empty one the key `''` is refused. */
+  /** The prefix of all stored keys. Defaults to `level/`. With an empty prefix, the empty key is rejected. */
   readonly prefix?: string | Uint8Array | undefined
-  /** Of a batch that does not say it itself. `true` when absent: a batch that cannot be all or nothing is refused. */
+  /** The default for batches. Defaults to true, which rejects a batch that is too large to be atomic. */
   readonly atomic?: boolean | undefined
   /**
-   * `false`: iterators read what is there when they come to it. They then outlive restarts of stores, and no write waits for them. `true` when absent: an iterator shows the database as it was when it was made.
+   * Whether iterators read from a snapshot. Defaults to true. With false, they read live data, survive store restarts
+   * and never delay writes.
    */
   readonly snapshots?: boolean | undefined
-  /** Whether closing the database closes the client that it was given, too. */
+  /** Whether closing the database also closes the client passed to it. */
   readonly closeClient?: boolean | undefined
 }
 
 export interface LevelBatchOptions<K, V> extends AbstractBatchOptions<K, V> {
-  /** `false`: each shard writes its part at once, but one part may be written and another not; then the batch is rejected. */
+  /** With false, the batch may have any size, but may be partially applied if it rejects. */
   readonly atomic?: boolean | undefined
 }
 
 const PREFIX_DEFAULT = 'level/'
 
-/** What abstract-level makes of one operation. */
+/** A batch operation after abstract-level has encoded it. */
 interface EncodedOperation {
   readonly type: 'put' | 'del'
   readonly key: Uint8Array
   readonly value?: Uint8Array
 }
 
+/**
+ * An `abstract-level` database stored in Flotilla. The base class validates and encodes; the methods that start with
+ * `_` are its hooks, and receive bytes.
+ * @example
+ * const db = new FlotillaLevel('./data')
+ * await db.put('ada', 'Lovelace')
+ */
 export class FlotillaLevel<KDefault = string, VDefault = string> extends AbstractLevel<Uint8Array, KDefault, VDefault> {
-  /** No property of a database may be called `prefix`: sublevels would take it for theirs. */
+  /** Holds the prefix. A property named `prefix` would be misread by sublevels. */
   readonly #keys: KeySpace
   readonly #place: string | Client
   readonly #atomic: boolean
@@ -56,10 +61,10 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
   #client: Client | undefined
   readonly #underWay = new Set<Promise<unknown>>()
   readonly #hasSnapshots: boolean
-  /** Iterators that must not see the next write. */
+  /** Iterators that must take their snapshot before the next write. */
   readonly #unfixed = new Set<{ fix(): Promise<void> }>()
 
-  /** `place`: a directory, whose store then belongs to this database, or a client. */
+  /** `place` is a client, or a directory in which the database opens its own store. */
   constructor(place: string | Client, options?: FlotillaLevelOptions<KDefault, VDefault>) {
     checkPlace(place)
     const { prefix = PREFIX_DEFAULT, atomic, snapshots, closeClient, ...rest } = options ?? {}
@@ -79,7 +84,7 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
     )
     this.#keys = new KeySpace(typeof prefix === 'string' ? utf8Encode(prefix) : prefix)
     this.#place = place
-    // Nothing but `false` gives up so much.
+    // Only an explicit `false` weakens a guarantee.
     this.#atomic = atomic !== false
     this.#hasSnapshots = snapshots !== false
     this.#closeClient = closeClient === true || isDirectory
@@ -103,7 +108,7 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
     }
   }
 
-  /** @internal What has begun is ended first, as programs expect of a database of their own. */
+  /** @internal Waits for pending operations, as other level databases do. */
   async _close(): Promise<void> {
     await Promise.allSettled(this.#underWay)
     if (this.#closeClient) await this.#client?.close()
@@ -197,23 +202,23 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
   }
 }
 
-/** For callers that no compiler checks, and for the address of a cluster, which would make a fine name for a directory. */
+/** Also rejects a cluster URL, which would otherwise be used as a directory name. */
 function checkPlace(place: string | Client): void {
   if (typeof place === 'string' && /^\w+:\/\//.test(place)) {
-    throw new TypeError(`${place.slice(0, 8)}… is no directory: pass what connect() gives for it`)
+    throw new TypeError(`${place.slice(0, 8)}… is a URL, not a directory; pass the client that connect() returns`)
   }
   if (typeof place === 'string' ? place === '' : typeof place?.getEntry !== 'function') {
     throw new TypeError('The first argument must be a directory or a Flotilla client')
   }
 }
 
-/** Anything else would make one place of several. */
+/** Other types would make distinct prefixes collide. */
 function checkPrefix(prefix: string | Uint8Array): void {
   if (typeof prefix !== 'string' && !(prefix instanceof Uint8Array))
     throw new TypeError("The option 'prefix' must be a string or a Uint8Array")
 }
 
-/** More than a client takes at once, in parts; the values of one part can be too large together, too. */
+/** Bisects the keys until each request fits the limits on count and response size. */
 async function getAll(client: Client, keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
   if (keys.length <= LIMITS.batchOpsMax) {
     try {

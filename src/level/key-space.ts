@@ -1,11 +1,8 @@
 import { compareBytes, EMPTY_BYTES, LIMITS, prefixEnd } from '../base/index.ts'
 
-/**
- * Where the keys of one database lie: behind its prefix. Translates between the keys that programs know and those that are stored, and from the bounds of
- * abstract-level to ranges.
- */
+/** Adds and removes a database's key prefix, and converts abstract-level bounds to key ranges. */
 
-/** Of stored keys. Without an end it reaches up to the last key. */
+/** A range of stored keys, unbounded if `end` is absent. */
 export interface KeyRange {
   /** Inclusive. */
   readonly start: Uint8Array
@@ -13,7 +10,7 @@ export interface KeyRange {
   readonly end?: Uint8Array
 }
 
-/** Bounds as abstract-level hands them on: encoded, and absent where there are none. */
+/** Encoded bounds, as passed by abstract-level. */
 export interface Bounds {
   readonly gt?: Uint8Array
   readonly gte?: Uint8Array
@@ -37,12 +34,12 @@ export class KeySpace {
     return bytes
   }
 
-  /** Not copied. */
+  /** Strips the prefix without copying. */
   shown(stored: Uint8Array): Uint8Array {
     return stored.subarray(this.#prefix.length)
   }
 
-  /** `gte` goes before `gt`, and `lte` before `lt`, as everywhere in abstract-level. */
+  /** As in abstract-level, `gte` overrides `gt`, and `lte` overrides `lt`. */
   range({ gt, gte, lt, lte }: Bounds): KeyRange {
     const low = gte ?? gt
     const high = lte ?? lt
@@ -52,7 +49,7 @@ export class KeySpace {
   }
 }
 
-/** What is left of a range for an iterator that goes on at `target`: nothing, where that is not inside. */
+/** Returns the remaining range after a seek to `target`. It is empty if `target` is out of range. */
 export function rangeFrom(range: KeyRange, target: Uint8Array, reverse: boolean): KeyRange {
   const isInside =
     compareBytes(target, range.start) >= 0 && (range.end === undefined || compareBytes(target, range.end) < 0)
@@ -60,20 +57,20 @@ export function rangeFrom(range: KeyRange, target: Uint8Array, reverse: boolean)
   return reverse ? rangeOf(range.start, bound(target, true)) : rangeOf(bound(target, false), range.end)
 }
 
-/** What is left of a range when the record under `key` has been read. */
+/** Returns the remaining range after `key` has been read. */
 export function rangeBeyond(range: KeyRange, key: Uint8Array, reverse: boolean): KeyRange {
   return reverse ? { start: range.start, end: key } : rangeOf(bound(key, true), range.end)
 }
 
-/** No start: it would lie behind the last key that there can be. */
+/** An undefined start lies beyond all possible keys. */
 function rangeOf(start: Uint8Array | undefined, end: Uint8Array | undefined): KeyRange {
   if (start === undefined) return NOTHING
   return end === undefined ? { start } : { start, end }
 }
 
 /**
- * The place before a key, or right behind it. It is no longer than a key may be, or clients would refuse it: between a key of full length and what follows it
- * in order, longer ones cannot exist. Undefined: behind all keys.
+ * Returns the bound at a key or immediately after it; undefined means beyond all keys. Bounds are shortened to the
+ * maximum key length, which clients enforce. That is exact, because no longer key can exist.
  */
 function bound(key: Uint8Array, isBehind: boolean): Uint8Array | undefined {
   if (key.length > LIMITS.keyBytesMax) return prefixEnd(key.subarray(0, LIMITS.keyBytesMax))

@@ -1,11 +1,8 @@
 import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
 
-/**
- * Errors as programs written for abstract-level know them: by codes that begin with `LEVEL_`. The cause is the error of Flotilla, which also says what became
- * of a write and whether to try again.
- */
+/** Maps errors to the `LEVEL_` codes of abstract-level. The `cause` keeps the outcome and whether to retry. */
 const CODES: Readonly<Partial<Record<ErrorCode, string>>> = {
-  // An empty key. Nothing else that a client would call invalid comes from here.
+  // An empty key is the only invalid argument that this adapter can pass on.
   INVALID_ARGUMENT: 'LEVEL_INVALID_KEY',
   KEY_TOO_LARGE: 'LEVEL_INVALID_KEY',
   VALUE_TOO_LARGE: 'LEVEL_INVALID_VALUE',
@@ -24,19 +21,19 @@ class LevelError extends Error {
   constructor(code: string, message: string, cause: FlotillaError) {
     super(message, { cause })
     this.code = code
-    // By which the rest of the web knows what a signal has ended.
+    // The web-standard name for an aborted operation.
     if (code === 'LEVEL_ABORTED') this.name = 'AbortError'
   }
 }
 
-/** What the message of a client does not say to those who do not call it themselves. */
+/** Message suffixes specific to the level API. */
 const HINTS: Readonly<Partial<Record<ErrorCode, string>>> = {
-  KEY_TOO_LARGE: ', with the prefix of the database',
+  KEY_TOO_LARGE: ', including the prefix of the database',
   CROSS_SHARD: '; { atomic: false } writes it in parts',
   BATCH_TOO_LARGE: '; { atomic: false } writes it in parts',
 }
 
-/** Anything but an error of Flotilla stays what it is. */
+/** Errors other than `FlotillaError` are returned unchanged. */
 export function toLevelError(error: unknown): unknown {
   if (!(error instanceof FlotillaError)) return error
   const { code, message } = error

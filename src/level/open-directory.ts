@@ -2,22 +2,22 @@ import { readdir } from 'node:fs/promises'
 import type { Client } from '../client/index.ts'
 import { openStore } from '../server/index.ts'
 
-/** A store that belongs to one database. */
+/** Opens the embedded store of a database that was given a directory. */
 
 export interface OpenOptions {
   readonly createIfMissing?: boolean | undefined
   readonly errorIfExists?: boolean | undefined
 }
 
-/** LevelDB has it in each of its directories. A store has its engine in a folder of its own. */
+/** Present in every LevelDB directory. A store keeps its own engine in a subdirectory. */
 const LEVELDB_FILE = 'CURRENT'
 
-/** Rejects where there is a store and must be none, or the reverse. The store keeps its one shard, so that every batch can be atomic. */
+/** Honours `createIfMissing` and `errorIfExists`. Splits are disabled, so every batch stays within one shard. */
 export async function openDirectory(dir: string, options: OpenOptions): Promise<Client> {
   const files = await filesIn(dir)
-  // Opened as a new store, it would look as if everything had been lost.
+  // Opening it as a new, empty store would look like data loss.
   if (files.includes(LEVELDB_FILE))
-    throw new Error(`${dir} has data of level, which must be copied: see docs/guides/level.md`)
+    throw new Error(`${dir} contains a level database, which must be copied: see docs/guides/level.md`)
   if (files.length === 0 && options.createIfMissing === false) throw new Error(`${dir} does not exist, or is empty`)
   if (files.length > 0 && options.errorIfExists === true) throw new Error(`${dir} exists`)
   return await openStore(dir, { splits: false })

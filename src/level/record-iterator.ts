@@ -7,15 +7,15 @@ import { type KeyRange, type KeySpace, rangeBeyond, rangeFrom } from './key-spac
 import { toLevelError } from './level-error.ts'
 
 /**
- * Reads a range record by record, as it was when the iterator was made: from a snapshot, in pages that are fetched when they are needed. The snapshot is taken when somebody reads, or before the
- * database that made the iterator writes the next time, whichever comes first.
+ * An iterator that reads pages from a snapshot. The snapshot is taken lazily: at the first read, or before the next
+ * write through the same database, whichever comes first.
  */
 
-/** A search for one or two records should not wait for a full page. */
+/** A small first page keeps short lookups fast. */
 const FIRST_PAGE_ITEMS = 32
-/** Stores give up what nobody reads, and a program may take long over a page. */
+/** Keep-alive interval. Stores release idle snapshots, and the application may take long over one page. */
 const TOUCH_MS = LIMITS.pinnedViewIdleMsMax / 3
-/** Stores keep a few snapshots only; most iterators end soon. */
+/** How long to wait for a free snapshot slot. Stores have few, but most iterators are short-lived. */
 const PLACE_MS_MAX = 10_000
 const PLACE_PAUSE_MS = 10
 
@@ -23,13 +23,13 @@ export interface RecordSource {
   readonly client: Client
   readonly keys: KeySpace
   readonly range: KeyRange
-  /** False: what is written meanwhile may be seen or not. */
+  /** If false, concurrent writes may or may not be visible. */
   readonly hasSnapshots: boolean
-  /** From now on writes need not wait for this iterator. */
+  /** Called once writes no longer need to wait for this iterator. */
   readonly fixed: (iterator: { fix(): Promise<void> }) => void
 }
 
-/** A snapshot, or the client where there is none. */
+/** A snapshot or a client. */
 interface Readable {
   scan(options: ScanOptions): AsyncIterableIterator<EntryOf>
 }
@@ -41,7 +41,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   #moment: Promise<Readable> | undefined
   #snapshot: Snapshot | undefined
   #touching: Timer | undefined
-  /** Undefined until somebody reads, and again after a seek. */
+  /** Undefined before the first read and after a seek. */
   #records: AsyncIterator<EntryOf, void> | undefined
   #range: KeyRange
 
@@ -53,7 +53,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
     this.#signal = options.signal
   }
 
-  /** Whatever is written after this has resolved is not seen. Never rejects: the read hears what went wrong. */
+  /** Takes the snapshot now, so that later writes are invisible. Never rejects; the next read reports any error. */
   async fix(): Promise<void> {
     this.#moment ??= this.#begin()
     await this.#moment.catch(() => {})
@@ -72,7 +72,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
     }
   }
 
-  /** @internal Never called while `_next` is under way. */
+  /** @internal Never called while `_next` is pending. */
   _seek(target: Uint8Array): void {
     this.#records = undefined
     this.#range = rangeFrom(this.#source.range, this.#source.keys.stored(target), this.#reverse)
@@ -83,7 +83,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
     this.#source.fixed(this)
     await this.#moment?.catch(() => {})
     this.#touching?.cancel()
-    // A snapshot that cannot be closed any more ends by itself.
+    // A snapshot that cannot be closed expires.
     await this.#snapshot?.close().catch(() => {})
   }
 
@@ -124,7 +124,9 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   }
 }
 
-/** Waits for a place where stores keep as many as they may. Undefined where the cluster, or what stands between, has no snapshots. */
+/**
+ * Retries while all snapshot slots are in use. Returns undefined if the cluster or gateway does not support snapshots.
+ */
 async function takeSnapshot(
   client: Client,
   range: KeyRange,
@@ -147,7 +149,7 @@ async function takeSnapshot(
   }
 }
 
-/** What goes wrong here goes wrong again for the next read. */
+/** Keeps the snapshot alive. Errors are ignored, because the next read reports them. */
 async function touch(snapshot: Snapshot): Promise<void> {
   try {
     for await (const _ of snapshot.scan({ limit: 1 })) return

@@ -3,15 +3,15 @@ import type { Client } from '../client/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { KeyRange } from './key-space.ts'
 
-/** Writes of many keys that need not be atomic, in parts as large as a client takes them at once. */
+/** Splits large non-atomic writes into batches within the client's limits. */
 
 export type WriteOperation =
   | { readonly op: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly op: 'delete'; readonly key: Uint8Array }
 
 /**
- * One part after the other, so that the last operation on a key prevails. What a part has for one shard is written together. Rejects as soon as something was not
- * written, and says how much was.
+ * Writes the batches sequentially, so that the last operation on a key wins. Rejects at the first failure, with the
+ * number of operations written.
  */
 export async function writeParts(
   client: Client,
@@ -31,7 +31,7 @@ export async function writeParts(
   }
 }
 
-/** The operations in their order. */
+/** Preserves the order of the operations. */
 export function* partsOf(operations: readonly WriteOperation[]): Generator<readonly WriteOperation[]> {
   let part: WriteOperation[] = []
   let bytes = 0
@@ -48,7 +48,7 @@ export function* partsOf(operations: readonly WriteOperation[]): Generator<reado
   if (part.length > 0) yield part
 }
 
-/** The deletes that empty a range, from one of its ends on, as it is read. */
+/** Scans a range and yields batches that delete its keys. */
 export async function* deletesOf(
   client: Client,
   range: KeyRange & { readonly reverse: boolean; readonly limit: number },
@@ -56,7 +56,7 @@ export async function* deletesOf(
   let part: WriteOperation[] = []
   for await (const { key } of client.scan(range)) {
     part.push({ op: 'delete', key })
-    // Keys of full length still fit: a batch takes more bytes than that.
+    // The byte limit needs no check, because a full batch of maximum-length keys fits.
     if (part.length < LIMITS.batchOpsMax) continue
     yield part
     part = []

@@ -7,17 +7,17 @@ import {
   type RequestOptions,
 } from '../client/index.ts'
 
-/**
- * Leader election: of all that campaign for a key one leads at a time. The leader holds a lock, so the same holds as for locks: a leader hears in time that it leads no more, and its
- * token, which grows from leader to leader, is what other systems can refuse older leaders by.
- */
+/** Leader election. The leader holds a lock, and so has its lease guarantee and its fencing token. */
 
-/** `holder` says who leads, for `leaderOf`; `signal` ends the campaign. */
+/** `holder` is the name that `leaderOf` returns. `signal` stops waiting for an election. */
 export type CampaignOptions = Pick<LockOptions, 'ttl' | 'holder' | 'signal' | 'timeout'>
 
 /**
- * Runs `lead` as often as this process is elected, until it ends while it leads; answers, or rejects with, what it ended with. `lead` should end soon when `term.signal` aborts: then
- * somebody else may lead, and this process campaigns again, whatever it ended with. Waits for a cluster that cannot be reached.
+ * Runs `lead` each time this process is elected, and settles with the first result or error that it produces while
+ * still the leader. `lead` should stop promptly when `term.signal` aborts; the process then campaigns again. Waits
+ * indefinitely if the cluster is unreachable.
+ * @example
+ * await campaign(db, 'leader/mailer', { ttl: 10, holder: 'worker 1' }, (term) => sendMail(term.signal))
  */
 export async function campaign<T>(
   client: Client,
@@ -38,7 +38,11 @@ export async function campaign<T>(
   }
 }
 
-/** The `holder` that leads, as it has named itself; undefined while nobody does, or has no name. */
+/**
+ * Returns the leader's `holder` name, or undefined if there is no leader or it has no name.
+ * @example
+ * const name = await leaderOf(db, 'leader/mailer')
+ */
 export async function leaderOf(client: Client, key: Bytes, options: RequestOptions = {}): Promise<string | undefined> {
   const value = await client.get(key, options)
   return value && decodeLock(value)?.holder

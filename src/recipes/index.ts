@@ -1,4 +1,4 @@
-/** The entry point `flotilla/recipes`: what programs build again and again on locks and conditions, over any client. */
+/** The entry point `flotilla/recipes`: coordination primitives that work with any client. */
 export { type CampaignOptions, campaign, leaderOf } from './campaign.ts'
 export { Counter } from './counter.ts'
 export { type Item, Queue } from './queue.ts'

@@ -2,27 +2,33 @@ import type { Bytes, Client, Lock, LockOptions, RequestOptions } from '../client
 import { FlotillaError } from '../protocol/index.ts'
 import { Counter } from './counter.ts'
 
-/**
- * A queue of work: each item is done at least once, by one worker at a time, the oldest first. An item stays until somebody says that it is done; a worker has a lock on it meanwhile,
- * so that the item of one that died goes to another.
- *
- * Under the prefix stand `last`, the number of the newest item, `items/<number>`, and the locks `taken/<number>`.
- */
+/** An item that a worker has taken from a `Queue`. The worker holds a lock on it. */
 export interface Item {
   readonly value: Uint8Array
-  /** Aborts before somebody else may get the item. */
+  /** Aborts when the worker loses its lock on the item. */
   readonly signal: Lock['signal']
-  /** Takes it off the queue. False where somebody else has done it as well, and was faster. Where it rejects, the item may still be there, and others may get it. */
+  /**
+   * Removes the item. Returns false if another worker already has. If this rejects, the item may be delivered again.
+   */
   done(): Promise<boolean>
-  /** Leaves it to others at once. */
+  /** Makes the item available to other workers immediately. */
   giveBack(): Promise<void>
 }
 
-/** So many of the oldest are looked at together; more workers than that find nothing while all of them are taken. */
+/** Only this many of the oldest items are considered, so additional workers find nothing while all are taken. */
 const LOOKED_AT = 100
-/** Digits of the largest number, so that keys are in the order of numbers. */
+/** Numbers are zero-padded, so that key order is numeric order. */
 const DIGITS = 16
 
+/**
+ * A FIFO work queue with at-least-once delivery. A worker locks an item until it is done, so the item is redelivered if
+ * the worker dies. The keys under the prefix are `last` (a counter), `items/<number>` and the locks `taken/<number>`.
+ * @example
+ * const queue = new Queue(db, 'mails')
+ * await queue.push('to Ada')
+ * const item = await queue.take({ ttl: 10 })
+ * await item?.done()
+ */
 export class Queue {
   readonly #client: Client
   readonly #prefix: string
@@ -39,7 +45,7 @@ export class Queue {
     await this.#client.put(`${this.#prefix}/items/${number}`, value, options)
   }
 
-  /** The oldest item that no other worker has; undefined where there is none. `ttl`: seconds after which others get it when this process dies. */
+  /** Takes the oldest available item, if any. If this process dies, the item is available again after `ttl` seconds. */
   async take(options: Pick<LockOptions, 'ttl' | 'holder' | 'signal' | 'timeout'>): Promise<Item | undefined> {
     const { signal, timeout } = options
     const request = { ...(signal === undefined ? {} : { signal }), ...(timeout === undefined ? {} : { timeout }) }
@@ -55,7 +61,7 @@ export class Queue {
     const client = this.#client
     const lock = await this.#lock(name, options)
     if (lock === undefined) return undefined
-    // A lock that nobody releases is extended for as long as this process lives.
+    // Release the lock on every path, or it would be renewed for as long as this process lives.
     try {
       const value = await client.get(name)
       if (value !== undefined) return itemOf(client, name, value, lock)
@@ -63,7 +69,7 @@ export class Queue {
       await lock.release()
       throw error
     }
-    // Done since it was listed.
+    // Another worker completed the item after the scan.
     await lock.release()
     return undefined
   }

@@ -2,20 +2,25 @@ import type { Client, Lock, LockOptions } from '../client/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 
 /**
- * A lock that so many can hold at the same time: as many locks under one prefix, of which each holder has one. All who use it must say the same number; a larger one takes
- * effect as each of them says it, a smaller one when all do.
+ * All users must agree on `permits`. An increase takes effect for each user that adopts it, and a decrease only once
+ * all have.
  */
 export interface SemaphoreOptions {
-  /** How many may hold it at the same time. */
+  /** The maximum number of concurrent holders, from 1 to 1,000. */
   readonly permits: number
-  /** Seconds, as for a lock. */
+  /** The TTL of each permit in seconds, as for a lock. */
   readonly ttl: number
 }
 
 const PERMITS_MAX = 1_000
-/** For so long one of the permits is waited for before all of them are tried again. */
+/** How long to wait for one permit before trying all of them again. */
 const WAIT_MS = 500
 
+/**
+ * A distributed semaphore, implemented as one lock per permit under a common prefix.
+ * @example
+ * await using permit = await new Semaphore(db, 'downloads', { permits: 3, ttl: 10 }).acquire()
+ */
 export class Semaphore {
   readonly #client: Client
   readonly #prefix: string
@@ -25,13 +30,13 @@ export class Semaphore {
   constructor(client: Client, prefix: string, options: SemaphoreOptions) {
     const { permits } = options
     if (!Number.isSafeInteger(permits) || permits < 1 || permits > PERMITS_MAX)
-      throw new RangeError(`permits must be a whole number from 1 to ${PERMITS_MAX}, not ${permits}`)
+      throw new RangeError(`permits must be an integer from 1 to ${PERMITS_MAX}, but is ${permits}`)
     this.#client = client
     this.#prefix = prefix
     this.#options = options
   }
 
-  /** Waits for a permit until there is one, or `signal` aborts. */
+  /** Waits until a permit is free or `signal` aborts. */
   async acquire(options: Pick<LockOptions, 'signal' | 'holder' | 'timeout'> = {}): Promise<Lock> {
     for (;;) {
       const lock = (await this.tryAcquire(options)) ?? (await this.#try(this.#next++, { ...options, wait: WAIT_MS }))
@@ -39,7 +44,7 @@ export class Semaphore {
     }
   }
 
-  /** A permit that is free now. */
+  /** Returns a free permit, or undefined without waiting. */
   async tryAcquire(options: Pick<LockOptions, 'signal' | 'holder' | 'timeout'> = {}): Promise<Lock | undefined> {
     for (let tried = 0; tried < this.#options.permits; tried++) {
       const lock = await this.#try(this.#next++, { ...options, wait: 0 })

@@ -9,48 +9,51 @@ import { withoutUndefined } from './nats-credentials.ts'
 import { readTextFile } from './read-text-file.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
 
-/** A client for a cluster that runs elsewhere. How to present oneself to a broker is named as in the configuration of a store, under `transport`. */
+/** Options of `connect`. Broker credentials have the same names as the `transport` settings of a store. */
 export interface ConnectOptions {
-  /** Which cluster, where several share a NATS server. Only over NATS, as are `user`, `password`, `nkey`, `creds` and `clusterKey`. */
+  /**
+   * Selects a cluster if several share a broker. NATS only, as are `user`, `password`, `nkey`, `creds` and
+   * `clusterKey`.
+   */
   readonly clusterId?: string
   readonly user?: string
   readonly password?: string
-  /** For the broker over NATS, for the gateway over HTTP. */
+  /** The broker's token over NATS, or the gateway's bearer token over HTTP. */
   readonly token?: string
   /** The seed of an NKey. */
   readonly nkey?: string
   /** The path of a `.creds` file. */
   readonly creds?: string
-  /** The key of the cluster, where its stores have one. Only over NATS. */
+  /** The stores' `transport.clusterKey`, if they have one. */
   readonly clusterKey?: string
-  /** For brokers, and for `https://` gateways where Node's own authorities do not do. Over NATS, `{}` insists on encryption. */
+  /** TLS settings for brokers or `https://` gateways. Over NATS, `{}` requires encryption. */
   readonly tls?: ConnectTls
   /**
-   * Each write happens once, whatever becomes of connections, stores and leaders: one whose outcome is unknown is sent again until its deadline, under a name that the client makes up. It costs the
-   * stores a small row for each write, for some minutes.
+   * Generates an idempotency key for each write, and retries unknown outcomes until the deadline. Stores keep a small
+   * deduplication record per write for some minutes.
    */
   readonly exactlyOnce?: boolean
   /** HTTP only. Limits concurrent requests; further calls queue. Defaults to 64. Watches do not count. */
   readonly maxConnections?: number
 }
 
-/** PEM texts, or the paths of files with them: one of the two for each. */
+/** Each item is given either as PEM text or as a file path. */
 export interface ConnectTls {
-  /** Who signed the certificates of the other side. Absent: the authorities that Node knows. */
+  /** The trusted certificate authorities. Defaults to those of Node. */
   readonly ca?: string
   readonly caFile?: string
-  /** For servers that ask for a certificate; with a key. */
+  /** The client certificate for mutual TLS. Requires a key. */
   readonly cert?: string
   readonly certFile?: string
   readonly key?: string
   readonly keyFile?: string
-  /** For brokers that begin with TLS instead of their greeting. Only over NATS. */
+  /** For brokers that expect the TLS handshake before their greeting. NATS only. */
   readonly handshakeFirst?: boolean
-  /** `false` takes a server's word for who it is. For trials. */
+  /** `false` disables verification of the server's certificate. Use it only for testing. */
   readonly rejectUnauthorized?: boolean
 }
 
-/** Beside `tls` and `token`, which both kinds of addresses know. */
+/** The options that apply only to NATS. */
 const NATS_OPTIONS = {
   clusterId: 'string',
   user: 'string',
@@ -72,9 +75,7 @@ const TLS_OPTIONS = {
   rejectUnauthorized: 'boolean',
 } as const
 
-/**
- * Why nothing was connected, as callers of the client are told everything. Trying again helps only where somebody may start what is missing.
- */
+/** Maps connection failures to public error codes. Only a missing broker or cluster is retryable. */
 const CODES: Readonly<Record<TransportErrorCode, ErrorCode>> = {
   BAD_ID: 'INVALID_ARGUMENT',
   BAD_OPTIONS: 'INVALID_ARGUMENT',
@@ -93,9 +94,15 @@ function explained(error: unknown): unknown {
 }
 
 /**
- * Connects to a cluster: over NATS straight to the stores (`nats://host:port`, or `tls://host:port` where nothing may be said unencrypted), or over a gateway
- * (`http://host:port`, `https://host:port`). Several addresses of one kind are separated by commas; each will do. Rejects with a FlotillaError: UNAVAILABLE when no broker or no store answers, UNAUTHENTICATED, or
- * INVALID_ARGUMENT.
+ * Connects to a cluster, either directly over NATS (`nats://`, or `tls://` to require encryption) or through gateways
+ * (`http://`, `https://`). Separate several addresses of one kind with commas for failover.
+ *
+ * Rejects with INVALID_ARGUMENT, and over NATS also with UNAUTHENTICATED or UNAVAILABLE. Gateways are not contacted
+ * until the first call.
+ * @example
+ * const db = await connect('http://10.0.0.1:8080,http://10.0.0.2:8080', { exactlyOnce: true })
+ * await db.put('greeting', 'hello')
+ * await db.close()
  */
 export async function connect(url: string, options: ConnectOptions = {}): Promise<Client> {
   checkOptions('connect', options, {
@@ -109,7 +116,7 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
   if (/^https?:\/\//.test(url)) return await connectOverHttp(url, options)
   if (!/^(nats|tls):\/\//i.test(url)) {
     const shown = JSON.stringify(withoutCredentials(String(url)).slice(0, 80))
-    throw refused(`connect takes addresses that begin with nats://, tls://, http:// or https://, not ${shown}`)
+    throw refused(`the address must begin with nats://, tls://, http:// or https://, but is ${shown}`)
   }
   return await connectOverNats(url, options).catch((error: unknown) => {
     throw explained(error)
@@ -123,9 +130,9 @@ function refused(message: string): FlotillaError {
 async function connectOverHttp(text: string, options: ConnectOptions): Promise<Client> {
   const urls = [...new Set(text.split(',').map((url) => url.trim()))]
   for (const url of urls) checkGateway(url)
-  // A secret that is passed is meant: it must not be left out in silence.
+  // Credentials must never be ignored silently.
   const misplaced = NATS_NAMES.find((name) => options[name] !== undefined)
-  if (misplaced !== undefined) throw refused(`${misplaced} is for nats:// addresses; a gateway takes token and tls`)
+  if (misplaced !== undefined) throw refused(`${misplaced} applies only to nats:// addresses; a gateway takes token and tls`)
   const { token, tls, maxConnections } = options
   if (maxConnections !== undefined && !(Number.isSafeInteger(maxConnections) && maxConnections >= 1))
     throw refused(`maxConnections must be a positive integer, but is ${maxConnections}`)
@@ -139,21 +146,21 @@ function newKeyOf({ exactlyOnce }: ConnectOptions): (() => string) | undefined {
 
 function checkGateway(url: string): void {
   const shown = JSON.stringify(url.slice(0, 80))
-  if (!/^https?:\/\//.test(url) || !URL.canParse(url)) throw refused(`${shown} is no http:// address of a gateway`)
+  if (!/^https?:\/\//.test(url) || !URL.canParse(url)) throw refused(`a gateway address must be an http:// or https:// URL, but is ${shown}`)
   const { username, password, search, hash } = new URL(url)
-  // Without the address, which has a secret in it.
-  if (username !== '' || password !== '') throw refused('a gateway takes no user and password; give it a token')
-  if (search !== '' || hash !== '') throw refused(`${shown} has more than an address: expected http://host:port`)
+  // The message omits the address, which contains a secret.
+  if (username !== '' || password !== '') throw refused('a gateway address must not contain credentials; use the token option')
+  if (search !== '' || hash !== '') throw refused(`a gateway address must not have a query or fragment: ${shown}`)
 }
 
 function toHttpsTls(urls: readonly string[], tls: ConnectTls): ClientTls {
-  if (!urls.every((url) => url.startsWith('https:'))) throw refused('tls is for https:// addresses, and for brokers')
-  if (tls.handshakeFirst !== undefined) throw refused('tls.handshakeFirst is for brokers')
+  if (!urls.every((url) => url.startsWith('https:'))) throw refused('with tls, every gateway address must use https://')
+  if (tls.handshakeFirst !== undefined) throw refused('tls.handshakeFirst applies only to brokers')
   const pem: Partial<Record<(typeof TLS_FILES)[number], string>> = {}
   for (const name of TLS_FILES) {
     const text = tls[name]
     const file = tls[`${name}File`]
-    if (text !== undefined && file !== undefined) throw refused(`tls.${name} and tls.${name}File exclude each other`)
+    if (text !== undefined && file !== undefined) throw refused(`tls.${name} and tls.${name}File must not be combined`)
     if (text !== undefined) pem[name] = text
     if (file !== undefined) pem[name] = readPem(name, file)
   }

@@ -1,7 +1,4 @@
-/**
- * The client over HTTP beside the one over a router: the same calls have the same results, and whatever goes wrong on the way is a FlotillaError that
- * says what became of the write.
- */
+/** The HTTP client matches the router client, and reports transport failures with the correct outcome. */
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -20,7 +17,7 @@ import { startHarness } from './harness.ts'
 
 const KEYS = ['a', 'a/b', 'b', 'é', '\0', 'zz']
 
-/** What a call came to, in a form that can be compared. */
+/** Returns a call's result or error in a comparable form. */
 async function settled(run: () => Promise<unknown>): Promise<unknown> {
   try {
     return { result: plain(await run()) }
@@ -109,8 +106,8 @@ const call: fc.Arbitrary<(client: Client) => Promise<unknown>> = fc.oneof(
   ),
 )
 
-test('both clients say the same of the same calls', async (context) => {
-  // A gateway takes a second to close, and nobody need wait for that.
+test('both clients return the same results for random calls', async (context) => {
+  // Closing a gateway takes a second, so they are awaited together at the end.
   const closing: Promise<void>[] = []
   await fc.assert(
     fc.asyncProperty(fc.array(call, { maxLength: 12 }), async (calls) => {
@@ -126,7 +123,7 @@ test('both clients say the same of the same calls', async (context) => {
   await Promise.all(closing)
 })
 
-/** A server that answers everything in one way, and a client of it. */
+/** Returns a client of a server with a fixed handler. */
 async function clientOf(context: TestContext, answer: http.RequestListener): Promise<HttpClient> {
   const server = http.createServer(answer)
   await new Promise<void>((resolve) => {
@@ -139,7 +136,7 @@ async function clientOf(context: TestContext, answer: http.RequestListener): Pro
   return new HttpClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
 }
 
-test('more keys than one request may name are refused, however they are read', async (context) => {
+test('getMany rejects too many keys at either consistency level', async (context) => {
   const harness = await startHarness(context)
   const keys = Array.from({ length: 1_001 }, (_, each) => `k${each}`)
   const overRouter = new RouterClient(harness.router, async () => {})
@@ -151,7 +148,7 @@ test('more keys than one request may name are refused, however they are read', a
   }
 })
 
-test('writes have the name that their caller gives them, or one that a careful client makes; reads have none', async (context) => {
+test('writes carry a given or generated idempotency key, and reads carry none', async (context) => {
   const harness = await startHarness(context)
   const named: string[] = []
   harness.router.before = (call, options) => {
@@ -179,11 +176,11 @@ test('writes have the name that their caller gives them, or one that a careful c
     )
     for (const idempotencyKey of ['', ' a', 'a\n', 'caf\u00e9', 'x'.repeat(257)])
       await assert.rejects(client.put('a', 'x', { idempotencyKey }), { code: 'INVALID_ARGUMENT', outcome: 'none' })
-    await assert.rejects(client.get('a', { idempotencyKey: 'k' } as object), /idempotencyKey means nothing here/)
+    await assert.rejects(client.get('a', { idempotencyKey: 'k' } as object), { code: 'INVALID_ARGUMENT', message: /idempotencyKey/ })
   }
 })
 
-test('an answer that breaks off in its body is a request that did not end', async (context) => {
+test('a truncated response fails a read, and leaves the outcome of a write unknown', async (context) => {
   const client = await clientOf(context, (_, response) => {
     response.writeHead(200, { 'content-length': '100', etag: '"1"' })
     response.write('half')
@@ -199,7 +196,7 @@ test('an answer that breaks off in its body is a request that did not end', asyn
   })
 })
 
-test('a caller who gives up in the middle of a body is told so', async (context) => {
+test('the signal and the timeout apply while the body is being read', async (context) => {
   const client = await clientOf(context, (_, response) => {
     response.writeHead(200, { 'content-length': '100', etag: '"1"' })
     response.write('half')
@@ -217,7 +214,7 @@ test('a caller who gives up in the middle of a body is told so', async (context)
   })
 })
 
-test('what is no answer of a gateway is not taken for one', async (context) => {
+test('a response from a captive portal is rejected', async (context) => {
   const client = await clientOf(context, (_, response) => {
     response.writeHead(200, { 'content-type': 'text/html' })
     response.end('<html>welcome to the hotel</html>')

@@ -1,4 +1,4 @@
-/** One client of several gateways: one that hangs, one that is gone, and what is known of a write when its gateway falls silent. */
+/** Failover from hung and stopped gateways, and the outcomes of interrupted writes. */
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import net, { type AddressInfo } from 'node:net'
@@ -8,7 +8,7 @@ import { fetchWire } from '../../src/http/index.ts'
 import { connect } from '../../src/index.ts'
 import { type Harness, startHarness } from './harness.ts'
 
-/** Takes connections and requests, and never says a word. */
+/** Starts a server that accepts requests and never responds. */
 async function startSilent(t: TestContext): Promise<{ readonly url: string; readonly received: () => string }> {
   let received = ''
   const sockets = new Set<net.Socket>()
@@ -35,11 +35,10 @@ async function clientOf(t: TestContext, ...urls: readonly string[]): Promise<Cli
   return client
 }
 
-test('a gateway that hangs is passed over, for reads and writes', async (t) => {
+test('reads and writes skip a hung gateway', async (t) => {
   const silent = await startSilent(t)
   const h = await startHarness(t)
   const client = await clientOf(t, silent.url, urlOf(h))
-  // So long that the whole test would have to wait for it.
   const timeout = 10_000
   const { revision } = await client.put('k', 'v', { timeout })
   assert.equal((await client.getEntry('k', { timeout }))?.revision, revision)
@@ -52,7 +51,7 @@ test('a gateway that hangs is passed over, for reads and writes', async (t) => {
   assert.match(silent.received(), /^GET \/readyz /)
 })
 
-test('a gateway that is gone is passed over, also when it had answered a moment before', async () => {
+test('a write skips a recently used gateway that now refuses connections', async () => {
   const asked: string[] = []
   let isGone = false
   const wire = {
@@ -73,7 +72,7 @@ test('a gateway that is gone is passed over, also when it had answered a moment 
   assert.deepEqual(asked, ['PUT http://one/kv', ...search, 'PUT http://two/kv', 'PUT http://two/kv'])
 })
 
-test('a write whose gateway falls silent is unknown, and no other one is asked to do it', async (t) => {
+test('a write that times out has an unknown outcome and is not resent', async (t) => {
   const [one, other] = [await startHarness(t), await startHarness(t)]
   const client = await clientOf(t, urlOf(one), urlOf(other))
   await client.put('k', 'v')
@@ -82,7 +81,7 @@ test('a write whose gateway falls silent is unknown, and no other one is asked t
   assert.equal(other.router.records.size, 0)
 })
 
-test('a write with an idempotency key is sent until somebody answers; then a refusal says nothing, and a mistake is one', async () => {
+test('an idempotent write is retried, and only a key conflict settles a lost attempt as failed', async () => {
   const said: (number | string)[] = []
   const keys = new Set<string | null>()
   const wire = {
@@ -95,7 +94,7 @@ test('a write with an idempotency key is sent until somebody answers; then a ref
     },
   }
   const client = new HttpClient('http://one', { wire: fetchWire(wire.fetch), newKey: () => 'made' })
-  // Timers of a test's clock keep no process alive.
+  // Keeps the process alive, since the fake wire has no sockets.
   const alive = setInterval(() => {}, 1_000)
   try {
     said.push('ECONNRESET', 'ECONNREFUSED', 503)
@@ -114,7 +113,7 @@ test('a write with an idempotency key is sent until somebody answers; then a ref
   }
 })
 
-test('an answer that leaves the outcome open is no end for a write with an idempotency key, whoever gives it', async () => {
+test('an idempotent write is retried after an unknown outcome from a gateway or proxy', async () => {
   const problem = (code: string, outcome: string): string => JSON.stringify({ code, outcome, detail: code })
   const said: [number, string][] = []
   const wire = {
@@ -127,14 +126,14 @@ test('an answer that leaves the outcome open is no end for a write with an idemp
   const named = { idempotencyKey: 'k' }
   const alive = setInterval(() => {}, 1_000)
   try {
-    // A gateway that stops, and a proxy that has lost one.
+    // A draining gateway, and a proxy that has lost its upstream.
     for (const first of [problem('DRAINING', 'unknown'), '<h1>Bad gateway</h1>']) {
       said.push([503, first])
       assert.deepEqual(await client.put('k', 'v', named), { revision: 7 })
       said.push([502, first], [412, problem('PRECONDITION_FAILED', 'none')])
       await assert.rejects(client.put('k', 'v', { ...named, ifAbsent: true }), { outcome: 'unknown' })
     }
-    // Another gateway, or a proxy: it speaks of this attempt, and the first one may have been let through.
+    // These rejections concern only the retry. The first attempt may have been accepted.
     for (const [status, code] of [
       [400, 'INVALID_ARGUMENT'],
       [401, 'UNAUTHENTICATED'],
@@ -153,7 +152,7 @@ test('an answer that leaves the outcome open is no end for a write with an idemp
   }
 })
 
-test('a write with an idempotency key does not wait for a gateway that has fallen silent, and does for one that thinks', async () => {
+test('an idempotent write leaves an unresponsive gateway, but waits for a slow one', async () => {
   const asked: string[] = []
   let isSilent = false
   const never = ({ signal }: RequestInit): Promise<never> =>
@@ -183,11 +182,11 @@ test('a write with an idempotency key does not wait for a gateway that has falle
   }
 })
 
-test('where nobody answers, nothing was done and every gateway is named', async (t) => {
+test('if no gateway responds, the outcome is none and the error names them all', async (t) => {
   const [one, other] = [await startSilent(t), await startSilent(t)]
   const client = await clientOf(t, one.url, other.url)
   const failure = { code: 'TIMEOUT', outcome: 'none', retryable: true }
-  // They run out of time together, in whatever order.
+  // The attempts time out in any order.
   const message = new RegExp(`(?=.*${one.url})(?=.*${other.url})`)
   await assert.rejects(client.put('k', 'v', { timeout: 50 }), { ...failure, message })
   await assert.rejects(client.get('k', { timeout: 50 }), { ...failure, message })
@@ -195,7 +194,7 @@ test('where nobody answers, nothing was done and every gateway is named', async 
   await assert.rejects(client.get('k', { signal }), { code: 'ABORTED' })
 })
 
-test('a gateway that cannot reach the others for now is passed over for reads', async (t) => {
+test('reads skip a gateway that reports a lost quorum', async (t) => {
   const cut = http.createServer((_, response) => {
     response.writeHead(503, { 'content-type': 'application/problem+json' })
     response.end('{"code":"QUORUM_LOST","detail":"cut off","outcome":"none","retryable":true}')
@@ -209,7 +208,7 @@ test('a gateway that cannot reach the others for now is passed over for reads', 
   await assert.rejects((await clientOf(t, url)).get('k'), { code: 'QUORUM_LOST' })
 })
 
-test('addresses that are none are refused', async () => {
+test('invalid addresses are rejected without revealing credentials', async () => {
   for (const url of ['http://a,b', 'http://a,', 'http://a,nats://b', 'http://user:secret@a', 'http://a?x=1']) {
     await assert.rejects(connect(url), (error: Error & { code?: string }) => {
       assert.ok(!error.message.includes('secret'))

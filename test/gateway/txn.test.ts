@@ -277,7 +277,7 @@ test('a transaction sees its own writes, and bad input is told where it was made
   })
   assert.deepEqual(answer, ['first', undefined, undefined])
   assert.equal(router.records.get('a')?.expiresInSeconds, 30)
-  assert.throws(() => late?.(), { code: 'INVALID_ARGUMENT', message: /the transaction is over/ })
+  assert.throws(() => late?.(), { code: 'INVALID_ARGUMENT' })
   const refused = { code: 'INVALID_ARGUMENT', outcome: 'none' }
   await assert.rejects(client.transact('x' as never), refused)
   await assert.rejects(
@@ -303,12 +303,12 @@ test('a transaction sees its own writes, and bad input is told where it was made
     { code: 'BATCH_TOO_LARGE' },
   )
   const read = client.transact(async (tx) => [await tx.getMany(many.slice(1)), await tx.get('other')])
-  await assert.rejects(read, { code: 'BATCH_TOO_LARGE', message: /reads at most 1000 keys/ })
+  await assert.rejects(read, { code: 'BATCH_TOO_LARGE', message: /1000/ })
   for (const key of many) router.records.set(key, { value: Buffer.alloc(0), revision: 1 })
   const scan = client.transact(async (tx) => {
     for await (const _ of tx.scan({ prefix: 'k' }));
   })
-  await assert.rejects(scan, { code: 'BATCH_TOO_LARGE', message: /find at most 1000 keys/ })
+  await assert.rejects(scan, { code: 'BATCH_TOO_LARGE', message: /1000/ })
   const all = async (client: Client): Promise<number> =>
     await client.transact(async (tx) => {
       let count = 0

@@ -1,4 +1,4 @@
-/** The iterator of a program's watch: the rules of an async generator, and that it can be ended while it waits. */
+/** The watch iterator follows async generator semantics, and can be ended while it waits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RouterClient, type WatchEvent } from '../../src/client/index.ts'
@@ -19,7 +19,7 @@ function watched(): {
 const event = (token: string) => ({ type: 'progress', token }) as const
 const tokenOf = ({ value }: IteratorResult<WatchEvent>): string | undefined => value?.token
 
-test('a watch begins when somebody wants to know, and answers many who wait in their order', async () => {
+test('a watch starts at the first next(), and concurrent calls resolve in order', async () => {
   const { router, iterator, source } = watched()
   assert.equal(router.watches.length, 0)
   const waiting = [iterator.next(), iterator.next(), iterator.next(), iterator.next()]
@@ -31,7 +31,7 @@ test('a watch begins when somebody wants to know, and answers many who wait in t
   assert.deepEqual((await Promise.all(waiting)).map(tokenOf), ['1', '2', '3', '4'])
 })
 
-test('who leaves while it waits ends the watch at once', async () => {
+test('return() ends a waiting watch immediately', async () => {
   const { router, iterator } = watched()
   const waiting = iterator.next()
   assert.equal(router.watchers, 1)
@@ -41,7 +41,7 @@ test('who leaves while it waits ends the watch at once', async () => {
   assert.deepEqual(await iterator.next(), { done: true, value: undefined })
 })
 
-test('an error comes behind what was heard before, once, and closes the watch', async () => {
+test('an error is reported once, after earlier events, and closes the watch', async () => {
   const { router, iterator, source } = watched()
   const first = iterator.next()
   source().say(event('1'), event('2'))
@@ -52,7 +52,7 @@ test('an error comes behind what was heard before, once, and closes the watch', 
   assert.equal(router.watchers, 0)
 })
 
-test('what is thrown into it, and the end of a block that owns it, close the watch', async () => {
+test('throw() and disposal close the watch', async () => {
   const thrown = watched()
   const waiting = thrown.iterator.next()
   await assert.rejects(async () => await thrown.iterator.throw?.(new Error('enough')), /enough/)

@@ -1,4 +1,4 @@
-/** What `FlotillaLevel` promises beyond the suite of abstract-level: limits, batches, where keys lie, and whose clients and stores are closed. */
+/** Behaviour of `FlotillaLevel` beyond the abstract-level suite: limits, batches, prefixes and resource ownership. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,7 +14,7 @@ import { openStore } from '../../src/server/index.ts'
 const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-level-'))
 let client: Client
 before(async () => {
-  // With an empty prefix, `0` and `z` lie in different ones.
+  // With an empty prefix, `0` and `z` are in different shards.
   client = await openStore(path.join(directory, 'shared'), { shards: 4 })
 })
 after(async () => {
@@ -26,7 +26,7 @@ const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? [])
 const puts = (keys: readonly string[]) => keys.map((key) => ({ type: 'put', key, value: key }) as const)
 const numbered = (count: number) => Array.from({ length: count }, (_, i) => String(i).padStart(6, '0'))
 
-/** By both codes: that of abstract-level, and that of its cause. */
+/** Matches both the level code and the code of the cause. */
 async function refuses(call: Promise<unknown>, code: string, cause: string): Promise<void> {
   await assert.rejects(call, (error: { readonly code?: string; readonly cause?: unknown }) => {
     assert.ok(error.cause instanceof FlotillaError, String(error))
@@ -36,7 +36,7 @@ async function refuses(call: Promise<unknown>, code: string, cause: string): Pro
 }
 
 describe('limits', () => {
-  it('are told by the codes of abstract-level', async () => {
+  it('are reported with abstract-level codes', async () => {
     const db = new FlotillaLevel(client, { prefix: 'limits/' })
     const longest = 'k'.repeat(LIMITS.keyBytesMax - 'limits/'.length)
     await db.put(longest, 'x')
@@ -49,7 +49,7 @@ describe('limits', () => {
     await refuses(bare.put('', 'x'), 'LEVEL_INVALID_KEY', 'INVALID_ARGUMENT')
   })
 
-  it('of keys hold for no bound of a range', async () => {
+  it('on key length do not apply to range bounds', async () => {
     const db = new FlotillaLevel(client, { prefix: 'bounds/' })
     const longest = 'k'.repeat(LIMITS.keyBytesMax - 'bounds/'.length)
     await db.batch(puts(['a', longest, 'z']))
@@ -65,7 +65,7 @@ describe('limits', () => {
 })
 
 describe('a batch', () => {
-  it('over several shards is written, as a whole or in parts', async () => {
+  it('can span shards, atomically or not', async () => {
     const db = new FlotillaLevel(client, { prefix: '' })
     const lenient = new FlotillaLevel(client, { prefix: '', atomic: false })
     const across = puts(['0 across', 'z across'])
@@ -78,7 +78,7 @@ describe('a batch', () => {
     }
   })
 
-  it('that need not be atomic may be of any size, and the last operation on a key prevails', async () => {
+  it('that is not atomic may have any size, and the last operation on a key wins', async () => {
     const db = new FlotillaLevel(client, { prefix: 'large/' })
     const keys = numbered(2_500)
     await db.batch([...puts(keys), { type: 'put', key: '000000', value: 'again' }], { atomic: false })
@@ -99,7 +99,7 @@ describe('a batch', () => {
     assert.deepEqual(await db.keys().all(), [])
   })
 
-  it('that is written in part is rejected, and says how much was written', async () => {
+  it('that is partially written rejects with the number of written operations', async () => {
     const full = new FlotillaError({ code: 'DISK_FULL', message: 'the disk is full', outcome: 'none', retryable: true })
     const failing = Object.assign(Object.create(client) as Client, {
       batch: async (operations: readonly object[]) =>
@@ -114,7 +114,7 @@ describe('a batch', () => {
 })
 
 describe('keys', () => {
-  it('lie behind the prefix, where every client finds them', async () => {
+  it('are stored under the prefix and visible to other clients', async () => {
     const [one, two] = [new FlotillaLevel(client), new FlotillaLevel(client, { prefix: Uint8Array.of(0xff, 0xff) })]
     await client.put('level', 'below')
     await client.put('level0', 'above')
@@ -148,7 +148,7 @@ describe('keys', () => {
 })
 
 describe('closing', () => {
-  it('waits for what has begun, and leaves the client to its owner', async () => {
+  it('waits for pending operations and leaves the client open', async () => {
     const db = new FlotillaLevel(client, { prefix: 'closing/' })
     await db.put('a', 'x')
     const [value, put, page] = [db.get('a'), db.put('b', 'y'), db.iterator().next()]
@@ -160,7 +160,7 @@ describe('closing', () => {
     await db.close()
   })
 
-  it('closes the client where that was asked for', async () => {
+  it('closes the client if closeClient is set', async () => {
     const own = await openStore(path.join(directory, 'own'))
     const db = new FlotillaLevel(own, { closeClient: true })
     await db.put('a', 'x')
@@ -172,7 +172,7 @@ describe('closing', () => {
 })
 
 describe('a directory', () => {
-  it('belongs to one database at a time, which finds there what it had', async () => {
+  it('is locked by one database and keeps its data', async () => {
     const dir = path.join(directory, 'alone')
     const db = new FlotillaLevel<string, { n: number }>(dir, { valueEncoding: 'json' })
     await db.put('a', { n: 1 })
@@ -190,7 +190,7 @@ describe('a directory', () => {
     await second.close()
   })
 
-  it('with data of level is left alone', async () => {
+  it('that contains a level database is not modified', async () => {
     const dir = path.join(directory, 'before')
     const old = new ClassicLevel(dir)
     await old.put('a', 'x')
@@ -200,7 +200,7 @@ describe('a directory', () => {
     assert.deepEqual(readdirSync(dir), files)
   })
 
-  it('is no address, and not nothing; neither is a prefix', () => {
+  it('must not be a URL or empty, and the prefix must be text or bytes', () => {
     for (const place of ['nats://127.0.0.1:4222', 'http://127.0.0.1:8080', '', undefined, {}])
       assert.throws(() => new FlotillaLevel(place as string), TypeError)
     for (const prefix of [5, null, []])

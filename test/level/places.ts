@@ -1,17 +1,17 @@
-/** Where the databases of abstract-level's test suite lie when they share a client, and what it means that they pass. */
+/** Runs the abstract-level suite on databases that share one client. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import type { BatchOperation, Client } from '../../src/client/index.ts'
 import { FlotillaLevel } from '../../src/level/index.ts'
 import { type Places, runSuite } from './tape-suite.ts'
 
-/** All that there are for what the manifest says. */
+/** The suite has at least this many tests for the features in the manifest. */
 const TESTS_MIN = 1_300
 
-/** Where databases lie that are open at the same time. Hardly a test has more than four; those beyond are not cut. */
+/** Prefixes for concurrently open databases. Few tests need more than four, so only those are split into shards. */
 export const PLACES = Array.from({ length: 16 }, (_, i) => `place ${String(i).padStart(2, '0')}/`)
 
-/** On one client, one after the other in the same few places. */
+/** Reuses a few prefixes on one client, clearing each after use. */
 export class SharedPlaces implements Places {
   readonly #client: Client
   readonly #options: object

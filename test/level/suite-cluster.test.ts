@@ -1,6 +1,6 @@
 /**
- * The complete test suite of abstract-level on a cluster whose shards are cut between the keys of each test. In directories, where each database takes a moment to open, only
- * what the suite has about opening and closing.
+ * Runs the whole abstract-level suite on a cluster with shard boundaries between the test keys. Directories are slow to
+ * open, so they run only the open and close tests.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -13,12 +13,12 @@ import { TestCluster } from '../store/cluster.ts'
 import { PLACES, passes, SharedPlaces } from './places.ts'
 
 const OPENING_TESTS_MIN = 15
-/** Hardly a test has more databases open at the same time. */
+/** Few tests open more databases concurrently. */
 const PLACES_CUT = 4
-/** Between the keys that the suite uses, which it uses a second time in a sublevel. */
+/** Split keys between the suite's keys, both at the top level and in its sublevel. */
 const CUTS = ['5', 'b', 'foobatch2'].flatMap((key) => [key, `!test!${key}`])
 
-test('passes on a cluster that is cut between the keys', async (context) => {
+test('passes on a cluster with shard boundaries between the keys', async (context) => {
   await TestCluster.with({}, async (cluster) => {
     for (const place of PLACES.slice(0, PLACES_CUT)) {
       for (const cut of CUTS) {
@@ -34,7 +34,7 @@ test('passes on a cluster that is cut between the keys', async (context) => {
   })
 })
 
-test('opens and closes in directories as it says', async (context) => {
+test('passes the open and close tests on directories', async (context) => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-level-'))
   context.after(() => rmSync(directory, { recursive: true, force: true }))
   let count = 0

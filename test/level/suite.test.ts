@@ -1,6 +1,5 @@
 /**
- * The complete test suite of abstract-level on `FlotillaLevel`, over a store in this process and over HTTP. The suite leaves out what the manifest says is not supported, and
- * nothing else is left out. `suite-cluster.test.ts` has the same on a cluster that is cut between the keys.
+ * Runs the abstract-level suite on an embedded store and over HTTP. It skips only features that the manifest excludes.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -31,7 +30,7 @@ test('passes over HTTP', async (context) => {
   await client.close()
 })
 
-test('is failed by a database that forgets', async () => {
+test('fails for a database that loses writes', async () => {
   class Forgetful extends FlotillaLevel {
     override async _has(): Promise<boolean> {
       return false

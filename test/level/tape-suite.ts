@@ -1,6 +1,6 @@
 /**
- * Runs the test suite that abstract-level ships for its implementations. It is written for `tape`; what it uses of that is here: assertions that are noted and not thrown,
- * tests that end after a planned number of them, and tests that follow one another, because some share a database.
+ * A minimal `tape` substitute that runs abstract-level's conformance suite. Assertions are recorded instead of thrown,
+ * a test ends after its planned count, and tests run sequentially because some share a database.
  */
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
@@ -20,29 +20,29 @@ type Suite = (common: {
 
 const suite = createRequire(import.meta.url)('abstract-level/test') as Suite
 
-/** Databases for tests, each new and empty. */
+/** A factory for empty databases. */
 export interface Places {
   open(options?: object): FlotillaLevel
-  /** After the databases of a test are closed. */
+  /** Called after a test's databases are closed. */
   free(databases: readonly FlotillaLevel[]): Promise<void>
 }
 
 export interface SuiteResult {
   readonly tests: number
   readonly assertions: number
-  /** One line for each that failed. */
+  /** One line per failure. */
   readonly failures: readonly string[]
 }
 
-/** `chosen`: names of tests that need no others; all of the suite when absent. */
+/** `chosen` selects self-contained tests by name. By default, all tests run. */
 export async function runSuite(places: Places, chosen?: RegExp): Promise<SuiteResult> {
   let open: FlotillaLevel[] = []
-  /** Between a set-up and its tear-down. */
+  /** True between a set-up and its tear-down. */
   let shared: FlotillaLevel[] = []
   const release = async (databases: readonly FlotillaLevel[]): Promise<void> => {
-    // Some would open again as soon as they are closed.
+    // Some tests reopen a database as soon as it closes.
     for (const database of databases) database.removeAllListeners()
-    // One whose hook failed on closing is left in between for ever, which is what that test is about.
+    // A database whose close hook failed stays in that state, as its test intends.
     await Promise.allSettled(databases.map((database) => database.close()))
     await places.free(databases)
   }
@@ -59,7 +59,7 @@ export async function runSuite(places: Places, chosen?: RegExp): Promise<SuiteRe
         tests.push({ name, run })
     },
   })
-  // It has asked one of them what it supports.
+  // The suite opened a database to read its manifest.
   await release(open)
   const failures: string[] = []
   let assertions = 0
@@ -148,7 +148,7 @@ class TapeTest {
     try {
       check()
     } catch (error) {
-      // Thrown on, it would end in the database, which calls some of the tests' functions.
+      // A rethrown error would propagate into the database, which calls some test functions.
       this.failures.push(error instanceof Error ? error.message : String(error))
     }
     this.count += counts

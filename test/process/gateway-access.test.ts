@@ -205,7 +205,7 @@ test('a store with TLS lets in who shows a certificate, and takes new certificat
     assert.equal((await run(['get', 'b'], { env: trust })).exitCode, 5)
     const distrusting = await run(['put', 'b', 'x'], { env: { FLOTILLA_ENDPOINT: url } })
     assert.equal(distrusting.exitCode, 5, 'nothing left this process, so the outcome is known')
-    assert.match(distrusting.stderr, /its certificate is not trusted; --ca names/)
+    assert.match(distrusting.stderr, /--ca/)
     assert.equal((await run(['get', 'b', '--cert', inside('client.crt')], { env: trust })).exitCode, 2)
 
     assert.equal(await serverName(listen), 'server')

@@ -1,6 +1,6 @@
 /**
- * Clients and a cluster in virtual time, for locks: machines whose clocks run unequally, that sleep and whose processes are stopped, and a cluster that answers late or not at all, and ends
- * lifetimes as early as it may.
+ * A virtual-time model for locks. Machines have drifting clocks and can be paused or suspended. The cluster delays and
+ * drops responses, and expires keys as early as allowed.
  */
 import { type Clock, type SeededRandom, utf8Encode } from '../../src/base/index.ts'
 import type { Client } from '../../src/client/index.ts'
@@ -18,14 +18,14 @@ interface Stored {
   readonly dueMs: number
 }
 
-/** The cluster's own clock may run so fast. */
+/** The fastest allowed rate of the cluster's clock. */
 const CLUSTER_RATE = 1.05
 
 export class LockWorld {
   readonly random: SeededRandom
   readonly keys = new Map<string, Stored>()
   nowMs = 0
-  /** Of a thousand requests, how many get no answer. */
+  /** Lost responses per thousand requests. */
   lossPerMille = 0
   #planned: Planned[] = []
   #order = 0
@@ -45,11 +45,11 @@ export class LockWorld {
     this.#planned = this.#planned.filter((each) => each !== planned)
   }
 
-  /** Runs what falls due, and everything that follows from it; `after` is called after each event. */
+  /** Runs all due events, calling `after` after each. */
   async advance(ms: number, after: () => void = () => {}): Promise<void> {
     const untilMs = this.nowMs + ms
     for (;;) {
-      // What promises lead to comes first.
+      // Run promise callbacks first.
       await new Promise((resolve) => setImmediate(resolve))
       const [next] = this.#planned.sort((a, b) => a.atMs - b.atMs || a.order - b.order)
       if (next === undefined || next.atMs > untilMs) break
@@ -80,7 +80,7 @@ export class LockWorld {
 export class LockMachine {
   readonly #world: LockWorld
   readonly #rate: number
-  /** Time that its monotonic clock has not seen. */
+  /** Suspended time, which the monotonic clock does not count. */
   #sleptMs = 0
   #awakeMs = 0
 
@@ -93,17 +93,17 @@ export class LockMachine {
     return this.#world.nowMs >= this.#awakeMs
   }
 
-  /** How long ago it woke. */
+  /** The time since it resumed. */
   get awakeForMs(): number {
     return this.#world.nowMs - this.#awakeMs
   }
 
-  /** As on SIGSTOP: its clocks go on. */
+  /** Pauses the process like SIGSTOP. Its clocks keep running. */
   stop(ms: number): void {
     this.#awakeMs = this.#world.nowMs + ms
   }
 
-  /** The machine is suspended: only the wall clock goes on. */
+  /** Suspends the machine. Only the wall clock keeps running. */
   sleep(ms: number): void {
     this.stop(ms)
     this.#sleptMs += ms
@@ -153,7 +153,7 @@ export class LockMachine {
     else this.#world.plan(this.#awakeMs - this.#world.nowMs, () => this.#whenAwake(run))
   }
 
-  /** `apply` throws what the cluster refuses. */
+  /** `apply` throws to reject the request. */
   #ask<T>(isWrite: boolean, apply: () => T): Promise<T> {
     const { random, lossPerMille } = this.#world
     const isLost = random.chance(lossPerMille)

@@ -1,4 +1,4 @@
-/** Locks in virtual time: whoever may not have one any more knows it, whatever happened to its clocks, its process and its requests. */
+/** A holder always detects the loss of its lock in time, despite clock drift, pauses and lost responses. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
@@ -8,7 +8,7 @@ import { FlotillaError } from '../../src/protocol/index.ts'
 import { LockMachine, LockWorld } from './lock-world.ts'
 
 const TTL = 10
-/** How long a signal may take where nobody asks. */
+/** The maximum delay of the abort signal if `isHeld` is not read. */
 const LOOK_MS = 110
 
 interface Holder {
@@ -26,19 +26,19 @@ function holders(world: LockWorld, ...rates: readonly number[]): Holder[] {
   })
 }
 
-/** Takes the lock, letting time pass until it has it. */
+/** Advances time until the lock is acquired. */
 async function take(world: LockWorld, { locks }: Holder, options: Partial<LockOptions> = {}): Promise<Lock> {
   let ended = false
   const taken = locks.take('key', { ttl: TTL, ...options }).finally(() => {
     ended = true
   })
-  // Whoever asked hears of it below.
+  // The rejection is reported below.
   taken.catch(() => {})
   while (!ended) await world.advance(10)
   return await taken
 }
 
-test('one has the lock and keeps it; another waits until it is released', async () => {
+test('a holder keeps its lock, and a waiter acquires it after the release', async () => {
   const world = new LockWorld(new SeededRandom(1))
   const [one, other] = holders(world, 1, 1) as [Holder, Holder]
   const first = await take(world, one, { holder: 'worker 1' })
@@ -56,13 +56,13 @@ test('one has the lock and keeps it; another waits until it is released', async 
   await released
   const second = await next
   assert(second.token > first.token)
-  // Once more does not take it away from whoever has it now.
+  // A second release does not affect the new holder.
   await first.release()
   await world.advance(1_000)
   assert.equal(second.isHeld, true)
 })
 
-test('whoever gives up waiting has no lock, also where the answer was on its way', async () => {
+test('an aborted acquisition leaves no lock, even with a response in flight', async () => {
   const world = new LockWorld(new SeededRandom(2))
   const [one, other] = holders(world, 1, 1) as [Holder, Holder]
   const lock = await take(world, one)
@@ -74,7 +74,7 @@ test('whoever gives up waiting has no lock, also where the answer was on its way
   assert.equal(world.keys.size, 0)
 })
 
-test('a write whose answer got lost is recognised, and left behind by nobody who gave up', async () => {
+test('an acquisition with a lost response is adopted, or cleaned up if abandoned', async () => {
   const world = new LockWorld(new SeededRandom(3))
   const [one] = holders(world, 1) as [Holder]
   world.lossPerMille = 1_000
@@ -92,13 +92,13 @@ test('a write whose answer got lost is recognised, and left behind by nobody who
   assert.equal(world.find('key'), undefined)
 })
 
-test('a lock that cannot be extended is lost before its key is', async () => {
+test('a lock that cannot be renewed is lost before its key expires', async () => {
   const world = new LockWorld(new SeededRandom(4))
   for (const rate of [0.95, 1, 1.05]) {
     const [one] = holders(world, rate) as [Holder]
     const { signal } = await take(world, one)
     world.lossPerMille = 1_000
-    // The cluster hears what it asks, so the key lives on. Only its holder cannot know.
+    // Renewals arrive, so the key survives, but the holder receives no responses.
     let lostMs = Number.POSITIVE_INFINITY
     signal.addEventListener('abort', () => {
       lostMs = world.nowMs
@@ -106,13 +106,13 @@ test('a lock that cannot be extended is lost before its key is', async () => {
     const startMs = world.nowMs
     await world.advance(2 * TTL * 1000)
     assert(lostMs - startMs < (TTL * 1000) / 1.05, `${lostMs - startMs}`)
-    assert.match(String(signal.reason), /the lock "key" is lost: it could not be extended in time/)
+    assert.match(String(signal.reason), /"key".*renewed/)
     world.lossPerMille = 0
     world.keys.clear()
   }
 })
 
-test('a process that stood still, or whose machine slept, knows at once that it has lost the lock', async () => {
+test('a holder detects the loss immediately after a pause or suspension', async () => {
   for (const how of ['stop', 'sleep'] as const) {
     const world = new LockWorld(new SeededRandom(5))
     const [one, other] = holders(world, 1, 1) as [Holder, Holder]
@@ -127,16 +127,16 @@ test('a process that stood still, or whose machine slept, knows at once that it 
   }
 })
 
-test('somebody who deletes the key takes the lock away', async () => {
+test('deleting the key revokes the lock', async () => {
   const world = new LockWorld(new SeededRandom(6))
   const [one] = holders(world, 1) as [Holder]
   const lock = await take(world, one)
   world.keys.clear()
   await world.advance(TTL * 1000)
-  assert.match(String(lock.signal.reason), /its key is gone/)
+  assert.match(String(lock.signal.reason), /no longer exists/)
 })
 
-test('among many who want it one has it at a time, whatever happens to them', async () => {
+test('mutual exclusion holds under random faults', async () => {
   for (let seed = 1; seed <= 25; seed++) {
     const random = new SeededRandom(seed)
     const world = new LockWorld(random)

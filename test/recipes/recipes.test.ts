@@ -1,4 +1,4 @@
-/** Locks and what is built on them, on a real cluster: with several who want the same at once, and holders that lose what they have. */
+/** Locks and recipes on a real cluster, with contention and lost locks. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Client, type Cluster, connect, createCluster, FlotillaError, type Lock } from '../../src/index.ts'
@@ -33,7 +33,7 @@ test('a lock excludes others until it is released, and lives longer than its ttl
   assert.equal(last.isHeld, true)
 })
 
-test('a lock over HTTP is extended as well', async (t) => {
+test('a lock is renewed over HTTP', async (t) => {
   const { base } = await startStore(t)
   await using http = await connect(base)
   await using lock = await http.lock('over HTTP', { ttl: 1 })
@@ -42,7 +42,7 @@ test('a lock over HTTP is extended as well', async (t) => {
   assert.deepEqual([lock.isHeld, (await http.getEntry('over HTTP'))?.revision], [true, revision])
 })
 
-test('options that make no sense are refused before anything is sent', async () => {
+test('invalid options are rejected before anything is sent', async () => {
   const refused = [
     {},
     { ttl: 0 },
@@ -57,7 +57,7 @@ test('options that make no sense are refused before anything is sent', async () 
   assert.equal(await db.get('nonsense'), undefined)
 })
 
-test('one leads at a time, and another one when it has lost that', async () => {
+test('an election has one leader, and a new one after it loses its lock', async () => {
   const terms: { readonly who: string; readonly term: Lock }[] = []
   const stop = new AbortController()
   const run = (who: string): Promise<string> =>
@@ -72,7 +72,7 @@ test('one leads at a time, and another one when it has lost that', async () => {
   for (let count = 1; count <= 3; count++) {
     const last = await poll(`term ${count}`, WAIT_MS, () => terms[count - 1])
     assert.equal(await leaderOf(db, 'leader'), last.who)
-    // Somebody takes it away, which its holder hears with its next request.
+    // Revoke the lock. Its holder notices at the next renewal.
     await db.del('leader')
   }
   stop.abort()
@@ -88,7 +88,7 @@ test('one leads at a time, and another one when it has lost that', async () => {
   assert.equal(await leaderOf(db, 'leader'), undefined)
 })
 
-test('so many hold a semaphore at the same time, and everybody gets a turn', async () => {
+test('a semaphore limits its holders and eventually admits all', async () => {
   const semaphore = new Semaphore(db, 'downloads', { permits: 3, ttl: 10 })
   let now = 0
   let most = 0
@@ -106,7 +106,7 @@ test('so many hold a semaphore at the same time, and everybody gets a turn', asy
   assert.throws(() => new Semaphore(db, 'x', { permits: 0, ttl: 10 }), RangeError)
 })
 
-test('a counter loses nothing of what many add', async () => {
+test('a counter loses no concurrent updates', async () => {
   const counter = new Counter(db, 'visits')
   assert.equal(await counter.value(), 0)
   const sums = await Promise.all(Array.from({ length: 20 }, () => counter.add()))
@@ -116,17 +116,17 @@ test('a counter loses nothing of what many add', async () => {
   )
   assert.equal(await counter.add(-5), 15)
   await db.put('visits', 'many')
-  await assert.rejects(counter.add(), /the key holds no number: many/)
+  await assert.rejects(counter.add(), TypeError)
   await assert.rejects(counter.add(0.5), RangeError)
 })
 
-test('each item of a queue is done by one worker, and that of a worker who died by another', async () => {
+test('each queue item goes to one worker, and is redelivered if that worker dies', async () => {
   const queue = new Queue(db, 'mails')
   const items = Array.from({ length: 12 }, (_, i) => `mail ${i}`)
   for (const item of items) await queue.push(item)
   const dead = (await queue.take({ ttl: 1 })) ?? assert.fail()
   assert.equal(text(dead.value), 'mail 0')
-  // It loses its lock and does not hear of it.
+  // The worker loses its lock without noticing.
   await db.del(`mails/taken/${'1'.padStart(16, '0')}`)
   const done: string[] = []
   const work = async (): Promise<void> => {
@@ -136,7 +136,7 @@ test('each item of a queue is done by one worker, and that of a worker who died 
     }
   }
   await Promise.all([work(), work(), work()])
-  // Whoever finds nothing stops, although another one may still be at work.
+  // A worker stops when it finds no item, even if others are still busy.
   await work()
   assert.deepEqual(done.sort(), items.sort())
   assert.equal(await dead.done(), false)
@@ -145,7 +145,7 @@ test('each item of a queue is done by one worker, and that of a worker who died 
   assert.equal(text((await queue.take({ ttl: 10 }))?.value), 'again')
 })
 
-test('an item whose worker could not read it, or not take it off, is left to others at once', async () => {
+test('an item is released immediately if reading or deleting it fails', async () => {
   const silent = async (): Promise<never> => {
     throw new FlotillaError({ code: 'TIMEOUT', message: 'nobody answers', outcome: 'unknown', retryable: true })
   }
@@ -161,7 +161,7 @@ test('an item whose worker could not read it, or not take it off, is left to oth
   assert.equal(text((await queue.take({ ttl: 600 }))?.value), 'letter')
 })
 
-test('whoever waits for a lock that nobody can tell about hears why', async () => {
+test('waiting for a lock on an unreachable cluster reports the cause', async () => {
   const small = await createCluster({ stores: 3, shards: 1 })
   try {
     await (await small.lock('first', { ttl: 5 })).release()

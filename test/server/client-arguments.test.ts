@@ -1,4 +1,4 @@
-/** What the client promises wherever the data is: its own memory for answers, and a FlotillaError for every misuse, before anything is sent. */
+/** Every client returns private copies of data, and rejects invalid arguments before sending anything. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,7 +14,7 @@ import { startStore } from './running-store.ts'
 const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-client-'))
 after(() => rmSync(directory, { recursive: true, force: true }))
 
-/** As programs without a compiler call it. */
+/** Bypasses type checking, like a JavaScript caller. */
 type Loose = { readonly [method: string]: (...values: readonly unknown[]) => Promise<unknown> }
 
 async function codeOf(call: () => Promise<unknown>): Promise<string> {
@@ -28,7 +28,7 @@ async function codeOf(call: () => Promise<unknown>): Promise<string> {
   return 'done'
 }
 
-/** Each of these would be a write without a condition if it were left out. */
+/** Ignoring any of these would turn the call into an unconditional write. */
 function misusedConditions(loose: Loose): Readonly<Record<string, () => Promise<unknown>>> {
   const wrong = [
     ...[1, 'true', null, {}, []].map((ifAbsent) => ({ ifAbsent })),
@@ -82,7 +82,7 @@ function misusedOptions(
   }
 }
 
-/** One set of options for several calls, some of them not set, is what programs have. */
+/** Applications reuse one options object, with undefined members, across calls. */
 async function checkPassedOn(client: Client): Promise<void> {
   const loose = client as unknown as Loose
   const common = { timeout: 2_500.5, traceparent: 'none\n', signal: undefined, consistency: 'stale', limit: undefined }
@@ -94,7 +94,7 @@ async function checkPassedOn(client: Client): Promise<void> {
   assert.equal(await loose.del?.('passed', unset), true)
 }
 
-/** `ifRevision: entry?.revision ?? 0` writes only what nobody else has written. */
+/** `ifRevision: entry?.revision ?? 0` is a compare-and-swap that also covers absent keys. */
 async function checkAbsentRevision(client: Client): Promise<void> {
   const write = async (value: string, revision: number): Promise<string> =>
     codeOf(() => client.put('lock', value, { ifRevision: revision }))
@@ -168,7 +168,7 @@ async function checkMisuse(client: Client): Promise<void> {
   await assert.rejects(client.del('a', { ifRevision: 999_999 }), { code: 'PRECONDITION_FAILED', shard: 2 })
 }
 
-/** Overwrites everything that comes back, and then looks whether what is stored has changed with it. */
+/** Overwrites every returned buffer, and checks that the stored data is unchanged. */
 async function checkOwnership(client: Client): Promise<void> {
   const mine = Buffer.from('stored')
   await client.put('k', mine)
@@ -182,7 +182,7 @@ async function checkOwnership(client: Client): Promise<void> {
   for await (const { key, value } of client.scan()) answers.push(key, value)
   for (const answer of answers) {
     assert.ok(answer !== undefined)
-    // No Buffer, whose methods do other things, and no window into something large.
+    // Results must be plain Uint8Arrays, not Buffers or views of a larger allocation.
     assert.equal(Object.getPrototypeOf(answer), Uint8Array.prototype)
     assert.equal(answer.buffer.byteLength, answer.byteLength)
     answer.fill(0xff)
@@ -234,7 +234,7 @@ describe('a client', () => {
   })
 })
 
-it('what cannot be opened is refused before anything is made', async () => {
+it('invalid open options are rejected before anything is created', async () => {
   for (const options of [
     { stores: 0 },
     { stores: 10 },

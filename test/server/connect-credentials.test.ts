@@ -1,4 +1,4 @@
-/** Stores and programs present themselves to a broker in the same words: an NKey, a credentials file, certificates. On a real nats-server. */
+/** Clients authenticate to a real nats-server with the same options as stores. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,7 +14,7 @@ import { startStore } from './running-store.ts'
 const realServer = { skip: findNatsServer() === undefined ? NATS_SERVER_ABSENT : false }
 if (realServer.skip !== false) console.log(NATS_SERVER_ABSENT)
 
-/** A file with this content, for as long as the test runs. */
+/** Creates a temporary file for the duration of the test. */
 function fileMaker(t: TestContext): (name: string, text: string) => string {
   const folder = mkdtempSync(path.join(tmpdir(), 'flotilla-credentials-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
@@ -25,7 +25,7 @@ function fileMaker(t: TestContext): (name: string, text: string) => string {
   }
 }
 
-/** A store on a server with this configuration, presenting itself with `own`; answers where the server listens. */
+/** Starts a server with this configuration and a store with the credentials `own`. Returns the server's address. */
 async function storeOn(
   t: TestContext,
   config: readonly string[],
@@ -67,7 +67,7 @@ async function refusal(url: string, options: ConnectOptions): Promise<FlotillaEr
   assert.fail('it was let in')
 }
 
-test('a program comes in with an NKey', realServer, async (t) => {
+test('a client authenticates with an NKey', realServer, async (t) => {
   const keys = nkeys.createUser()
   const nkey = new TextDecoder().decode(keys.getSeed())
   const url = await storeOn(t, [`authorization { users: [ { nkey: ${keys.getPublicKey()} } ] }`], { nkey })
@@ -81,7 +81,7 @@ test('a program comes in with an NKey', realServer, async (t) => {
   assert.equal((await refusal(url, { nkey: 'no seed' })).code, 'INVALID_ARGUMENT')
 })
 
-test('a program comes in with a credentials file', realServer, async (t) => {
+test('a client authenticates with a credentials file', realServer, async (t) => {
   const file = fileMaker(t)
   const issued = issueCredentials()
   const creds = file('user.creds', issued.creds)
@@ -93,7 +93,7 @@ test('a program comes in with a credentials file', realServer, async (t) => {
   assert.equal((await refusal(url, { creds: path.join(path.dirname(creds), 'absent') })).code, 'INVALID_ARGUMENT')
 })
 
-test('a program speaks TLS, with a certificate where the broker wants one', realServer, async (t) => {
+test('a client connects with TLS and mutual TLS', realServer, async (t) => {
   const file = fileMaker(t)
   const [caFile, certFile, keyFile] = [file('ca', CA), file('server.crt', SERVER.cert), file('server.key', SERVER.key)]
   const own = { caFile, certFile: file('client.crt', CLIENT.cert), keyFile: file('client.key', CLIENT.key) }

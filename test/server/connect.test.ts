@@ -1,4 +1,4 @@
-/** Whoever cannot connect is told so in the words of the client, not in those of the transport under it. */
+/** Connection failures are reported with public error codes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startBroker } from '../../src/broker/index.ts'
@@ -14,7 +14,7 @@ async function rejection(url: string, options?: Parameters<typeof connect>[1]): 
   assert.fail(`connected to ${url}`)
 }
 
-test('no broker, a broker without stores, wrong credentials and impossible options each have their code', async () => {
+test('a missing broker, a missing cluster, wrong credentials and invalid options have their codes', async () => {
   const broker = await startBroker({ host: '127.0.0.1', port: 0, auth: { user: 'u', password: 'p' } })
   try {
     const silent = await rejection(broker.url, { user: 'u', password: 'p' })

@@ -1,4 +1,4 @@
-/** Several gateways on the command line, of which one hangs: its machine takes connections and nothing comes back, as with a process that was stopped. */
+/** CLI failover when a gateway accepts connections but never responds, like a stopped process. */
 import assert from 'node:assert/strict'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
@@ -37,17 +37,17 @@ after(async () => {
   await gateway.close()
 })
 
-/** With so much time that only a share of it can have passed when this ends at all. */
+/** The hung gateway is listed first, so success requires a hedged request. */
 const flotilla = (...words: string[]): Promise<Ran> =>
   run(['-e', `${hung},${gateway.endpoint}`, '--timeout', '5s', ...words])
 
-test('reads go on to the next after a share of the time', async () => {
+test('reads are hedged to the next gateway', async () => {
   assert.deepEqual([(await flotilla('get', 'k')).stdout, (await flotilla('status')).exitCode], ['v', 0])
   const { stdout } = await run(['-e', `${hung},${alsoHung},${gateway.endpoint}`, '--timeout', '5s', 'get', 'k'])
   assert.equal(stdout, 'v')
 })
 
-test('writes go to one that answers, and the other one never hears of them', async () => {
+test('writes go only to a responsive gateway', async () => {
   received = ''
   for (const words of [
     ['put', 'k', 'w'],
@@ -60,7 +60,7 @@ test('writes go to one that answers, and the other one never hears of them', asy
   assert.doesNotMatch(received, /PUT|DELETE/)
 })
 
-test('a gateway that hangs once it has the write leaves it open, and nobody else is asked to do it', async () => {
+test('a write that hangs has an unknown outcome and is not resent', async () => {
   const other = await startFakeGateway()
   try {
     gateway.misbehaviour = ({ method }) => method === 'PUT'
@@ -81,7 +81,7 @@ test('a gateway that hangs once it has the write leaves it open, and nobody else
   }
 })
 
-test('a read that one cannot answer for now is answered by the next', async () => {
+test('a read rejected with 503 is served by the next gateway', async () => {
   const other = await startFakeGateway()
   try {
     other.put('k', 'from the other')
@@ -101,7 +101,7 @@ test('a read that one cannot answer for now is answered by the next', async () =
   }
 })
 
-test('where all hang, that is said of all', async () => {
+test('the timeout error names every hung gateway', async () => {
   const { exitCode, stderr } = await run(['-e', `${hung},${alsoHung}`, 'put', 'k', 'v', '--timeout', '200ms'])
   assert.equal(exitCode, 5)
   assert.match(stderr, /^error: TIMEOUT: http:\S+ and http:\S+ did not answer in time\n/)

@@ -1,4 +1,4 @@
-/** What goes wrong: exit codes, words, and what never reaches standard output. */
+/** CLI errors: exit codes, messages, and a clean standard output. */
 import assert from 'node:assert/strict'
 import { createServer } from 'node:net'
 import { after, before, beforeEach, test } from 'node:test'
@@ -6,7 +6,7 @@ import { type FakeGateway, sendJson, sendProblem, startFakeGateway } from './fak
 import { type Ran, run } from './run.ts'
 
 let gateway: FakeGateway
-/** Where nobody listens: a port that was free a moment ago. */
+/** Returns an endpoint on a port that was just released. */
 let nowhere: string
 
 before(async () => {
@@ -34,7 +34,7 @@ async function refused(exitCode: number, expected: RegExp, ...words: readonly st
   assert.match(ran.stderr, expected, words.join(' '))
 }
 
-test('words that mean nothing are exit code 2, with what was probably meant', async () => {
+test('unknown commands and options exit with 2 and a suggestion', async () => {
   await refused(
     2,
     /^error: INVALID_ARGUMENT: unknown command 'gte' \(Did you mean get\?\)\n {2}try: flotilla --help\n$/,
@@ -59,8 +59,8 @@ test('words that mean nothing are exit code 2, with what was probably meant', as
   assert.equal(gateway.asked.length, 0)
 })
 
-test('values that cannot be right are exit code 2 before anything is asked', async () => {
-  await refused(2, /a key has at least one byte/, 'get', '')
+test('invalid values exit with 2 before any request', async () => {
+  await refused(2, /one byte/, 'get', '')
   await refused(2, /"%%" is not base64/, 'get', '--key-base64', '%%')
   await refused(2, /--if-revision "x" is not a whole number/, 'put', 'k', 'v', '--if-revision', 'x')
   await refused(2, /--if-revision "9007199254740993" is not/, 'put', 'k', 'v', '--if-revision', '9007199254740993')
@@ -118,7 +118,7 @@ test('each code of the gateway has its exit code', async () => {
   }
 })
 
-test('the next command fits what was asked', async () => {
+test('the suggested command depends on the request', async () => {
   const problem = (status: number, code: string, more: object = {}): void => {
     gateway.misbehaviour = (_asked, response) => {
       sendProblem(response, status, code, 'no', more)
@@ -136,7 +136,7 @@ test('the next command fits what was asked', async () => {
   await refused(6, /it is not known whether the write happened\n {2}try: flotilla get KEY/, 'put', 'k', 'v')
 })
 
-test('what is only tried has no unknown outcome', async () => {
+test('a dry run never has an unknown outcome', async () => {
   gateway.misbehaviour = (_asked, response) => {
     response.destroy()
     return true
@@ -146,7 +146,7 @@ test('what is only tried has no unknown outcome', async () => {
   await refused(6, /try: flotilla config history\n$/, 'config', 'set', 'placement.downAfter', '1m')
 })
 
-test('what a gateway says cannot speak to the terminal', async () => {
+test('control characters in gateway messages are escaped', async () => {
   gateway.misbehaviour = (_asked, response) => {
     sendProblem(response, 500, 'X\u001b[2J', 'bad\u001b]0;title\u0007', { hint: '\u001b[31m' })
     return true
@@ -155,7 +155,7 @@ test('what a gateway says cannot speak to the terminal', async () => {
   assert.ok(!stderr.includes('\u001b') && !stderr.includes('\u0007'), JSON.stringify(stderr))
 })
 
-test('an answer that is no gateway’s is said to be that', async () => {
+test('a response that is not from a gateway is reported as such', async () => {
   gateway.misbehaviour = (_asked, response) => {
     response.writeHead(502, { 'content-type': 'text/html' }).end('<html>')
     return true
@@ -165,17 +165,17 @@ test('an answer that is no gateway’s is said to be that', async () => {
     response.writeHead(200, { 'content-type': 'application/json' }).end('<html>')
     return true
   }
-  await refused(1, /the answer is not JSON/, 'status')
+  await refused(1, /UNAVAILABLE.*JSON/, 'status')
 })
 
-test('nobody there: exit code 5 and what to do', async () => {
+test('an unreachable endpoint exits with 5 and a suggestion', async () => {
   const { exitCode, stdout, stderr } = await run(['get', 'k', '-e', nowhere])
   assert.deepEqual([exitCode, stdout], [5, ''])
   assert.match(stderr, /^error: UNAVAILABLE: no gateway answers at http:\/\/127\.0\.0\.1:\d+ \(connection refused\)\n/)
   assert.match(stderr, /try: flotilla demo/)
 })
 
-test('an endpoint that refuses is passed over for the next, reads and writes alike', async () => {
+test('reads and writes skip an endpoint that refuses connections', async () => {
   const endpoints = `${nowhere},${gateway.endpoint}`
   assert.equal((await run(['put', 'k', 'v', '-e', endpoints])).exitCode, 0)
   assert.equal((await run(['get', 'k', '-e', endpoints])).stdout, 'v')
@@ -183,11 +183,11 @@ test('an endpoint that refuses is passed over for the next, reads and writes ali
   assert.equal(nobody.exitCode, 5)
 })
 
-test('a connection that breaks: reads go on elsewhere, writes have an unknown outcome', async () => {
+test('after a broken connection, reads fail over and writes have an unknown outcome', async () => {
   const other = await startFakeGateway()
   try {
     other.put('k', 'from the other')
-    // It answers everything else, so nobody knows before.
+    // The gateway serves all other requests, so the probe succeeds.
     gateway.misbehaviour = ({ url }, response) => {
       if (!url.startsWith('/kv64/')) return false
       response.destroy()
@@ -204,7 +204,7 @@ test('a connection that breaks: reads go on elsewhere, writes have an unknown ou
   }
 })
 
-test('an answer that stops half-way is no answer', async () => {
+test('a truncated response is a failure', async () => {
   gateway.misbehaviour = (_asked, response) => {
     response.writeHead(200, { 'content-type': 'application/octet-stream', 'content-length': '100' })
     response.write('half')
@@ -214,7 +214,7 @@ test('an answer that stops half-way is no answer', async () => {
   await refused(5, /UNAVAILABLE/, 'get', 'k')
 })
 
-test('no answer in time: exit code 5 for a read, 6 for a write', async () => {
+test('a timeout exits with 5 for a read and 6 for a write', async () => {
   gateway.misbehaviour = () => true
   await refused(5, /^error: TIMEOUT: .* did not answer in time/, 'get', 'k', '--timeout', '100ms')
   await refused(6, /^error: TIMEOUT: .* not known whether the write happened/, 'put', 'k', 'v', '--timeout', '100ms')
@@ -231,7 +231,7 @@ test('a scan that fails on a later page leaves standard output of a document emp
   await refused(5, /NO_LEADER/, 'scan')
 })
 
-test('help is standard output and exit code 0, for every command, with examples, and names nothing that is not there', async () => {
+test('every command prints help with examples to standard output and exits with 0', async () => {
   const top = await run(['--help'])
   assert.equal(top.exitCode, 0)
   const commands =
@@ -283,14 +283,14 @@ test('help is standard output and exit code 0, for every command, with examples,
   }
 })
 
-test('help fits a narrow terminal, and no word of it is torn', async () => {
+test('help wraps at word boundaries on a narrow terminal', async () => {
   const words = (text: string): string => text.replaceAll(/\s+/g, ' ').trim()
   for (const command of [[], ['export'], ['demo'], ['shard', 'move'], ['debug', 'profile']]) {
     const { stdout: wide } = await run([...command, '--help'])
     for (const columns of [44, 60]) {
       const { stdout } = await run([...command, '--help'], { isTerminal: true, columns })
       for (const line of stdout.split('\n')) {
-        // One word alone may be longer than that, such as an address.
+        // A single word, such as an address, may exceed the width.
         assert.ok(line.length <= columns || !line.trim().includes(' '), `${JSON.stringify(line)} on ${columns} columns`)
       }
       assert.equal(words(stdout), words(wide), command.join(' '))

@@ -1,7 +1,4 @@
-/**
- * Everything that can go wrong for a person at a terminal: a code, a sentence, the next command to try, and the exit code. The only table of exit
- * codes is here.
- */
+/** CLI errors, each with a code, a message, suggested commands and an exit code. */
 import { printable } from './printable.ts'
 
 export const EXIT = {
@@ -21,9 +18,9 @@ export class CliError extends Error {
   override readonly name = 'CliError'
   readonly exitCode: ExitCode
   readonly code: string
-  /** A command to try next, or several. */
+  /** Commands to suggest. */
   readonly next: readonly string[]
-  /** What to do about it, in the words of the part that refused. */
+  /** The server's advice, if any. */
   readonly hint: string | undefined
   /** The `reason` of the gateway's problem document, if any. */
   readonly reason: string | undefined
@@ -45,7 +42,7 @@ export class CliError extends Error {
   }
 }
 
-/** A word on the command line that cannot be right. `candidates` are those that could have been meant by `word`. */
+/** An invalid argument. `candidates` are the valid values from which a correction of `word` is suggested. */
 export class UsageError extends CliError {
   readonly word: string
   readonly candidates: readonly string[]
@@ -57,7 +54,7 @@ export class UsageError extends CliError {
   }
 }
 
-/** The members of an `application/problem+json` answer that matter here. */
+/** The fields of an `application/problem+json` response that the CLI uses. */
 export interface Problem {
   readonly code: string
   readonly detail: string
@@ -66,12 +63,12 @@ export interface Problem {
   readonly reason?: string | undefined
 }
 
-/** What is not known, where an outcome is. `path`: of the request. */
+/** Returns the message suffix for a request to `path` whose outcome is unknown. */
 export function unknownOutcome(path: string): string {
   return `; it is not known whether ${isOperating(path) ? 'that was done' : 'the write happened'}`
 }
 
-/** How to find out what became of a request whose outcome is unknown. */
+/** Returns a command that shows whether such a request took effect. */
 export function lookAfter(path: string): string {
   if (path.startsWith('/admin/config')) return 'flotilla config history'
   return isOperating(path) ? 'flotilla operator ls' : 'flotilla get KEY -o json'
@@ -111,7 +108,7 @@ function exitCodeOf({ code, outcome }: Problem, status: number): ExitCode {
   }
 }
 
-/** Of INVALID_ARGUMENT the help of the command is next, which the printer of the error knows. */
+/** For INVALID_ARGUMENT, the error printer suggests the command's help instead. */
 function nextOf({ code, outcome }: Problem, path: string): string[] {
   if (outcome === 'unknown') return [lookAfter(path)]
   switch (code) {

@@ -1,4 +1,4 @@
-/** What is wrong with a configuration, as one error that names all of it. */
+/** Combines all errors of a configuration into one. */
 import { CliError, EXIT } from './index.ts'
 
 export function configurationError(

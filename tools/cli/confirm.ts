@@ -1,14 +1,14 @@
-/** Asks before what cannot be taken back. On a terminal a person answers; elsewhere `-y` has to. */
+/** Confirmation of irreversible actions: a prompt on a terminal, and `-y` otherwise. */
 import { createInterface } from 'node:readline'
 import { CliError, EXIT, UsageError } from './cli-error.ts'
 import { type Context, write } from './context.ts'
 
-/** Returns when it may be done; throws when it may not. `what` is a command: "take everything away from store s4, for good". */
+/** Throws unless the action is confirmed. `what` is an imperative phrase, such as "decommission store s4". */
 export async function confirm(context: Context, isSure: boolean, what: string): Promise<void> {
   if (isSure) return
   const { stdin, stderr } = context
   if (stdin.isTTY !== true || stderr.isTTY !== true)
-    throw new UsageError(`to ${what} needs -y where nobody can be asked`)
+    throw new UsageError(`to ${what} needs -y when not run in a terminal`)
   await write(stderr, `${what.charAt(0).toUpperCase()}${what.slice(1)}? [y/N] `)
   const lines = createInterface({ input: stdin })
   const answer = await new Promise<string>((resolve) => {

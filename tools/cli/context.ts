@@ -1,6 +1,4 @@
-/**
- * The world as the command line sees it: streams, environment, time, signals. The entry point makes the real one, tests make others.
- */
+/** The CLI's process environment: streams, variables, clock and signals. Tests supply their own. */
 import type { Readable, Writable } from 'node:stream'
 import { type Clock, fileFailureCode } from '../../src/base/index.ts'
 import { fileError } from './file-error.ts'
@@ -13,27 +11,27 @@ export interface Context {
   readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number }
   readonly stderr: Writable & { readonly isTTY?: boolean; readonly columns?: number }
   readonly clock: Clock
-  /** How this program was started, so that it can start itself again: arguments, and the same for people to type. */
+  /** How to start this program again, as an argument vector and as a shell command. */
   readonly self: { readonly argv: readonly string[]; readonly command: string }
-  /** From now on `handler` decides what signals do; before, they end the process. */
+  /** Installs a signal handler. Until then, signals terminate the process. */
   readonly onSignal: (handler: (signal: Signal) => void) => void
-  /** From now on the process serves others, and goes on when nobody reads its output any more; before, that ends it. */
+  /** Keeps a server running after its output pipe closes, which otherwise terminates the process. */
   readonly outliveReaders: () => void
-  /** Ends the process at once. */
+  /** Exits immediately. */
   readonly exit: (exitCode: number) => void
 }
 
 const STDERR = 2
 
 /**
- * Resolves when the stream can take more, so that long output does not gather in memory. Rejects with CliError when it takes nothing; where that is standard error there is
- * nobody left to tell, and the work goes on.
+ * Writes with backpressure, so that long output does not accumulate in memory. Rejects with `CliError` on failure,
+ * except on standard error, where the failure could not be reported.
  */
 export function write(stream: Writable, data: string | Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     stream.write(data, (error) => {
       if (!(error instanceof Error) || (stream as { readonly fd?: number }).fd === STDERR) resolve()
-      // A reader that has seen enough ends the process, without a word.
+      // A closed pipe terminates the process silently.
       else if (fileFailureCode(error) !== 'EPIPE') reject(fileError('written', 'standard output', error))
     })
   })

@@ -1,16 +1,19 @@
-/** Server-sent events as a gateway writes them: one connection's worth, for callers that ask again behind the last one. */
+/** Reads a gateway's server-sent events from one connection. Callers reconnect with the last event id. */
 import { errorOfProblem, type Problem } from './cli-error.ts'
 import type { HttpClient } from './http-client.ts'
 
 export interface StreamedEvent {
-  /** Undefined for what nobody can go on from. */
+  /** Undefined if the stream cannot be resumed from this event. */
   readonly id: string | undefined
   readonly type: string
   /** JSON. */
   readonly data: string
 }
 
-/** Until the stream ends or breaks off. Rejects with CliError when nobody answers, and when the gateway says why it had to end. `after`: the id of the last event that came. */
+/**
+ * Yields the events after id `after` until the connection ends. Rejects with `CliError` if it cannot be opened or the
+ * gateway sends a `failed` event.
+ */
 export async function* streamEvents(
   client: HttpClient,
   path: string,

@@ -1,4 +1,4 @@
-/** What a person is told when a file of theirs, or one of the standard streams, cannot be read or written. */
+/** Converts failures of files and standard streams to `CliError`. */
 import { fileFailure, fileFailureCode, isForShells } from '../../src/base/index.ts'
 import { CliError, EXIT, UsageError } from './cli-error.ts'
 
@@ -10,7 +10,7 @@ const CODES: Readonly<Record<string, string>> = {
   EROFS: 'PERMISSION_DENIED',
 }
 
-/** `name` begins the sentence: a path, or `standard output`. `next`: see CliError. */
+/** `name` is a path or a stream name such as `standard output`. For `next`, see `CliError`. */
 export function fileError(
   what: 'read' | 'written',
   name: string,
@@ -21,7 +21,7 @@ export function fileError(
   return new CliError(EXIT.failed, code, `${name} cannot be ${what}: ${fileFailure(error)}`, next)
 }
 
-/** The same for what nobody on the way had words for; undefined where it is not about a file. `name`: where the caller knows it. */
+/** Converts an otherwise unhandled error. Returns undefined if it is not a file error. */
 export function unforeseenFileError(error: unknown, name?: string): CliError | undefined {
   if (fileFailureCode(error) === undefined) return undefined
   const { path, syscall = '' } = error as NodeJS.ErrnoException
@@ -29,10 +29,10 @@ export function unforeseenFileError(error: unknown, name?: string): CliError | u
   return fileError(isReading ? 'read' : 'written', name ?? path ?? 'a file', error)
 }
 
-/** Throws UsageError for a path that a shell was to complete and has not. `what` names the option or argument. */
+/** Throws `UsageError` for a path with unexpanded shell syntax. `what` names the option or argument. */
 export function refuseShellPath(what: string, path: string): void {
   if (!isForShells(path)) return
   throw new UsageError(
-    `${what} ${JSON.stringify(path)} begins with what only shells replace, and none has; write the path out`,
+    `${what} ${JSON.stringify(path)} begins with unexpanded shell syntax; use the full path`,
   )
 }

@@ -13,17 +13,16 @@ import { CliError, EXIT, errorOfProblem, lookAfter, type Problem, unknownOutcome
 
 export interface ClientRequest {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE' | 'PATCH'
-  /** Sent as it is. */
+  /** Sent without normalisation. */
   readonly path: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: Uint8Array
-  /** It may be done twice, whatever its method is. */
+  /** Marks a request that is safe to repeat, whatever its method. */
   readonly isHarmless?: boolean
-  /** Beyond the time-out of every request: what the gateway was asked to wait. */
+  /** Added to the timeout, for requests that ask the gateway to wait. */
   readonly extraMs?: number
-  /** On the client's clock: it gives up then, however long requests may take. */
+  /** An absolute deadline on the client's clock, which caps the timeout. */
   readonly untilMs?: number | undefined
-  /** Ends an answer that goes on. */
   readonly signal?: AbortSignal
 }
 
@@ -102,11 +101,11 @@ function parseProblem({ headers, body }: Answer): Problem | undefined {
   try {
     const parsed = JSON.parse(body.toString('utf8')) as Partial<Problem> & { readonly title?: string }
     if (typeof parsed.code !== 'string') return undefined
-    const detail = parsed.detail ?? parsed.title ?? 'the gateway gives no reason'
+    const detail = parsed.detail ?? parsed.title ?? 'the gateway gave no reason'
     const problem = { code: parsed.code, detail, outcome: parsed.outcome ?? 'none', reason: parsed.reason }
     return parsed.hint === undefined ? problem : { ...problem, hint: parsed.hint }
   } catch {
-    // An answer that claims to be a problem document and is none does not come from a gateway.
+    // A malformed problem document does not come from a gateway.
     return undefined
   }
 }
@@ -131,17 +130,17 @@ const FAILURES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection reset',
   ENOTFOUND: 'no such host',
-  EAI_AGAIN: 'no such host for now',
+  EAI_AGAIN: 'temporary DNS failure',
   EHOSTUNREACH: 'host unreachable',
   ENETUNREACH: 'network unreachable',
   ETIMEDOUT: 'timed out',
-  DEPTH_ZERO_SELF_SIGNED_CERT: 'its certificate is not trusted; --ca names the file of who signed it',
-  SELF_SIGNED_CERT_IN_CHAIN: 'its certificate is not trusted; --ca names the file of who signed it',
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'its certificate is not trusted; --ca names the file of who signed it',
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'its certificate is not trusted; --ca names the file of who signed it',
+  DEPTH_ZERO_SELF_SIGNED_CERT: 'its certificate is not trusted; pass the CA certificate with --ca',
+  SELF_SIGNED_CERT_IN_CHAIN: 'its certificate is not trusted; pass the CA certificate with --ca',
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'its certificate is not trusted; pass the CA certificate with --ca',
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'its certificate is not trusted; pass the CA certificate with --ca',
   CERT_HAS_EXPIRED: 'its certificate has expired',
   ERR_TLS_CERT_ALTNAME_INVALID: 'its certificate is for another name',
-  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'it asks for a certificate; --cert and --key name the files',
+  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'it requires a client certificate; pass --cert and --key',
   EPROTO: 'it does not speak TLS',
 }
 

@@ -1,4 +1,4 @@
-/** What every command is made of. */
+/** Building blocks shared by all commands. */
 export { CliError, EXIT, type ExitCode, UsageError } from './cli-error.ts'
 export { confirm } from './confirm.ts'
 export { type Context, isColoured, type Signal, write } from './context.ts'

@@ -1,11 +1,8 @@
-/**
- * Keys and values between the command line, URLs and terminals. A key on the command line is text, or base64 where it is asked for; in requests it
- * travels in a form that nothing on the way can normalise.
- */
+/** Converts keys between arguments (text or base64), URLs and JSON. */
 import { utf8Decode } from '../../src/base/index.ts'
 import { UsageError } from './cli-error.ts'
 
-/** The bytes that an argument means. `what` is only shown. */
+/** Decodes an argument. `what` is used in the error message. */
 export function argumentBytes(what: string, text: string, isBase64: boolean): Uint8Array {
   if (!isBase64) return Buffer.from(text, 'utf8')
   const bytes = base64Bytes(text)
@@ -13,26 +10,26 @@ export function argumentBytes(what: string, text: string, isBase64: boolean): Ui
   return bytes
 }
 
-/** Of base64 or base64url, with or without padding; undefined when it is neither. */
+/** Decodes base64 or base64url, with optional padding. Returns undefined for invalid input. */
 function base64Bytes(text: string): Uint8Array | undefined {
   const plain = text.replaceAll('-', '+').replaceAll('_', '/').replace(/=+$/, '')
   const bytes = Buffer.from(plain, 'base64')
-  // Node skips what it does not understand; a round trip shows whether it skipped anything.
+  // Node skips invalid characters, which a round trip detects.
   return bytes.toString('base64').replace(/=+$/, '') === plain ? bytes : undefined
 }
 
 export function keyArgument(text: string, isBase64: boolean): Uint8Array {
   const key = argumentBytes('the key', text, isBase64)
-  if (key.length === 0) throw new UsageError('a key has at least one byte')
+  if (key.length === 0) throw new UsageError('a key must have at least one byte')
   return key
 }
 
-/** The path of a key, without any character that a client or proxy might touch. */
+/** Uses base64url, which no client or proxy normalises. */
 export function keyPath(key: Uint8Array): string {
   return `/kv64/${Buffer.from(key).toString('base64url')}`
 }
 
-/** Bytes for a query parameter. */
+/** Encodes bytes for a query parameter. */
 export function percentEncode(bytes: Uint8Array): string {
   let text = ''
   for (const byte of bytes) {
@@ -42,7 +39,7 @@ export function percentEncode(bytes: Uint8Array): string {
   return text
 }
 
-/** A key as JSON carries it: text, or base64 and a word that says so. */
+/** A key in JSON: text if it is valid UTF-8, and base64 otherwise. */
 export interface JsonKey {
   readonly key: string
   readonly keyEncoding?: 'base64'

@@ -1,6 +1,6 @@
 /**
- * Arguments that are not UTF-8, as from terminals and scripts with another encoding. Node has put U+FFFD in place of their bytes before anybody can look, so that a
- * key or a value would be another one. Linux still knows the bytes.
+ * Detects arguments that are not valid UTF-8. Node replaces their invalid bytes with U+FFFD, which would silently
+ * change a key or value. On Linux the original bytes are still available.
  */
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { CliError, EXIT } from './cli-error.ts'
 
 const REPLACEMENT = '\ufffd'
 
-/** What to say about the first of `words`, the last arguments of this process, that has lost something; undefined when none has. */
+/** Returns an error for the first altered argument, if any. `words` must be the last arguments of this process. */
 export function lostArgument(words: readonly string[]): CliError | undefined {
   const suspects = words.flatMap((word, index) => (word.includes(REPLACEMENT) ? [index] : []))
   if (suspects.length === 0) return undefined
@@ -17,23 +17,23 @@ export function lostArgument(words: readonly string[]): CliError | undefined {
     const sentence = `${JSON.stringify(words[suspects[0] ?? 0])} has U+FFFD, which stands for bytes that are not UTF-8`
     return refusal(sentence, 'BASE64')
   }
-  // The character itself may be meant.
+  // The argument may contain a genuine U+FFFD.
   const lost = suspects.map((index) => given[index]).find((bytes) => bytes !== undefined && !isUtf8(bytes))
   if (lost === undefined) return undefined
   const shown = lost.toString('latin1').replace(/[^ -~]/g, (character) => `\\x${character.charCodeAt(0).toString(16)}`)
   return refusal(`the argument ${shown} is not UTF-8, and would lose bytes`, lost.toString('base64'))
 }
 
-/** All arguments of this process as bytes; undefined where the system does not tell. */
+/** Returns the raw arguments, or undefined if the system does not expose them. */
 function givenArguments(): readonly Buffer[] | undefined {
   let line: Buffer
   try {
     line = readFileSync('/proc/self/cmdline')
   } catch {
-    // No Linux, or none that shows it.
+    // Not Linux, or /proc is unavailable.
     return undefined
   }
-  // Each ends with a zero; latin-1 keeps every byte.
+  // Arguments are NUL-terminated, and latin-1 preserves every byte.
   const words = line.toString('latin1').split('\0').slice(0, -1)
   return words.map((word) => Buffer.from(word, 'latin1'))
 }

@@ -1,4 +1,7 @@
-/** Lets this process stand back: whoever serves requests on the same machine comes first. Linux keeps a nice value for each thread, and those to come take it over. */
+/**
+ * Lowers this process's CPU priority in favour of servers on the same machine. On Linux each thread has its own nice
+ * value, which new threads inherit.
+ */
 import { readdirSync } from 'node:fs'
 import { constants, setPriority } from 'node:os'
 
@@ -7,6 +10,6 @@ export function lowerPriority(): void {
     const threads = process.platform === 'linux' ? readdirSync('/proc/self/task').map(Number) : [process.pid]
     for (const thread of threads) setPriority(thread, constants.priority.PRIORITY_BELOW_NORMAL)
   } catch {
-    // Where the system forbids it, or a thread has just ended, the work is only less polite.
+    // Best effort: the system may forbid it, or a thread may have exited.
   }
 }

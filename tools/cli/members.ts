@@ -1,4 +1,4 @@
-/** The stores of a cluster as commands reach them that speak to each one: its gateway, which may be away. */
+/** Lists the stores' gateways, for commands that contact every store. */
 import type { Session } from './index.ts'
 
 export interface Member {
@@ -7,12 +7,12 @@ export interface Member {
   readonly endpoint: string
 }
 
-/** Every store that the cluster knows and that has not left, by id. */
+/** Returns the stores that have joined and not left, sorted by id. They may be unreachable. */
 export async function clusterMembers(session: Session): Promise<readonly Member[]> {
   const { document } = await session.getJson<{
     readonly stores: readonly { readonly id: string; readonly address: string; readonly state: string }[]
   }>('/admin/stores')
-  // All gateways of a cluster speak as the one that was named.
+  // Assume that all gateways use the scheme of the configured one.
   const scheme = session.endpoints[0]?.startsWith('https:') === true ? 'https' : 'http'
   return document.stores
     .filter(({ state }) => state !== 'gone' && state !== 'registered')

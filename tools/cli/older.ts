@@ -1,2 +1,2 @@
-/** A document of the gateway as a store of an earlier release may give it: without these members. */
+/** A response type in which the fields that earlier releases omit are optional. */
 export type Older<Document, Missing extends keyof Document> = Omit<Document, Missing> & Partial<Pick<Document, Missing>>

@@ -1,4 +1,4 @@
-/** Whether a process that has left its name somewhere is certainly not at work any more. */
+/** Detects whether the process recorded as a file's owner has exited. */
 import { hostname } from 'node:os'
 import { fileFailureCode } from '../../src/base/index.ts'
 
@@ -11,7 +11,7 @@ export function thisProcess(): ProcessName {
   return { pid: process.pid, host: hostname() }
 }
 
-/** Of another machine nobody can tell. In containers the next process often has the number of the one before. */
+/** False for a process on another host. A pid equal to ours belongs to a predecessor, which is common in containers. */
 export function isGone({ pid, host }: ProcessName): boolean {
   return host === hostname() && (pid === process.pid || !isAlive(pid))
 }
@@ -21,7 +21,7 @@ function isAlive(pid: number): boolean {
     process.kill(pid, 0)
     return true
   } catch (error) {
-    // It is there, and somebody else's.
+    // EPERM means that the process exists under another user.
     return fileFailureCode(error) === 'EPERM'
   }
 }

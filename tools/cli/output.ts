@@ -1,7 +1,4 @@
-/**
- * Results in the forms that `-o` offers. A command describes its result once, as a document, as items with columns, and as the gateway's own words;
- * this file turns that into text.
- */
+/** Renders results in the formats of `-o`. */
 import Table from 'cli-table3'
 
 export const FORMATS = ['table', 'json', 'csv', 'ndjson', 'raw'] as const
@@ -10,15 +7,15 @@ export type Format = (typeof FORMATS)[number]
 export interface Column<Item> {
   /** The header in CSV. */
   readonly name: string
-  /** The header of tables; the name where it is absent. */
+  /** The table header. Defaults to `name`. */
   readonly title?: string
   readonly value: (item: Item) => string | number | boolean | null | undefined
-  /** For tables, where it differs from the value. */
+  /** Formats the cell for tables. Defaults to `value`. */
   readonly show?: (item: Item) => string
   readonly align?: 'right'
 }
 
-/** Columns with a common edge and nothing between them, as is usual for lists in terminals. */
+/** Renders aligned columns without borders. */
 export function formatTable<Item>(items: readonly Item[], columns: readonly Column<Item>[]): string {
   const table = new Table({
     ...PLAIN,
@@ -31,7 +28,7 @@ export function formatTable<Item>(items: readonly Item[], columns: readonly Colu
   return trimLines(table.toString())
 }
 
-/** Names and values, one a line. */
+/** Renders one name and value per line. */
 export function formatDetails(details: readonly (readonly [name: string, value: string | number])[]): string {
   const table = new Table(PLAIN)
   for (const [name, value] of details) table.push([name, String(value)])
@@ -78,10 +75,10 @@ export function csvLine<Item>(item: Item, columns: readonly Column<Item>[]): str
   return columns.map((column) => csvField(column.value(item))).join(',')
 }
 
-/** What a spreadsheet evaluates, also after blanks that it would trim, and in the wide forms of East Asian text. */
+/** Matches text that a spreadsheet would evaluate, including after leading whitespace and in full-width forms. */
 const FORMULA = /^\s*[=+\-@|%＝＋－＠]|^[\t\r\n]/
 
-/** Quoted where it must be (RFC 4180). Text that a spreadsheet would run as a formula gets an apostrophe in front, as OWASP advises; JSON has the exact text. */
+/** Quotes per RFC 4180. Prefixes formulas with an apostrophe against CSV injection (OWASP); JSON output is exact. */
 function csvField(value: string | number | boolean | null | undefined): string {
   const isFormula = typeof value === 'string' && FORMULA.test(value)
   const text = value === null || value === undefined ? '' : isFormula ? `'${value}` : String(value)
@@ -92,12 +89,12 @@ export function formatJson(document: unknown): string {
   return JSON.stringify(document, undefined, 2)
 }
 
-/** For figures that nobody can tell now. */
+/** Shows a dash for an unknown value. */
 export function known<Value>(value: Value | null | undefined, show: (value: Value) => string): string {
   return value === null || value === undefined ? '-' : show(value)
 }
 
-/** What was known last, in brackets, where nothing is known now. */
+/** Shows the last known value in parentheses if the current one is unknown. */
 export function knownOrLast(
   value: number | null,
   last: number | null | undefined,
@@ -108,7 +105,7 @@ export function knownOrLast(
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const
 
-/** For people; not exact. */
+/** Formats a rounded, human-readable size. */
 export function shortBytes(bytes: number): string {
   let amount = bytes
   let unit = 0
@@ -119,7 +116,7 @@ export function shortBytes(bytes: number): string {
   return `${unit === 0 || amount >= 100 ? Math.round(amount) : amount.toFixed(1)} ${UNITS[unit]}`
 }
 
-/** For people; not exact. */
+/** Formats a duration in its largest whole unit. */
 export function shortDuration(seconds: number): string {
   if (seconds < 60) return `${Math.floor(seconds)}s`
   if (seconds < 3600) return `${Math.floor(seconds / 60)}m`

@@ -1,4 +1,4 @@
-/** Latencies as commands show them: collected whole, because a command measures thousands and not millions. */
+/** Exact latency statistics. Commands take only thousands of samples, so no histogram is needed. */
 import type { Column } from './index.ts'
 
 export interface Latencies {
@@ -12,7 +12,7 @@ export interface Latencies {
 
 const NOTHING: Latencies = { minMs: null, avgMs: null, p50Ms: null, p90Ms: null, p99Ms: null, maxMs: null }
 
-/** Nulls where nothing was measured. A percentile is the smallest sample that so many are not above (nearest rank). */
+/** Uses nearest-rank percentiles. All fields are null if there are no samples. */
 export function latenciesOf(samplesMs: readonly number[]): Latencies {
   const sorted = [...samplesMs].sort((left, right) => left - right)
   const [first] = sorted
@@ -32,7 +32,7 @@ function rounded(ms: number): number {
   return Math.round(ms * 1000) / 1000
 }
 
-/** Columns in milliseconds for those of `names`. */
+/** Returns a millisecond column for each of `names`. */
 export function latencyColumns<Item extends Latencies>(names: readonly (keyof Latencies)[]): readonly Column<Item>[] {
   return names.map((name) => ({
     name,

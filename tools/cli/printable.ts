@@ -1,7 +1,7 @@
-/** Text from elsewhere, made fit for a terminal. */
+/** Makes untrusted text safe to print on a terminal. */
 import { utf8Decode } from '../../src/base/index.ts'
 
-/** Text or bytes for a terminal: what could move its cursor or is no text is shown as escapes. */
+/** Escapes control characters and bytes that are not valid UTF-8. */
 export function printable(text: string, encoding: 'utf8' | 'base64' = 'utf8'): string {
   if (encoding === 'utf8') return text.replace(UNPRINTABLE, escapeCharacter)
   const bytes = Buffer.from(text, 'base64')

@@ -1,16 +1,16 @@
-/** A line on a terminal that shows how far long work is. Nothing is written where standard error is no terminal. */
+/** A progress line on standard error, shown only on a terminal. */
 import { type Context, shortBytes, write } from './index.ts'
 
 export interface Progress {
   readonly keys: number
   readonly bytes: number
-  /** From 0 to 1; undefined where nobody knows how much it is. */
+  /** From 0 to 1, or undefined if the total is unknown. */
   readonly fraction: number | undefined
 }
 
 const REFRESH_MS = 200
 const BAR_CHARS_MAX = 24
-/** A shorter one says less than the number beside it. */
+/** A shorter bar is less informative than the percentage. */
 const BAR_CHARS_MIN = 6
 const COLUMNS_DEFAULT = 80
 const CLEAR_LINE = '\r\u001b[K'
@@ -35,20 +35,20 @@ export class ProgressLine {
     this.#shownMs = nowMs
     const rate = Math.round((keys * 1000) / Math.max(1, nowMs - this.#startedMs))
     const counts = `${this.#what} ${keys} keys, ${shortBytes(bytes)}, ${rate} keys/s`
-    // One column is left free: a line that fills the last one is two lines on many terminals, and the first of them would stay.
+    // Leave the last column empty. Many terminals wrap a full line, which could then not be cleared.
     const room = (stderr.columns ?? COLUMNS_DEFAULT) - 1
     const line = fraction === undefined ? counts : `${shareText(fraction, room - counts.length)}${counts}`
     await write(stderr, `${CLEAR_LINE}${line.slice(0, Math.max(0, room))}`)
   }
 
-  /** Before anything else is written. */
+  /** Must be called before other output is written. */
   async clear(): Promise<void> {
     const { stderr } = this.#context
     if (stderr.isTTY === true) await write(stderr, CLEAR_LINE)
   }
 }
 
-/** How far it is, as a bar and a number, or only as a number where there is little room. */
+/** Renders a bar and a percentage, or only the percentage if space is short. */
 function shareText(fraction: number, room: number): string {
   const share = Math.min(1, Math.max(0, fraction))
   const percent = `${String(Math.floor(share * 100)).padStart(3)} % `

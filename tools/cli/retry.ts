@@ -1,4 +1,4 @@
-/** Trying again what may be tried again: long work should outlive a leader that changes or a store that restarts. */
+/** Retries with exponential backoff, so that long-running commands survive leader changes and store restarts. */
 import { CliError, type Context, EXIT, type Session } from './index.ts'
 
 const ATTEMPTS_MAX = 8
@@ -7,13 +7,13 @@ const PAUSE_MS_MAX = 3_000
 
 export interface RetryOptions {
   readonly attemptsMax?: number
-  /** Hears of each failure that is no reason to give up. What it throws ends the work. */
+  /** Called before each retry. Throwing from it stops the retries. */
   readonly failed?: (error: CliError) => void
 }
 
 /**
- * Only for work that does no harm when it is done twice. Rejects with the last error. Who has said how long a request may take waits no longer than that for
- * all attempts together; `work` is told until when, for the requests that it makes.
+ * Retries idempotent work, and rejects with the last error. An explicit `--timeout` limits all attempts together;
+ * `work` receives that deadline for its requests.
  */
 export async function withRetries<Answer>(
   { context, chosenTimeoutMs }: Pick<Session, 'context' | 'chosenTimeoutMs'>,

@@ -1,6 +1,4 @@
-/**
- * One run of a command that talks to a cluster: its global options, understood, the client, and printing in the form that was asked for.
- */
+/** The state of one command invocation: parsed global options, the HTTP client and the output format. */
 import type { Command } from 'commander'
 import { CliError, EXIT, UsageError } from './cli-error.ts'
 import { type Context, write } from './context.ts'
@@ -8,7 +6,7 @@ import { HttpClient, type HttpClientOptions } from './http-client.ts'
 import { type Column, csvHeader, csvLine, FORMATS, type Format, formatJson } from './output.ts'
 import { type ClientTls, readClientTls } from './tls-files.ts'
 
-/** As commander delivers them. */
+/** The unparsed global options. */
 export interface GlobalFlags {
   readonly endpoint?: string
   readonly token?: string
@@ -23,22 +21,22 @@ const ENDPOINT_DEFAULT = 'http://127.0.0.1:8080'
 const TIMEOUT_MS_DEFAULT = 10_000
 const TIMEOUT_MS_MAX = 10 * 60_000
 
-/** A result in all its forms. */
+/** A result that can be printed in every output format. */
 export interface Result<Item> {
   readonly document: unknown
   readonly items: readonly Item[]
   readonly columns: readonly Column<Item>[]
   readonly table: () => string
-  /** What the gateway said. */
+  /** The gateway's response body. */
   readonly raw: string | Uint8Array
 }
 
-/** A cluster that an argument names, in place of the global options. */
+/** A cluster given as an argument instead of through the global options. */
 export interface Elsewhere {
-  /** The argument, for people. */
+  /** The argument's name, for error messages. */
   readonly name: string
   readonly endpoints: string
-  /** Absent: as the global options say. */
+  /** Defaults to the global token and TLS options. */
   readonly access?: { readonly token: string | undefined; readonly tls: ClientTls }
 }
 
@@ -46,12 +44,12 @@ export class Session {
   readonly context: Context
   readonly format: Format
   readonly client: HttpClient
-  /** How long a request may take, where somebody has said so. */
+  /** The value of `--timeout`, if given. */
   readonly chosenTimeoutMs: number | undefined
   readonly #options: HttpClientOptions
   readonly #others: HttpClient[] = []
 
-  /** `pipeFormat` is what the command prints where there is no terminal and no wish. */
+  /** `pipeFormat` is the default format when standard output is not a terminal. */
   constructor(command: Command, context: Context, pipeFormat: Format = 'json', elsewhere?: Elsewhere) {
     const flags = command.optsWithGlobals<GlobalFlags>()
     const { env } = context
@@ -80,19 +78,19 @@ export class Session {
     this.client = new HttpClient(this.#options)
   }
 
-  /** The gateways that were named, as `http://host:port` or `https://host:port`. */
+  /** The configured gateways, as `http://host:port` or `https://host:port`. */
   get endpoints(): readonly string[] {
     return this.#options.endpoints
   }
 
-  /** A connection of its own, to one gateway and no other. */
+  /** Returns a separate client for one gateway. It is closed with the session. */
   clientAt(endpoint: string): HttpClient {
     const client = new HttpClient({ ...this.#options, endpoints: parseEndpoints('--endpoint', endpoint) })
     this.#others.push(client)
     return client
   }
 
-  /** The document of a GET, and its text. `untilMs`: see ClientRequest. */
+  /** Returns the parsed and the raw body of a GET. For `untilMs`, see `ClientRequest`. */
   async getJson<Document>(
     path: string,
     untilMs?: number,
@@ -103,7 +101,7 @@ export class Session {
     return { document: parseAnswer<Document>(text), text }
   }
 
-  /** `format`: where the gateway has made the text already, and it only passes through. */
+  /** Pass `format` to override the session's, for example if the gateway has already formatted the text. */
   print<Item>(result: Result<Item>, format: Format = this.format): Promise<void> {
     return printResult(this.context, format, result)
   }
@@ -139,17 +137,17 @@ export function parseAnswer<Document>(text: string): Document {
   try {
     return JSON.parse(text) as Document
   } catch {
-    // A gateway never does this, so something else answered.
+    // Gateways always return valid JSON.
     throw new CliError(
       EXIT.failed,
       'UNAVAILABLE',
-      'the answer is not JSON; something else than a gateway answers there',
+      'the response is not JSON; the endpoint may not be a Flotilla gateway',
       ['flotilla status -e http://HOST:PORT'],
     )
   }
 }
 
-/** What `-o` says, or what suits the place the output goes to. */
+/** Returns the format given by `-o`, or the default for a terminal or pipe. */
 export function outputFormat(flags: GlobalFlags, context: Context, pipeFormat: Format): Format {
   if (flags.output === undefined) return context.stdout.isTTY === true ? 'table' : pipeFormat
   const format = FORMATS.find((known) => known === flags.output)
@@ -169,7 +167,7 @@ export function isDuration(text: string): boolean {
   return DURATION.test(text)
 }
 
-/** Milliseconds of `500ms`, `2s`, `1m`; `flag` is only shown. */
+/** Parses a duration such as `500ms`, `2s` or `1m` to milliseconds. `flag` is used in the error message. */
 export function parseDuration(flag: string, text: string, msMax: number): number {
   const match = DURATION.exec(text)
   const durationMs = match === null ? 0 : Number(match[1]) * UNITS_MS[match[2] as keyof typeof UNITS_MS]
@@ -179,14 +177,14 @@ export function parseDuration(flag: string, text: string, msMax: number): number
   )
 }
 
-/** A whole number within bounds; `what` is only shown. */
+/** Parses an integer in [min, max]. `what` is used in the error message. */
 export function parseWhole(what: string, text: string, min: number, max: number): number {
   const value = /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN
   if (value >= min && value <= max) return value
   throw new UsageError(`${what} ${JSON.stringify(text)} is not a whole number from ${min} to ${max}`)
 }
 
-/** `name`: of the flag or argument, for people. */
+/** `name` is the flag or argument, for error messages. */
 function parseEndpoints(name: string, text: string): string[] {
   const endpoints = text
     .split(',')
@@ -194,7 +192,6 @@ function parseEndpoints(name: string, text: string): string[] {
     .filter((part) => part !== '')
     .map((part) => parseEndpoint(name, part))
   if (endpoints.length === 0) throw new UsageError(`${name} is empty; expected http://host:port`)
-  // One that is named twice is still one.
   return [...new Set(endpoints)]
 }
 
@@ -204,10 +201,10 @@ function parseEndpoint(name: string, text: string): string {
   try {
     url = new URL(/^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `http://${text}`)
   } catch {
-    // The only error of the constructor is a malformed address.
+    // The constructor throws only for a malformed URL.
     throw refused('is not an address; expected http://host:port')
   }
-  // Before anything is shown of it.
+  // Checked first, because the other messages print the address.
   if (url.username !== '' || url.password !== '') {
     throw new UsageError(`${name} has credentials; expected http://host:port, and --token for a token`)
   }

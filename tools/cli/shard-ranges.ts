@@ -1,10 +1,10 @@
-/** The shards of a cluster with their ranges as bytes, for commands that go through the whole key space. */
+/** Lists shards and their key ranges, for commands that traverse the key space. */
 import type { ShardDocument } from '../../src/gateway/documents/index.ts'
 import { CliError, type HttpClient, parseAnswer, percentEncode, type Session } from './index.ts'
 
 export type ShardRange = Pick<ShardDocument, 'id' | 'kind' | 'start' | 'end' | 'epoch' | 'leader' | 'replicas' | 'keys'>
 
-/** Every shard by id, the placement driver among them. */
+/** Returns all shards by id, including the placement shard. */
 export async function allShards(client: HttpClient): Promise<readonly ShardRange[]> {
   const shards: ShardRange[] = []
   let next: string | null | undefined
@@ -18,13 +18,13 @@ export async function allShards(client: HttpClient): Promise<readonly ShardRange
   return shards
 }
 
-/** Those that keep data, in key order. */
+/** Returns the data shards in key order. */
 export async function dataShards(session: Session): Promise<readonly ShardRange[]> {
   const shards = (await allShards(session.client)).filter(({ start }) => start !== undefined)
   return shards.sort((left, right) => Buffer.compare(boundBytes(left.start ?? ''), boundBytes(right.start ?? '')))
 }
 
-/** About how many keys there are; undefined when nobody has counted, and where the token may not ask. */
+/** Estimates the number of keys. Returns undefined if there is no estimate or the token lacks permission. */
 export async function keysInAll(session: Session): Promise<number | undefined> {
   try {
     const total = (await dataShards(session)).reduce((sum, { keys }) => sum + (keys ?? 0), 0)
@@ -43,6 +43,6 @@ export function boundBytes(text: string): Buffer {
 
 /** The lowest key that a shard may hold. */
 export function firstKeyOf({ start = '' }: ShardRange): Uint8Array {
-  // The empty key does not exist; the lowest is a single zero.
+  // Keys cannot be empty, so the lowest is a single zero byte.
   return start === '' ? Buffer.from([0]) : boundBytes(start)
 }

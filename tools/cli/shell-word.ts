@@ -1,6 +1,6 @@
-/** Words of command lines that people are told to type. */
+/** Quoting for suggested commands. */
 
-/** As a shell reads it back. */
+/** Quotes a word for a POSIX shell, if necessary. */
 export function shellWord(text: string): string {
   return /^[A-Za-z0-9_./:,=@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }

@@ -1,4 +1,4 @@
-/** How long work that a person ends is told so: the first signal asks for the end, the second one is it. */
+/** Graceful interruption: the first signal requests a stop, and the second exits immediately. */
 import { type Context, EXIT } from './index.ts'
 
 export class StopRequest {

@@ -4,20 +4,20 @@ import { decodeTextFile, fileFailure } from '../../src/base/index.ts'
 import { UsageError } from './cli-error.ts'
 import { refuseShellPath } from './file-error.ts'
 
-/** PEM texts. Without `ca`, the authorities that Node knows are trusted. */
+/** PEM text. Without `ca`, Node's certificate authorities are trusted. */
 export interface ClientTls {
   readonly ca?: string
   readonly cert?: string
   readonly key?: string
 }
 
-/** The texts of the files that were named, by flags that begin with `flags`. */
+/** Reads the given files. `flags` is the prefix of their flag names, for error messages. */
 export function readClientTls(
   files: { readonly [Part in keyof ClientTls]: string | undefined },
   flags = '--',
 ): ClientTls {
   if ((files.cert === undefined) !== (files.key === undefined)) {
-    throw new UsageError(`${flags}cert and ${flags}key belong together: a certificate, and the key it is for`)
+    throw new UsageError(`${flags}cert and ${flags}key must be given together`)
   }
   const texts: { -readonly [Part in keyof ClientTls]: string } = {}
   for (const part of ['ca', 'cert', 'key'] as const) {
@@ -27,7 +27,7 @@ export function readClientTls(
   return texts
 }
 
-/** The text of a file that a flag names. */
+/** Reads the text file given by `flag`. */
 export function readClientFile(flag: string, file: string): string {
   refuseShellPath(flag, file)
   const named = `${flag} ${JSON.stringify(file)}`
@@ -35,7 +35,7 @@ export function readClientFile(flag: string, file: string): string {
   try {
     bytes = readFileSync(file)
   } catch (error) {
-    // The file is the caller's to mend.
+    // An unreadable file is a usage error.
     throw new UsageError(`${named} cannot be read: ${fileFailure(error)}`)
   }
   const decoded = decodeTextFile(bytes)

@@ -1,10 +1,10 @@
-/** Lines that fit a terminal: broken at blanks, because the terminal itself breaks in the middle of words. */
+/** Word-wraps text to the width of the terminal. */
 import type { Context } from './context.ts'
 
 const COLUMNS_MIN = 20
 const HANGING_CHARS = 2
 
-/** What follows the first line of a long one is indented a little deeper than it. Text for no terminal stays as it is. */
+/** Continuation lines get a hanging indent. Text is unchanged if the stream is not a terminal. */
 export function wrapFor(stream: Context['stdout'], text: string): string {
   const { isTTY, columns } = stream
   if (isTTY !== true || columns === undefined) return text
@@ -23,7 +23,7 @@ function wrapLine(line: string, columns: number): string {
   while (rest.length > columns) {
     const from = rest.search(/[^ ]/)
     const before = rest.lastIndexOf(' ', columns)
-    // A word that is wider than the terminal ends where it ends.
+    // A word wider than the terminal is not broken.
     const at = before > from ? before : rest.indexOf(' ', columns)
     if (at < 0) break
     lines.push(rest.slice(0, at).trimEnd())

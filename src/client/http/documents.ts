@@ -1,4 +1,4 @@
-/** What a client says to a gateway in JSON, and what it hears. Keys and values travel in base64, so that all bytes do. */
+/** The JSON bodies of the HTTP API. Requests encode keys and values in base64, so that any bytes are preserved. */
 import { latin1ToBytes, utf8Encode } from '../../base/index.ts'
 import type { KvOperation } from '../../machine/index.ts'
 import type { TxnRequest } from '../../router/index.ts'
@@ -34,7 +34,7 @@ export function toJsonOperation(operation: KvOperation): object {
         ? { ifRevision: condition.revision }
         : {}
   if (operation.kind === 'delete') return { op, ...key, ...when }
-  // JSON leaves out what is undefined.
+  // `JSON.stringify` omits an undefined TTL.
   const lifetime = { ttl: operation.ttlSeconds }
   if (operation.kind === 'touch') return { op, ...key, ...lifetime, ...when }
   return { op, ...key, value: base64(operation.value), encoding: 'base64', ...lifetime, ...when }
@@ -76,7 +76,7 @@ export function fromJsonItem(item: JsonItem): EntryOf {
   }
 }
 
-/** Of one operation. */
+/** The result of one operation. */
 export type JsonResult = Record<string, unknown> & { readonly ok: boolean }
 
 export function fromJsonResult(result: JsonResult): BatchResult {

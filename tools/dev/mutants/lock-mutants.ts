@@ -1,4 +1,4 @@
-/** Bugs planted in locks. See `mutant.ts`. */
+/** Mutants of the client's locks. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
 const HELD = 'src/client/held-lock.ts'
@@ -11,7 +11,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     file: HELD,
     before: '        this.#untilMs = this.#endOf(sentMs)\n',
     after: '        this.#untilMs = this.#endOf(nowMs())\n',
-    breaks: 'a lock is lost before somebody else can have it',
+    breaks: 'a lease ends before another client can acquire the lock',
   },
   {
     id: 'trust the own clock to run as fast as that of the cluster',
@@ -19,7 +19,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     file: HELD,
     before: '(ttlSeconds * 1000) / CLOCKS_APART_MAX - lookMs',
     after: 'ttlSeconds * 1000 + 0 * (lookMs + CLOCKS_APART_MAX)',
-    breaks: 'a lock is lost before somebody else can have it',
+    breaks: 'a lease ends before another client can acquire the lock',
   },
   {
     id: 'a lock does not count the sleep of its machine',
@@ -27,7 +27,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     file: LOCKS,
     before: '      nowMs: () => this.#passed.nowMs(),\n',
     after: '      nowMs: () => this.#clock.nowMs(),\n',
-    breaks: 'who slept knows at once that the lock is lost',
+    breaks: 'a holder detects an expired lease immediately after a suspension',
   },
   {
     id: 'release whatever lock is there',
@@ -35,7 +35,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     file: HELD,
     before: 'client.del(key, { ifRevision: this.token })',
     after: 'client.del(key, {})',
-    breaks: 'nobody ends the lock of somebody else',
+    breaks: 'a client releases only its own lock',
   },
   {
     id: 'extend whatever lock is there',
@@ -43,6 +43,6 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     file: HELD,
     before: '{ ttl: ttlSeconds, ifRevision: this.token, timeout }',
     after: '{ ttl: ttlSeconds, timeout }',
-    breaks: 'one has the lock at a time',
+    breaks: 'a lock has at most one holder',
   },
 ]
