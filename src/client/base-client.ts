@@ -4,9 +4,9 @@ import { invalid, toKey, toList, toOneRange, toRange, toValue, toWatchedRange } 
 import type { Backend, CallContext, Reader, SnapshotReader } from './backend.ts'
 import { Locks } from './locks.ts'
 import { toCondition, toOperations, toTtl } from './operations.ts'
-import { type Call, refuseAborted, toCallOptions } from './options.ts'
+import { type Call, throwIfAborted, toCallOptions } from './options.ts'
 import { type ClientWorld, Transactions } from './transactions.ts'
-import { isRepeatable, toTxn } from './txn.ts'
+import { supportsIdempotencyKey, toTxn } from './txn.ts'
 import type {
   BatchOperation,
   BatchResult,
@@ -99,7 +99,7 @@ export class BaseClient implements Client {
   async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
     this.#checkOpen()
     const parsed = toTxn(request)
-    const call = this.#begin('txn', options, isRepeatable(parsed))
+    const call = this.#begin('txn', options, supportsIdempotencyKey(parsed))
     return await this.#backend.txn(parsed, options.revisions, call)
   }
 
@@ -193,7 +193,7 @@ async function* scan(reader: Reader, options: ScanOptions, begin: () => CallCont
   for await (const page of reader.scan({ ...toRange(options), reverse, limit }, call)) {
     for (const entry of page) {
       yield entry
-      refuseAborted(call.limits.signal)
+      throwIfAborted(call.limits.signal)
     }
   }
 }

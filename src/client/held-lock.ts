@@ -21,13 +21,13 @@ export interface HeldLockOptions {
   /** A clock that includes time spent suspended. */
   readonly nowMs: () => number
   /** The polling interval. */
-  readonly lookMs: number
+  readonly pollMs: number
   /** Called once when the lock is lost or released. */
   readonly ended: (lock: HeldLock) => void
 }
 
 /** Renewals per TTL, so that one may fail. */
-const TOUCHES = 3
+const RENEWALS = 3
 const REQUEST_MS_MAX = 10_000
 /** A failed renewal is retried after this fraction of the TTL, or after `RETRY_MS_MAX` if that is shorter. */
 const RETRIES = 12
@@ -39,24 +39,24 @@ export class HeldLock implements Lock {
   readonly #ended = new AbortController()
   /** The end of the lease, after which another client may hold the lock. */
   #untilMs: number
-  #touchMs: number
-  #isTouching = false
+  #renewAtMs: number
+  #isRenewing = false
   #released: Promise<void> | undefined
 
   constructor(options: HeldLockOptions) {
     this.#options = options
     this.token = options.token
     this.#untilMs = this.#endOf(options.sentMs)
-    this.#touchMs = this.#nextTouch(options.sentMs)
+    this.#renewAtMs = this.#nextRenewal(options.sentMs)
   }
 
   get signal(): Signal {
-    this.look()
+    this.poll()
     return this.#ended.signal
   }
 
   get isHeld(): boolean {
-    this.look()
+    this.poll()
     return !this.#ended.signal.aborted
   }
 
@@ -70,11 +70,11 @@ export class HeldLock implements Lock {
   }
 
   /** Ends an expired lease, or starts a renewal if one is due. */
-  look(): void {
+  poll(): void {
     if (this.#ended.signal.aborted) return
     const nowMs = this.#options.nowMs()
     if (nowMs >= this.#untilMs) this.end('it could not be renewed in time')
-    else if (nowMs >= this.#touchMs && !this.#isTouching) void this.#touch(nowMs)
+    else if (nowMs >= this.#renewAtMs && !this.#isRenewing) void this.#renew(nowMs)
   }
 
   /** Marks the lock as lost and aborts its signal. */
@@ -87,34 +87,35 @@ export class HeldLock implements Lock {
 
   /** Subtracts one polling interval, since expiry is noticed only at the next poll. */
   #endOf(sentMs: number): number {
-    const { ttlSeconds, lookMs } = this.#options
-    return sentMs + (ttlSeconds * 1000) / CLOCKS_APART_MAX - lookMs
+    const { ttlSeconds, pollMs } = this.#options
+    return sentMs + (ttlSeconds * 1000) / CLOCKS_APART_MAX - pollMs
   }
 
-  #nextTouch(sentMs: number): number {
-    return sentMs + (this.#options.ttlSeconds * 1000) / TOUCHES
+  #nextRenewal(sentMs: number): number {
+    return sentMs + (this.#options.ttlSeconds * 1000) / RENEWALS
   }
 
   /** Never rejects. */
-  async #touch(sentMs: number): Promise<void> {
+  async #renew(sentMs: number): Promise<void> {
     const { client, key, ttlSeconds, nowMs } = this.#options
-    this.#isTouching = true
+    this.#isRenewing = true
     try {
       // A renewal that times out must leave time for another.
-      const timeout = Math.max(1, Math.min(REQUEST_MS_MAX, (ttlSeconds * 1000) / TOUCHES, this.#untilMs - sentMs))
+      const timeout = Math.max(1, Math.min(REQUEST_MS_MAX, (ttlSeconds * 1000) / RENEWALS, this.#untilMs - sentMs))
       const isThere = await client.touch(key, { ttl: ttlSeconds, ifRevision: this.token, timeout })
       if (isThere) {
         this.#untilMs = this.#endOf(sentMs)
-        this.#touchMs = this.#nextTouch(sentMs)
+        this.#renewAtMs = this.#nextRenewal(sentMs)
       } else this.end('its key no longer exists')
     } catch (error) {
-      if (isCertain(error)) this.end(error.code === 'CLOSED' ? 'the client is closed' : 'its key was deleted or overwritten')
+      if (isDefinitive(error))
+        this.end(error.code === 'CLOSED' ? 'the client is closed' : 'its key was deleted or overwritten')
       // Any other error may be transient.
-      else this.#touchMs = nowMs() + Math.min(RETRY_MS_MAX, (ttlSeconds * 1000) / RETRIES)
+      else this.#renewAtMs = nowMs() + Math.min(RETRY_MS_MAX, (ttlSeconds * 1000) / RETRIES)
     }
-    this.#isTouching = false
+    this.#isRenewing = false
     // The process may have been paused while the response was waiting.
-    this.look()
+    this.poll()
   }
 
   async #release(): Promise<void> {
@@ -127,6 +128,6 @@ export class HeldLock implements Lock {
   }
 }
 
-function isCertain(error: unknown): error is FlotillaError {
+function isDefinitive(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && (error.code === 'PRECONDITION_FAILED' || error.code === 'CLOSED')
 }

@@ -3,7 +3,7 @@ import { FlotillaError } from '../protocol/index.ts'
 import { invalid } from './arguments.ts'
 import { HeldLock } from './held-lock.ts'
 import { decodeLock, encodeLock } from './lock-value.ts'
-import { refuseAborted, toCallOptions } from './options.ts'
+import { throwIfAborted, toCallOptions } from './options.ts'
 import type { Bytes, Client, Lock, LockOptions, RequestOptions } from './types.ts'
 
 /**
@@ -20,14 +20,14 @@ export interface LocksOptions {
 }
 
 /** Bounds the delay until a lost lock's signal aborts. */
-const LOOK_MS = 100
+const POLL_MS = 100
 const WAIT_MS_DEFAULT = 10_000
 /** Backoff between polls of a lock that another client holds. */
 const PAUSE_MS_MIN = 20
 const PAUSE_MS_MAX = 500
 const SHOWN_CHARS_MAX = 100
 
-interface Wanted {
+interface Acquisition {
   readonly key: Bytes
   readonly options: LockOptions
   readonly request: RequestOptions
@@ -63,7 +63,7 @@ export class Locks {
     if (options.ttl === undefined)
       throw invalid('INVALID_ARGUMENT', 'a lock must have a ttl: the seconds after which it expires if its holder dies')
     const { ttl: _, wait = WAIT_MS_DEFAULT, holder: __, ...request } = options
-    const wanted: Wanted = {
+    const acquisition: Acquisition = {
       key,
       options,
       request,
@@ -74,12 +74,12 @@ export class Locks {
     }
     try {
       for (;;) {
-        const lock = await this.#attempt(wanted)
+        const lock = await this.#attempt(acquisition)
         if (!(lock instanceof FlotillaError)) return lock
-        await this.#pause(wanted, lock)
+        await this.#pause(acquisition, lock)
       }
     } catch (error) {
-      if (wanted.isPending) void this.#abandon(wanted)
+      if (acquisition.isPending) void this.#abandon(acquisition)
       throw error
     }
   }
@@ -90,52 +90,52 @@ export class Locks {
   }
 
   /** Returns the lock, or a transient error after which the caller should retry. */
-  async #attempt(wanted: Wanted): Promise<Lock | FlotillaError> {
-    const { key, request, id } = wanted
+  async #attempt(acquisition: Acquisition): Promise<Lock | FlotillaError> {
+    const { key, request, id } = acquisition
     try {
       for (;;) {
-        const made = await this.#write(wanted)
+        const made = await this.#write(acquisition)
         if (made !== undefined) return made
         // Poll with reads, which are cheaper than conditional writes.
         let entry = await this.#client.getEntry(key, request)
         while (entry !== undefined && decodeLock(entry.value)?.id !== id) {
-          await this.#pause(wanted, taken(key, entry.value, entry.revision))
+          await this.#pause(acquisition, heldError(key, entry.value, entry.revision))
           entry = await this.#client.getEntry(key, request)
         }
-        const found = entry && (await this.#extend(wanted, entry.revision))
+        const found = entry && (await this.#extend(acquisition, entry.revision))
         if (found !== undefined) return found
       }
     } catch (error) {
-      if (error instanceof FlotillaError && error.code !== 'PRECONDITION_FAILED' && mayPass(error)) return error
+      if (error instanceof FlotillaError && error.code !== 'PRECONDITION_FAILED' && isTransient(error)) return error
       throw error
     }
   }
 
   /** Tries to create the key. Returns undefined if it exists or the outcome is unknown. */
-  async #write(wanted: Wanted): Promise<HeldLock | undefined> {
-    const { key, options, request, id } = wanted
+  async #write(acquisition: Acquisition): Promise<HeldLock | undefined> {
+    const { key, options, request, id } = acquisition
     const sentMs = this.#passed.nowMs()
     const value = encodeLock({ holder: options.holder, id })
     try {
       const { revision } = await this.#client.put(key, value, { ...request, ttl: options.ttl, ifAbsent: true })
-      return this.#hold(wanted, revision, sentMs)
+      return this.#hold(acquisition, revision, sentMs)
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error
       if (error.code === 'PRECONDITION_FAILED') return undefined
       if (error.outcome !== 'unknown') throw error
-      wanted.isPending = true
-      refuseAborted(options.signal)
+      acquisition.isPending = true
+      throwIfAborted(options.signal)
       return undefined
     }
   }
 
   /** Adopts a key that an earlier write of this call created. A renewal establishes when its lease started. */
-  async #extend(wanted: Wanted, revision: number): Promise<HeldLock | undefined> {
-    const { key, options, request } = wanted
+  async #extend(acquisition: Acquisition, revision: number): Promise<HeldLock | undefined> {
+    const { key, options, request } = acquisition
     const sentMs = this.#passed.nowMs()
     try {
       const isThere = await this.#client.touch(key, { ...request, ttl: options.ttl, ifRevision: revision })
-      return isThere ? this.#hold(wanted, revision, sentMs) : undefined
+      return isThere ? this.#hold(acquisition, revision, sentMs) : undefined
     } catch (error) {
       // The key expired or changed owner after it was read.
       if (error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED') return undefined
@@ -143,7 +143,7 @@ export class Locks {
     }
   }
 
-  #hold({ key, options }: Wanted, token: number, sentMs: number): HeldLock {
+  #hold({ key, options }: Acquisition, token: number, sentMs: number): HeldLock {
     const lock = new HeldLock({
       client: this.#client,
       key,
@@ -152,7 +152,7 @@ export class Locks {
       token,
       sentMs,
       nowMs: () => this.#passed.nowMs(),
-      lookMs: LOOK_MS,
+      pollMs: POLL_MS,
       ended: (ended) => this.#held.delete(ended),
     })
     this.#held.add(lock)
@@ -161,31 +161,31 @@ export class Locks {
   }
 
   #arm(): void {
-    this.#timer ??= this.#clock.after(LOOK_MS, () => {
+    this.#timer ??= this.#clock.after(POLL_MS, () => {
       this.#timer = undefined
-      for (const lock of [...this.#held]) lock.look()
+      for (const lock of [...this.#held]) lock.poll()
       if (this.#held.size > 0) this.#arm()
     })
   }
 
   /** Backs off, or rejects with `cause` if the wait time is used up. */
-  #pause(wanted: Wanted, obstacle: FlotillaError): Promise<void> {
-    const leftMs = wanted.untilMs - this.#clock.nowMs()
-    const { signal } = wanted.options
+  #pause(acquisition: Acquisition, cause: FlotillaError): Promise<void> {
+    const leftMs = acquisition.untilMs - this.#clock.nowMs()
+    const { signal } = acquisition.options
     return new Promise((resolve, reject) => {
       if (leftMs <= 0) {
-        reject(obstacle)
+        reject(cause)
         return
       }
       const abort = (): void => {
         timer.cancel()
-        reject(gaveUp())
+        reject(abortedError())
       }
-      const timer = this.#awaited.after(Math.min(wanted.pauseMs, leftMs), () => {
+      const timer = this.#awaited.after(Math.min(acquisition.pauseMs, leftMs), () => {
         signal?.removeEventListener('abort', abort)
         resolve()
       })
-      wanted.pauseMs = Math.min(PAUSE_MS_MAX, 2 * wanted.pauseMs)
+      acquisition.pauseMs = Math.min(PAUSE_MS_MAX, 2 * acquisition.pauseMs)
       if (signal?.aborted === true) abort()
       else signal?.addEventListener('abort', abort, { once: true })
     })
@@ -194,7 +194,7 @@ export class Locks {
   /**
    * Deletes the key if an abandoned call created it, so that other clients need not wait for its TTL. Never rejects.
    */
-  async #abandon({ key, id }: Wanted): Promise<void> {
+  async #abandon({ key, id }: Acquisition): Promise<void> {
     try {
       const entry = await this.#client.getEntry(key)
       if (entry !== undefined && decodeLock(entry.value)?.id === id)
@@ -205,17 +205,17 @@ export class Locks {
   }
 }
 
-function mayPass({ code, retryable, outcome }: FlotillaError): boolean {
+function isTransient({ code, retryable, outcome }: FlotillaError): boolean {
   return code !== 'ABORTED' && code !== 'CLOSED' && (retryable || outcome === 'unknown')
 }
 
-function taken(key: Bytes, value: Uint8Array, revision: number): FlotillaError {
+function heldError(key: Bytes, value: Uint8Array, revision: number): FlotillaError {
   const who = decodeLock(value)?.holder?.slice(0, SHOWN_CHARS_MAX) ?? 'another client'
   const message = `the lock ${shown(key)} is held by ${who}`
   return new FlotillaError({ code: 'PRECONDITION_FAILED', message, outcome: 'none', retryable: true, revision })
 }
 
-function gaveUp(): FlotillaError {
+function abortedError(): FlotillaError {
   return new FlotillaError({
     code: 'ABORTED',
     message: 'the wait for the lock was aborted',

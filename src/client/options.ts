@@ -119,11 +119,11 @@ export function toCallOptions(call: Call, options: RequestOptions): { timeoutMs?
   // Includes inherited properties, because property reads find them too.
   for (const name in options) {
     const rule = Object.hasOwn(OPTIONS, name) ? OPTIONS[name] : undefined
-    const isKept = rule !== undefined && (rule.calls === undefined || rule.calls.includes(call))
-    checkValue(name, options[name as keyof RequestOptions], rule, isKept, () => takes(call, rule))
+    const isSupported = rule !== undefined && (rule.calls === undefined || rule.calls.includes(call))
+    checkValue(name, options[name as keyof RequestOptions], rule, isSupported, () => takes(call, rule))
   }
   const { timeout, signal } = options
-  refuseAborted(signal)
+  throwIfAborted(signal)
   return { ...(timeout === undefined ? {} : { timeoutMs: timeout }), ...(signal === undefined ? {} : { signal }) }
 }
 
@@ -144,7 +144,7 @@ export function checkOperation(operation: object): void {
 }
 
 /** Throws INVALID_ARGUMENT for unknown fields, so that a misspelt condition is not ignored. */
-export function refuseStrangeFields(value: object, what: string, known: readonly string[]): void {
+export function rejectUnknownFields(value: object, what: string, known: readonly string[]): void {
   checkObject(value, what)
   for (const name in value) {
     if (known.includes(name) || value[name as keyof typeof value] === undefined) continue
@@ -156,7 +156,7 @@ export function refuseStrangeFields(value: object, what: string, known: readonly
 }
 
 /** Throws ABORTED with outcome `none`, so it must not be used while a write is in flight. */
-export function refuseAborted(signal: AbortSignal | undefined): void {
+export function throwIfAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted !== true) return
   throw new FlotillaError({
     code: 'ABORTED',
@@ -167,14 +167,20 @@ export function refuseAborted(signal: AbortSignal | undefined): void {
 }
 
 /** `rule` is undefined for an unknown name. `isSupported` says whether this call or operation honours the option. */
-function checkValue(name: string, value: unknown, rule: Rule | undefined, isKept: boolean, cure: () => string): void {
+function checkValue(
+  name: string,
+  value: unknown,
+  rule: Rule | undefined,
+  isSupported: boolean,
+  hint: () => string,
+): void {
   if (value === undefined) return
   if (rule !== undefined && !rule.accepts(value)) {
     throw invalid('INVALID_ARGUMENT', `${name} must be ${rule.is}, not ${shown(value)}`)
   }
   // An unsupported flag is harmless if it is false.
-  if (isKept || (rule !== undefined && value === false)) return
-  throw invalid('INVALID_ARGUMENT', `${name.slice(0, SHOWN_CHARS_MAX)} is not supported here: ${cure()}`)
+  if (isSupported || (rule !== undefined && value === false)) return
+  throw invalid('INVALID_ARGUMENT', `${name.slice(0, SHOWN_CHARS_MAX)} is not supported here: ${hint()}`)
 }
 
 function takes(call: Call, rule: Rule | undefined): string {

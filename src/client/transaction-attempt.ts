@@ -2,14 +2,14 @@
 import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, extended, LIMITS, latin1ToBytes, present } from '../base/index.ts'
 import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
-import { checkOperation, refuseAborted, refuseStrangeFields, toCallOptions } from './options.ts'
+import { checkOperation, rejectUnknownFields, throwIfAborted, toCallOptions } from './options.ts'
 import { SeenRange } from './seen-range.ts'
 import type { BatchOperation, Bytes, Client, RequestOptions, ScanOptions, Tx, TxnCondition } from './types.ts'
 
 type Write = Extract<BatchOperation, { readonly op: 'put' | 'delete' }>
 
 /** The first read of a key, which later reads reuse. */
-interface Seen {
+interface CachedRead {
   readonly revision: number
   readonly value: Uint8Array | undefined
 }
@@ -18,7 +18,7 @@ export class Attempt implements Tx {
   readonly #client: Pick<Client, 'batch' | 'scan' | 'txn'>
   /** Returns request options with the remaining time. Throws if the deadline has passed. */
   readonly #options: () => RequestOptions
-  readonly #seen = new Map<Key, Seen>()
+  readonly #reads = new Map<Key, CachedRead>()
   readonly #ranges: SeenRange[] = []
   readonly #writes = new Map<Key, Write>()
   #bytesWritten = 0
@@ -42,16 +42,16 @@ export class Attempt implements Tx {
   }
 
   getMany(keys: readonly Bytes[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#noting(async () => {
+    return this.#trackFailure(async () => {
       const names = toList(keys, 'keys', LIMITS.batchOpsMax).map(toKey)
-      await this.#read([...new Set(names)].filter((name) => !this.#writes.has(name) && !this.#seen.has(name)))
+      await this.#read([...new Set(names)].filter((name) => !this.#writes.has(name) && !this.#reads.has(name)))
       return names.map((name) => this.#now(name))
     })
   }
 
   async *scan(options: Parameters<Tx['scan']>[0] = {}): ReturnType<Tx['scan']> {
     this.#check()
-    refuseStrangeFields(options, 'a scan in a transaction', ['prefix', 'start', 'end', 'reverse', 'limit'])
+    rejectUnknownFields(options, 'a scan in a transaction', ['prefix', 'start', 'end', 'reverse', 'limit'])
     const wanted: ScanOptions = options
     toCallOptions('scan', wanted)
     const { limit = Number.POSITIVE_INFINITY } = options
@@ -67,7 +67,7 @@ export class Attempt implements Tx {
         range.reach(name)
         if (value === undefined) continue
         yield { key: new Uint8Array(latin1ToBytes(name)), value: new Uint8Array(value) }
-        refuseAborted(signal)
+        throwIfAborted(signal)
         if (--left === 0) return
       }
     } catch (error) {
@@ -78,7 +78,7 @@ export class Attempt implements Tx {
   }
 
   put(key: Bytes, value: Bytes, options: { readonly ttl?: number } = {}): void {
-    refuseStrangeFields(options, 'a put in a transaction', ['ttl'])
+    rejectUnknownFields(options, 'a put in a transaction', ['ttl'])
     const { ttl } = options
     // Copy the value, because the caller may reuse its buffer before the commit.
     const name = toKey(key)
@@ -99,24 +99,24 @@ export class Attempt implements Tx {
   /** Returns false, with nothing written, if validation of the read set fails. */
   async commit(): Promise<boolean> {
     const writes = [...this.#writes.values()]
-    return (writes.length === 0 && this.#isOneMoment) || (await this.#send(writes))
+    return (writes.length === 0 && this.#isSingleRead) || (await this.#send(writes))
   }
 
   /**
    * Validates the read set without writing. Returns true if that cannot be done, so the function's error is reported.
    */
-  async isStill(): Promise<boolean> {
-    return this.#isOneMoment || (await this.#send([]).catch(() => true))
+  async validateReads(): Promise<boolean> {
+    return this.#isSingleRead || (await this.#send([]).catch(() => true))
   }
 
   /** A single read is always consistent. */
-  get #isOneMoment(): boolean {
-    return this.#seen.size <= 1 && this.#ranges.length === 0
+  get #isSingleRead(): boolean {
+    return this.#reads.size <= 1 && this.#ranges.length === 0
   }
 
   async #send(writes: readonly Write[]): Promise<boolean> {
     const conditions: TxnCondition[] = []
-    for (const [name, { revision }] of this.#seen) conditions.push({ key: latin1ToBytes(name), revision })
+    for (const [name, { revision }] of this.#reads) conditions.push({ key: latin1ToBytes(name), revision })
     for (const range of this.#ranges) if (range.hasSeen) conditions.push(range.condition)
     const options = { ...this.#options(), revisions: false }
     return (await this.#client.txn({ if: conditions, then: writes }, options)).succeeded
@@ -127,7 +127,7 @@ export class Attempt implements Tx {
       throw invalid('INVALID_ARGUMENT', 'the transaction has ended; its function must await all of its operations')
   }
 
-  async #noting<T>(call: () => Promise<T>): Promise<T> {
+  async #trackFailure<T>(call: () => Promise<T>): Promise<T> {
     this.#check()
     try {
       return await call()
@@ -139,7 +139,7 @@ export class Attempt implements Tx {
 
   async #read(names: readonly Key[]): Promise<void> {
     if (names.length === 0) return
-    if (this.#seen.size + names.length > LIMITS.transactionChecksMax)
+    if (this.#reads.size + names.length > LIMITS.transactionChecksMax)
       throw tooLarge(`a transaction must read at most ${LIMITS.transactionChecksMax} keys`)
     const gets = names.map((name) => ({ op: 'get', key: latin1ToBytes(name) }) as const)
     const results = await this.#client.batch(gets, this.#options())
@@ -147,16 +147,16 @@ export class Attempt implements Tx {
       const result = present(results[i], 'a result')
       if (!result.ok) throw result.error
       // Of two concurrent reads of a key, the first to complete wins.
-      if (this.#seen.has(name)) continue
+      if (this.#reads.has(name)) continue
       this.#hold(result.value)
-      this.#seen.set(name, { revision: result.revision ?? 0, value: result.value })
+      this.#reads.set(name, { revision: result.revision ?? 0, value: result.value })
     }
   }
 
   /** Returns a copy of the key's buffered write or cached read. */
   #now(name: Key): Uint8Array | undefined {
     const write = this.#writes.get(name)
-    const value = write === undefined ? this.#seen.get(name)?.value : writtenValue(write)
+    const value = write === undefined ? this.#reads.get(name)?.value : writtenValue(write)
     return value && new Uint8Array(value)
   }
 

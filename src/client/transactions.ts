@@ -7,7 +7,7 @@ import { type Clock, LIMITS, type Random } from '../base/index.ts'
 import { errorValue, FlotillaError } from '../protocol/index.ts'
 import { invalid } from './arguments.ts'
 import type { LocksOptions } from './locks.ts'
-import { refuseAborted, toCallOptions } from './options.ts'
+import { throwIfAborted, toCallOptions } from './options.ts'
 import { Attempt } from './transaction-attempt.ts'
 import type { Client, RequestOptions, TransactOptions, Tx } from './types.ts'
 
@@ -20,7 +20,7 @@ const ATTEMPTS_DEFAULT = 10
 const PAUSE_MS_MAX = 50
 
 /** Marks an attempt whose read set failed validation. */
-const CHANGED = Symbol('changed')
+const CONFLICT = Symbol('changed')
 
 export class Transactions {
   readonly #client: Pick<Client, 'batch' | 'scan' | 'txn'>
@@ -37,44 +37,47 @@ export class Transactions {
 
   /** See `Client.transact`. */
   async run<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions): Promise<T> {
-    if (typeof run !== 'function') throw invalid('INVALID_ARGUMENT', 'the first argument of transact must be a function')
+    if (typeof run !== 'function')
+      throw invalid('INVALID_ARGUMENT', 'the first argument of transact must be a function')
     toCallOptions('transact', options)
     const { attempts = ATTEMPTS_DEFAULT, timeout = LIMITS.requestTimeoutMsDefault, ...request } = options
     const deadlineMs = this.#clock.nowMs() + timeout
     const left = (): RequestOptions => ({ ...request, timeout: this.#left(deadlineMs) })
     for (let attempt = 1; ; attempt++) {
       const result = await this.#attempt(run, new Attempt(this.#client, left))
-      if (result !== CHANGED) return result
+      if (result !== CONFLICT) return result
       const pauseMs = 1 + this.#random.below(Math.min(PAUSE_MS_MAX, 2 ** attempt))
-      if (attempt >= attempts || this.#clock.nowMs() + pauseMs >= deadlineMs) throw tooSlow(attempt)
+      if (attempt >= attempts || this.#clock.nowMs() + pauseMs >= deadlineMs) throw conflictError(attempt)
       await new Promise<void>((resolve) => void this.#awaited.after(pauseMs, resolve))
-      refuseAborted(options.signal)
+      throwIfAborted(options.signal)
     }
   }
 
-  async #attempt<T>(run: (tx: Tx) => Promise<T>, tx: Attempt): Promise<T | typeof CHANGED> {
+  async #attempt<T>(run: (tx: Tx) => Promise<T>, tx: Attempt): Promise<T | typeof CONFLICT> {
     let answer: T
     try {
       answer = await run(tx)
     } catch (error) {
       tx.end()
       // An error caused by an inconsistent view is discarded, and the function is retried.
-      if (tx.hasFailed || (await tx.isStill())) throw error
-      return CHANGED
+      if (tx.hasFailed || (await tx.validateReads())) throw error
+      return CONFLICT
     }
     tx.end()
-    return (await tx.commit()) ? answer : CHANGED
+    return (await tx.commit()) ? answer : CONFLICT
   }
 
   #left(deadlineMs: number): number {
     const leftMs = deadlineMs - this.#clock.nowMs()
     if (leftMs > 0) return Math.max(1, leftMs)
     const message = 'the transaction timed out; nothing was written'
-    throw new FlotillaError(errorValue('TIMEOUT', message, { hint: 'increase the timeout, or make the transaction smaller' }))
+    throw new FlotillaError(
+      errorValue('TIMEOUT', message, { hint: 'increase the timeout, or make the transaction smaller' }),
+    )
   }
 }
 
-function tooSlow(attempts: number): FlotillaError {
+function conflictError(attempts: number): FlotillaError {
   const message = `the transaction conflicted with other writes in all ${attempts} attempts; nothing was written`
   return new FlotillaError(errorValue('TRANSACTION_CONFLICT', message))
 }

@@ -4,7 +4,7 @@ import type { KvCheck } from '../machine/index.ts'
 import type { TxnCondition as RoutedCondition, TxnRequest as RoutedRequest } from '../router/index.ts'
 import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
 import { toOperations } from './operations.ts'
-import { refuseStrangeFields } from './options.ts'
+import { rejectUnknownFields } from './options.ts'
 import type { TxnCondition, TxnRequest } from './types.ts'
 
 /** The allowed fields of each kind of condition. */
@@ -16,7 +16,7 @@ const FIELDS_OF = {
 } as const
 
 export function toTxn(request: TxnRequest): RoutedRequest {
-  refuseStrangeFields(request, 'a transaction', ['if', 'then', 'else'])
+  rejectUnknownFields(request, 'a transaction', ['if', 'then', 'else'])
   const { if: conditions = [], then: whenTrue, else: whenFalse = [] } = request
   return {
     conditions: toList(conditions, 'conditions', LIMITS.transactionChecksMax + LIMITS.transactionRangesMax).map(
@@ -28,19 +28,21 @@ export function toTxn(request: TxnRequest): RoutedRequest {
 }
 
 /** Whether the transaction supports an idempotency key; see `Router.txn`. */
-export function isRepeatable({ conditions, whenTrue, whenFalse }: RoutedRequest): boolean {
-  const isJudged = conditions.every(({ kind }) => kind === 'revision' || kind === 'range')
-  return isJudged && whenFalse.length === 0 && whenTrue.length > 0 && whenTrue.every(({ kind }) => kind !== 'get')
+export function supportsIdempotencyKey({ conditions, whenTrue, whenFalse }: RoutedRequest): boolean {
+  const comparesRevisions = conditions.every(({ kind }) => kind === 'revision' || kind === 'range')
+  return (
+    comparesRevisions && whenFalse.length === 0 && whenTrue.length > 0 && whenTrue.every(({ kind }) => kind !== 'get')
+  )
 }
 
 function toRouted(condition: TxnCondition): RoutedCondition {
-  refuseStrangeFields(condition, 'a condition', [...new Set(Object.values(FIELDS_OF).flat())])
+  rejectUnknownFields(condition, 'a condition', [...new Set(Object.values(FIELDS_OF).flat())])
   const target = (['revision', 'exists', 'value', 'holds'] as const).find(
     (name) => (condition as { readonly [name]?: unknown })[name] !== undefined,
   )
   if (target === undefined)
     throw invalid('INVALID_ARGUMENT', 'a condition must have one of revision, exists, value or holds')
-  refuseStrangeFields(condition, `a condition on ${target}`, FIELDS_OF[target])
+  rejectUnknownFields(condition, `a condition on ${target}`, FIELDS_OF[target])
   if ('holds' in condition) return toRangeCondition(condition)
   const key = toKey(condition.key)
   if ('value' in condition) return { kind: 'value', key, value: toValue(condition.value) }
@@ -51,7 +53,8 @@ function toRouted(condition: TxnCondition): RoutedCondition {
 
 function toRangeCondition(condition: Extract<TxnCondition, { readonly holds: unknown }>): RoutedCondition {
   const { start, end } = toRange(condition)
-  if (end !== undefined && start >= end) throw invalid('INVALID_ARGUMENT', 'the range given by prefix, start and end must not be empty')
+  if (end !== undefined && start >= end)
+    throw invalid('INVALID_ARGUMENT', 'the range given by prefix, start and end must not be empty')
   const found: KvCheck[] = []
   for (const item of toList(condition.holds, 'keys of a range', LIMITS.transactionFoundMax)) {
     const check = { key: toKey(item.key), revision: toRevision(item.revision) }

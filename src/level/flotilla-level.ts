@@ -59,7 +59,7 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
   readonly #closeClient: boolean
   /** Undefined while the database is not open. */
   #client: Client | undefined
-  readonly #underWay = new Set<Promise<unknown>>()
+  readonly #pending = new Set<Promise<unknown>>()
   readonly #hasSnapshots: boolean
   /** Iterators that must take their snapshot before the next write. */
   readonly #unfixed = new Set<{ fix(): Promise<void> }>()
@@ -110,20 +110,20 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
 
   /** @internal Waits for pending operations, as other level databases do. */
   async _close(): Promise<void> {
-    await Promise.allSettled(this.#underWay)
+    await Promise.allSettled(this.#pending)
     if (this.#closeClient) await this.#client?.close()
     this.#client = undefined
   }
 
   /** @internal */
   _get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#ask((client) => client.get(this.#keys.stored(key)))
+    return this.#run((client) => client.get(this.#keys.stored(key)))
   }
 
   /** @internal */
   _getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
     const stored = keys.map((key) => this.#keys.stored(key))
-    return this.#ask((client) => getAll(client, stored))
+    return this.#run((client) => getAll(client, stored))
   }
 
   /** @internal */
@@ -182,22 +182,22 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
   }
 
   #write<T>(request: (client: Client) => Promise<T>): Promise<T> {
-    if (this.#unfixed.size === 0) return this.#ask(request)
-    return this.#ask(async (client) => {
+    if (this.#unfixed.size === 0) return this.#run(request)
+    return this.#run(async (client) => {
       await Promise.all([...this.#unfixed].map((iterator) => iterator.fix()))
       return await request(client)
     })
   }
 
-  async #ask<T>(request: (client: Client) => Promise<T>): Promise<T> {
+  async #run<T>(request: (client: Client) => Promise<T>): Promise<T> {
     const asked = request(present(this.#client, 'the client of an open database'))
-    this.#underWay.add(asked)
+    this.#pending.add(asked)
     try {
       return await asked
     } catch (error) {
       throw toLevelError(error)
     } finally {
-      this.#underWay.delete(asked)
+      this.#pending.delete(asked)
     }
   }
 }

@@ -16,8 +16,8 @@ const FIRST_PAGE_ITEMS = 32
 /** Keep-alive interval. Stores release idle snapshots, and the application may take long over one page. */
 const TOUCH_MS = LIMITS.pinnedViewIdleMsMax / 3
 /** How long to wait for a free snapshot slot. Stores have few, but most iterators are short-lived. */
-const PLACE_MS_MAX = 10_000
-const PLACE_PAUSE_MS = 10
+const SLOT_WAIT_MS_MAX = 10_000
+const SLOT_RETRY_MS = 10
 
 export interface RecordSource {
   readonly client: Client
@@ -38,7 +38,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   readonly #source: RecordSource
   readonly #reverse: boolean
   readonly #signal: AbortSignal | undefined
-  #moment: Promise<Readable> | undefined
+  #view: Promise<Readable> | undefined
   #snapshot: Snapshot | undefined
   #touching: Timer | undefined
   /** Undefined before the first read and after a seek. */
@@ -55,15 +55,15 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
 
   /** Takes the snapshot now, so that later writes are invisible. Never rejects; the next read reports any error. */
   async fix(): Promise<void> {
-    this.#moment ??= this.#begin()
-    await this.#moment.catch(() => {})
+    this.#view ??= this.#begin()
+    await this.#view.catch(() => {})
   }
 
   /** @internal Called by abstract-level, one call at a time. */
   async _next(): Promise<[Uint8Array, Uint8Array] | undefined> {
     try {
-      this.#moment ??= this.#begin()
-      const readable = await this.#moment
+      this.#view ??= this.#begin()
+      const readable = await this.#view
       this.#records ??= this.#read(readable, this.#range, this.limit - this.count)
       const next = await this.#records.next()
       return next.done === true ? undefined : [this.#source.keys.shown(next.value.key), next.value.value]
@@ -81,7 +81,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   /** @internal */
   async _close(): Promise<void> {
     this.#source.fixed(this)
-    await this.#moment?.catch(() => {})
+    await this.#view?.catch(() => {})
     this.#touching?.cancel()
     // A snapshot that cannot be closed expires.
     await this.#snapshot?.close().catch(() => {})
@@ -133,7 +133,7 @@ async function takeSnapshot(
   signal: AbortSignal | undefined,
 ): Promise<Snapshot | undefined> {
   const options = { ...range, ...(signal === undefined ? {} : { signal }) }
-  const untilMs = systemClock.nowMs() + PLACE_MS_MAX
+  const untilMs = systemClock.nowMs() + SLOT_WAIT_MS_MAX
   for (;;) {
     try {
       return await client.snapshot(options)
@@ -144,7 +144,7 @@ async function takeSnapshot(
       if (code !== 'OVERLOADED' || systemClock.nowMs() >= untilMs) throw error
     }
     await new Promise<void>((resolve) => {
-      awaitedTimers.after(PLACE_PAUSE_MS, resolve)
+      awaitedTimers.after(SLOT_RETRY_MS, resolve)
     })
   }
 }

@@ -16,7 +16,7 @@ export interface Item {
 }
 
 /** Only this many of the oldest items are considered, so additional workers find nothing while all are taken. */
-const LOOKED_AT = 100
+const CANDIDATES_MAX = 100
 /** Numbers are zero-padded, so that key order is numeric order. */
 const DIGITS = 16
 
@@ -49,7 +49,11 @@ export class Queue {
   async take(options: Pick<LockOptions, 'ttl' | 'holder' | 'signal' | 'timeout'>): Promise<Item | undefined> {
     const { signal, timeout } = options
     const request = { ...(signal === undefined ? {} : { signal }), ...(timeout === undefined ? {} : { timeout }) }
-    for await (const { key } of this.#client.scan({ ...request, prefix: `${this.#prefix}/items/`, limit: LOOKED_AT })) {
+    for await (const { key } of this.#client.scan({
+      ...request,
+      prefix: `${this.#prefix}/items/`,
+      limit: CANDIDATES_MAX,
+    })) {
       const name = new TextDecoder().decode(key)
       const item = await this.#take(name, options)
       if (item !== undefined) return item

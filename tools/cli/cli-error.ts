@@ -65,16 +65,16 @@ export interface Problem {
 
 /** Returns the message suffix for a request to `path` whose outcome is unknown. */
 export function unknownOutcome(path: string): string {
-  return `; it is not known whether ${isOperating(path) ? 'that was done' : 'the write happened'}`
+  return `; it is not known whether ${isAdminPath(path) ? 'that was done' : 'the write happened'}`
 }
 
 /** Returns a command that shows whether such a request took effect. */
-export function lookAfter(path: string): string {
+export function outcomeCommand(path: string): string {
   if (path.startsWith('/admin/config')) return 'flotilla config history'
-  return isOperating(path) ? 'flotilla operator ls' : 'flotilla get KEY -o json'
+  return isAdminPath(path) ? 'flotilla operator ls' : 'flotilla get KEY -o json'
 }
 
-function isOperating(path: string): boolean {
+function isAdminPath(path: string): boolean {
   return path.startsWith('/admin/')
 }
 
@@ -110,7 +110,7 @@ function exitCodeOf({ code, outcome }: Problem, status: number): ExitCode {
 
 /** For INVALID_ARGUMENT, the error printer suggests the command's help instead. */
 function nextOf({ code, outcome }: Problem, path: string): string[] {
-  if (outcome === 'unknown') return [lookAfter(path)]
+  if (outcome === 'unknown') return [outcomeCommand(path)]
   switch (code) {
     case 'KEY_NOT_FOUND':
       return ['flotilla scan']

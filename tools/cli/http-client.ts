@@ -9,7 +9,7 @@ import {
   StreamRejectedError,
 } from '../../src/http/index.ts'
 import { type ClientTls, NodeWire } from '../../src/http-node/index.ts'
-import { CliError, EXIT, errorOfProblem, lookAfter, type Problem, unknownOutcome } from './cli-error.ts'
+import { CliError, EXIT, errorOfProblem, outcomeCommand, type Problem, unknownOutcome } from './cli-error.ts'
 
 export interface ClientRequest {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE' | 'PATCH'
@@ -92,7 +92,7 @@ function responseError(response: HttpResponse, path: string, isWrite: boolean): 
   const message = `${endpoint} responded with status ${status} and may not be a Flotilla gateway`
   // A proxy may have forwarded the write before it failed.
   if (isWrite && status >= 500)
-    return new CliError(EXIT.unknownOutcome, 'UNAVAILABLE', message + unknownOutcome(path), [lookAfter(path)])
+    return new CliError(EXIT.unknownOutcome, 'UNAVAILABLE', message + unknownOutcome(path), [outcomeCommand(path)])
   return new CliError(EXIT.failed, 'UNAVAILABLE', message, ['flotilla status -e http://HOST:PORT'])
 }
 
@@ -116,7 +116,7 @@ function transportError({ code, outcome, attempts, message }: NoResponseError, p
   const reasons = attempts.map(describeAttempt).join(', ')
   if (outcome === 'unknown') {
     const what = code === 'TIMEOUT' ? timedOut : `no response from ${reasons}`
-    return new CliError(EXIT.unknownOutcome, code, what + unknownOutcome(path), [lookAfter(path)])
+    return new CliError(EXIT.unknownOutcome, code, what + unknownOutcome(path), [outcomeCommand(path)])
   }
   if (attempts.every(({ isTimeout, maybeSent }) => isTimeout && maybeSent))
     return new CliError(EXIT.unavailable, 'TIMEOUT', timedOut, ['flotilla status'])

@@ -9,7 +9,7 @@ import {
 } from '../../http/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import { invalid } from '../arguments.ts'
-import { refuseAborted } from '../options.ts'
+import { throwIfAborted } from '../options.ts'
 import type { WatchEvent } from '../types.ts'
 import { bytesOf } from './documents.ts'
 import { problemError, responseError, transportError } from './requests.ts'
@@ -52,7 +52,7 @@ export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch)
       failure = error
     }
     if (transport.closed.aborted) throw invalid('CLOSED', 'the client is closed')
-    refuseAborted(signal)
+    throwIfAborted(signal)
     const error = watchError(failure)
     // The transport has already tried every gateway if it could not open a stream.
     const wasOpen = !(failure instanceof NoResponseError || failure instanceof StreamRejectedError)
