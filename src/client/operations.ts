@@ -19,8 +19,7 @@ export function toCondition({ ifRevision, ifAbsent }: Pick<WriteOptions, 'ifRevi
 
 /** Returns the mandatory TTL of a touch. */
 export function toTtl({ ttl }: { readonly ttl?: number }): number {
-  if (ttl === undefined)
-    throw invalid('INVALID_ARGUMENT', 'a touch must have a ttl, in seconds')
+  if (ttl === undefined) throw invalid('INVALID_ARGUMENT', 'a touch must have a ttl, in seconds')
   return ttl
 }
 

@@ -29,7 +29,8 @@ export class Counter {
     for (;;) {
       const entry = await this.#client.getEntry(this.#key, options)
       const sum = numberOf(entry?.value) + amount
-      if (!Number.isSafeInteger(sum)) throw new RangeError(`the counter must remain a safe integer, but would be ${sum}`)
+      if (!Number.isSafeInteger(sum))
+        throw new RangeError(`the counter must remain a safe integer, but would be ${sum}`)
       try {
         await this.#client.put(this.#key, String(sum), { ...options, ifRevision: entry?.revision ?? 0 })
         return sum
@@ -45,6 +46,7 @@ function numberOf(value: Uint8Array | undefined): number {
   if (value === undefined) return 0
   const text = new TextDecoder().decode(value)
   const number = Number(text)
-  if (text === '' || !Number.isSafeInteger(number)) throw new TypeError('the value of a counter must be a decimal integer')
+  if (text === '' || !Number.isSafeInteger(number))
+    throw new TypeError('the value of a counter must be a decimal integer')
   return number
 }

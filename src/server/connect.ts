@@ -132,7 +132,8 @@ async function connectOverHttp(text: string, options: ConnectOptions): Promise<C
   for (const url of urls) checkGateway(url)
   // Credentials must never be ignored silently.
   const misplaced = NATS_NAMES.find((name) => options[name] !== undefined)
-  if (misplaced !== undefined) throw refused(`${misplaced} applies only to nats:// addresses; a gateway takes token and tls`)
+  if (misplaced !== undefined)
+    throw refused(`${misplaced} applies only to nats:// addresses; a gateway takes token and tls`)
   const { token, tls, maxConnections } = options
   if (maxConnections !== undefined && !(Number.isSafeInteger(maxConnections) && maxConnections >= 1))
     throw refused(`maxConnections must be a positive integer, but is ${maxConnections}`)
@@ -146,10 +147,12 @@ function newKeyOf({ exactlyOnce }: ConnectOptions): (() => string) | undefined {
 
 function checkGateway(url: string): void {
   const shown = JSON.stringify(url.slice(0, 80))
-  if (!/^https?:\/\//.test(url) || !URL.canParse(url)) throw refused(`a gateway address must be an http:// or https:// URL, but is ${shown}`)
+  if (!/^https?:\/\//.test(url) || !URL.canParse(url))
+    throw refused(`a gateway address must be an http:// or https:// URL, but is ${shown}`)
   const { username, password, search, hash } = new URL(url)
   // The message omits the address, which contains a secret.
-  if (username !== '' || password !== '') throw refused('a gateway address must not contain credentials; use the token option')
+  if (username !== '' || password !== '')
+    throw refused('a gateway address must not contain credentials; use the token option')
   if (search !== '' || hash !== '') throw refused(`a gateway address must not have a query or fragment: ${shown}`)
 }
 

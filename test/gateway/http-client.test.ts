@@ -176,7 +176,10 @@ test('writes carry a given or generated idempotency key, and reads carry none', 
     )
     for (const idempotencyKey of ['', ' a', 'a\n', 'caf\u00e9', 'x'.repeat(257)])
       await assert.rejects(client.put('a', 'x', { idempotencyKey }), { code: 'INVALID_ARGUMENT', outcome: 'none' })
-    await assert.rejects(client.get('a', { idempotencyKey: 'k' } as object), { code: 'INVALID_ARGUMENT', message: /idempotencyKey/ })
+    await assert.rejects(client.get('a', { idempotencyKey: 'k' } as object), {
+      code: 'INVALID_ARGUMENT',
+      message: /idempotencyKey/,
+    })
   }
 })
 

@@ -286,7 +286,7 @@ test('a transaction sees its own writes, and bad input is told where it was made
   )
   await assert.rejects(
     client.transact(async () => {}, { idempotencyKey: 'k' } as object),
-    /idempotencyKey means nothing here/,
+    { code: 'INVALID_ARGUMENT', message: /^idempotencyKey / },
   )
   await assert.rejects(
     client.transact(async (tx) => tx.put('a', 'x', { ifAbsent: true } as object)),
@@ -296,7 +296,10 @@ test('a transaction sees its own writes, and bad input is told where it was made
     client.transact(async (tx) => tx.put('', 'x')),
     refused,
   )
-  await assert.rejects(client.txn({ if: [{ key: 'a', exist: true } as never], then: [] }), /exist means nothing here/)
+  await assert.rejects(client.txn({ if: [{ key: 'a', exist: true } as never], then: [] }), {
+    code: 'INVALID_ARGUMENT',
+    message: /^exist /,
+  })
   const many = Array.from({ length: 1_001 }, (_, i) => `k${i}`)
   await assert.rejects(
     client.transact(async (tx) => many.map((key) => tx.put(key, ''))),

@@ -32,7 +32,5 @@ export function unforeseenFileError(error: unknown, name?: string): CliError | u
 /** Throws `UsageError` for a path with unexpanded shell syntax. `what` names the option or argument. */
 export function refuseShellPath(what: string, path: string): void {
   if (!isForShells(path)) return
-  throw new UsageError(
-    `${what} ${JSON.stringify(path)} begins with unexpanded shell syntax; use the full path`,
-  )
+  throw new UsageError(`${what} ${JSON.stringify(path)} begins with unexpanded shell syntax; use the full path`)
 }
