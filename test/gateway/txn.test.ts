@@ -290,7 +290,7 @@ test('a transaction sees its own writes, and bad input is told where it was made
   )
   await assert.rejects(
     client.transact(async (tx) => tx.put('a', 'x', { ifAbsent: true } as object)),
-    /ifAbsent means nothing/,
+    { code: 'INVALID_ARGUMENT', message: /^ifAbsent / },
   )
   await assert.rejects(
     client.transact(async (tx) => tx.put('', 'x')),
