@@ -44,14 +44,14 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   reads: ['test/raft', 'test/store', 'test/cluster'],
   liveness: ['test/raft', 'test/store'],
   // What makes a lease safe has to show in a whole cluster, so unit tests do not count.
-  leases: ['test/sim/leases.test.ts'],
+  leases: ['test/sim/leases.slow.test.ts'],
   'segment log': ['test/storage/log', 'test/fuzz'],
   'data store': ['test/storage/data-store', 'test/fuzz'],
   machine: ['test/machine', 'test/store', 'test/fuzz'],
   transport: ['test/transport', 'test/fuzz'],
   store: ['test/store', 'test/cluster', 'test/server', 'test/gateway'],
   placement: [
-    'test/sim/scenarios.test.ts',
+    'test/sim/scenarios.slow.test.ts',
     'test/shard-map',
     'test/machine',
     'test/server',
@@ -88,7 +88,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/transfer/conformance.slow.test.ts',
   ],
   feeds: ['test/server/feed-delivery.slow.test.ts'],
-  locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.test.ts'],
+  locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.slow.test.ts'],
   'formats and time': [
     'test/placement/formats.test.ts',
     'test/placement/time.test.ts',
