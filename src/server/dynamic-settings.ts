@@ -1,6 +1,6 @@
 /**
- * The settings of one process while it runs: what it was started with, and over it what the cluster says, followed as that changes. Code that goes by a
- * dynamic setting follows; nobody restarts. It changes no setting of the cluster itself: the gateway does, through the placement driver.
+ * Tracks a process's effective configuration as cluster-wide settings change, and notifies subscribers. The changes
+ * themselves are made by a gateway through the placement driver.
  */
 import type { EventSink } from '../base/index.ts'
 import type { SettingsPlan, SettingsPort } from '../gateway/index.ts'
@@ -24,7 +24,7 @@ export class DynamicSettings implements SettingsPort {
   readonly #followers: ((config: Config) => void)[] = []
   #config: Config
 
-  /** `shown`: the names of the settings that concern this process; all of them when absent. */
+  /** `shown` limits the settings that this process displays. By default it displays all. */
   constructor(started: StartedWith, heard: SettingsCache, events: EventSink, shown?: ReadonlySet<string>) {
     this.#started = started
     this.#shown = shown
@@ -38,12 +38,12 @@ export class DynamicSettings implements SettingsPort {
     })
   }
 
-  /** What the store goes by now. */
+  /** The current effective configuration. */
   get config(): Config {
     return this.#config
   }
 
-  /** `take` is called at once, and with every change. */
+  /** Calls `take` immediately and after every change. */
   follow(take: (config: Config) => void): void {
     this.#followers.push(take)
     take(this.#config)
@@ -54,7 +54,7 @@ export class DynamicSettings implements SettingsPort {
   }
 
   hear(version: number, settings: ClusterSettings): void {
-    // They came as JSON.
+    // The values were decoded from JSON.
     this.#heard.learn({ version, settings: settings as ReadonlyMap<string, JsonValue> })
   }
 
@@ -64,15 +64,15 @@ export class DynamicSettings implements SettingsPort {
 
   plan(cluster: ClusterSettings, patch: unknown): SettingsPlan {
     const plan = planPatch(this.#started, cluster, patch)
-    // What the schema made of JSON is JSON again.
+    // The schema maps JSON input to JSON values.
     return plan.ok ? { ...plan, changes: plan.changes as Extract<SettingsPlan, { ok: true }>['changes'] } : plan
   }
 
   display(name: string, value: unknown): unknown {
-    // Nobody sets it, and the history of the settings tells when it was raised.
+    // The format version is not a user setting, but its upgrades appear in the settings history.
     if (name === FORMATS_SETTING) return value
     const setting = SETTINGS.get(name)
-    // A setting of a newer version: nothing is known of it, so it could be a secret.
+    // Hide an unknown setting from a newer release, because it could be a secret.
     return setting === undefined ? null : shownAs(setting, value)
   }
 }

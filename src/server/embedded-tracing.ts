@@ -1,23 +1,23 @@
-/** Traces of stores inside a program: its own choice of a collector, made when it opens them. What `start` does from settings is in tracing. */
+/** Tracing for embedded stores, configured once when they are opened. */
 import { type Clock, DEFAULTS, type Random, silentTracer, type Tracer } from '../base/index.ts'
 import { openOtlpExporter, RequestTracer } from '../observe/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import { VERSION } from './version.ts'
 
 export interface TracingOptions {
-  /** The http address of an OpenTelemetry collector, such as `http://127.0.0.1:4318`; without a path, `/v1/traces` is meant. */
+  /** The URL of an OpenTelemetry collector, such as `http://127.0.0.1:4318`. `/v1/traces` is appended if missing. */
   readonly otlp: string
-  /** Which share of the requests is traced whose callers do not trace, 0 to 1, and fifty a second at most; all when absent. */
+  /** The sampling ratio for requests without a trace parent, from 0 to 1 (default). Capped at 50 traces per second. */
   readonly ratio?: number
 }
 
 export interface EmbeddedTracer {
   readonly tracer: Tracer
-  /** Sends what waits. */
+  /** Flushes queued spans. */
   close(): Promise<void>
 }
 
-/** Rejects with INVALID_ARGUMENT when the options make no sense, or the packages that send traces are not installed. */
+/** Rejects with INVALID_ARGUMENT if the options are invalid or the OpenTelemetry packages are missing. */
 export async function openEmbeddedTracer(
   store: string,
   options: TracingOptions | undefined,
@@ -25,14 +25,14 @@ export async function openEmbeddedTracer(
 ): Promise<EmbeddedTracer> {
   if (options === undefined) return { tracer: silentTracer, close: async () => {} }
   const { otlp, ratio = DEFAULTS.tracing.ratio } = options
-  if (!(ratio >= 0 && ratio <= 1)) throw refused(`tracing.ratio is a number from 0 to 1, not ${ratio}`)
-  if (!isHttpAddress(otlp)) throw refused(`tracing.otlp is the http address of a collector, not ${otlp}`)
+  if (!(ratio >= 0 && ratio <= 1)) throw refused(`tracing.ratio must be a number from 0 to 1, but is ${ratio}`)
+  if (!isHttpAddress(otlp)) throw refused(`tracing.otlp must be an HTTP URL, but is ${otlp}`)
   const wallOffsetMs = clock.wallMs() - clock.nowMs()
   try {
     const exporter = await openOtlpExporter({ url: otlp, store, version: VERSION, wallOffsetMs })
     return { tracer: new RequestTracer({ clock, random, exporter, ratio }), close: () => exporter.close() }
   } catch (error) {
-    // The packages are optional, and their absence is said with what to install.
+    // The message lists the optional packages to install.
     throw refused(error instanceof Error ? error.message : String(error), error)
   }
 }

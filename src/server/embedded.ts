@@ -13,26 +13,33 @@ import { type EmbeddedTracer, openEmbeddedTracer, type TracingOptions } from './
 import { type Node, openNode } from './node.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
 
-/**
- * Flotilla inside a program: one store, or a whole cluster in one process, with the client that works everywhere. No HTTP, and no broker but
- * the one in memory.
- */
+/** Runs a store or a whole cluster inside an application, with an in-memory transport and no HTTP server. */
 const READY_TIMEOUT_MS = 15_000
 
 export interface OpenStoreOptions {
-  /** Number of shards a new store begins with. */
+  /** The initial shard count. Defaults to 1 for `openStore` and 8 for `createCluster`. */
   readonly shards?: number
-  /** Whether shards that grow or are busy split; they do when absent. With `false` what is in one shard stays in one, so a batch that can be atomic always can. */
+  /**
+   * Whether large or busy shards split automatically. Defaults to true. Transactions work across shards either way, but
+   * those within one shard avoid two-phase commit.
+   */
   readonly splits?: boolean
   readonly engine?: 'classic-level' | 'rocksdb' | 'memory'
   readonly logger?: Logger
-  /** Made with `createEvents`; its owner closes it after the store. */
+  /** A bus from `createEvents`. The caller must close it after the store. */
   readonly events?: EventBus
-  /** Absent: nothing is traced. */
+  /** Enables tracing. */
   readonly tracing?: TracingOptions
 }
 
-/** Opens (or creates) a store in a directory of its own. Rejects with STORE_LOCKED when another process has it open. */
+/**
+ * Opens or creates a store in a dedicated directory. Rejects with STORE_LOCKED if another process has it open.
+ *
+ * @example
+ * const db = await openStore('./data')
+ * await db.put('greeting', 'hello')
+ * await db.close()
+ */
 export async function openStore(dir: string, options: OpenStoreOptions = {}): Promise<Client> {
   checkOptions('openStore', { dir }, { dir: 'string' })
   checkOptions('openStore', options, STORE_OPTIONS)
@@ -44,7 +51,7 @@ export async function openStore(dir: string, options: OpenStoreOptions = {}): Pr
     node = await openEmbedded(hub, 's1', dir, bootstrap, options, traces)
     await untilReady([node])
   } catch (error) {
-    // One that is not ready yet has its tracer closed with it.
+    // Closing a node also closes its tracer.
     await (node ?? traces).close()
     throw error
   }
@@ -61,20 +68,20 @@ function openTracer(name: string, { tracing }: OpenStoreOptions): Promise<Embedd
 }
 
 export interface CreateClusterOptions extends OpenStoreOptions {
-  /** How many stores, 1 to 9. */
+  /** The number of stores, from 1 to 9. Defaults to 3. */
   readonly stores?: number
-  /** Copies of every shard; 3, or as many as there are stores. */
+  /** The replication factor. Defaults to 3, and is capped at the number of stores. */
   readonly replicas?: number
-  /** Where the stores keep their data, each in a folder of its own; in memory when absent. */
+  /** The parent of the stores' data directories. If absent, all data is kept in memory. */
   readonly dir?: string
-  /** The network between the stores; for those who want to break it. */
+  /** The in-memory network. Supply one to inject faults. */
   readonly hub?: MemoryHub
 }
 
-/** A cluster in this process: the client's methods work on it, and its stores can be stopped and started again. */
+/** A client of an in-process cluster, which can also stop and restart individual stores. */
 export interface Cluster extends Client {
   readonly stores: readonly string[]
-  /** Stops one store in order. */
+  /** Stops a store gracefully. */
   stopStore(id: string): Promise<void>
   startStore(id: string): Promise<void>
 }
@@ -138,20 +145,20 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
   return Object.assign(client, {
     stores: ids,
     stopStore: async (id: string): Promise<void> => {
-      assert(ids.includes(id), `store ${id} is none of ${ids.join(', ')}`)
+      assert(ids.includes(id), `the store must be one of ${ids.join(', ')}, but is ${id}`)
       const node = nodes.get(id)
       await node?.store.handOver()
       await node?.close()
       nodes.delete(id)
     },
     startStore: async (id: string): Promise<void> => {
-      assert(ids.includes(id) && !nodes.has(id), `store ${id} is running, or is none of ${ids.join(', ')}`)
+      assert(ids.includes(id) && !nodes.has(id), `store ${id} must be stopped and one of ${ids.join(', ')}`)
       await start(id)
     },
   })
 }
 
-/** As in the configuration of a store. */
+/** Throws INVALID_ARGUMENT unless the value is an integer from 1 to `max`. */
 function within(name: string, value: number, max: number): number {
   if (Number.isSafeInteger(value) && value >= 1 && value <= max) return value
   const message = `${name} must be a whole number from 1 to ${max}, not ${value}`
@@ -173,7 +180,7 @@ const CLUSTER_OPTIONS = {
   dir: 'string',
   hub: 'object',
 } as const
-/** No shard is ever so large, or so busy. */
+/** Thresholds that no shard can reach. */
 const WITHOUT_SPLITS = {
   ...PLACEMENT_DEFAULTS,
   splitBytes: Number.MAX_SAFE_INTEGER,
@@ -194,7 +201,7 @@ async function openEmbedded(
 ): Promise<Node> {
   const { logger = silentLogger } = options
   const events: EventSink = options.events?.of(id) ?? silentEvents
-  // The clock's timers do not keep a process alive; an open store does, until it is closed.
+  // The clock's timers are unreferenced, but an open store must keep the process alive.
   const alive = setInterval(() => {}, KEEP_ALIVE_MS)
   try {
     const node = await openNode({
@@ -232,7 +239,7 @@ async function openEmbedded(
     }
   } catch (error) {
     clearInterval(alive)
-    // Only what embedders are promised leaves here with its own code.
+    // STORE_LOCKED is part of the public API, so convert it to a FlotillaError.
     if (error instanceof LogStoreError && error.code === 'STORE_LOCKED') {
       throw new FlotillaError(
         { code: 'STORE_LOCKED', message: error.message, outcome: 'none', retryable: true },

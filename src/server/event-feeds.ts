@@ -1,6 +1,6 @@
 /**
- * Tells other gateways what happened in this process, and what happens: a follower asks again and again under one name, and is answered when there is something. What happens in between
- * waits for the next question, within bounds.
+ * Serves this process's events to other gateways. A subscriber long-polls under a feed name, and events are buffered,
+ * up to a limit, between its requests.
  */
 import { z } from 'zod'
 import type { Clock, LogLevel, Timer } from '../base/index.ts'
@@ -20,22 +20,22 @@ const querySchema = z.union([
     filter: filterSchema,
     feed: z.string().min(1).max(100),
     waitMs: z.int().min(0).max(60_000),
-    /** What was since then, with the first answer: the asker was here before. */
+    /** Set by a resuming subscriber. The first response replays the events since this time. */
     sinceMs: z.number().exactOptional(),
   }),
 ])
 
-/** Readers of all gateways together; each browser with the console is one. */
+/** Subscribers across all gateways. Each open console counts as one. */
 const FEEDS_MAX = 500
 const WAITING_MAX = 2_000
 const PAST_MAX = 1_000
-/** A follower that does not ask for so long does not come back. */
+/** A subscriber that has not polled for this long is removed. */
 const FORGOTTEN_AFTER_MS = 30_000
 
 interface Feed {
   events: EventView[]
   readonly stop: () => void
-  /** Answers the question that waits. */
+  /** Completes the pending long-poll request. */
   wake: () => void
   askedMs: number
 }
@@ -70,14 +70,14 @@ export class EventFeeds {
   }
 
   #open(name: string, filter: EventQuery): void {
-    if (this.#feeds.size >= FEEDS_MAX) throw new Error(`${FEEDS_MAX} readers follow its events already`)
+    if (this.#feeds.size >= FEEDS_MAX) throw new Error(`the limit of ${FEEDS_MAX} event subscribers has been reached`)
     const feed: Feed = {
       events: [],
       askedMs: this.#clock.nowMs(),
       wake: () => {},
       stop: this.#port.follow(filter, (events) => {
         feed.events.push(...events)
-        // The newest tell more of what is going on.
+        // On overflow, drop the oldest events.
         feed.events.splice(0, Math.max(0, feed.events.length - WAITING_MAX))
         feed.wake()
       }),
@@ -88,7 +88,7 @@ export class EventFeeds {
 
   async #next(feed: Feed, waitMs: number): Promise<readonly EventView[]> {
     feed.askedMs = this.#clock.nowMs() + waitMs
-    // A question that was asked before has been given up.
+    // A new request supersedes any pending one.
     feed.wake()
     if (feed.events.length === 0) {
       await new Promise<void>((resolve) => {

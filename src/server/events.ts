@@ -1,7 +1,4 @@
-/**
- * Events in composition roots: the bus that applications make for themselves, on the real clock, and the one of a store process with its outputs and its
- * history.
- */
+/** Creates event buses: one for embedding applications, and one with log output and history for server processes. */
 import path from 'node:path'
 import { EVENT_CATALOGUE, type LogLevel } from '../base/index.ts'
 import type { EventsPort } from '../gateway/index.ts'
@@ -19,24 +16,32 @@ import {
 import { systemClock } from './system.ts'
 
 export interface CreateEventsOptions {
-  /** Who emits the application's own events, as it stands in their field `store`. */
+  /** The `store` field of the application's own events. Defaults to `app`. */
   readonly source?: string
   readonly outputs?: readonly EventSubscription[]
 }
 
-/** A bus for `openStore` and `createCluster`. Its maker closes it, after the stores. */
+/**
+ * Creates a bus for `openStore` and `createCluster`. Close it after closing the stores.
+ *
+ * @example
+ * const events = createEvents({ outputs: [{ output: consoleOutput() }] })
+ * const db = await openStore('./data', { events })
+ */
 export function createEvents(options: CreateEventsOptions = {}): EventBus {
   return new EventBus({ store: options.source ?? 'app', clock: systemClock, outputs: options.outputs ?? [] })
 }
 
-/** The events of a store process. */
 export interface ProcessEvents {
   readonly bus: EventBus
-  /** Undefined until `keepHistory`. */
+  /** Returns undefined until `keepHistory` has completed. */
   history(): EventHistory | undefined
-  /** The data directory is ours: from now on, and from the first event on, its history is kept there. Undefined keeps it in memory. */
+  /**
+   * Opens the history and writes the events buffered so far. Call it after locking the data directory, or pass
+   * undefined to keep the history in memory.
+   */
   keepHistory(dir: string | undefined): Promise<void>
-  /** What is told on standard error, and how; and what is weak enough to be left out of the history. */
+  /** Sets the log level, the log format and the minimum level of the history. */
   adjust(level: LogLevel, format: LogFormat, historyLevel: LogLevel): void
   close(): Promise<void>
 }
@@ -83,7 +88,7 @@ function linesOf(format: LogFormat): EventOutput {
   return format === 'json' ? jsonOutput() : consoleOutput()
 }
 
-/** What the gateway shows of them. */
+/** Adapts the bus and its history for the gateway. */
 export function eventsPort({ bus, history }: ProcessEvents): EventsPort {
   return {
     types: Object.keys(EVENT_CATALOGUE),

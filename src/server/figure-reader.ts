@@ -1,4 +1,4 @@
-/** Makes figures of what the parts of a store count: rates, and how long things took, since it looked last. Counters begin at zero with the process, and so does this. */
+/** Converts cumulative counters and histograms into per-interval rates and quantiles for the metric history. */
 import { quantileOf, SECONDS_BOUNDS } from '../base/index.ts'
 import type { Figures, HistogramSample } from '../observe/index.ts'
 import type { StoreReading } from './read-metrics.ts'
@@ -15,7 +15,7 @@ export class FigureReader {
   readonly #counts = new Map<string, Float64Array>()
   #passedSeconds = 1
 
-  /** `passedMs`: since it was called last. */
+  /** `passedMs` is the time since the previous call. The first call compares with zero. */
   read(reading: StoreReading, requests: Iterable<HistogramSample>, passedMs: number): Figures {
     this.#passedSeconds = Math.max(1, passedMs) / 1000
     const syncs = this.#durations('sync', [...reading.storage_sync_duration_seconds])
@@ -51,7 +51,7 @@ export class FigureReader {
     }
   }
 
-  /** `samples`: by route, method and status, of the routes for data. */
+  /** `samples` are the latency histograms of the data routes. */
   #requests(samples: readonly HistogramSample[]): Figures {
     const rate = (name: string, isCounted: (status: number) => boolean): number => {
       const counted = samples.filter(({ labels }) => isCounted(Number(labels[2])))
@@ -92,7 +92,7 @@ export class FigureReader {
   }
 }
 
-/** All of them together; they have the same buckets. */
+/** Sums histograms that have the same buckets. */
 function countsOf(samples: readonly HistogramSample[]): Float64Array {
   const sum = new Float64Array(SECONDS_BOUNDS.length + 1)
   for (const { histogram } of samples)

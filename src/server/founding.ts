@@ -5,16 +5,16 @@ import { INITIAL_INDEX, wrongDirectoryMessage } from '../store/index.ts'
 import type { Transport } from '../transport/index.ts'
 
 /**
- * May a store with an empty directory found the cluster together with the other founders, or does the cluster exist already? A store
- * that lost its data must not take part in elections as if it had never voted: it could help to elect a leader that misses what was
- * acknowledged. Its own directory cannot tell it, and neither can silence, so it asks the others until it knows.
+ * Decides whether a store with an empty directory may bootstrap the cluster. A store that lost its data must not vote
+ * as if it were new, because it could elect a leader that lacks acknowledged writes. Neither an empty directory nor a
+ * timeout distinguishes the two cases, so it polls the other initial members until it has proof.
  */
 export type FoundingVerdict =
-  /** Most of the founders, this one among them, have never held anything of a cluster. */
+  /** Bootstrap: a majority of the initial members, including this one, has no cluster state. */
   | { readonly kind: 'found' }
-  /** The cluster exists and does not know this store, or only by name: it joins through the map. */
+  /** The cluster exists and has no conflicting record of this store, so it joins through the shard map. */
   | { readonly kind: 'join' }
-  /** The cluster knows this store id with other data. */
+  /** The store id is registered with a different data directory. */
   | { readonly kind: 'refuse'; readonly reason: string }
 
 const ATTEMPT_TIMEOUT_MS = 500
@@ -22,15 +22,15 @@ const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 500
 
 /**
- * Resolves when enough founders have answered; stays pending while most of them are silent, and for ever once the transport is closed. As long as
- * fewer than half of the founders lose their data, a majority of new ones cannot be found again after the first time.
+ * Resolves when enough members have responded, and never resolves if the transport closes first. A second bootstrap is
+ * impossible as long as only a minority of the initial members loses its data.
  */
 export function judgeFounding(options: {
   readonly clock: Clock
   readonly transport: Transport
   readonly id: StoreId
   readonly incarnation: string
-  /** The stores of the placement driver's group at its founding. */
+  /** The initial members of the placement group. */
   readonly founders: readonly StoreId[]
 }): Promise<FoundingVerdict> {
   const { clock, transport, id, incarnation, founders } = options
@@ -61,7 +61,7 @@ export function judgeFounding(options: {
         } else if (map.map !== undefined) {
           end(judgeMap(map.map, id, incarnation))
         } else {
-          // It knows no map: as new as we are, or just restarted.
+          // A member without a map is either new or has just restarted.
           request(founder, { kind: 'describe-replica', shard: PLACEMENT_SHARD }, (replica) => {
             if (isNewFounder(replica)) newOnes.add(founder)
             else newOnes.delete(founder)
@@ -76,7 +76,7 @@ export function judgeFounding(options: {
   })
 }
 
-/** Has no replica of the placement driver's group, or one that was founded a moment ago and holds nothing yet. */
+/** A member is new if it has no placement replica, or a freshly bootstrapped one without entries. */
 function isNewFounder(reply: Reply | undefined): boolean {
   if (reply?.kind === 'error') return reply.error.code === 'SHARD_NOT_FOUND'
   if (reply?.kind !== 'describe-replica') return false
@@ -86,7 +86,7 @@ function isNewFounder(reply: Reply | undefined): boolean {
   )
 }
 
-/** What a map says of a store that wants to begin with this data. */
+/** Checks a store's incarnation against its registration in the shard map. */
 export function judgeMap(map: ShardMap, id: StoreId, incarnation: string): FoundingVerdict {
   const known = map.stores.find((store) => store.id === id)
   if (known === undefined || known.incarnation === '' || known.incarnation === incarnation) return { kind: 'join' }

@@ -1,10 +1,10 @@
-/** What the configuration says of a gateway, in the gateway's own terms, and which of it a reload may change. The same with a store behind it and without. */
+/** Maps the configuration to gateway options, and applies reloads. Used by stores and storeless gateways. */
 import { bytesToLatin1, type EventSink, utf8Encode } from '../base/index.ts'
 import type { AccessToken, Gateway, GatewayOptions } from '../gateway/index.ts'
 import { type Config, digestOf } from './config/index.ts'
 import { loadGatewayTls } from './gateway-tls.ts'
 
-/** Reads the files of `gateway.tls`; throws an Error that names the setting when one cannot be used. */
+/** Reads the TLS files. Throws an error that names the setting if one is unusable. */
 export function gatewaySettings(config: Config): Pick<GatewayOptions, 'listen' | 'tokens' | 'cors' | 'tls'> {
   const { listen, cors } = config.gateway
   const tls = loadGatewayTls(config)
@@ -16,7 +16,7 @@ export function gatewaySettings(config: Config): Pick<GatewayOptions, 'listen' |
   }
 }
 
-/** The limits that may change while the gateway runs. */
+/** Applies the limits that can change at run time. */
 export function limitGateway(face: Gateway, { gateway: { limits } }: Config): void {
   face.setLimits({
     valueBytesMax: limits.valueBytes,
@@ -27,14 +27,14 @@ export function limitGateway(face: Gateway, { gateway: { limits } }: Config): vo
   })
 }
 
-/** Takes tokens and certificates; everything else stays as it was started. Answers why nothing was taken, if so. */
+/** Reloads tokens and certificates. On failure, changes nothing and returns the reason. */
 export function reloadGateway(
   face: Gateway,
   { gateway: started }: Config,
   changed: Config,
   events: EventSink,
 ): string | undefined {
-  // Whether no tokens are safe was judged for the address in the file, and it is the old one that listens.
+  // The authentication settings were validated for the new address, but the old one is still listening.
   if (changed.gateway.listen.text !== started.listen.text) {
     return `gateway.listen has changed from ${started.listen.text} to ${changed.gateway.listen.text}, which needs a restart`
   }
@@ -43,13 +43,13 @@ export function reloadGateway(
     (tls?.caFile === undefined) !== (started.tls?.caFile === undefined) ||
     (tls === null) !== (started.tls === null)
   ) {
-    return 'gateway.tls is switched on or off, or its caFile, which needs a restart'
+    return 'enabling or disabling gateway.tls or its caFile needs a restart'
   }
   try {
     const renewed = loadGatewayTls(changed)
     if (renewed !== undefined) face.setTls(renewed)
   } catch (error) {
-    // Files that cannot be used are the operator's to mend; those of before go on.
+    // Keep using the previous certificates.
     return error instanceof Error ? error.message : String(error)
   }
   face.setTokens(accessTokens(changed))

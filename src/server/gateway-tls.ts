@@ -1,10 +1,10 @@
-/** The files of `gateway.tls`, read at the start and at each reload. Their content is never part of an error or a log. */
+/** Loads the files of `gateway.tls` at startup and on reload. Their content never appears in errors or logs. */
 import { createSecureContext } from 'node:tls'
 import type { GatewayTls } from '../gateway/index.ts'
 import type { Config } from './config/index.ts'
 import { readTextFile } from './read-text-file.ts'
 
-/** Undefined where TLS is off; throws an Error that names the setting when a file cannot be used. */
+/** Returns undefined if TLS is disabled. Throws an error that names the setting if a file is unusable. */
 export function loadGatewayTls({ gateway }: Config): GatewayTls | undefined {
   if (gateway.tls === null) return undefined
   const { certFile, keyFile, caFile } = gateway.tls
@@ -16,7 +16,7 @@ export function loadGatewayTls({ gateway }: Config): GatewayTls | undefined {
   try {
     createSecureContext({ ...tls })
   } catch (error) {
-    // OpenSSL says what it does not like, such as a key for another certificate, and quotes nothing.
+    // OpenSSL's reason, such as a key mismatch, contains no key material.
     const reason = (error as { readonly reason?: string }).reason ?? (error as NodeJS.ErrnoException).code ?? 'unknown'
     throw new Error(
       `gateway.tls cannot be used: ${reason} (${certFile}, ${keyFile}${caFile === undefined ? '' : `, ${caFile}`})`,

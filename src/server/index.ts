@@ -1,4 +1,4 @@
-/** Composition roots: where the real world is plugged into the parts. */
+/** Composition roots, which connect the components to real disks, networks and clocks. */
 export { brokerTrouble } from './broker-host.ts'
 export { type ConnectOptions, connect } from './connect.ts'
 export {

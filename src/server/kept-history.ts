@@ -1,5 +1,6 @@
 /**
- * What a store remembers of itself for two weeks: its figures, taken every ten seconds, and beside them the events that explain a change of theirs. A disk that cannot keep them costs the store nothing else.
+ * Records a store's two-week metric history, sampled every ten seconds and annotated with events. Disk errors lose
+ * samples but do not affect the store.
  */
 import path from 'node:path'
 import { z } from 'zod'
@@ -16,10 +17,10 @@ import {
 
 const FOLDER = 'history'
 const MARKS_FOLDER = 'marks'
-/** Of a megabyte, of marks only: an election of a thousand shards a day for two weeks. */
+/** Segments of 1 MiB. Enough for a thousand elections per day for two weeks. */
 const MARK_SEGMENTS_MAX = 4
 
-/** What may change the course of a figure. Each is told by one store only, where several see it. */
+/** Events that can explain a change in a metric. Each is emitted by only one store, which avoids duplicates. */
 export const MARKS: readonly EventType[] = [
   'node_started',
   'node_stopping',
@@ -42,19 +43,19 @@ const querySchema = z.object({
   fromMs: z.number().min(0),
   stepMs: z.int().min(FIGURE_STEP_MS).max(FIGURES_KEPT_MS),
   steps: z.int().min(1).max(STEPS_MAX),
-  /** Of the marks: what happened a moment ago has no figures beside it yet. */
+  /** The end time for annotations, which may be later than the last sample. */
   untilMs: z.number(),
-  /** Those that this release does not know are passed over. */
+  /** Unknown names are ignored. */
   names: z.array(z.string()),
 })
 
 export interface KeptHistoryOptions {
-  /** Undefined keeps it in memory. */
+  /** If undefined, the history is kept in memory. */
   readonly dir: string | undefined
   readonly clock: Clock
   readonly bus: Pick<EventBus, 'add' | 'flush'>
   readonly events: EventSink
-  /** Takes the figures of the time since it was called last. */
+  /** Returns the sample for the interval since the previous call. */
   readonly read: (passedMs: number) => Figures
 }
 
@@ -78,7 +79,7 @@ export class KeptHistory {
     this.#arm()
   }
 
-  /** Where the directory cannot be used, it lives in memory, and an event says so. */
+  /** If the directory is unusable, emits `history_failed` and falls back to memory. */
   static async open(options: KeptHistoryOptions): Promise<KeptHistory> {
     const { dir, clock, events } = options
     const wallMs = (): number => clock.wallMs()
@@ -121,11 +122,11 @@ export class KeptHistory {
     await this.#figures.close()
   }
 
-  /** At the end of each step of the clock on the wall, which all stores share. */
+  /** Aligns samples to the wall clock, so that all stores use the same intervals. */
   #arm(): void {
     const { clock } = this.#options
     const leftMs = FIGURE_STEP_MS - (clock.wallMs() % FIGURE_STEP_MS)
-    // A timer that fires early would meet the same end again.
+    // If the timer fired early, skip to the next boundary to avoid a duplicate sample.
     this.#timer = clock.after(leftMs < FIGURE_STEP_MS / 10 ? leftMs + FIGURE_STEP_MS : leftMs, () => {
       this.#take()
       this.#arm()
@@ -145,7 +146,7 @@ export class KeptHistory {
           this.#isBroken = false
         },
         (error: unknown) => {
-          // A full or broken disk ends the store elsewhere; here it costs figures. It is told once, until it has worked again.
+          // Report only the first of consecutive failures. The storage layer decides whether the store must stop.
           if (!this.#isBroken) events.emit({ type: 'history_failed', data: { error: String(error) } })
           this.#isBroken = true
         },

@@ -1,6 +1,7 @@
 /**
- * How late this process's timers fire, which is how long whatever arrives has to wait. Node's own monitor wakes the process at each look, and that would be most of what an idle store does: this one
- * looks often only while there is work. So a pause of an idle one may look shorter than it was, by a quarter of a second at most.
+ * Measures event loop delay. Node's own monitor wakes the process so often that it would dominate an idle store's CPU
+ * use, so this one samples frequently only under load. A pause of an idle process may be under-reported by up to 250
+ * ms.
  */
 import { createHistogram, performance, type RecordableHistogram } from 'node:perf_hooks'
 import { type Clock, type Timer, untilBeat } from '../base/index.ts'
@@ -8,7 +9,7 @@ import type { LateTimers } from '../observe/index.ts'
 
 const BUSY_LOOK_MS = 50
 const IDLE_LOOK_MS = 250
-/** The share of its time for which a process is busy. */
+/** The event loop utilisation above which the process counts as busy. */
 const BUSY = 0.1
 const NS_PER_MS = 1e6
 
@@ -17,7 +18,7 @@ export class LoopDelay implements LateTimers {
   readonly #histogram: RecordableHistogram = createHistogram()
   #utilization = performance.eventLoopUtilization()
   #isBusy = false
-  /** Judged by as long a time as an idle process rests: the few milliseconds of one look at a store's groups are no work. */
+  /** Utilisation is measured over a full idle interval, so that a brief periodic task does not count as load. */
   #judgedMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
 

@@ -2,8 +2,8 @@ import { PLACEMENT_SHARD, type Shard } from '../../shard-map/index.ts'
 import { KvMachine, PlacementMachine, type StateMachine, UnreadableStateError } from '../machine/index.ts'
 
 /**
- * Which state machine a group runs, and how it comes back from its saved state. Throws `UnreadableStateError`: going on without that state would be going on
- * with other data than the other replicas have.
+ * Creates or restores a group's state machine. Throws `UnreadableStateError` if the saved state is invalid, because
+ * continuing without it would make the replica diverge.
  */
 export function createMachine(shard: Shard, saved: Uint8Array): StateMachine {
   if (shard.id === PLACEMENT_SHARD) {

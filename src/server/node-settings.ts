@@ -5,7 +5,7 @@ import type { Whereabouts } from '../protocol/index.ts'
 import type { Config, SettingSource } from './config/index.ts'
 import type { NodeOptions } from './node.ts'
 
-/** What the configuration says to each part of a store, in the words of that part. Called by `startNode`; opens nothing. */
+/** Maps the configuration to node options. */
 
 type Settings = Omit<
   NodeOptions,
@@ -52,7 +52,7 @@ export function nodeSettings(
   }
 }
 
-/** Where this process runs, for people who meet another one under the same id. */
+/** Describes this process for identity conflict messages. */
 export function whereabouts({ storage, store }: Config): Whereabouts {
   return {
     host: hostname(),

@@ -1,4 +1,4 @@
-/** What a store keeps its log, data and identity on: a data directory of its own, or memory. */
+/** Opens a store's storage, either a data directory or memory. */
 import path from 'node:path'
 import type { Clock, Logger, Random } from '../base/index.ts'
 import {
@@ -19,11 +19,11 @@ import {
 import { uniqueName } from './system.ts'
 
 export interface StorageOptions {
-  /** Of the store. */
+  /** The store id. */
   readonly id: string
-  /** Whose the data directory is then; absent where a program opens a store on its own. */
+  /** The cluster that owns the directory. Absent for embedded stores. */
   readonly clusterId?: string
-  /** Where everything durable lives; undefined keeps everything in memory. */
+  /** The data directory. If undefined, everything is kept in memory. */
   readonly dir: string | undefined
   readonly engine: 'classic-level' | 'rocksdb' | 'memory'
   readonly segmentBytes: number
@@ -32,22 +32,22 @@ export interface StorageOptions {
   readonly logger: Logger
 }
 
-/** Where a store keeps what must survive it: the directory of a real one, or a simulated disk. */
+/** A store's durable storage: a real directory or a simulated disk. */
 export interface NodeStorage {
-  /** Identifies the data: another one under the same store id means that data was lost. */
+  /** Identifies the data directory. A new incarnation under the same store id means that data was lost. */
   readonly incarnation: string
   openLog(): LogStore
   readonly engine: DataEngine
   readonly formatMark: FormatMark
-  /** Where stamps are written down; absent where nothing is kept. */
+  /** Stores the directory generation. Absent for in-memory storage. */
   readonly stamps?: SmallRecord
-  /** Where reports of recoveries stay; absent where nothing is kept. */
+  /** Stores recovery reports. Absent for in-memory storage. */
   readonly reports?: SmallRecord
-  /** How full the disk is; absent where there is none. */
+  /** Reports disk usage. Absent for in-memory storage. */
   readonly space?: () => Promise<DiskSpace | undefined>
-  /** The process may run as this store. */
+  /** Called once the process has successfully claimed its store id. */
   join?(): void
-  /** Called last, when nothing is open any more. */
+  /** Called last, after the log and the engine are closed. */
   release(): Promise<void>
 }
 
@@ -55,7 +55,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   const { dir, engine, id, clusterId, random, logger, segmentBytes } = options
   if (dir === undefined || engine === 'memory') {
     return {
-      // In memory, a restart loses everything: such a store must never look like the one it was.
+      // A restart loses all in-memory data, so it must produce a new incarnation.
       incarnation: uniqueName(),
       openLog: () => new MemoryLog((run) => options.clock.soon(run)),
       engine: { kind: 'memory', disk: new MemoryDisk() },

@@ -16,51 +16,51 @@ import { type NodeStorage, openStorage, type StorageOptions } from './node-stora
 import { VERSION } from './version.ts'
 
 /**
- * Composes one store from its parts: directory, log, data, transport, placement driver, router. It owns the order in which they begin and
- * end, and nothing else. `startNode` puts a gateway on top; `openStore` and `createCluster` use it as it is.
+ * Composes a store from its directory, log, data store, transport, placement driver and router, and controls their
+ * startup and shutdown order. `startNode` adds a gateway; `openStore` and `createCluster` use the node directly.
  */
 export interface NodeOptions extends StorageOptions {
-  /** The gateway's `host:port`, as others should reach it; empty when there is none. */
+  /** The gateway's advertised `host:port`, or empty if there is no gateway. */
   readonly address: string
   readonly labels: Readonly<Record<string, string>>
   readonly overlayBytes: number
-  /** When the disk counts as nearly full; the defaults of the configuration when absent. */
+  /** The disk reserve and warning thresholds. Uses the configuration defaults if absent. */
   readonly diskLimits?: DiskLimits
-  /** For the latest changes of watched shards; the default of the configuration when absent. */
+  /** The size of the change history. Uses the configuration default if absent. */
   readonly watchHistoryBytes?: number
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
   readonly raft: RaftSettings
-  /** What the placement driver goes by where the cluster's own settings say nothing. */
+  /** Placement settings that apply unless overridden cluster-wide. */
   readonly placement?: PlacementDefaults
-  /** Which settings the cluster may be given while it runs; those of the placement driver when absent. */
+  /** Validates cluster-wide settings. By default, only placement settings are accepted. */
   readonly acceptsSetting?: (name: string, value: JsonValue) => boolean
   readonly events: EventSink
-  /** Absent: nothing is traced. */
+  /** Enables tracing. */
   readonly tracer?: Tracer
-  /** What the process remembers besides the store itself; see `StoreOptions`. */
+  /** Serves diagnostics queries; see `StoreOptions`. */
   readonly recall?: StoreOptions['recall']
-  /** Opens what notes the messages between stores; called once the data directory is ours. */
+  /** Called after the data directory is locked. */
   readonly openRpcLog?: () => Promise<RpcRecorder | undefined>
-  /** The identity of the data directory goes into every frame. `instance` is there where `shared` is. */
+  /** Every frame carries the incarnation. `instance` is passed if `shared` is set. */
   readonly openTransport: (
     incarnation: string,
     instance?: Pick<TransportOptions, 'session' | 'admit'>,
   ) => Promise<Transport>
-  /** Absent where no other process can have the same id. */
+  /** Enables identity checks. Omit it if no other process can have the same id. */
   readonly shared?: SharedId
   /**
-   * A cluster that this store founds uses every format as soon as all its stores can, not at the first use of what needs one: nobody goes back to an older release with a new cluster, and the first watch
-   * or lifetime would have to wait for a store that has died by then.
+   * Makes a newly bootstrapped cluster upgrade its format version as soon as all stores support it, instead of on first
+   * use. A new cluster needs no downgrade path, and a store failure could otherwise block the first watch or TTL.
    */
   readonly beginsWithNewestFormat?: boolean
 }
 
-/** For a store whose id other processes could have, too, by mistake or because its directory was copied. */
+/** Options for detecting a duplicate store id, caused by misconfiguration or a copied directory. */
 export interface SharedId {
-  /** For people. */
+  /** The cluster id, for error messages. */
   readonly cluster: string
   readonly whereabouts: Whereabouts
-  /** A transport under an address that nobody else has, to ask before this process speaks under its id. */
+  /** Opens a transport with a unique temporary address, used to claim the store id. */
   readonly openAsker: () => Promise<Transport>
 }
 
@@ -71,21 +71,21 @@ export interface Node {
   readonly log: LogStore
   readonly data: DataStore
   readonly transport: Transport
-  /** Resolves with the reason when the store can no longer go on; the process should end. */
+  /** Resolves on a fatal error, after which the process should exit. */
   readonly failed: Promise<Error>
-  /** Empty when the store can serve. */
+  /** Returns the reasons why the store is not ready, or an empty list. */
   notReady(): string[]
   close(): Promise<void>
 }
 
-/** What a root that brings its own storage does not have to say. */
+/** The options of a caller that supplies its own storage. */
 type ComposeOptions = Omit<NodeOptions, 'dir' | 'engine' | 'segmentBytes'>
 
 export async function openNode(options: NodeOptions): Promise<Node> {
   return composeNode(options, await openStorage(options))
 }
 
-/** The node on storage that somebody else has prepared, which it releases at its end; for roots that bring their own disk. */
+/** Composes a node on storage supplied by the caller, and releases that storage on close. */
 export async function composeNode(options: ComposeOptions, storage: NodeStorage): Promise<Node> {
   const { id, clock, tracer } = options
   const closers = new Closers()
@@ -118,26 +118,26 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
   }
 }
 
-/** What every step of the composition needs. */
+/** State shared by all startup steps. */
 interface Composition {
   readonly options: ComposeOptions
   readonly storage: NodeStorage
   readonly closers: Closers
-  /** The store can no longer go on. */
+  /** Reports a fatal error. */
   readonly fail: (error: Error) => void
 }
 
-/** What a store stands on. */
+/** The open resources that a store depends on. */
 interface Ground extends Composition {
   readonly log: LogStore
   readonly data: DataStore
   readonly transport: Transport
-  /** Where other processes could have the same id: the transport, which does not speak under the id yet, and one to ask with before it does. */
+  /** With identity checks, `late` stays disconnected until the id has been claimed through `asking`. */
   readonly late: LateTransport | undefined
   readonly asking: Promise<Transport> | undefined
 }
 
-/** The store answers for its identity from the beginning; who knows it comes later, and only where others could have the id. */
+/** A late-bound reference: the store is created before its identity guard, which exists only with identity checks. */
 interface Identity {
   presence: Presence | undefined
 }
@@ -145,7 +145,7 @@ interface Identity {
 async function openGround(composition: Composition): Promise<Ground> {
   const { options, storage, closers, fail } = composition
   const { id, clock, shared } = options
-  // It finds the broker while log and data are read.
+  // Connect to the broker in parallel with opening the log and the data.
   const asking = shared?.openAsker()
   closers.add(async () => (await asking?.catch(() => undefined))?.close())
   const log = storage.openLog()
@@ -164,7 +164,7 @@ async function openGround(composition: Composition): Promise<Ground> {
   return { ...composition, log, data, transport, late, asking }
 }
 
-/** The store, connected with its transport and not started yet. */
+/** Creates the store and connects it to its transport, without starting it. */
 async function createStore(ground: Ground, identity: Identity): Promise<Store> {
   const { options, storage, log, data, transport, fail } = ground
   const { id, address, labels, bootstrap, clock, random, events, logger, raft, tracer } = options
@@ -192,7 +192,7 @@ async function createStore(ground: Ground, identity: Identity): Promise<Store> {
     recovery: new RecoveryRecords(() => identity.presence, storage.reports),
     onFatal: fail,
   })
-  // From when it is open others are answered, at first only that nothing is known yet.
+  // The store responds to peers as soon as the transport is open, even before it has any state.
   transport.start({
     onItems: (from, lane, items, theirs) => store.onItems(from, lane, items, theirs),
     onRequest: (request) => store.onRequest(request),
@@ -205,7 +205,7 @@ async function createStore(ground: Ground, identity: Identity): Promise<Store> {
   return store
 }
 
-/** Starts the store: at once, or when it is known that no other process lives under its id. */
+/** Starts the store, after claiming its id if identity checks are enabled. */
 async function startStore(ground: Ground, store: Store, identity: Identity): Promise<void> {
   const { options, closers, transport, late, asking } = ground
   const { bootstrap, clock, logger, events, shared, placement: defaults, acceptsSetting } = options
@@ -220,7 +220,7 @@ async function startStore(ground: Ground, store: Store, identity: Identity): Pro
   })
   const start = async (): Promise<void> => {
     const found = await mayFound(ground, store)
-    // It may have met another process under its id by now.
+    // Another instance may have superseded this one during the wait.
     if (closers.isClosing || store.state !== 'starting') return
     await store.start(placement, found, identity.presence?.setBack)
     if (found && options.beginsWithNewestFormat) store.formats.wantNewest()
@@ -250,15 +250,15 @@ async function startUnderSharedId(
   closers.add(async () => {
     presence.close()
     await asker.close()
-    // Whatever it met was told where it was awaited.
+    // Any error has already been reported below.
     await taken.catch(() => {})
   })
   const isInTime = await Promise.race([taken.then(() => true), patience(options.clock, START_PATIENCE_MS)])
-  // There is no broker, or somebody who has the id does not answer. It waits, and people and probes can see that it does.
+  // The broker or the id's current holder is unresponsive. Continue in the background, so that probes report the wait.
   if (isInTime === undefined) taken.catch(fail)
 }
 
-/** What is open, to be closed in the opposite order. */
+/** Closes resources in reverse order of opening. */
 class Closers {
   readonly #closers: (() => Promise<void>)[] = []
   #closing: Promise<void> | undefined
@@ -276,7 +276,7 @@ class Closers {
     return this.#closing
   }
 
-  /** All of them, whatever becomes of those before: a disk that fails at the end must not keep connections open and the directory locked. */
+  /** Continues after a failure, so that a disk error cannot leave connections open or the directory locked. */
   async #closeInReverse(): Promise<void> {
     const failures: unknown[] = []
     for (const close of [...this.#closers].reverse()) await close().catch((error: unknown) => failures.push(error))
@@ -307,7 +307,7 @@ function presenceOf({ options, shared, storage, log, data, transport }: SharedGr
   })
 }
 
-/** From a process that asks to one that speaks under its id; see `Presence`. */
+/** Runs the startup sequence of `IdentityGuard`. */
 async function takePlace(
   { options, storage, closers, late }: SharedGround,
   presence: Presence,
@@ -324,7 +324,7 @@ async function takePlace(
   if (!closers.isClosing) presence.watch()
 }
 
-/** Whether this store may found the cluster with the others. Rejects when the cluster exists and must not have it. */
+/** Returns whether this store may bootstrap the cluster. Rejects if its id is registered with other data. */
 async function mayFound({ options, storage, log, data, transport, fail }: Ground, store: Store): Promise<boolean> {
   const { id, clock } = options
   const { incarnation } = storage
@@ -336,7 +336,7 @@ async function mayFound({ options, storage, log, data, transport, fail }: Ground
   const asked = judgeFounding({ clock, transport, id, incarnation, founders })
   const verdict = await Promise.race([asked, patience(clock, FOUNDING_PATIENCE_MS)])
   if (verdict?.kind === 'refuse') throw new Error(verdict.reason)
-  // Most founders are silent: it runs, and waits for them, so that people and probes can see why it is not ready.
+  // No majority has responded yet. Keep waiting in the background, so that probes can report why it is not ready.
   if (verdict === undefined)
     asked.then((late) => {
       if (late.kind === 'refuse') fail(new Error(late.reason))
@@ -348,9 +348,9 @@ async function mayFound({ options, storage, log, data, transport, fail }: Ground
   return verdict?.kind === 'found'
 }
 
-/** How long a new store waits for the other founders before it begins without having founded anything. */
+/** How long startup waits for the bootstrap decision before continuing without it. */
 const FOUNDING_PATIENCE_MS = 1_500
-/** How long a start may take before the store is shown to people as one that waits. */
+/** How long startup waits for the identity check before the gateway opens and reports "not ready". */
 const START_PATIENCE_MS = 3_000
 
 function patience(clock: Clock, forMs: number): Promise<undefined> {

@@ -1,4 +1,4 @@
-/** How this process fares, since somebody looked last: how late its event loop was, how long it collected garbage, how much of the processor it used. */
+/** Samples event loop delay, garbage collection, CPU and memory for the metric history. */
 import { PerformanceObserver, performance } from 'node:perf_hooks'
 import type { Clock } from '../base/index.ts'
 import type { Figures } from '../observe/index.ts'

@@ -7,17 +7,17 @@ import type { Feeds } from './feeds/index.ts'
 import type { Node } from './node.ts'
 import { COMMIT, VERSION } from './version.ts'
 
-/** The numbers of one node, as its parts count them, for a scrape. */
+/** Collects the current metric values from a node's components. */
 export interface MeteredParts {
   readonly node: Node
   readonly events: Pick<EventBus, 'stats'>
   readonly rpcLog: Pick<RpcLog, 'rows' | 'dropped'>
   readonly feeds: Feeds['describe']
-  /** HTTP requests without an answer. */
+  /** The number of HTTP requests in progress. */
   readonly inflight: () => number
 }
 
-/** Without the series of single groups: to choose those, all groups are sorted. */
+/** Omits the per-group series, which require sorting all groups. */
 export type StoreReading = Omit<PartReading, keyof ReturnType<typeof readGroups>>
 
 export function readMetrics(parts: MeteredParts): PartReading {
@@ -50,14 +50,14 @@ export function readStore({ node, events, rpcLog, feeds, inflight }: MeteredPart
   }
 }
 
-/** What a gateway without a store can count. */
+/** Collects the metrics that apply to a storeless gateway. */
 export function readGatewayMetrics(parts: {
   readonly router: Router
   readonly transport: Transport
   readonly events: Pick<EventBus, 'stats'>
   readonly isReady: boolean
   readonly feeds: Feeds['describe']
-  /** HTTP requests without an answer. */
+  /** The number of HTTP requests in progress. */
   readonly inflight: number
 }): Partial<PartReading> {
   return {
@@ -100,7 +100,7 @@ function readEvents({ events: { stats } }: { readonly events: Pick<EventBus, 'st
 
 function readGroups(replicas: readonly Replica[]) {
   const groups = busiest(replicas.map((replica) => ({ replica, commitIndex: replica.raft.commitIndex })))
-  /** What is not known is left out: 0 would look like a loss. */
+  /** Omits unknown values, because 0 would look like data loss. */
   const each = (value: (replica: Replica) => number | undefined): Sample[] =>
     groups.flatMap(({ replica }) => {
       const known = value(replica)
@@ -151,7 +151,7 @@ function readStorage({ store, log, data }: Node, totals: Totals) {
     storage_log_size_bytes: stats.bytes,
     storage_overlay_bytes: data.overlayBytes,
     storage_flush_duration_seconds: [{ labels: [], histogram: store.loop.stats.flushSeconds }],
-    // NaN is what nobody knows: 0 would be an alarm.
+    // Unknown values are NaN, because 0 would trigger alerts.
     storage_data_bytes: store.isSized ? totals.bytes : Number.NaN,
     storage_disk_capacity_bytes: disk?.capacityBytes ?? Number.NaN,
     storage_disk_available_bytes: disk?.availableBytes ?? Number.NaN,
@@ -211,7 +211,7 @@ function readPlacement({ store }: Node) {
   }
 }
 
-/** In the order of the numbers that stand for them. */
+/** The index is the value of the `raft_state` metric. */
 const ROLES = ['follower', 'candidate', 'leader', 'learner'] as const
 
 function roleOf(replica: Replica): (typeof ROLES)[number] {
@@ -222,7 +222,7 @@ function roleOf(replica: Replica): (typeof ROLES)[number] {
 
 type Totals = ReturnType<typeof totalsOf>
 
-/** In one pass: with thousands of replicas, each pass finds none of them in the processor's cache. */
+/** Uses a single pass, because thousands of replicas do not fit in the CPU cache. */
 function totalsOf(replicas: Iterable<Replica>) {
   const roles = { follower: 0, candidate: 0, leader: 0, learner: 0 }
   const totals = { roles, leaderless: 0, unapplied: 0, queued: 0, writes: 0, reads: 0, bytes: 0 }

@@ -1,10 +1,10 @@
-/** Text files that settings and options name: read whole, in whatever encoding they say they are. */
+/** Reads a UTF-8 or UTF-16 file named by a setting or option. */
 import { readFileSync } from 'node:fs'
 import { decodeTextFile, fileFailure } from '../base/index.ts'
 
 export type ReadText =
   | { readonly ok: true; readonly text: string }
-  /** `why` is a sentence without its beginning; `line` is given where one is to blame. */
+  /** `why` is printed after the file name. `line` is set for decoding errors. */
   | { readonly ok: false; readonly why: string; readonly line?: number }
 
 export function readTextFile(file: string): ReadText {
@@ -12,7 +12,7 @@ export function readTextFile(file: string): ReadText {
   try {
     bytes = readFileSync(file)
   } catch (error) {
-    // Like a file that cannot be understood, one that cannot be read is for its owner to mend.
+    // An unreadable file is a configuration error, not a crash.
     return { ok: false, why: `cannot be read: ${fileFailure(error)}` }
   }
   const decoded = decodeTextFile(bytes)

@@ -1,4 +1,4 @@
-/** Tells when a store becomes ready and when it ceases to be, from a look every second. */
+/** Polls readiness every second, and emits an event when it changes. */
 import { type Clock, type EventSink, type Timer, untilBeat } from '../base/index.ts'
 
 const LOOK_MS = 1_000

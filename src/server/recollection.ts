@@ -1,4 +1,6 @@
-/** What a process remembers, by the names under which others ask for it. The store that answers them is there before what is remembered can be opened, so each part joins when it is. */
+/**
+ * Dispatches diagnostics queries by name. Handlers register late, because the store starts before their data is open.
+ */
 import type { Recall } from '../gateway/index.ts'
 import type { Recalled } from '../protocol/index.ts'
 
@@ -13,7 +15,7 @@ export class Recollection {
 
   readonly recall: Recall = async (what, query) => this.#tellers.get(what)?.(what, query)
 
-  /** Answers those that wait, and writes down what there is to write. Idempotent. */
+  /** Completes pending requests and flushes all handlers. Idempotent. */
   async close(): Promise<void> {
     this.#tellers.clear()
     await Promise.all(this.#closers.splice(0).map((close) => close()))

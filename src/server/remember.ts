@@ -1,4 +1,4 @@
-/** Opens what a store process remembers for people, in its data directory beside log and data: slow requests, and the history of its figures. Its events are kept already. */
+/** Opens a store's slow-request log, event feeds and metric history, and registers their query handlers. */
 import type { EventsPort } from '../gateway/index.ts'
 import type { MetricsPage } from '../observe/index.ts'
 import type { Config } from './config/index.ts'
@@ -13,7 +13,7 @@ import { SlowRequests } from './slow-requests.ts'
 import type { Surroundings } from './surroundings.ts'
 import { systemClock as clock } from './system.ts'
 
-/** A store that took so much of a slow request has a part in that: it is slow for its caller before it is for the store that leads. */
+/** The leader records timings from a quarter of the threshold, because it sees only part of the client's latency. */
 const PART_OF_SLOW = 4
 
 export async function remember(parts: {

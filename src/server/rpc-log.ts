@@ -1,4 +1,4 @@
-/** The RPC log of a store process, as its settings want it now: it is opened, closed and opened with other bounds while the store runs. */
+/** Enables, disables and resizes the RPC log as its settings change at run time. */
 import path from 'node:path'
 import type { Clock, EventSink, RpcKind, RpcRecorder } from '../base/index.ts'
 import { type Call, type CallFilter, type CallPosition, type CallStats, RpcLog } from '../observe/index.ts'
@@ -13,7 +13,7 @@ export class SwitchedRpcLog implements RpcRecorder {
   #recorder: RpcRecorder | undefined
   #maxRows = 0
   #isClosed = false
-  /** Changes are made one after the other. */
+  /** Serialises reconfigurations. */
   #changing: Promise<void> = Promise.resolve()
 
   constructor(clock: Clock, events: EventSink) {
@@ -33,7 +33,7 @@ export class SwitchedRpcLog implements RpcRecorder {
     return this.#log?.dropped ?? 0
   }
 
-  // On the hot path: the arguments are written out, because a rest parameter is an array per message.
+  // The parameters are explicit, because a rest parameter would allocate an array per message.
   note(
     kind: RpcKind,
     peer: string,
@@ -59,12 +59,12 @@ export class SwitchedRpcLog implements RpcRecorder {
     return (await this.#log?.query(filter, limit)) ?? []
   }
 
-  /** Empty while it is switched off. */
+  /** Returns an empty object while the log is disabled. */
   async stats(filter: CallFilter): Promise<CallStats | Record<string, never>> {
     return (await this.#log?.stats(filter)) ?? {}
   }
 
-  /** Rejects with the file system's error when the directory cannot be used; the store then goes on without a log. */
+  /** Rejects with a file system error if the directory is unusable, leaving the log disabled. */
   configure(config: Config): Promise<void> {
     const change = this.#changing.then(() => this.#change(config))
     this.#changing = change.catch((error: unknown) => {

@@ -2,11 +2,12 @@ import { execFile } from 'node:child_process'
 import type { Logger } from '../base/index.ts'
 
 /**
- * Asks Linux to treat this process as a batch one (SCHED_BATCH): it keeps its share of the processors and its priority, but does not push others off
- * a processor each time that something arrives for it. More has then arrived when its turn comes, and one log write and one frame carry more: with
- * three stores, a broker and their load on two cores, about a tenth more writes, while a single client sees no difference. Node has no
- * call for it, so the `chrt` of util-linux does it, once; threads that start later inherit it. It needs no privileges. Where it does not work the
- * store runs as any other process.
+ * Switches the process to SCHED_BATCH on Linux. It keeps its priority and CPU share but no longer preempts other
+ * processes on wake-up, so log writes and frames carry larger batches. With three stores, a broker and the load on two
+ * cores, this raised write throughput by about 10% without affecting a single client.
+ *
+ * Node has no API for this, so it runs `chrt` from util-linux, which needs no privileges. Later threads inherit the
+ * policy. A failure is harmless.
  */
 export function scheduleAsBatch(logger: Logger): void {
   if (process.platform !== 'linux') return
@@ -16,13 +17,13 @@ export function scheduleAsBatch(logger: Logger): void {
 }
 
 /**
- * Node's threads for files are shared with LevelDB, and their number is fixed before a program can say how many it wants. A store with the usual four works, and now and
- * then all of its writes wait for a compaction.
+ * Warns if the libuv thread pool has its default size. File I/O shares it with LevelDB, so with four threads a
+ * compaction can stall all writes. The size cannot be changed after startup.
  */
 export function checkThreadPool(logger: Logger): void {
   if (process.env.UV_THREADPOOL_SIZE !== undefined) return
   logger.log(
     'warn',
-    'writes may wait while data is compacted: start stores with UV_THREADPOOL_SIZE=8 in their environment',
+    "compactions may delay writes: set UV_THREADPOOL_SIZE=8 in the store's environment",
   )
 }

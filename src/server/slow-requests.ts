@@ -1,6 +1,6 @@
 /**
- * The slow requests of one gateway: takes what it says of each, asks the store that led a slow write how it spent its part, and keeps all of it in a bounded history beside that of the events.
- * When everything is slow, a few of them say why.
+ * A gateway's slow-request log. For writes, it fetches the leader's timing breakdown. The log is bounded and
+ * rate-limited, because a sample is enough when all requests are slow.
  */
 import path from 'node:path'
 import { z } from 'zod'
@@ -11,10 +11,10 @@ import type { Router } from '../router/index.ts'
 import type { Config } from './config/index.ts'
 
 const FOLDER = 'slow'
-/** Of a megabyte: some tens of thousands of requests. */
+/** Segments of 1 MiB, enough for tens of thousands of requests. */
 const SEGMENTS_MAX = 16
 const KEPT_PER_SECOND_MAX = 20
-/** The leader was asked something else a moment ago, and answered. */
+/** A short timeout suffices, because the leader has just responded to the write. */
 const ASK_MS = 1_000
 
 const querySchema = z.object({
@@ -47,7 +47,7 @@ export class SlowRequests implements SlowPort {
     this.#beginning = Math.floor(clock.wallMs()).toString(36)
   }
 
-  /** `dir`: undefined keeps them in memory. Rejects with the file system's error when the directory cannot be used. */
+  /** Keeps the log in memory if `dir` is undefined. Rejects with a file system error if it is unusable. */
   static async open(store: string, dir: string | undefined, clock: Clock, router: Router): Promise<SlowRequests> {
     const directory = dir === undefined ? undefined : path.join(dir, FOLDER)
     const wallMs = (): number => clock.wallMs()
@@ -75,7 +75,7 @@ export class SlowRequests implements SlowPort {
     this.#untold = 0
     const ts = new Date(this.#clock.wallMs()).toISOString()
     const id = `${this.#beginning}-${++this.#count}`
-    // One after the other, as a history is written; a disk that fails says so elsewhere, and ends the store.
+    // History writes must be serialised. Disk errors are ignored here, because the storage layer reports them.
     const told = this.#explained(request)
     this.#writing = this.#writing
       .then(async () => this.#history.write([this.#asEvent(id, ts, await told, untold)]))
@@ -97,7 +97,7 @@ export class SlowRequests implements SlowPort {
     await this.#history.close()
   }
 
-  /** With what its leader knows; as it was where that does not answer, or has forgotten. */
+  /** Adds the leader's timings, or returns the request unchanged if they are unavailable. */
   async #explained(request: SlowRequest): Promise<SlowRequest> {
     const { written, servedBy, shard, parts } = request
     if (written === undefined || servedBy === undefined || parts.commitMs === undefined) return request

@@ -1,6 +1,6 @@
 /**
- * A gateway without a store: the HTTP face of a cluster in a process of its own. It keeps nothing, on no disk; its router sends each request to the store that
- * leads the shard. As many of them may run as are wanted, and no store knows of them.
+ * The composition root of a storeless gateway. It holds no durable state and routes each request to the shard leader.
+ * Any number can run, and they are not registered with the cluster.
  */
 import { hostname } from 'node:os'
 import { silentLogger } from '../base/index.ts'
@@ -31,14 +31,12 @@ import { COMMIT, VERSION } from './version.ts'
 
 type Sources = ReadonlyMap<string, SettingSource>
 
-/** How the process tells what it does. */
 interface Told {
   readonly logger: ReturnType<typeof createLogger>
   readonly processEvents: ProcessEvents
   readonly tracing: Tracing
 }
 
-/** How it reaches the stores. */
 interface Reach {
   readonly transport: Transport
   readonly router: Router
@@ -46,18 +44,18 @@ interface Reach {
 }
 
 /**
- * `given` may be the configuration of a store: what concerns only stores has no effect then, and the store's directory is not touched. `sources` as for
- * `startNode`. Without a broker or a store it runs all the same, and says in `notReady` what it waits for.
+ * Starts a storeless gateway. Store settings in `given` are ignored, and no data directory is opened. It starts even if
+ * no broker or store is reachable, and reports that through `notReady`. See `startNode` for `sources`.
  */
 export async function startGatewayProcess(given: Config, sources: Sources = new Map()): Promise<RunningNode> {
-  // The name that logs, events and traces have. No store can be called so.
+  // Used in logs, events and traces. It is not a valid store id, so it cannot collide with one.
   const id = `gateway@${hostname()}:${given.gateway.listen.port}`
   const config: Config = { ...given, store: { ...given.store, id } }
   const served = gatewaySettings(config)
   const told = await beginToTell(config)
   const events = told.processEvents.bus
   const unused = unusedWithoutStore(config, sources)
-  if (unused.length > 0) told.logger.log('info', `no store runs here, which leaves ${unused.join(', ')} without effect`)
+  if (unused.length > 0) told.logger.log('info', `a storeless gateway ignores ${unused.join(', ')}`)
   let reach: Reach | undefined
   let readiness: ReadinessEvents | undefined
   const close = async (): Promise<void> => {
@@ -91,7 +89,7 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
     events.emit({ type: 'node_started', data: { address: face.address, version: VERSION } })
     return {
       address: face.address,
-      // Nothing that happens to it is for good.
+      // A storeless gateway has no fatal errors.
       failed: new Promise(() => {}),
       notReady,
       reload: (changed) => reloadGateway(face, config, changed, events),
@@ -130,7 +128,7 @@ async function reachStores(config: Config, { logger, processEvents, tracing }: T
   const address = `gateway-${uniqueName()}`
   const transport = await openNatsTransport({ ...connection, address, incarnation: '', role: 'client' })
   transport.start({
-    // Nobody has anything to say to a gateway but answers.
+    // A gateway receives only responses.
     onItems: () => {},
     onRequest: () => {},
     onState: (state) => processEvents.bus.emit({ type: `transport_${state}` }),
@@ -138,7 +136,7 @@ async function reachStores(config: Config, { logger, processEvents, tracing }: T
   const contact = new ClusterContact({
     clock,
     transport,
-    // The transport says what there is to say of the broker.
+    // The transport already logs broker problems.
     discover: () => discoverCluster({ ...connection, logger: silentLogger }),
     likely: config.cluster.bootstrap.stores,
   })
@@ -153,7 +151,7 @@ async function reachStores(config: Config, { logger, processEvents, tracing }: T
   return { transport, router, contact }
 }
 
-/** The settings of the cluster over those of the process, as in a store. */
+/** Applies cluster-wide settings as they change. */
 function followSettings(
   started: { readonly config: Config; readonly sources: Sources },
   heard: SettingsCache,
@@ -164,7 +162,7 @@ function followSettings(
     const { log, events } = now.observability
     logger.adjust(log.level, logFormat(now))
     processEvents.adjust(log.level, logFormat(now), events.level)
-    // What cannot be changed is told by the code that was to change it.
+    // `configure` reports its own failures.
     tracing.configure(now).catch(() => {})
   })
   return settings

@@ -19,20 +19,20 @@ import { closeSurroundings, openSurroundings, type Surroundings } from './surrou
 import { systemClock, systemRandom, uniqueName } from './system.ts'
 import { COMMIT, VERSION } from './version.ts'
 
-/** One store process: a node over NATS with a gateway on top, made from its configuration. */
+/** The composition root of a store process: a node with the NATS transport and a gateway. */
 export interface RunningNode {
-  /** Where the gateway listens. */
+  /** The gateway's listen address. */
   readonly address: string
-  /** Resolves with the reason when the store cannot go on. */
+  /** Resolves on a fatal error. */
   readonly failed: Promise<Error>
   notReady(): string[]
-  /** Takes what may change while the store runs: tokens and certificates. Everything else stays as it was. Answers why nothing was taken, if so. */
+  /** Reloads tokens and certificates. On failure, changes nothing and returns the reason. */
   reload(config: Config): string | undefined
-  /** Ends in order: no new requests, those in progress answered, leaders handed over, everything flushed. */
+  /** Stops gracefully: transfers leadership, finishes pending requests and flushes. */
   stop(): Promise<void>
 }
 
-/** `sources`: where each setting was said, for those who ask the store about it; none of them stands for all of them being defaults. */
+/** `sources` gives the origin of each setting for `GET /admin/config`. Missing entries are shown as defaults. */
 export async function startNode(
   config: Config,
   sources: ReadonlyMap<string, SettingSource> = new Map(),
@@ -64,12 +64,12 @@ export async function startNode(
   }
 }
 
-/** Whether the store was told to stop; its gateway says so while it still serves. */
+/** Lets the gateway report "not ready" while it is still serving during shutdown. */
 interface Phase {
   isStopping: boolean
 }
 
-/** What the node is given beside its settings: the process around it, and ways to the broker. */
+/** Returns the node options that come from process services and broker connections. */
 function surroundingsOf(
   config: Config,
   { logger, events, tracing, rpcLog, recollection }: Surroundings,
@@ -107,7 +107,7 @@ interface Served {
   readonly phase: Phase
 }
 
-/** Has everybody follow the settings that may change while the store runs, and serves HTTP. */
+/** Subscribes the components to dynamic settings, and starts the HTTP server. */
 async function openGateway(served: Served, faceSettings: ReturnType<typeof gatewaySettings>): Promise<Gateway> {
   const { config, around, node, settings, phase, feeds } = served
   const { logger, events, processEvents, rpcLog, tracing, recollection } = around
@@ -160,7 +160,7 @@ function adjust({ logger, processEvents, rpcLog, tracing }: Surroundings, node: 
   logger.adjust(log.level, logFormat(now))
   processEvents.adjust(log.level, logFormat(now), events.level)
   node.data.setScrubRate(now.storage.scrubBytesPerSecond)
-  // What cannot be changed is told by the code that was to change it.
+  // Both components report their own failures.
   void Promise.allSettled([rpcLog.configure(now), tracing.configure(now)])
 }
 
@@ -201,12 +201,12 @@ class RunningStore implements RunningNode {
     readiness.stop()
     phase.isStopping = true
     await feeds.stop()
-    // Leaders go first, while everything is still served: a request waits meanwhile for a hand-over, not for an election.
+    // Transfer leadership while still serving, so that requests wait for a transfer instead of an election.
     await node.store.handOver()
     await face.close()
-    // Leadership may have come back while the last requests were answered.
+    // Leadership may have returned while the last requests finished.
     await node.store.handOver()
-    // Other gateways wait for the next event here, and get an answer while that can be sent.
+    // Complete other gateways' long-poll requests while the transport is still open.
     await around.recollection.close()
     await node.close()
     await closeSurroundings(around)

@@ -1,6 +1,6 @@
 /**
- * The support bundle of a store: what somebody who was not there needs to find out what is wrong. Secrets are left out by what configuration knows of its
- * settings; keys and values of users by never asking for them: ranges of shards are told by their ids only. What cannot be told is told as the reason why.
+ * Builds a support bundle for offline troubleshooting. Secrets are redacted according to the configuration schema. User
+ * keys and values are never collected, and shard bounds are removed.
  */
 import { readdir, stat } from 'node:fs/promises'
 import os from 'node:os'
@@ -17,7 +17,7 @@ import { type TarFile, writeTar } from './tar.ts'
 import { VERSION } from './version.ts'
 
 export interface BundleSources {
-  /** Of a gateway without a store there is less to tell. */
+  /** A storeless gateway supplies only a router and its readiness. */
   readonly node: Node | Pick<Node, 'router' | 'notReady'>
   readonly config: Config
   readonly metrics: MetricsPage
@@ -30,7 +30,7 @@ const REPLICAS_MAX = 500
 const FILES_MAX = 5_000
 const ASK_MS = 3_000
 
-/** Gzipped. Never rejects over what one part could not tell. */
+/** Returns a gzipped tar archive, even if some files could not be collected. */
 export async function makeBundle(sources: BundleSources): Promise<Buffer> {
   const { clock, config } = sources
   const wallMs = clock.wallMs()
@@ -42,12 +42,12 @@ export async function makeBundle(sources: BundleSources): Promise<Buffer> {
   return promisify(gzip)(writeTar(files, wallMs))
 }
 
-/** A part that cannot be made says why; the others are worth no less for it. */
+/** Replaces a file's content with the error if collecting it fails. */
 async function told(make: () => Promise<string> | string): Promise<string> {
   try {
     return await make()
   } catch (error) {
-    return `this could not be told: ${error instanceof Error ? error.message : String(error)}\n`
+    return `could not be collected: ${error instanceof Error ? error.message : String(error)}\n`
   }
 }
 
@@ -84,18 +84,17 @@ function partsOfStore(node: Node, { store }: Config): Part[] {
 
 const README = `This is the support bundle of one store of a Flotilla cluster.
 
-process.json     the process, its machine, its memory
-config.yaml      the effective configuration, secrets replaced
-ready.json       why the store is not ready, if it is not
-metrics.txt      all metrics, as Prometheus reads them
+process.json     process, machine and memory information
+config.yaml      the configuration, with secrets redacted
+ready.json       the reasons for not being ready, if any
+metrics.txt      all metrics in Prometheus format
 map.json         the shard map without key bounds
-events.ndjson    the last events, newest first
-store.json       the store as it describes itself
-replicas.ndjson  the replicas of this store, from inside
-files.ndjson     the files of the data directory and their sizes
+events.ndjson    recent events, newest first
+store.json       the store's status
+replicas.ndjson  the internal state of its replicas
+files.ndjson     the files in the data directory and their sizes
 
-It holds no keys and no values. It names hosts, addresses, labels and the names of tokens: look at it before you hand it on.
-`
+It contains no keys or values. It does contain host names, addresses, labels and token names: review it before sharing.\n`
 
 const README_WITHOUT_STORE = README.replace('one store', 'a gateway without a store').replace(
   /^(?:store|replicas|files)\..*\n/gm,
@@ -129,7 +128,7 @@ function countOf(names: readonly string[]): Record<string, number> {
   return counts
 }
 
-/** Where a shard begins and ends is a key of a user. */
+/** Shard bounds are user keys. */
 function withoutKeys(shard: Shard | undefined): unknown {
   if (shard === undefined) return undefined
   const { start: _start, end: _end, ...others } = shard
@@ -151,7 +150,7 @@ async function listFiles(directory: string): Promise<unknown[]> {
   const names = await readdir(directory, { recursive: true })
   for (const name of names.sort().slice(0, FILES_MAX)) {
     const facts = await stat(path.join(directory, name)).catch(() => undefined)
-    // Gone since the listing.
+    // The file may have been deleted since the listing.
     if (facts === undefined || !facts.isFile()) continue
     found.push({ name, bytes: facts.size, changed: facts.mtime.toISOString() })
   }

@@ -12,7 +12,7 @@ import { Tracing } from './tracing.ts'
 import { suitV8ToStore } from './v8-settings.ts'
 import { VERSION } from './version.ts'
 
-/** What the process of a store has around the store: it is there before the store opens, and until after it has closed. */
+/** Process-wide services that start before the store and stop after it. */
 export interface Surroundings {
   readonly logger: ReturnType<typeof createLogger>
   readonly tracing: Tracing
@@ -20,7 +20,7 @@ export interface Surroundings {
   readonly events: ProcessEvents['bus']
   readonly rpcLog: SwitchedRpcLog
   readonly recollection: Recollection
-  /** Absent where another process is the broker. */
+  /** The embedded broker, if this process runs one. */
   readonly broker: Broker | undefined
 }
 
@@ -53,7 +53,7 @@ export async function openSurroundings(config: Config): Promise<Surroundings> {
   }
 }
 
-/** The events stay open for what is still to be said. */
+/** Leaves the event bus open for the final shutdown events. */
 export async function closeSurroundings({ rpcLog, tracing, broker, recollection }: Surroundings): Promise<void> {
   await recollection.close()
   await rpcLog.close()

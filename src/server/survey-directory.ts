@@ -1,6 +1,6 @@
 /**
- * What a data directory holds of each shard, read while no store runs on it: for people who must decide whether a disk that they found is worth the way to a machine that can start it. It opens the directory
- * as a store would, and so under the same lock, and changes nothing of what it says.
+ * Takes a replica inventory of an offline data directory, so that an operator can tell whether a recovered disk has
+ * useful data. It opens and locks the directory as a store does, without changing its logical content.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
@@ -13,11 +13,11 @@ import { systemClock, systemRandom } from './system.ts'
 export interface DirectorySurvey {
   readonly store: string
   readonly replicas: readonly { readonly shard: number; readonly lastTerm: number; readonly lastIndex: number }[]
-  /** Replicas that a store there would not run. */
+  /** The groups with corrupt replicas. */
   readonly damaged: readonly number[]
 }
 
-/** Rejects with LogStoreError or DataStoreError: it is none, a store runs there, or it cannot be read. */
+/** Rejects with LogStoreError or DataStoreError if the directory is invalid, in use or unreadable. */
 export async function surveyDirectory(directory: string): Promise<DirectorySurvey> {
   const id = storeOf(directory)
   const engine = existsSync(path.join(directory, 'rocks')) ? 'rocksdb' : 'classic-level'
@@ -61,12 +61,12 @@ export async function surveyDirectory(directory: string): Promise<DirectorySurve
   }
 }
 
-/** Nothing is created where there is nothing. */
+/** Reads the store id first, so that a wrong path is not initialised as a new directory. */
 function storeOf(directory: string): string {
   const file = path.join(directory, 'flotilla.json')
   if (!existsSync(file))
-    throw new LogStoreError('STORE_MISMATCH', `${directory} is no data directory: it has no flotilla.json`)
+    throw new LogStoreError('STORE_MISMATCH', `${directory} is not a data directory: it has no flotilla.json`)
   const { storeId } = JSON.parse(readFileSync(file, 'utf8')) as { readonly storeId?: unknown }
   if (typeof storeId === 'string') return storeId
-  throw new LogStoreError('STORE_MISMATCH', `${file} names no store`)
+  throw new LogStoreError('STORE_MISMATCH', `${file} has no storeId`)
 }

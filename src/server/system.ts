@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks'
 import type { Clock, Random, Timer } from '../base/index.ts'
 import type { ClientWorld } from '../client/index.ts'
 
-/** The real world: this machine's clock, event loop and randomness. Composition roots hand it to everybody below. */
+/** The real adapters for time and randomness, which the composition roots inject. */
 export const systemClock: Clock = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
@@ -17,7 +17,7 @@ export const systemClock: Clock = {
   },
 }
 
-/** Timers that somebody awaits: the process lives until they have fired. */
+/** Timers that keep the process alive, for delays that a caller awaits. */
 export const awaitedTimers: Pick<Clock, 'after'> = {
   after(delayMs: number, run: () => void): Timer {
     const timeout = setTimeout(run, delayMs)
@@ -29,12 +29,12 @@ export const systemRandom: Random = {
   below: (bound) => randomInt(bound),
 }
 
-/** A name that nobody else chooses: for data directories and for clients' addresses. */
+/** Returns a random identifier for incarnations and client addresses. */
 export function uniqueName(): string {
   return randomBytes(9).toString('base64url').replaceAll('-', 'x').replaceAll('_', 'y')
 }
 
-/** What a client needs for locks and transactions. */
+/** Returns the dependencies that a client needs for locks and transactions. */
 export function newClientWorld(): ClientWorld {
   return { clock: systemClock, awaited: awaitedTimers, random: systemRandom, name: uniqueName() }
 }

@@ -1,17 +1,17 @@
 /**
- * Writes archives that every `tar` reads: plain files in the ustar format (POSIX.1-1988), in memory. It is all that a support bundle needs of tar.
+ * A minimal in-memory ustar writer (POSIX.1-1988) for support bundles. It supports only regular files.
  *
- * | offset | size | meaning                                                     |
- * |--------|------|-------------------------------------------------------------|
- * | 0      | 100  | name, ended by zero                                         |
- * | 100    | 8    | mode, octal digits and a zero; so are owner and group (108, 116) |
- * | 124    | 12   | bytes of content, octal                                     |
- * | 136    | 12   | seconds since 1970, octal                                   |
- * | 148    | 8    | sum of all bytes of the header, these eight taken as spaces |
- * | 156    | 1    | `0`: a file                                                 |
- * | 257    | 8    | `ustar`, zero, `00`                                         |
+ * | offset | size  | header field                                         |
+ * |--------|-------|------------------------------------------------------|
+ * | 0      | 100   | name, NUL-terminated                                 |
+ * | 100    | 3 x 8 | mode, owner and group, in NUL-terminated octal       |
+ * | 124    | 12    | content length, in octal                             |
+ * | 136    | 12    | modification time in Unix seconds, in octal          |
+ * | 148    | 8     | sum of the header bytes, counting this one as spaces |
+ * | 156    | 1     | `0` for a regular file                               |
+ * | 257    | 8     | `ustar`, NUL, `00`                                   |
  *
- * The content follows in blocks of 512 bytes, the last one filled with zeros; two empty blocks end the archive.
+ * The content follows, padded to 512-byte blocks. Two zero blocks end the archive.
  */
 import { assert } from '../base/index.ts'
 

@@ -1,4 +1,4 @@
-/** The traces of a store process, as its settings want them now: none, or to a collector. */
+/** A tracer that is reconfigured as the tracing settings change at run time. */
 import {
   type Clock,
   type Logger,
@@ -43,7 +43,7 @@ export class Tracing implements Tracer {
     this.#tracer.record(span)
   }
 
-  /** Rejects with what to install when the libraries for it are not there; nothing is traced then. */
+  /** If the libraries are missing, rejects with installation instructions and leaves tracing disabled. */
   configure(config: Config): Promise<void> {
     const change = this.#changing.then(() => this.#change(config))
     this.#changing = change.catch((error: unknown) => {
@@ -52,7 +52,7 @@ export class Tracing implements Tracer {
     return change
   }
 
-  /** Sends what waits. */
+  /** Flushes queued spans. */
   async close(): Promise<void> {
     await this.#changing
     await this.#end()

@@ -1,4 +1,4 @@
-/** The bus of events: levels, frequent types, bounds, outputs that are slow or broken, and stores that share one. */
+/** The event bus: filtering, queue limits, slow and failing outputs, and sharing between stores. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -16,7 +16,7 @@ function collector(name = 'test'): { readonly events: Event[]; readonly output: 
   return { events, output: callbackOutput(name, (event) => void events.push(event)) }
 }
 
-test('an output hears of its level and above, in order, with identity and time', async () => {
+test('an output receives events at or above its level, in order, with id and timestamp', async () => {
   const clock = virtualClock()
   const { events, output } = collector()
   const bus = new EventBus({ store: 's1', clock, outputs: [{ output, level: 'info' }] })
@@ -54,7 +54,7 @@ test('an output hears of its level and above, in order, with identity and time',
   assert.equal(bus.stats.emitted, 2, 'what nobody wants is not even counted')
 })
 
-test('frequent types exist only for those who name them', async () => {
+test('per-write events are delivered only to outputs that name them', async () => {
   const { events, output } = collector()
   const everything = collector('everything')
   const bus = new EventBus({ store: 's1', clock: virtualClock(), outputs: [{ ...everything, level: 'debug' }] })
@@ -77,7 +77,7 @@ test('frequent types exist only for those who name them', async () => {
   assert.equal(events.length, 1)
 })
 
-test('an application emits events of its own, and a level can be raised for one occurrence', async () => {
+test('supports custom events and per-event levels', async () => {
   const { events, output } = collector()
   const bus = new EventBus({ store: 'app', clock: virtualClock(), outputs: [{ output, level: 'warn' }] })
   bus.emit({ type: 'custom_order_placed', level: 'info', data: { order: 1 } })
@@ -92,7 +92,7 @@ test('an application emits events of its own, and a level can be raised for one 
   )
 })
 
-test('an output that cannot keep up loses events, is told so, and holds nobody up', async () => {
+test('a slow output loses events and is notified, without blocking others', async () => {
   const seen: string[] = []
   let release: () => void = () => {}
   const slow: EventOutput = {
@@ -127,7 +127,7 @@ test('an output that cannot keep up loses events, is told so, and holds nobody u
   assert.equal(bus.stats.dropped, 5)
 })
 
-test('two broken outputs neither end the store nor answer each other for ever', async () => {
+test('two failing outputs cause neither a crash nor a notification loop', async () => {
   const broken = (name: string): EventOutput => ({
     name,
     write() {
@@ -147,7 +147,7 @@ test('two broken outputs neither end the store nor answer each other for ever', 
   assert.equal(events.length, 23)
 })
 
-test('what an output answers is no failure, and waited for only where it is a promise', async () => {
+test('awaits a promise returned by an output, and ignores other return values', async () => {
   const numbers: Event[] = []
   const late: Event[] = []
   const { events, output } = collector()
@@ -172,7 +172,7 @@ test('what an output answers is no failure, and waited for only where it is a pr
   await bus.close()
 })
 
-test('an event of level error is with the outputs before emit returns: the process may be about to end', () => {
+test('delivers error events before emit returns', () => {
   const { events, output } = collector()
   const bus = new EventBus({ store: 's1', clock: virtualClock(), outputs: [{ output }] })
   bus.emit({ type: 'store_failed', data: { error: 'the disk is gone' } })
@@ -189,7 +189,7 @@ test('closing does not wait for an output that hangs', async () => {
   await closed
 })
 
-test('lines for people and for machines, and nothing in them breaks a line', async () => {
+test('text and JSON outputs write one line per event', async () => {
   const lines = { json: '', text: '' }
   const stream = (name: keyof typeof lines) => ({
     write(text: string) {

@@ -1,4 +1,4 @@
-/** The catalogue of events: complete, well-formed, and nothing in it that nobody emits. */
+/** Checks that the event catalogue is well-formed and has no unused entries. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
@@ -19,7 +19,7 @@ test('the catalogue has at least 45 types, each in snake_case with a sentence', 
   assert.equal(eventDefinition('toString'), undefined)
 })
 
-/** Their emitters name them in pieces. */
+/** These type names are built dynamically. */
 const COMPOSED = ['transport_open', 'transport_reconnecting', 'transport_closed']
 
 test('every type is emitted somewhere', () => {

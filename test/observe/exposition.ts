@@ -1,4 +1,4 @@
-/** Reads a metrics page strictly: whatever the exposition format forbids is an error here. */
+/** A strict parser for the Prometheus exposition format. */
 import assert from 'node:assert/strict'
 
 export interface Family {
@@ -71,11 +71,11 @@ function parseLabels(text: string, line: string): Record<string, string> {
   return labels
 }
 
-/** What `promtool check metrics` would say too. */
+/** Applies the lint rules of `promtool check metrics`. */
 function checkFamily({ name, type, help, samples }: Family): void {
   assert.notEqual(help, '', `${name} has no help`)
   if (type === 'counter') {
-    // prom-client's own counters keep the rule, too.
+    // The rule also applies to the counters of prom-client.
     assert.match(name, /_total$/, `the counter ${name}`)
     for (const sample of samples) assert.ok(sample.value >= 0, name)
   } else assert.doesNotMatch(name, /_total$/, `${name} is no counter`)

@@ -1,4 +1,4 @@
-/** The history of figures on disk: what was written is found again, coarser with age; what was torn, damaged or is of another kind costs figures and nothing else. */
+/** The metric history: persistence, downsampling, and tolerance of corrupt files. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,7 +8,7 @@ import { FIGURE_NAMES, quantileOf } from '../../src/base/index.ts'
 import { FigureHistory } from '../../src/observe/index.ts'
 
 const STEP_MS = 10_000
-/** The beginning of a day, and so of steps of every length. */
+/** Midnight, which is aligned to every step length. */
 const START_MS = Date.parse('2026-01-31T00:00:00Z')
 
 function directory(t: TestContext): string {
@@ -17,11 +17,11 @@ function directory(t: TestContext): string {
   return dir
 }
 
-/** `count` steps from `step` on: cpu is the number of the step, the longest pause jumps. */
+/** Writes `count` samples from `step`. `cpu` is the step number, and the maximum pause varies. */
 async function fill(history: FigureHistory, step: number, count: number): Promise<void> {
   for (let i = step; i < step + count; i++) {
     const figures = { cpu: i, gc_pause_max: i % 12 === 5 ? 100 : 1 }
-    // Timers are not exact.
+    // Simulates timer jitter.
     await history.write(START_MS + (i + 1) * STEP_MS + (i % 3) * 400, figures)
   }
 }
@@ -31,7 +31,7 @@ function read(history: FigureHistory, step: number, stepMs: number, steps: numbe
   return history.read({ fromMs, stepMs, steps, names: ['cpu', 'gc_pause_max', 'memory'] })
 }
 
-test('figures are found again in the steps in which they were taken, and joined by what they are', async (t) => {
+test("reads samples back by step, with each metric's aggregation", async (t) => {
   for (const dir of [undefined, directory(t)]) {
     const history = await FigureHistory.open(dir, START_MS)
     await fill(history, 0, 24)
@@ -49,7 +49,7 @@ test('figures are found again in the steps in which they were taken, and joined 
   }
 })
 
-test('after a day they are kept every two minutes, and after two weeks not at all', async (t) => {
+test('keeps two-minute samples after a day, and none after two weeks', async (t) => {
   const history = await FigureHistory.open(directory(t), START_MS)
   await fill(history, 0, 24)
   const day = 8_640
@@ -62,7 +62,7 @@ test('after a day they are kept every two minutes, and after two weeks not at al
   await history.close()
 })
 
-test('a restart goes on with the file, and makes up for what it interrupted', async (t) => {
+test('a restart reuses the file and completes interrupted downsampling', async (t) => {
   const dir = directory(t)
   const first = await FigureHistory.open(dir, START_MS)
   await fill(first, 0, 8)
@@ -76,7 +76,7 @@ test('a restart goes on with the file, and makes up for what it interrupted', as
   await second.close()
 })
 
-test('torn and damaged files cost the figures that they hit, and foreign ones are begun anew', async (t) => {
+test('corruption loses only the affected samples, and an unknown file is reset', async (t) => {
   const dir = directory(t)
   const file = path.join(dir, 'figures-10s.ring')
   const first = await FigureHistory.open(dir, START_MS)
@@ -101,7 +101,7 @@ test('torn and damaged files cost the figures that they hit, and foreign ones ar
   }
 })
 
-test('the order of the figures is a format: new ones come last', () => {
+test('the metric order is a disk format and must be append-only', () => {
   assert.ok(FIGURE_NAMES.length <= 64)
   assert.deepEqual(FIGURE_NAMES.slice(0, 6), ['requests', 'failures', 'refusals', 'read_p50', 'read_p99', 'write_p50'])
   assert.deepEqual([FIGURE_NAMES.indexOf('loop_busy'), FIGURE_NAMES.indexOf('watches')], [20, 43])

@@ -1,4 +1,4 @@
-/** The history of events on disk: bounded, newest first, unharmed by restarts and torn tails; and the rotated file. */
+/** The event history and file output: retention, ordering, restarts and torn writes. */
 import assert from 'node:assert/strict'
 import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -33,7 +33,7 @@ const open = (options: Partial<Parameters<typeof EventHistory.open>[0]>, nowMs =
 
 const ids = (events: readonly Event[]): string[] => events.map(({ id }) => id)
 
-test('newest first, filtered, limited, and still there after a restart', async (t) => {
+test('queries are filtered, limited and newest first, also after a restart', async (t) => {
   const directory = path.join(folder(t), 'events')
   const first = await open({ directory })
   await first.write([event(1), event(2), event(3, { type: 'leader_changed', peer: 's2', level: 'warn' })])
@@ -50,7 +50,7 @@ test('newest first, filtered, limited, and still there after a restart', async (
   assert.deepEqual((await history.query({}, 1))[0], event(5))
 })
 
-test('old segments go, and the bound holds over restarts', async (t) => {
+test('deletes old segments to keep the size limit across restarts', async (t) => {
   const directory = folder(t)
   const options = { directory, segmentBytes: 400, segmentsMax: 3 }
   let history = await open(options)
@@ -67,7 +67,7 @@ test('old segments go, and the bound holds over restarts', async (t) => {
   )
 })
 
-test('a torn line is cut at the start, damage in the middle is passed by', async (t) => {
+test('truncates a torn line on open, and skips corrupt lines', async (t) => {
   const directory = folder(t)
   const history = await open({ directory })
   await history.write([event(1), event(2)])
@@ -83,7 +83,7 @@ test('a torn line is cut at the start, damage in the middle is passed by', async
   assert.deepEqual(await again.query({}, 10), [])
 })
 
-test('a directory that was removed comes back; the bus hears of what was lost', async (t) => {
+test('recreates a deleted directory and reports the failed write', async (t) => {
   const directory = path.join(folder(t), 'events')
   const history = await open({ directory })
   await history.write([event(1)])
@@ -93,14 +93,14 @@ test('a directory that was removed comes back; the bus hears of what was lost', 
   assert.deepEqual(ids(await history.query({}, 10)), ['x-3'])
 })
 
-test('without a directory memory holds the newest', async () => {
+test('keeps the newest events in memory without a directory', async () => {
   const history = await open({ memoryMax: 3 })
   for (let count = 1; count <= 5; count++) await history.write([event(count)])
   assert.deepEqual(ids(await history.query({}, 10)), ['x-5', 'x-4', 'x-3'])
   assert.deepEqual(ids(await history.query({}, 1)), ['x-5'])
 })
 
-/** Events by the minute at which the clock was when they were noted, in their order. It is minute 600, and somebody asks for the last ten minutes. */
+/** Event timestamps in minutes, in append order. The query asks for the last ten minutes at minute 600. */
 const CLOCKS: readonly {
   readonly what: string
   readonly times: readonly number[]
@@ -120,7 +120,7 @@ const CLOCKS: readonly {
 ]
 
 for (const { what, times, since } of CLOCKS) {
-  test(`what happened since a moment is found by its place when the clock ${what}`, async (t) => {
+  test(`a time query uses append order when the clock ${what}`, async (t) => {
     const minute = (at: number): string => new Date(START_MS + at * 60_000).toISOString()
     const nowMs = START_MS + 600 * 60_000
     const events = times.map((at) => event(at, { ts: minute(at) }))
@@ -129,7 +129,7 @@ for (const { what, times, since } of CLOCKS) {
     const remembered = await open({}, nowMs)
     await remembered.write(events)
     assert.deepEqual(ids(await remembered.query(filter, 10)), expected, 'in memory')
-    // One event a segment, two, and all in one.
+    // One, two and all events per segment.
     for (const segmentBytes of [1, 300, 1e6]) {
       const directory = path.join(folder(t), 'events')
       const history = await open({ directory, segmentBytes }, nowMs)
@@ -141,14 +141,14 @@ for (const { what, times, since } of CLOCKS) {
   })
 }
 
-test('an event without data, as earlier programs wrote it, has empty data', async (t) => {
+test('supplies empty data for events written by older releases', async (t) => {
   const directory = folder(t)
   const { data: _data, ...older } = event(1)
   writeFileSync(path.join(directory, '000000000001.jsonl'), `${JSON.stringify(older)}\n`)
   assert.deepEqual(await (await open({ directory })).query({}, 10), [event(1)])
 })
 
-test('a file of events starts anew when it is full and keeps a few of the full ones', async (t) => {
+test('the file output rotates and keeps a limited number of files', async (t) => {
   const file = path.join(folder(t), 'logs', 'events.jsonl')
   const openFile = () => fileOutput({ path: file, bytesMax: 300, keep: 2 })
   let output = openFile()

@@ -1,4 +1,4 @@
-/** The metrics page: the format, the catalogue, histograms, hostile labels, and the bound on series. */
+/** The metrics endpoint: format, completeness, histograms, escaping and cardinality limits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -8,7 +8,7 @@ import { LoopDelay } from '../../src/server/loop-delay.ts'
 import { systemClock } from '../../src/server/system.ts'
 import { parseExposition } from './exposition.ts'
 
-/** A number for everything; for what has labels, two values. */
+/** A value for every metric, with two series for labelled ones. */
 function anyReading(label = 'x'): PartReading {
   const histogram = new Histogram([0.1, 1])
   for (const value of [0.05, 0.1, 0.5, 3]) histogram.observe(value)
@@ -20,7 +20,7 @@ function anyReading(label = 'x'): PartReading {
   return Object.fromEntries(entries) as PartReading
 }
 
-test('the page has every metric of the catalogue, in the format that Prometheus reads', async () => {
+test('exports every catalogue metric in Prometheus format', async () => {
   const page = createMetrics(() => anyReading(), new LoopDelay(systemClock))
   page.observe('/kv/{key}', 'PUT', 204, 0.002)
   page.observe('/kv/{key}', 'PUT', 204, 20)
@@ -36,7 +36,7 @@ test('the page has every metric of the catalogue, in the format that Prometheus 
   assert.deepEqual([last('_sum'), last('_count')], [20.002, 2])
 })
 
-test('the lag of the event loop is what it is late, and counted from one look to the next', async () => {
+test('event loop lag excludes the sampling interval and resets on each scrape', async () => {
   const page = createMetrics(() => ({}), new LoopDelay(systemClock))
   const lags = async (): Promise<ReadonlyMap<string, number | undefined>> => {
     const families = parseExposition(await page.metrics())
@@ -57,20 +57,20 @@ test('the lag of the event loop is what it is late, and counted from one look to
   assert.ok(((await lags()).get('_max') ?? max) < max)
 })
 
-test('histograms count into the bucket whose bound holds them', () => {
+test('histogram bounds are inclusive', () => {
   const histogram = new Histogram([1, 2])
   for (const value of [0, 1, 1.5, 2, 2.1, 100]) histogram.observe(value)
   assert.deepEqual([...histogram.counts], [2, 2, 2])
   assert.equal(histogram.sum, 106.6)
 })
 
-test('labels cannot break out of their quotes', async () => {
+test('escapes label values', async () => {
   const page = createMetrics(() => anyReading('a"b\\c\nd'), new LoopDelay(systemClock))
   const families = parseExposition(await page.metrics())
   assert.equal(families.get('raft_state')?.samples[0]?.labels.group, 'a\\"b\\\\c\\nd')
 })
 
-test('routes that nobody foresaw do not grow the page without bound', async () => {
+test('caps the number of request series', async () => {
   const page = createMetrics(() => anyReading(), new LoopDelay(systemClock))
   for (let i = 0; i < 5_000; i++) page.observe(`/${i}`, 'GET', 200, 0.1)
   const families = parseExposition(await page.metrics())
@@ -80,7 +80,7 @@ test('routes that nobody foresaw do not grow the page without bound', async () =
   assert.equal(series?.length, 500)
 })
 
-test('of many groups the fifty with the most work behind them get series', () => {
+test('exports per-group series for the 50 busiest groups', () => {
   const groups = Array.from({ length: 10_000 }, (_, group) => ({ group, commitIndex: (group * 7919) % 10_000 }))
   const chosen = busiest(groups)
   assert.equal(chosen.length, 50)

@@ -1,4 +1,4 @@
-/** Which answer belongs to which message in the RPC log. */
+/** Matching of responses to requests in the RPC log. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -32,7 +32,7 @@ function matching() {
   return { clock, matcher, note, ended, all }
 }
 
-test('an acknowledgement answers every append that it covers, and no other', () => {
+test('an acknowledgement completes exactly the appends that it covers', () => {
   const { clock, note, matcher } = matching()
   for (const index of [3, 6, 9]) {
     assert.deepEqual(note(AppendEntries, 's2', 5, 1, index, 3, 100, false), [])
@@ -46,14 +46,14 @@ test('an acknowledgement answers every append that it covers, and no other', () 
   assert.deepEqual(note(AppendEntriesReply, 's2', 5, 1, 9, 0, 0, false), ['2 5 3 1 0'])
 })
 
-test('a rejection ends the append that it names', () => {
+test('a rejection completes the append that it identifies', () => {
   const { note } = matching()
   note(AppendEntries, 's2', 5, 1, 12, 2, 100, false)
   assert.deepEqual(note(AppendEntriesReply, 's2', 5, 1, 8, 0, 0, true), [])
   assert.deepEqual(note(AppendEntriesReply, 's2', 5, 1, 10, 0, 0, true), ['2 5 2 0 3'])
 })
 
-test('votes, refusals, heartbeats, snapshots, transfers, and what could not be sent', () => {
+test('records votes, rejections, heartbeats, snapshots, transfers and send failures', () => {
   const { clock, note } = matching()
   note(PreVote, 's2', 5, 2, 7, 0, 40, false)
   note(RequestVote, 's2', 5, 2, 7, 0, 40, false)
@@ -71,7 +71,7 @@ test('votes, refusals, heartbeats, snapshots, transfers, and what could not be s
   assert.deepEqual(note(RequestVoteReply, 's2', 5, 2, 0, 0, 0, false), [], 'an answer to nothing')
 })
 
-test('what is not answered ends after a while, and a silent peer fills no memory', () => {
+test('unanswered calls time out, and an unreachable peer uses bounded memory', () => {
   const { clock, note, matcher, ended } = matching()
   note(AppendEntries, 's2', 5, 1, 1, 1, 10, false)
   clock.advance(9_000)
@@ -90,7 +90,7 @@ test('what is not answered ends after a while, and a silent peer fills no memory
 
 type PlainCall = Pick<Note, 'kind' | 'peer' | 'group' | 'index' | 'entries'>
 
-/** The same rules over a plain list. */
+/** A reference model that uses a plain list. */
 class PlainMatcher {
   readonly ended: string[] = []
   #open: PlainCall[] = []
@@ -118,7 +118,7 @@ class PlainMatcher {
   }
 }
 
-test('calls end as over a plain list, however messages and answers mix', () => {
+test('matches the reference model for any interleaving', () => {
   const message = fc.record({
     kind: fc.constantFrom<number>(RequestVote, AppendEntries, Heartbeat, InstallSnapshot, RequestVoteReply),
     reply: fc.constantFrom<number>(AppendEntriesReply, HeartbeatReply),
@@ -138,7 +138,7 @@ test('calls end as over a plain list, however messages and answers mix', () => {
         ended.push(`${heartbeat ? Heartbeat : kinds[type]} ${peer} ${group} ${bytes} ${error}`)
       })
       for (const { kind, reply, isReply, index, entries, ...rest } of messages) {
-        // Bytes carry the index, which a row does not have.
+        // Rows have no index field, so pass the index as the size.
         const sent = { entries: kind === AppendEntries ? entries : 0, bytes: index, term: 1, atMs: 0 }
         const note = { ...rest, ...sent, kind: isReply ? reply : kind, index }
         plain.take(note)

@@ -1,4 +1,4 @@
-/** The RPC log: notes and their time, the ring on disk over restarts and torn rows, filters and figures. */
+/** The RPC log: buffering, timestamps, the ring file, filters and statistics. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -21,7 +21,7 @@ function folder(t: TestContext): string {
   return dir
 }
 
-test('a full ring drops, counts, and asks to be emptied once', () => {
+test('a full buffer counts dropped messages and requests one drain', () => {
   let hastened = 0
   const recorder = new Recorder(virtualClock(), () => hastened++, 8)
   for (let i = 0; i < 12; i++) {
@@ -38,7 +38,7 @@ test('a full ring drops, counts, and asks to be emptied once', () => {
   assert.deepEqual(recorder.names, ['s2', 's3'])
 })
 
-test('what was noted has the time of the next stamp, and is handed out only with it', () => {
+test('a message can be drained only after it is timestamped', () => {
   const clock = virtualClock()
   const recorder = new Recorder(clock, () => {}, 8)
   const empty = (): number[] => {
@@ -54,13 +54,13 @@ test('what was noted has the time of the next stamp, and is handed out only with
   clock.advance(4)
   recorder.note(Heartbeat, 's2', 3, 1, 0, 0, 1, false)
   assert.deepEqual([empty(), recorder.waiting], [[startMs + 3, startMs + 3], 1])
-  // Over the end of the ring.
+  // Wrap around the ring.
   for (let i = 0; i < 7; i++) recorder.note(Heartbeat, 's2', 4, 1, 0, 0, 1, false)
   recorder.stamp()
   assert.deepEqual(empty(), Array(8).fill(startMs + 7))
 })
 
-test('rows that wait grow to their bound and keep their order', () => {
+test('the write buffer grows to its limit and preserves order', () => {
   const rows = new PendingRows(11)
   const call = { ...newEndedCall(), type: 2, sentMs: 0 }
   let count = 0
@@ -78,11 +78,11 @@ test('rows that wait grow to their bound and keep their order', () => {
   }
 })
 
-test('zeros are no row', () => {
+test('an all-zero row is invalid', () => {
   assert.equal(readRow(new DataView(new ArrayBuffer(ROW_BYTES)), 0), undefined)
 })
 
-/** `count` appends to a group each a second after the other, all answered after 2 ms. */
+/** Records `count` appends one second apart, each with a latency of 2 ms. */
 async function fill(log: RpcLog, clock: ReturnType<typeof virtualClock>, count: number, peer = 's2', first = 1) {
   for (let i = first; i < first + count; i++) {
     log.recorder.note(AppendEntries, peer, 2 + (i % 3), 7, i, 1, 100 + i, false)
@@ -95,7 +95,7 @@ async function fill(log: RpcLog, clock: ReturnType<typeof virtualClock>, count: 
   }
 }
 
-test('rows survive a restart, the newest first, with every filter', async (t) => {
+test('rows survive a restart and can be filtered, newest first', async (t) => {
   const directory = path.join(folder(t), 'rpc-log')
   const clock = virtualClock()
   const open = () => RpcLog.open({ store: 's1', clock, directory, maxRows: 1000 })
@@ -146,7 +146,7 @@ test('rows survive a restart, the newest first, with every filter', async (t) =>
   await log.close()
 })
 
-test('what was sent since a moment is found when the clock was set back and corrected', async (t) => {
+test('time queries work after the clock was set back and corrected', async (t) => {
   const directory = folder(t)
   const clock = virtualClock()
   const open = () => RpcLog.open({ store: 's1', clock, directory, maxRows: 1000 })
@@ -179,7 +179,7 @@ test('what was sent since a moment is found when the clock was set back and corr
   await log.close()
 })
 
-test('whoever follows gets what was written since, whatever the clock says', async () => {
+test('following by position is independent of the clock', async () => {
   const clock = virtualClock()
   const log = await RpcLog.open({ store: 's1', clock, directory: undefined, maxRows: 100 })
   await fill(log, clock, 3)
@@ -196,7 +196,7 @@ test('whoever follows gets what was written since, whatever the clock says', asy
   await log.close()
 })
 
-test('the ring keeps its bound, over restarts and when the bound changes', async (t) => {
+test('the ring respects its capacity across restarts and resizing', async (t) => {
   const directory = folder(t)
   const clock = virtualClock()
   const bytes = async (maxRows: number, first: number, count: number): Promise<number[]> => {
@@ -214,7 +214,7 @@ test('the ring keeps its bound, over restarts and when the bound changes', async
   assert.ok(readFileSync(path.join(directory, 'calls.ring')).length <= 64 + 20 * 64)
 })
 
-test('torn and damaged rows do not exist; a strange file is replaced', async (t) => {
+test('skips torn and corrupt rows, and replaces an unknown file', async (t) => {
   const directory = folder(t)
   const clock = virtualClock()
   const file = path.join(directory, 'calls.ring')
@@ -245,7 +245,7 @@ test('torn and damaged rows do not exist; a strange file is replaced', async (t)
   }
 })
 
-test('a disk that fails ends the log, not the store, and is told once', async (t) => {
+test('a disk error disables the log and is reported once', async (t) => {
   const directory = folder(t)
   const clock = virtualClock()
   const failures: string[] = []

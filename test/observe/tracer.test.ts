@@ -1,4 +1,4 @@
-/** Which requests are traced, and that no store traces more of its own accord than a few a second. */
+/** Trace sampling and its rate limit. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom, type SpanRecord } from '../../src/base/index.ts'
@@ -14,7 +14,7 @@ function tracerOf(ratio: number): { tracer: RequestTracer; clock: VirtualClock; 
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
 
-test('a caller that traces is followed, one that says no is not, whatever the ratio', () => {
+test("honours the caller's sampling decision regardless of the ratio", () => {
   for (const ratio of [0, 1]) {
     const { tracer } = tracerOf(ratio)
     const followed = tracer.begin({ traceId: TRACE, isSampled: true })
@@ -25,7 +25,7 @@ test('a caller that traces is followed, one that says no is not, whatever the ra
   }
 })
 
-test('of its own accord a store begins at most fifty traces a second', () => {
+test('starts at most 50 root traces per second', () => {
   const { tracer, clock } = tracerOf(1)
   const begun = (): number => Array.from({ length: 200 }, () => tracer.begin(undefined)).filter(Boolean).length
   assert.equal(begun(), 50)
@@ -34,7 +34,7 @@ test('of its own accord a store begins at most fifty traces a second', () => {
   assert.equal(begun(), 50)
 })
 
-test('children stay in their trace under identities of their own', () => {
+test('child spans keep the trace id and get new span ids', () => {
   const { tracer, spans } = tracerOf(1)
   const root = tracer.begin(undefined)
   assert.ok(root !== undefined)

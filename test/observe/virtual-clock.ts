@@ -1,10 +1,10 @@
-/** A clock that moves when it is told to, for the parts of `observe`. */
+/** A manually advanced clock for the observability tests. */
 import type { Clock } from '../../src/base/index.ts'
 
 export interface VirtualClock extends Clock {
-  /** Lets time pass, and runs what falls due. */
+  /** Advances time and runs due timers. */
   advance(milliseconds: number): void
-  /** Somebody sets the machine's clock; time itself goes on as before. */
+  /** Changes the wall clock without affecting monotonic time. */
   set(wallMs: number): void
 }
 

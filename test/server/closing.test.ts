@@ -1,4 +1,4 @@
-/** A node lets go of everything it holds, also when its disk fails at the end, and however often it is told to. */
+/** Closing a node releases all resources, even after a disk error, and is idempotent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentEvents, silentLogger } from '../../src/base/index.ts'
@@ -56,7 +56,7 @@ async function openAlone(): Promise<Held> {
 }
 
 for (const isFull of [false, true]) {
-  test(`a node is closed as a whole, once, ${isFull ? 'although its disk is full' : 'in order'}`, async () => {
+  test(`a node closes every resource once ${isFull ? 'with a full disk' : 'in a graceful stop'}`, async () => {
     const alive = setInterval(() => {}, 2 ** 30)
     try {
       const { node, disk, released } = await openAlone()

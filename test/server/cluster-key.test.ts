@@ -1,4 +1,4 @@
-/** A store with a cluster key believes whoever knows it and nobody else, on a broker that lets everybody in; the key is shown nowhere. */
+/** Frame authentication with a cluster key on an open broker, and redaction of the key. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect, FlotillaError } from '../../src/index.ts'
@@ -8,7 +8,7 @@ import { startStore } from './running-store.ts'
 
 const KEY = 'the key of the cluster, rather long'
 
-test('programs with the key are served, and those without it or with another are not', async (t) => {
+test('serves only clients that have the right key', async (t) => {
   const url = `nats://127.0.0.1:${await freePort()}`
   await startStore(t, { 'transport.servers': url, 'transport.clusterKey': KEY })
   const member = await connect(url, { clusterKey: KEY })
@@ -24,7 +24,7 @@ test('programs with the key are served, and those without it or with another are
   assert.equal(Buffer.from((await member.get('who')) ?? []).toString(), 'a member')
 })
 
-test('a key that is too short is refused with what to do, and no key is shown', () => {
+test('rejects a short key with a hint, without printing it', () => {
   const short = loadConfig({ env: {}, flags: { 'transport.clusterKey': 'hunter2' } })
   assert(!short.ok)
   const said = JSON.stringify(short.errors)

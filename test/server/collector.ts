@@ -1,4 +1,4 @@
-/** A small collector of traces for tests: OTLP over HTTP, in JSON, as OpenTelemetry's exporter sends it. Remembers every span. */
+/** A minimal OTLP/HTTP JSON collector that records all spans. */
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -36,7 +36,7 @@ function plain(attributes: readonly OtlpAttribute[]): Record<string, string | nu
   return Object.fromEntries(attributes.map(({ key, value }) => [key, value.stringValue ?? Number(value.intValue)]))
 }
 
-/** Ends with the test. */
+/** The collector stops when the test ends. */
 export async function startCollector(t: TestContext): Promise<{ readonly url: string; readonly spans: Span[] }> {
   const spans: Span[] = []
   const server = createServer(async (incoming, outgoing) => {

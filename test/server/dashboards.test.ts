@@ -1,4 +1,4 @@
-/** Dashboards and alerts against a running store: nothing they ask for is missing from its metrics, and no metric of the catalogue is on none of them. */
+/** Checks that dashboards and alerts use only metrics that a running store exports, and cover the whole catalogue. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import path from 'node:path'
@@ -16,9 +16,9 @@ import { startStore } from './running-store.ts'
 const FOLDER = path.join(ROOT, 'tools/deploy/observability')
 const PROMTOOL = process.env.PROMTOOL_BIN ?? 'promtool'
 const hasPromtool = spawnSync(PROMTOOL, ['--version']).error === undefined
-/** By hand, for those who use it to change. */
+/** Files that are not generated, because users edit them. */
 const WRITTEN = ['tools/deploy/observability/alertmanager.yaml']
-/** What Prometheus itself makes for each target. */
+/** Series that Prometheus adds for each target. */
 const OF_PROMETHEUS = ['up']
 
 interface Panel {
@@ -28,7 +28,7 @@ interface Panel {
   readonly targets?: readonly { readonly expr: string }[]
 }
 
-/** A metric as a query names it, with the labels it is chosen by or kept apart by. */
+/** A metric in a query, with the labels used to filter or group it. */
 interface Asked {
   readonly where: string
   readonly name: string
@@ -71,7 +71,7 @@ const ASKED = [
   ...ALERTS.flatMap(({ name, expr }) => askedIn(name, expr)),
 ]
 
-test('queries are taken apart as they are meant', () => {
+test('extracts metrics and labels from queries', () => {
   assert.deepEqual(
     askedIn('x', 'histogram_quantile(0.9, sum by (le, route) (rate(a_bucket{b=~"c d",e!="f"}[5m]))) > 1'),
     [{ where: 'x', name: 'a_bucket', labels: ['b', 'e', 'le', 'route'] }],
@@ -82,11 +82,11 @@ test('queries are taken apart as they are meant', () => {
   )
 })
 
-test('a running store exports what dashboards and alerts ask for, with these labels', async (t) => {
+test('a running store exports every metric and label that dashboards and alerts use', async (t) => {
   const { base } = await startStore(t)
   await fetch(`${base}/kv/a`, { method: 'PUT', body: 'v' })
   let families = parseExposition(await (await fetch(`${base}/metrics`)).text())
-  // Node tells of its garbage collections once there was one.
+  // GC metrics appear only after the first collection.
   for (let tries = 0; tries < 200 && (families.get('nodejs_gc_duration_seconds')?.samples.length ?? 0) === 0; tries++) {
     await Promise.all(
       Array.from({ length: 20 }, (_, i) => fetch(`${base}/kv/b${i}`, { method: 'PUT', body: 'v'.repeat(100_000) })),
@@ -118,7 +118,7 @@ test('every metric of the catalogue is on a dashboard', () => {
   )
 })
 
-test('panels have titles and do not lie upon each other', () => {
+test('panels have titles and do not overlap', () => {
   for (const dashboard of DASHBOARDS) {
     const taken = new Set<string>()
     for (const { title, type, gridPos, targets } of panelsOf(grafanaDocument(dashboard))) {
@@ -133,12 +133,12 @@ test('panels have titles and do not lie upon each other', () => {
   }
 })
 
-test('alerts say what is wrong and what to do, once each', () => {
+test('alerts are unique, and each has a summary and an action', () => {
   assert.equal(new Set(ALERTS.map(({ name }) => name)).size, ALERTS.length)
   for (const { summary, action } of ALERTS) assert.ok(summary.endsWith('.') && action.length > 20)
 })
 
-test('the compose file mounts files that there are', () => {
+test('the compose file mounts only existing files', () => {
   const files = new Map(observabilityFiles())
   const compose = [...files].find(([name]) => name.endsWith('compose.yaml'))?.[1] ?? ''
   const { services } = parse(compose) as { services: Record<string, { volumes?: readonly string[] }> }

@@ -1,4 +1,4 @@
-/** A store inside a program splits what is busy, unless it was told to keep its shards. */
+/** An embedded store splits busy shards unless splitting is disabled. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,7 +10,7 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 const SPLIT_MS_MAX = 60_000
 const KEYS = Array.from({ length: 1_000 }, (_, i) => `key ${i}`)
 
-test('`splits: false` keeps one shard under a load that splits another', async () => {
+test('`splits: false` prevents a load-based split', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-splits-'))
   const split = new Set<string>()
   const events = (source: string) =>

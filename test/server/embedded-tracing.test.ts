@@ -1,4 +1,4 @@
-/** Traces of stores inside a program: its own spans are the parents, and what was written is not told. */
+/** Embedded stores continue the application's traces, and put no user data in spans. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -29,7 +29,7 @@ test('a call on an embedded store continues the trace of its caller', async (t) 
   await db.put('hidden-key', 'hidden-value', { traceparent })
   await db.get('hidden-key', { traceparent: 'no trace' })
   await assert.rejects(db.put('hidden-key', 'other', { ifAbsent: true, traceparent }), { code: 'PRECONDITION_FAILED' })
-  // Closing sends what waits.
+  // Closing flushes the queued spans.
   await db.close()
   assert.ok(spans.every(({ traceId }) => traceId === TRACE))
   const [request] = named(spans, 'request')
@@ -69,7 +69,7 @@ test('a cluster in one process is traced from its client to its followers', asyn
   assert.equal(new Set(requests.map(({ traceId }) => traceId)).size, 4)
 })
 
-test('what makes no sense is refused, and leaves nothing open', async (t: TestContext) => {
+test('rejects invalid options without leaking resources', async (t: TestContext) => {
   const dir = temporaryDirectory(t)
   for (const tracing of [{ otlp: 'collector' }, { otlp: 'nats://h:1' }, { otlp: 'http://h:1', ratio: 2 }]) {
     await assert.rejects(openStore(dir, { tracing }), (error) => {

@@ -1,4 +1,4 @@
-/** How other gateways hear what happens here: nothing is lost between two questions, nothing waits for ever, and readers who have gone are forgotten. */
+/** Event long-polling between gateways: buffering, timeouts and removal of idle subscribers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { EventsPort, EventView } from '../../src/gateway/index.ts'
@@ -9,7 +9,7 @@ function event(id: string): EventView {
   return { id, ts: '2026-01-31T12:00:00.000Z', level: 'info', type: 'election_won', store: 's1', data: {} }
 }
 
-test('a reader hears everything from its first question on, once', async () => {
+test('a subscriber receives each event once, from its first request onwards', async () => {
   const clock = virtualClock()
   let followers: ((events: readonly EventView[]) => void)[] = []
   const asked: unknown[] = []

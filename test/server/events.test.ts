@@ -1,9 +1,9 @@
-/** Events of real stores in one process: what an embedding application hears, and adds. */
+/** Events of an embedded cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createCluster, createEvents, type Event, type EventOutput } from '../../src/index.ts'
 
-test('an application hears of its cluster, and of its own events, over outputs of its own', async () => {
+test("an application's outputs receive cluster events and custom events", async () => {
   const heard: Event[] = []
   const output: EventOutput = { name: 'mine', write: (events) => void heard.push(...events) }
   const appended: Event[] = []

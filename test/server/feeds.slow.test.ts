@@ -1,4 +1,4 @@
-/** The setting `feeds`: changes on plain subjects of the broker, by one process at a time, and what another one does when it takes over. */
+/** Change feeds: subject encoding, checkpoints and publisher failover. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -22,7 +22,7 @@ import { freePort } from '../../tools/dev/cluster/ports.ts'
 
 const WAIT_MS = 60_000
 
-/** What a consumer does. */
+/** Decodes a subject as a consumer would. */
 function keyOf(text: string): string {
   const parts = text.split('.').map((part) => (part === '=' ? '' : part))
   return parts
@@ -30,7 +30,7 @@ function keyOf(text: string): string {
     .join('/')
 }
 
-test('every key has a subject of its own that the broker takes, and that leads back to it', () => {
+test('every key maps reversibly to a distinct, valid subject', () => {
   assert.equal(subjectText('order/1'), 'order.1')
   assert.equal(subjectText('/a.b//ü*/'), '=.a=2Eb.=.=FC=2A.=')
   fc.assert(
@@ -43,7 +43,7 @@ test('every key has a subject of its own that the broker takes, and that leads b
   )
 })
 
-test('what does not fit a message is announced', () => {
+test('uses headers for keys and values that do not fit', () => {
   const change = { type: 'put', key: 'k', revision: 4, value: new Uint8Array(2_000), token: '' } as const
   assert.equal(messageOf('s', change, 10_000)?.payload.length, 2_000)
   const announced = messageOf('s', change, 1_000)
@@ -53,7 +53,7 @@ test('what does not fit a message is announced', () => {
   assert.equal(messageOf('s', { type: 'progress', token: '' }, 1_000), undefined)
 })
 
-/** One process that publishes, on keys that outlive it, with changes that the test makes up. */
+/** A restartable publisher with persistent keys and injected changes. */
 class Publishing {
   readonly published: string[] = []
   isFailing = false
@@ -97,7 +97,7 @@ class Publishing {
       },
       close: async () => {},
     }
-    // A process that has just begun.
+    // Simulates a newly started process.
     const startedMs = performance.now()
     const clock = { ...systemClock, nowMs: () => performance.now() - startedMs }
     const common = { router: router as unknown as Router, clock, logger: silentLogger, publisher, owner: 'one' }
@@ -105,7 +105,7 @@ class Publishing {
     for (const feed of this.#feeds) feed.start()
   }
 
-  /** Where the watch of a feed went on from. */
+  /** The positions from which the feed's watch resumed. */
   begun(place: number): Promise<{ readonly from: string | undefined }> {
     return poll('it listens', WAIT_MS, () => this.#watches[place])
   }
@@ -126,7 +126,7 @@ function putOf(key: string, token: string): WatchEvent {
 const ORDERS = { name: 'orders', prefix: '', subject: 'orders' }
 const MAILS = { name: 'mails', prefix: '', subject: 'mails' }
 
-test('a feed begins where that is written down, so that whoever goes on misses nothing', async () => {
+test('a feed checkpoints its start position, so that a successor misses nothing', async () => {
   const keys = new Map<string, string>()
   const process = new Publishing(keys, [ORDERS])
   await process.begun(0)
@@ -154,7 +154,7 @@ test('the checkpoint covers only delivered changes, and a failure is recorded un
   assert.deepEqual([process.published, keys.get('flotilla/feeds/orders')], [['orders.a', 'orders.b'], 'o3'])
 })
 
-test('what feeds note is published by none of them: each note would lead to others, for ever', async () => {
+test('no feed publishes checkpoint keys, which would cause a loop', async () => {
   const keys = new Map([
     ['flotilla/feeds/orders', 'o1'],
     ['flotilla/feeds/mails', 'm1'],
@@ -167,7 +167,7 @@ test('what feeds note is published by none of them: each note would lead to othe
   await process.stop()
 })
 
-test('changes are published once a process does it, and another one goes on when that stops', async () => {
+test('another process takes over when the publisher stops', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-feeds-'))
   const broker = await startBroker({ host: '127.0.0.1', port: 0 })
   const consumer = await connectNats({ servers: broker.url.replace('nats://', '') })
@@ -208,7 +208,7 @@ test('changes are published once a process does it, and another one goes on when
         return value === undefined ? undefined : Buffer.from(value).toString().split(' ')[0]
       })
     const first = await owner()
-    // It listens from some moment on: what was written before is not told.
+    // Writes from before the feed's start are not published.
     await poll('the feed has begun', WAIT_MS, async () => {
       await client.put('probe', 'x')
       return heard.length > 0

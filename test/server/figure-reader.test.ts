@@ -1,4 +1,4 @@
-/** Counters and histograms become rates and durations of the time between two looks. */
+/** Conversion of counters and histograms into per-interval values. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Histogram, SECONDS_BOUNDS } from '../../src/base/index.ts'
@@ -9,7 +9,7 @@ function sample(labels: readonly string[]): HistogramSample {
   return { labels, histogram: new Histogram(SECONDS_BOUNDS) }
 }
 
-test('each look tells of what happened since the one before', () => {
+test('each sample covers the interval since the previous one', () => {
   const syncs = sample([])
   const get = sample(['/kv/{key}', 'GET', '200'])
   const put = sample(['/kv/{key}', 'PUT', '204'])

@@ -1,4 +1,4 @@
-/** Who may found a cluster: a store with an empty directory cannot know by itself whether it is new or has lost its data. */
+/** The bootstrap decision, which must distinguish a new store from one that lost its data. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_MAP, planBootstrap, type ShardMap, type StoreInfo } from '../../shard-map/index.ts'
@@ -16,7 +16,7 @@ const NEW: Peer = ({ kind }) =>
     ? { kind: 'map', map: undefined, leaders: {} }
     : { kind: 'error', error: { code: 'SHARD_NOT_FOUND', message: '', outcome: 'none', retryable: true } }
 
-/** Restarted a moment ago: no map yet, but a replica whose log ends at `lastIndex`. */
+/** A restarted member without a map, whose placement log ends at `lastIndex`. */
 function holder(lastIndex: number): Peer {
   return ({ kind }) =>
     kind === 'map'
@@ -41,7 +41,7 @@ function mapKnowing(incarnation: string): ShardMap {
   return { ...EMPTY_MAP, version: 1, placement: change.placement, shards: change.shards, stores: change.stores }
 }
 
-/** s1 asks; the answer after ten virtual seconds, undefined while it waits. */
+/** Returns the verdict for s1 after ten virtual seconds, or undefined if it is still waiting. */
 async function judge(peers: Readonly<Record<string, Peer>>): Promise<FoundingVerdict | undefined> {
   const clock = new VirtualClock()
   const transport = {
@@ -66,29 +66,29 @@ async function judge(peers: Readonly<Record<string, Peer>>): Promise<FoundingVer
   return verdict
 }
 
-test('the only founder founds at once', async () => {
+test('a sole initial member bootstraps immediately', async () => {
   assert.deepEqual(await judge({}), { kind: 'found' })
 })
 
-test('most founders are new, and one of them is silent: they found', async () => {
+test('a majority of new members bootstraps while one is unreachable', async () => {
   assert.deepEqual(await judge({ s2: NEW, s3: SILENT }), { kind: 'found' })
 })
 
-test('a founder that founded a moment ago and holds nothing yet counts as new', async () => {
+test('a freshly bootstrapped member without entries counts as new', async () => {
   assert.deepEqual(await judge({ s2: holder(5), s3: SILENT }), { kind: 'found' })
 })
 
-test('silence is no permission: whoever lost its data would vote a second time', async () => {
+test('does not bootstrap while the other members are unreachable', async () => {
   assert.equal(await judge({ s2: SILENT, s3: SILENT }), undefined)
   assert.equal(await judge({ s2: NEW, s3: SILENT, s4: SILENT, s5: SILENT }), undefined)
 })
 
-test('a founder that restarted and knows no map yet, but has entries, is not new', async () => {
+test('a restarted member with entries but no map is not new', async () => {
   assert.equal(await judge({ s2: holder(9), s3: SILENT }), undefined)
   assert.equal(await judge({ s2: holder(9), s3: holder(9) }), undefined)
 })
 
-test('a map decides: it knows this data, other data, or none', async () => {
+test('an existing map decides by the registered incarnation', async () => {
   assert.deepEqual(await judge({ s2: SILENT, s3: withMap(mapKnowing('mine')) }), { kind: 'join' })
   assert.deepEqual(await judge({ s2: SILENT, s3: withMap(mapKnowing('')) }), { kind: 'join' })
   assert.equal((await judge({ s2: SILENT, s3: withMap(mapKnowing('another')) }))?.kind, 'refuse')

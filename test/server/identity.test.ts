@@ -1,4 +1,4 @@
-/** Who may act under a store's id: what is asked before a process speaks, and which of two that met goes on. */
+/** Store identity: the startup claim, and the resolution of duplicate instances. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_MAP, planBootstrap, type StoreInfo } from '../../shard-map/index.ts'
@@ -19,7 +19,7 @@ function lifeOf(more: Partial<Life> = {}): Life {
   return { store: 's1', incarnation: 'mine', session: 2 ** 52 + 1, stamp: 5, hasData: true, whereabouts, ...more }
 }
 
-/** Answers what it remembers of s1, and a map that knows s1 by `incarnation`. */
+/** A peer that returns its record of s1, and a map in which s1 has `incarnation`. */
 function remembering(life: Life | undefined, incarnation = 'mine'): Peer {
   const info = (id: string): StoreInfo => {
     const own = id === 's1' ? incarnation : `of-${id}`
@@ -36,7 +36,7 @@ const OLDER_RELEASE: Peer = ({ kind }) =>
     ? { kind: 'map', map: undefined, leaders: {} }
     : { kind: 'error', error: { code: 'INVALID_ARGUMENT', message: '', outcome: 'none', retryable: false } }
 
-/** A process with `self` asks; `peers` are those that have an address. */
+/** Runs a claim for `self`. `peers` are the subscribed addresses. */
 async function judge(peers: Readonly<Record<string, Peer>>, self = lifeOf()): Promise<[ClaimVerdict, number]> {
   const clock = new VirtualClock()
   const asker = {
@@ -63,7 +63,7 @@ async function judge(peers: Readonly<Record<string, Peer>>, self = lifeOf()): Pr
   return [verdict, clock.nowMs()]
 }
 
-test('where nobody has the id, a process begins at once, whoever is down or of an older release', async () => {
+test('grants an unused id immediately, even with unreachable or older peers', async () => {
   for (const peers of [
     {},
     { s2: OLDER_RELEASE },
@@ -78,31 +78,31 @@ test('where nobody has the id, a process begins at once, whoever is down or of a
   assert(tookMs < 2_000, `frozen neighbours hold it up for ${tookMs} ms`)
 })
 
-test('whoever answers under the id is the store, whatever it answers, and is named as far as it can be', async () => {
+test('any response from the id rejects the claim, naming the holder if possible', async () => {
   const holder = lifeOf({ whereabouts: { host: 'host-b', directory: '/copy', pid: 9, sinceMs: 0 } })
   for (const [peer, pattern] of [
     [remembering(holder), /process 9 on host-b, .* \/copy.*process 7 on host-a, .* \/data\/s1/],
     [OLDER_RELEASE, /a process of an older release/],
   ] as const) {
-    // Also where another one would refuse it for another reason.
+    // This reason takes priority over a peer's rejection.
     const [verdict] = await judge({ s1: peer, s2: remembering(undefined, 'other data') })
     assert(verdict.kind === 'refused' && verdict.refusal.code === 'STORE_LOCKED')
     assert.match(verdict.refusal.message, pattern)
   }
 })
 
-test('a process that has the id and sleeps is waited for, but not for ever', async () => {
+test('waits a limited time for an unresponsive holder', async () => {
   const [verdict, tookMs] = await judge({ s1: SILENT })
   assert.deepEqual(verdict, { kind: 'granted' })
   assert(tookMs >= 10_000 && tookMs < 12_000, `${tookMs} ms`)
 })
 
-test('other data under the id is refused', async () => {
+test('rejects a different incarnation', async () => {
   const [verdict] = await judge({ s3: remembering(undefined, 'other data') })
   assert(verdict.kind === 'refused' && verdict.refusal.code === 'STORE_MISMATCH')
 })
 
-test('data is known to be old when anybody has heard of a stamp that it has not reached', async () => {
+test('detects a rollback if any peer has seen a newer generation', async () => {
   for (const [heard, isOld] of [
     [4, false],
     [5, true],
@@ -114,7 +114,7 @@ test('data is known to be old when anybody has heard of a stamp that it has not 
   }
 })
 
-test('of two processes under one id, all who know both hear the same one', () => {
+test('all stores that know two instances choose the same one', () => {
   const [older, later] = [
     lifeOf({ stamp: 5, session: 2 ** 52 + 5 * 2 ** 20 }),
     lifeOf({ stamp: 9, session: 2 ** 52 + 9 * 2 ** 20 }),
@@ -132,7 +132,7 @@ test('of two processes under one id, all who know both hear the same one', () =>
   }
 })
 
-/** A process under s1 on a directory with this stamp; its words reach all of `everybody`. */
+/** An instance of s1 with this generation, whose announcements reach all of `everybody`. */
 function begin(clock: VirtualClock, everybody: Presence[], stamp: number, seed: number, defeats: string[]): Presence {
   const name = `process ${seed}`
   const record: SmallRecord = {
@@ -161,7 +161,7 @@ function begin(clock: VirtualClock, everybody: Presence[], stamp: number, seed: 
   return presence
 }
 
-test('of two that begin at the same moment on copies of one directory, exactly one ends, before it has settled', async () => {
+test('exactly one of two simultaneously started copies exits during startup', async () => {
   for (const [first, second] of [
     [3, 3],
     [3, 8],
@@ -171,7 +171,7 @@ test('of two that begin at the same moment on copies of one directory, exactly o
     const defeats: string[] = []
     const everybody: Presence[] = []
     const both = [begin(clock, everybody, first, 1, defeats), begin(clock, everybody, second, 2, defeats)]
-    // Whether each had ended by the time that it would have gone on.
+    // Whether each was defeated before its startup completed.
     const ended = Promise.all(
       both.map((each, i) =>
         each.settle().then(

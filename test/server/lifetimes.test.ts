@@ -1,4 +1,4 @@
-/** Lifetimes in a store inside of a program: they go on where they were when the program comes back. */
+/** TTLs in an embedded store continue across a restart. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,10 +7,10 @@ import { test } from 'node:test'
 import { openStore } from '../../src/server/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 
-/** The time of the cluster is written down every ten seconds; what passed since the last time is lost, and keys live longer by so much. */
+/** Cluster time is persisted every ten seconds, so a restart can extend a TTL by that much. */
 const GONE_MS_MAX = 30_000
 
-test('a key that had a lifetime before the store was closed goes after it was opened again', async () => {
+test('a key with a TTL expires after the store is reopened', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-lifetimes-'))
   try {
     const db = await openStore(directory)

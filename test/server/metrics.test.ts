@@ -1,4 +1,4 @@
-/** What a running store really exports, and says of itself. */
+/** The metrics and events of a running store. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
@@ -34,7 +34,7 @@ test('a running store exports every metric of the catalogue, and keeps its event
     return new Set(events.map((event) => event.type))
   }
   let types = await eventTypes()
-  // Readiness is looked at now and then, so it may be asked for before it is told.
+  // Readiness is polled, so its event can lag behind /readyz.
   while (!types.has('node_ready')) {
     await new Promise((resolve) => setTimeout(resolve, 50))
     types = await eventTypes()

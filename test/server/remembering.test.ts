@@ -1,4 +1,4 @@
-/** What a store remembers for people is never in its way: folders that cannot be used, or hold anything at all, cost memories and nothing else. */
+/** Unusable or corrupt diagnostics directories must not affect the store. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import type { HistoryDocument } from '../../src/gateway/documents/index.ts'
 import { startStore } from './running-store.ts'
 
-test('a store starts with its memories, without them, and with damaged ones', async (t) => {
+test('a store starts regardless of the state of its diagnostics files', async (t) => {
   const dir = mkdtempSync(path.join(tmpdir(), 'flotilla-memories-'))
   t.after(() => rmSync(dir, { recursive: true, force: true }))
   const folders = ['history', 'slow'].map((name) => path.join(dir, name))
@@ -20,7 +20,7 @@ test('a store starts with its memories, without them, and with damaged ones', as
     assert.deepEqual([slow.requests[0]?.route, slow.requests[0]?.key], ['/kv/{key}', undefined])
   })
 
-  await t.test('with damaged files', async (t) => {
+  await t.test('with corrupt files', async (t) => {
     for (const folder of folders) {
       for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
         if (/\.(?:ring|jsonl)$/.test(name)) writeFileSync(path.join(folder, name), 'damaged\n{"ts":')
@@ -29,7 +29,7 @@ test('a store starts with its memories, without them, and with damaged ones', as
     await assertServes(await startStore(t, { 'store.dir': dir }), false)
   })
 
-  await t.test('where files are in the place of the folders', async (t) => {
+  await t.test('with files in place of the directories', async (t) => {
     for (const folder of folders) {
       rmSync(folder, { recursive: true })
       writeFileSync(folder, 'a file')

@@ -1,4 +1,4 @@
-/** The RPC log and tracing follow the settings of the cluster while a store runs. */
+/** The RPC log and tracing follow cluster-wide settings at run time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startStore } from './running-store.ts'
@@ -21,7 +21,7 @@ test('the RPC log is switched off and on again, and tracing on, without a restar
   await untilStatus(200)
   const { ring } = (await (await fetch(`${base}/rpc-log/stats`)).json()) as { ring: { rowsMax: number } }
   assert.equal(ring.rowsMax, 100)
-  // Nobody collects there; that requests are told their trace shows that tracing is on.
+  // No collector is listening. The trace header in the response shows that tracing is enabled.
   await patch({ tracing: { otlp: 'http://127.0.0.1:9' } })
   while (!(await fetch(`${base}/kv/a`)).headers.has('traceparent'))
     await new Promise((resolve) => setTimeout(resolve, 20))

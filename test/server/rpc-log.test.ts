@@ -1,4 +1,4 @@
-/** What a cluster of real parts writes into its RPC logs: votes, appends with entries, heartbeats, all of them answered. */
+/** The RPC logs of a real cluster record votes, appends and heartbeats with their responses. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,7 +11,7 @@ import { systemClock, systemRandom } from '../../src/server/system.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../src/store/index.ts'
 import { createMemoryHub, openMemoryTransport } from '../../src/transport/index.ts'
 
-test('three stores log what they send, and find it again after a restart', async () => {
+test('three stores log their RPCs, and keep them across a restart', async () => {
   const dir = mkdtempSync(path.join(tmpdir(), 'flotilla-rpc-'))
   const alive = setInterval(() => {}, 1_000)
   const hub = createMemoryHub({ clock: systemClock })
@@ -76,7 +76,7 @@ test('three stores log what they send, and find it again after a restart', async
     await log.close()
     before.set(store, log.rows)
   }
-  // A store that never stood for election and leads nothing has sent nothing but heartbeats, if that.
+  // A store that never campaigned or led has sent at most heartbeats.
   assert.ok([...before.values()].some((rows) => rows > 0))
   for (const store of stores) {
     const log = await RpcLog.open({ store, clock: systemClock, directory: path.join(dir, store), maxRows: 5_000 })

@@ -1,4 +1,4 @@
-/** One real store with its gateway in this process, over an embedded broker: what tests of its HTTP face ask. */
+/** An in-process store with its gateway and an embedded broker, for HTTP tests. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -13,7 +13,7 @@ export interface RunningStore {
   readonly dir: string
 }
 
-/** Settings as on the command line. It is stopped when the test ends. */
+/** Takes settings in `--set` syntax. The store stops when the test ends. */
 export async function startStore(
   t: TestContext,
   settings: Readonly<Record<string, string>> = {},

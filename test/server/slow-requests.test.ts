@@ -1,4 +1,4 @@
-/** Slow requests on a cluster whose disks can be made slow: the time is told as what it was, through every gateway, and a store that is gone is named. */
+/** The slow-request log with injected disk latency: attribution, cluster-wide queries and unreachable stores. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { silentEvents, silentLogger } from '../../src/base/index.ts'
@@ -17,7 +17,7 @@ const AFTER_MS = 100
 const STORES = ['s1', 's2', 's3']
 
 class SlowLog extends MemoryLog {
-  /** How long each write takes. */
+  /** The injected latency per write. */
   delayMs = 0
 
   override sync(done: Parameters<MemoryLog['sync']>[0]): void {
@@ -114,7 +114,7 @@ async function put({ gateway }: Member, key: string): Promise<void> {
   assert.equal(answer.status, 204)
 }
 
-test('a slow write says which disk it waited for, wherever it came in and whoever is asked', async (t) => {
+test('attributes a slow write to the right disk through any gateway', async (t) => {
   const { members, close } = await openCluster(t)
   const [shard] = (await (members[0] as Member).node.router.admin.map()).shards
   assert.ok(shard !== undefined)
@@ -131,7 +131,7 @@ test('a slow write says which disk it waited for, wherever it came in and whoeve
     const { requests } = await askSlow(other, `?store=${at.id}&limit=1`)
     return requests[0] as SlowRequestDocument
   }
-  // Two disks are the quorum's, and the leader's is one of them.
+  // The quorum needs two disks, including the leader's.
   const atDisk = await slowDisks(follower, [leader, other, follower], 'a')
   assert.ok((atDisk.parts.logMs ?? 0) > 250, JSON.stringify(atDisk))
   assert.match(atDisk.sentence, new RegExp(`^\\d+ ms of \\d+ ms: store ${leader.id} wrote it to its log`))
@@ -143,7 +143,7 @@ test('a slow write says which disk it waited for, wherever it came in and whoeve
   assert.ok((elsewhere.parts.replicateMs ?? 0) > 250 && (elsewhere.parts.logMs ?? 0) < 50, JSON.stringify(elsewhere))
   assert.match(elsewhere.sentence, /the other stores of shard \d+ wrote it/)
 
-  // The second write finds the log busy with the first.
+  // The second write queues behind the first.
   leader.slow.keepsKeys = true
   for (const { log } of members) log.delayMs = 300
   const first = put(leader, 'c')
@@ -170,7 +170,7 @@ test('a slow write says which disk it waited for, wherever it came in and whoeve
   )
 })
 
-test('in a storm of slow requests a few are kept, and the others counted', async (t) => {
+test('samples a burst of slow requests and counts the rest', async (t) => {
   const { members } = await openCluster(t)
   const [member] = members as [Member]
   for (const { log } of members) log.delayMs = 150

@@ -1,4 +1,4 @@
-/** A gateway without a store beside a real store, in one process over an embedded broker: what it says of itself, what it follows, and what it leaves alone. */
+/** A storeless gateway with a real store and an embedded broker, all in one process. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -50,7 +50,7 @@ async function whenReady({ ask }: Started): Promise<void> {
   await poll('the gateway is ready', WAIT_MS, async () => (await ask('/readyz')).ok)
 }
 
-test('it says what it is, shows what concerns it, and sends who asks for a store’s inside to a store', async (t) => {
+test('identifies itself, shows its settings, and refers store-only queries to a store', async (t) => {
   const broker = `nats://127.0.0.1:${await freePort()}`
   await startStore(t, { 'transport.servers': broker })
   const started = await start(t, broker)
@@ -97,7 +97,7 @@ test('it says what it is, shows what concerns it, and sends who asks for a store
   assert.match(stale.headers.get('flotilla-staleness-ms') ?? '', /^\d+$/)
 })
 
-test('settings of the cluster reach it, and those changed through it hold at once', async (t) => {
+test('follows cluster-wide settings, and applies its own changes immediately', async (t) => {
   const broker = `nats://127.0.0.1:${await freePort()}`
   const { base } = await startStore(t, { 'transport.servers': broker })
   const started = await start(t, broker)
@@ -118,7 +118,7 @@ test('settings of the cluster reach it, and those changed through it hold at onc
   assert.equal(await put(5_000), 413)
 })
 
-test('it waits for broker and stores, and the file of a store does without its store', async (t) => {
+test("waits for the broker and stores, and accepts a store's configuration", async (t) => {
   const root = mkdtempSync(path.join(tmpdir(), 'flotilla-gateway-'))
   t.after(() => rmSync(root, { recursive: true, force: true }))
   const broker = `nats://127.0.0.1:${await freePort()}`
@@ -134,7 +134,7 @@ test('it waits for broker and stores, and the file of a store does without its s
     String(refused.detail),
     /^the gateway is not ready: there has been no connection to the broker for \d+ s/,
   )
-  // The real one comes under the same id, and nobody is in its way.
+  // The real store can still start with that id.
   await startStore(t, { 'transport.servers': broker })
   await whenReady(started)
   const { stores } = (await started.document('/admin/stores')) as { stores: { id: string; state: string }[] }
@@ -145,7 +145,7 @@ test('it waits for broker and stores, and the file of a store does without its s
   assert(!existsSync(path.join(root, 's1')))
 })
 
-test('a cluster that is founded anew under the same name is another one', async (t) => {
+test('detects a cluster that was bootstrapped again with the same id', async (t) => {
   const broker = await startBroker({ host: '127.0.0.1', port: 0 })
   t.after(() => broker.stop())
   const store = { 'transport.servers': broker.url, 'transport.embedded': 'false' }
@@ -175,7 +175,7 @@ async function splitAt(document: Started['document'], key: string): Promise<stri
   return `/admin/shards/${shard.id}/split?wait=30s`
 }
 
-test('it says what is wrong with how it was told to find the cluster', async (t) => {
+test('reports incorrect connection settings', async (t) => {
   const broker = `nats://127.0.0.1:${await freePort()}`
   await startStore(t, { 'transport.servers': broker, 'transport.clusterKey': 'k'.repeat(32) })
   const reasonOf = async (started: Started, expected: RegExp): Promise<void> => {

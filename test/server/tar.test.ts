@@ -1,4 +1,4 @@
-/** Archives: what the system's own tar reads from them. */
+/** Verifies the tar writer against the system's tar. */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -28,7 +28,7 @@ test('tar reads back names, contents of every length and times', { skip: hasTar 
   }
 })
 
-test('names that tar could not carry are refused', () => {
+test('rejects names that ustar cannot represent', () => {
   for (const name of ['', 'a b', 'ä', 'x'.repeat(100), 'a\nb'])
     assert.throws(() => writeTar([{ name, content: new Uint8Array() }], 0))
 })

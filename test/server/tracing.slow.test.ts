@@ -1,4 +1,4 @@
-/** Traces of a cluster of real stores, as a collector receives them: which spans there are, whose children they are, and that nothing is traced unasked. */
+/** The spans, parent links and sampling that a collector sees from a real cluster. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,7 +9,7 @@ import { type RunningNode, startNode } from '../../src/server/index.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { type Span, startCollector, until } from './collector.ts'
 
-/** Three stores in this process; answers their addresses. */
+/** Starts three in-process stores and returns their addresses. */
 async function startCluster(t: TestContext, settings: Readonly<Record<string, string>>): Promise<string[]> {
   const dir = mkdtempSync(path.join(tmpdir(), 'flotilla-tracing-'))
   const alive = setInterval(() => {}, 1_000)
@@ -47,10 +47,10 @@ async function startCluster(t: TestContext, settings: Readonly<Record<string, st
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
 const CALLER = '00f067aa0ba902b7'
 
-test('a traced write tells what gateway, router, leader and followers did', async (t) => {
+test('a traced write has spans for the gateway, router, leader and followers', async (t) => {
   const { url, spans } = await startCollector(t)
   const addresses = await startCluster(t, { 'observability.tracing.otlp': url, 'observability.tracing.ratio': '0' })
-  // Through every gateway: at least two of them do not lead.
+  // Use every gateway, so that at least two requests are forwarded.
   const traces = addresses.map((_, i) => `${TRACE.slice(0, -1)}${i + 1}`)
   for (const [i, address] of addresses.entries()) {
     const headers = { traceparent: `00-${traces[i]}-${CALLER}-01` }
@@ -122,7 +122,7 @@ test('a traced write tells what gateway, router, leader and followers did', asyn
   )
 })
 
-test('with a ratio, requests of callers that do not trace are traced too, and are told so', async (t) => {
+test('the ratio samples requests without a trace parent, and the response identifies the trace', async (t) => {
   const { url, spans } = await startCollector(t)
   const [address] = await startCluster(t, { 'observability.tracing.otlp': `${url}/v1/traces` })
   const answer = await fetch(`${address}/kv/a`, { method: 'PUT', body: 'v' })
@@ -133,7 +133,7 @@ test('with a ratio, requests of callers that do not trace are traced too, and ar
   assert.ok(request?.parentSpanId === undefined || request.parentSpanId === '')
 })
 
-test('a collector that is not there disturbs nobody', async (t) => {
+test('an unreachable collector does not affect requests', async (t) => {
   const [address] = await startCluster(t, { 'observability.tracing.otlp': `http://127.0.0.1:${await freePort()}` })
   for (let i = 0; i < 20; i++)
     assert.equal((await fetch(`${address}/kv/k${i}`, { method: 'PUT', body: 'v' })).status, 204)

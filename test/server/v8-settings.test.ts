@@ -1,10 +1,10 @@
-/** What stores tell V8. Its flags come and go between releases of Node, so CI runs this on each of them. */
+/** V8 flags change between Node releases, so CI checks the store's tuning on each of them. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { inlineProgram } from '../support/places.ts'
 
-/** Suits V8 to a small heap, then to a large one, then to a small one again, and prints after each look a number that depends on V8's flags. */
+/** Tunes V8 for a small, a large and again a small heap, printing a fingerprint of its flags each time. */
 const PROGRAM = `
   import { cachedDataVersionTag } from 'node:v8'
   import { suitV8ToStore } from './src/server/v8-settings.ts'
@@ -19,11 +19,11 @@ const PROGRAM = `
   look()
   console.log(JSON.stringify([...tags, cachedDataVersionTag()]))`
 
-test('V8 knows every flag that a store sets, and those for a small heap return after a large one', () => {
+test('V8 accepts all flags, and the small-heap flags are restored after a large heap', () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, ['--expose-gc', ...inlineProgram(PROGRAM)], {
     encoding: 'utf8',
   })
-  // V8 reports a flag that it does not know here, and goes on.
+  // V8 only prints a message for an unknown flag.
   assert.equal(stderr, '')
   assert.equal(status, 0)
   const [small, large, smallAgain] = JSON.parse(stdout) as readonly number[]

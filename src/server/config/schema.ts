@@ -1,6 +1,7 @@
 /**
- * The one schema of the configuration: every setting with its kind, its default and its nature. Everything else in this folder reads it; nothing
- * repeats it. Defaults that others go by, too, come from those. The defaults of `store.dir` and `cluster.bootstrap.replicas` depend on other settings and are filled in by the loader.
+ * The configuration schema: the type, default and description of every setting. Shared defaults are imported from the
+ * components that own them. The loader computes the defaults of `store.dir` and `cluster.bootstrap.replicas`, which
+ * depend on other settings.
  */
 import { z } from 'zod'
 import { PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
@@ -41,20 +42,19 @@ const MINUTE_MS = 60 * SECOND_MS
 const HOUR_MS = 60 * MINUTE_MS
 const DAY_MS = 24 * HOUR_MS
 
-/** What is known of a setting beyond its schema. */
 export interface SettingMeta {
   readonly leaf: Leaf<unknown>
-  /** For people, in Markdown: what it does, without its default. */
+  /** A Markdown description for the reference page. */
   readonly meaning: string
-  /** The effective value where nothing is said; undefined where there is none, or where it depends on other settings. */
+  /** Undefined if there is no default, or if it depends on other settings. */
   readonly default: unknown
-  /** May change while the process runs. */
+  /** Whether the setting can change at run time. */
   readonly dynamic: boolean
-  /** `value`: never shown. `url`: credentials inside of it are never shown. */
+  /** `value` redacts the whole value; `url` redacts only the credentials in it. */
   readonly secret?: 'value' | 'url'
 }
 
-/** Filled while this module loads, constant afterwards. */
+/** Populated during module initialisation, and constant afterwards. */
 const metas = new Map<z.ZodType, SettingMeta>()
 
 function setting<T>(
@@ -68,7 +68,7 @@ function setting<T>(
   return schema
 }
 
-/** The meta data of a leaf of `configSchema`. */
+/** Returns the metadata of a leaf of `configSchema`. */
 export function metaOf(schema: z.ZodType): SettingMeta {
   return present(metas.get(schema), 'the meta data of a setting')
 }
@@ -76,7 +76,7 @@ export function metaOf(schema: z.ZodType): SettingMeta {
 const pem = z.string().min(1).exactOptional()
 const pemFile = writtenPath().exactOptional()
 
-/** Names as in the `nats` client. */
+/** The option names match the `nats` client. */
 const transportTls = z.strictObject({
   certFile: pemFile,
   cert: pem,
@@ -90,33 +90,32 @@ const transportTls = z.strictObject({
 
 const gatewayTls = z.strictObject({ certFile: writtenPath(), keyFile: writtenPath(), caFile: pemFile })
 
-/** A map that may also be null. */
 function nullableMap<Map extends z.ZodObject>(map: Map, nullMeans: string): Leaf<z.output<Map> | null> {
   const keys = Object.keys(map.shape)
-  return document(map.nullable(), `null ${nullMeans}, or a map with some of ${keys.join(', ')}`, keys)
+  return document(map.nullable(), `null ${nullMeans}, or a map with keys from ${keys.join(', ')}`, keys)
 }
 
 const cluster = z.strictObject({
   id: setting(
     identifier(),
-    'names the cluster; clusters that share a broker need different names. A data directory stays with the cluster that it began in',
+    'cluster id, unique among clusters that share a broker. A data directory is bound to the cluster that created it',
     { default: 'dev' },
   ),
   bootstrap: z.strictObject({
-    stores: setting(identifiers(), 'who founds the cluster; the same on every store', { default: ['s1', 's2', 's3'] }),
-    replicas: setting(whole(1, 9), 'copies of every shard, 1 to 9; without a word 3, or as many as there are founders'),
-    shards: setting(whole(1, 65_536), 'how many shards a new cluster begins with; they are split as they grow', {
+    stores: setting(identifiers(), 'ids of the initial members; must be identical on all stores', { default: ['s1', 's2', 's3'] }),
+    replicas: setting(whole(1, 9), 'replication factor, from 1 to 9. Defaults to 3, or the number of initial members if that is lower'),
+    shards: setting(whole(1, 65_536), 'initial shard count; shards split as they grow', {
       default: DEFAULTS.bootstrap.shards,
     }),
   }),
 })
 
 const store = z.strictObject({
-  id: setting(identifier(), 'names this store, for as long as its data lives', { default: 's1' }),
-  dir: setting(path('a directory'), 'where everything durable lives; without a word `./data/` and the id'),
+  id: setting(identifier(), 'store id, permanently bound to the data directory', { default: 's1' }),
+  dir: setting(path('a directory'), 'data directory. Defaults to `./data/` followed by the store id'),
   labels: setting(
     labels(),
-    'replicas of a shard are kept in different zones (`zone`) and on different hosts (`host`) where that is possible; other names are for people',
+    'store labels. Replicas are spread across different values of `zone` and `host` where possible',
     { default: {} },
   ),
 })
@@ -124,7 +123,7 @@ const store = z.strictObject({
 const transport = z.strictObject({
   servers: setting(
     brokerAddresses(),
-    'NATS servers, tried in turn, and after them those that they tell of in their cluster; `tls://host:port` is never spoken with unencrypted',
+    'NATS server addresses. Servers that they advertise are also used. A `tls://host:port` address requires TLS',
     {
       default: ['nats://127.0.0.1:4222'],
       secret: 'url',
@@ -132,29 +131,29 @@ const transport = z.strictObject({
   ),
   embedded: setting(
     choice('auto', true, false),
-    'whether this process hosts the broker on the first address: `false`, `true`, or only where that address is loopback and nobody listens there',
+    'whether to run an embedded broker on the first address: `true`, `false`, or `auto` (only if that address is loopback and free)',
     { default: 'auto' },
   ),
   tls: setting(
-    optional(nullableMap(transportTls, 'to refuse encryption')),
-    'encryption between store and broker, as in the `nats` client: `certFile`, `keyFile`, `caFile`, ...; `{}` insists on it, `null` refuses it, and without either it is taken where a server offers it. Files are read at each connect',
+    optional(nullableMap(transportTls, 'to disable TLS')),
+    'TLS options for broker connections, as in the `nats` client (`certFile`, `keyFile`, `caFile`, ...). `{}` requires TLS and `null` disables it; by default it is used if the server offers it. Files are read on every connect',
     { secret: 'value' },
   ),
-  user: setting(optionalText('a text'), 'the user at the broker, with `transport.password`'),
-  password: setting(optionalText('a text'), 'the password of `transport.user`', { secret: 'value' }),
-  token: setting(optionalText('a text'), 'a token for the broker, instead of a user', { secret: 'value' }),
-  nkey: setting(optionalText('the seed of an NKey'), 'the seed of an NKey (`SU...`), instead of a user', {
+  user: setting(optionalText('a string'), 'NATS user name, used with `transport.password`'),
+  password: setting(optionalText('a string'), 'the password of `transport.user`', { secret: 'value' }),
+  token: setting(optionalText('a string'), 'NATS token, as an alternative to a user name', { secret: 'value' }),
+  nkey: setting(optionalText('the seed of an NKey'), 'NKey seed (`SU...`), as an alternative to a user name', {
     secret: 'value',
   }),
-  creds: setting(optionalPath('a .creds file'), 'the path of a `.creds` file, instead of a user; read at each connect'),
+  creds: setting(optionalPath('a .creds file'), 'path of a NATS `.creds` file, as an alternative to a user name; read on every connect'),
   clusterKey: setting(
-    optionalText('a secret text of at least 32 characters'),
-    'a secret of at least 32 characters that all stores and NATS clients share: frames without its seal are dropped. Costs some microseconds per frame',
+    optionalText('a string of at least 32 characters'),
+    'HMAC key of at least 32 characters, shared by all stores and native clients. Unauthenticated frames are dropped. Costs a few microseconds per frame',
     { secret: 'value' },
   ),
   clusterKeyAccepted: setting(
-    optionalText('a secret text of at least 32 characters, or none'),
-    'what else is accepted while keys are exchanged, one store after the other: another key, or `none` for frames without a seal',
+    optionalText('a string of at least 32 characters, or none'),
+    'a second key to accept during a rolling key change, or `none` to accept unauthenticated frames',
     { secret: 'value' },
   ),
 })
@@ -162,28 +161,28 @@ const transport = z.strictObject({
 const storage = z.strictObject({
   engine: setting(
     choice('classic-level', 'rocksdb', 'memory'),
-    '`classic-level` is LevelDB; `rocksdb` needs the npm package of that name and is probed first; `memory` forgets everything',
+    'storage engine: `classic-level` (LevelDB), `rocksdb` (requires that npm package, which is tested at startup) or `memory` (not durable)',
     { default: 'classic-level' },
   ),
   segmentBytes: setting(size(4 * KiB, GiB), 'size of a log segment', { default: DEFAULTS.storage.segmentBytes }),
   overlayBytes: setting(
     size(64 * KiB, 16 * GiB),
-    'how much applied data may wait in memory for its flush; the log has it already',
+    'memory limit for applied writes that are durable in the log but not yet flushed to the engine',
     {
       default: DEFAULTS.storage.overlayBytes,
     },
   ),
   scrubBytesPerSecond: setting(
     size(0, 1024 * GiB),
-    'the data are read through for damage no faster than this, and slower while the store is busy; 0 looks only where damage was met already. The first reading after a start takes four times as long',
+    'maximum read rate of the background scrubber, which slows down under load. 0 checks only where corruption was already found. The first pass after startup runs at a quarter of this rate',
     { default: SCRUB_BYTES_PER_SECOND_DEFAULT, dynamic: true },
   ),
   disk: z.strictObject({
     reserve: setting(
       optional(diskAmount()),
-      'a store with less free than this takes no more data: `2GiB`, or a part of the disk such as `5%`; 0 keeps nothing back. Absent: a tenth of the disk, 1GiB at most. A shard that has no quorum without such stores refuses writes that grow data with `DISK_FULL`, while reads and deletes go on',
+      'free space below which the store accepts no more data, such as `2GiB` or `5%`; 0 disables the reserve. Defaults to 10% of the disk, up to 1GiB. A shard that needs such a store for its quorum rejects writes that add data with `DISK_FULL`; reads and deletes continue',
     ),
-    warnAt: setting(percents(), 'shares of the disk in use at which there is a warning event', {
+    warnAt: setting(percents(), 'disk usage thresholds that emit a warning event', {
       default: [...DISK_LIMITS_DEFAULT.warnAt],
     }),
   }),
@@ -192,7 +191,7 @@ const storage = z.strictObject({
 const watch = z.strictObject({
   historyBytes: setting(
     size(MiB, 16 * GiB),
-    'memory for the latest changes of watched shards, so that a watch that comes back or is slow misses nothing; see [watch.md](../guides/watch.md#how-far-back-a-watch-can-begin)',
+    'memory for the change history, from which slow or reconnecting watches resume; see [watch.md](../guides/watch.md)',
     { default: LIMITS.watchHistoryBytesDefault },
   ),
 })
@@ -203,32 +202,32 @@ const raft = z.strictObject({
   }),
   electionTicks: setting(
     whole(2, 1000),
-    'how long a leader may be silent before an election begins: one to two times this',
+    'election timeout in ticks, randomised between one and two times this value',
     { default: DEFAULTS.raft.electionTicks },
   ),
-  heartbeatTicks: setting(whole(1, 999), 'between two heartbeats of a leader', {
+  heartbeatTicks: setting(whole(1, 999), 'heartbeat interval in ticks', {
     default: DEFAULTS.raft.heartbeatTicks,
   }),
   preVote: setting(
     flag(),
-    'a store asks whether it could win before it begins an election, so that one that cannot disturbs nobody',
+    'run a pre-vote before each election, so that a replica that cannot win does not disrupt the group',
     { default: DEFAULTS.raft.preVote },
   ),
-  checkQuorum: setting(flag(), 'a leader that hears from no quorum steps down', { default: DEFAULTS.raft.checkQuorum }),
+  checkQuorum: setting(flag(), 'make a leader step down when it loses contact with its quorum', { default: DEFAULTS.raft.checkQuorum }),
   reads: setting(
     choice('lease', 'readIndex'),
-    'how a leader knows that it still leads when it answers a read: `lease` because the stores of a quorum have promised it their support, `readIndex` by asking a quorum each time',
+    'how a leader confirms its leadership for a read: `lease` relies on store-liveness support from a quorum, and `readIndex` contacts a quorum each time',
     { default: DEFAULTS.raft.reads },
   ),
-  maxInflight: setting(whole(1, 65_536), 'AppendEntries messages on their way to one follower', {
+  maxInflight: setting(whole(1, 65_536), 'maximum unacknowledged AppendEntries messages per follower', {
     default: DEFAULTS.raft.maxInflight,
   }),
-  maxMessageBytes: setting(size(KiB, LIMITS.messageBytesMax), 'entries in one AppendEntries message', {
+  maxMessageBytes: setting(size(KiB, LIMITS.messageBytesMax), 'maximum size of the entries in one AppendEntries message', {
     default: DEFAULTS.raft.maxMessageBytes,
   }),
   compactEntries: setting(
     whole(1, 100_000_000),
-    'entries that a log keeps for followers that are a little behind; one further behind gets a snapshot',
+    'log entries retained for lagging followers; a follower that is further behind receives a snapshot',
     {
       default: DEFAULTS.raft.compactEntries,
     },
@@ -243,7 +242,7 @@ const placement = z.strictObject({
     }),
     opsPerSecond: setting(
       whole(1, 10_000_000),
-      'a shard busier than this is split; while nobody has set it, only where that helps to spread the load over the stores',
+      'request rate above which a shard is split. Unless set explicitly, it applies only if a split helps to balance the load',
       {
         default: PLAN_SETTINGS_DEFAULT.split.opsPerSecond,
         dynamic: true,
@@ -253,81 +252,81 @@ const placement = z.strictObject({
   merge: z.strictObject({
     bytes: setting(
       size(0, 1024 * GiB),
-      'neighbours that are both smaller than this, and cold, become one shard; 0 merges nothing',
+      'adjacent, lightly loaded shards are merged if both are smaller than this; 0 disables merging',
       { default: PLAN_SETTINGS_DEFAULT.merge.bytes, dynamic: true },
     ),
     afterSplit: setting(
       duration(SECOND_MS, 30 * DAY_MS),
-      'what was split or merged is not merged (again) for so long',
+      'cooldown after a split or merge, during which a shard is not merged',
       { default: PLAN_SETTINGS_DEFAULT.merge.afterSplitMs, dynamic: true },
     ),
   }),
   downAfter: setting(
     duration(SECOND_MS, 30 * DAY_MS),
-    'how long a store may be silent before its replicas are replaced',
+    'how long a store may be unreachable before its replicas are replaced',
     {
       default: DEFAULTS.placement.downAfterMs,
       dynamic: true,
     },
   ),
   limits: z.strictObject({
-    operatorsPerStore: setting(whole(1, 1000), 'replicas on their way to or from one store at the same time', {
+    operatorsPerStore: setting(whole(1, 1000), 'maximum concurrent replica moves to or from one store', {
       default: PLAN_SETTINGS_DEFAULT.limits.operatorsPerStore,
       dynamic: true,
     }),
     snapshotBytesPerSecond: setting(
       size(64 * KiB, 1024 * GiB),
-      'a store sends snapshots no faster than this, all together, and takes them in no faster; a smaller number spares the other requests while replicas move',
+      'per-store rate limit for sending and for receiving Raft snapshots. Lower it to reduce the impact of replica moves',
       { default: DEFAULTS.placement.snapshotBytesPerSecond, dynamic: true },
     ),
   }),
 })
 
 const gateway = z.strictObject({
-  listen: setting(listen(), 'where HTTP is served, and the address that others are told', {
+  listen: setting(listen(), 'HTTP listen address, which is also advertised to other stores and clients', {
     default: present(parseListen('127.0.0.1:8080'), 'the default of gateway.listen'),
   }),
   tls: setting(
-    nullableMap(gatewayTls, 'for none'),
-    '`certFile` and `keyFile` (PEM); with `caFile` only clients that show a certificate it signed come in',
+    nullableMap(gatewayTls, 'to disable TLS'),
+    'enables HTTPS with `certFile` and `keyFile` (PEM). With `caFile`, clients must present a certificate signed by that CA',
     { default: null },
   ),
   tokens: setting(
     tokens(),
-    'who may use the gateway: maps with `name`, `role`, `hash`, and `prefixes` where wanted; see [security.md](../operations/security.md)',
+    'access tokens, each with `name`, `role`, `hash` and optional `prefixes`; see [security.md](../operations/security.md)',
     { default: [], secret: 'value' },
   ),
-  allowAnonymous: setting(flag(), 'without tokens, a store listens on loopback only, unless this is `true`', {
+  allowAnonymous: setting(flag(), 'allow listening on a non-loopback address without authentication', {
     default: false,
   }),
   cors: z.strictObject({
     origins: setting(
       origins(),
-      'origins of the web pages that may call this gateway, such as `https://shop.example`; `*` is all, and needs tokens',
+      'origins that may call this gateway from a browser, such as `https://shop.example`. `*` allows all, and requires tokens or `gateway.allowAnonymous`',
       { default: [] },
     ),
   }),
   limits: z.strictObject({
-    valueBytes: setting(size(1, LIMITS.valueBytesMax), 'the largest value that is taken', {
+    valueBytes: setting(size(1, LIMITS.valueBytesMax), 'maximum value size', {
       default: LIMITS.valueBytesMax,
       dynamic: true,
     }),
-    inflight: setting(whole(1, 100_000), 'requests in progress; beyond it `429`', {
+    inflight: setting(whole(1, 100_000), 'upper bound of the adaptive concurrency limit; excess requests receive `429`', {
       default: DEFAULTS.gateway.inflightMax,
       dynamic: true,
     }),
-    inflightMin: setting(whole(1, 100_000), 'as many are let in however long they take', {
+    inflightMin: setting(whole(1, 100_000), 'lower bound of the adaptive concurrency limit; this many concurrent requests are admitted at any latency', {
       default: DEFAULTS.gateway.inflightMin,
       dynamic: true,
     }),
     queueDelayMs: setting(
       whole(1, 60_000),
-      'where even the fastest requests of a moment take longer, fewer are let in and the others get `429` at once; raise it where the disks are slow',
+      'latency target of admission control. If even the fastest recent requests exceed it, the concurrency limit drops and excess requests receive `429`. Raise it for slow disks',
       { default: DEFAULTS.gateway.queueDelayMs, dynamic: true },
     ),
     keepAlive: setting(
       duration(SECOND_MS, HOUR_MS),
-      'connections without requests are kept so long: longer than the load balancer before the stores keeps them, or it answers `502` now and then; see [operating.md](../operations/gateways.md#behind-a-load-balancer-or-proxy)',
+      'idle timeout of HTTP connections. It must exceed that of the load balancer, to avoid sporadic `502` responses; see [gateways.md](../operations/gateways.md#behind-a-load-balancer-or-proxy)',
       { default: DEFAULTS.gateway.keepAliveMs, dynamic: true },
     ),
   }),
@@ -337,16 +336,16 @@ const observability = z.strictObject({
   log: z.strictObject({
     level: setting(
       choice('debug', 'info', 'warn', 'error'),
-      '`debug`, `info`, `warn`, `error`; the log goes to standard error',
+      'minimum level logged to standard error: `debug`, `info`, `warn` or `error`',
       { default: 'info', dynamic: true },
     ),
-    format: setting(choice('auto', 'json', 'pretty'), '`json`, `pretty`, or pretty on a terminal only', {
+    format: setting(choice('auto', 'json', 'pretty'), '`json`, `pretty`, or `auto` (pretty on a terminal, otherwise JSON)', {
       default: 'auto',
       dynamic: true,
     }),
   }),
   events: z.strictObject({
-    level: setting(choice('debug', 'info', 'warn', 'error'), 'events below it are not kept in the history', {
+    level: setting(choice('debug', 'info', 'warn', 'error'), 'minimum level stored in the event history', {
       default: 'debug',
       dynamic: true,
     }),
@@ -354,10 +353,10 @@ const observability = z.strictObject({
   slow: z.strictObject({
     after: setting(
       duration(1, MINUTE_MS),
-      'requests for data that take at least so long are kept, with where the time went; see [operating.md](../operations/monitoring.md#why-was-it-slow)',
+      'latency threshold of the slow-request log; see [monitoring.md](../operations/monitoring.md#why-was-it-slow)',
       { default: DEFAULTS.slow.afterMs, dynamic: true },
     ),
-    keys: setting(flag(), 'their keys are kept, too, in the data directory, and shown to whoever may administrate', {
+    keys: setting(flag(), 'include keys in the slow-request log, which is stored in the data directory and visible to administrators', {
       default: false,
       dynamic: true,
     }),
@@ -369,14 +368,14 @@ const observability = z.strictObject({
     }),
     maxRows: setting(
       whole(0, 10_000_000),
-      'rows of 64 bytes that it keeps; heartbeats have a tenth of that for themselves',
+      'capacity of the RPC log in 64-byte rows; heartbeats get an additional 10%',
       { default: 200_000, dynamic: true },
     ),
   }),
   tracing: z.strictObject({
     otlp: setting(
-      document(z.url({ protocol: /^https?$/ }).nullable(), 'null, or the http address of a collector'),
-      'the address of an OpenTelemetry collector, such as `http://127.0.0.1:4318` (OTLP over HTTP); see [operating.md](../operations/monitoring.md#traces)',
+      document(z.url({ protocol: /^https?$/ }).nullable(), 'null, or the HTTP URL of a collector'),
+      'URL of an OpenTelemetry collector (OTLP over HTTP), such as `http://127.0.0.1:4318`; see [monitoring.md](../operations/monitoring.md#traces)',
       {
         default: null,
         dynamic: true,
@@ -385,7 +384,7 @@ const observability = z.strictObject({
     ),
     ratio: setting(
       share(),
-      'share of the requests without a `traceparent` that are traced, 0 to 1; never more than 50 a second and store',
+      'sampling ratio for requests without a `traceparent`, from 0 to 1; capped at 50 traces per second and store',
       { default: DEFAULTS.tracing.ratio, dynamic: true },
     ),
   }),
@@ -399,7 +398,7 @@ export const configSchema = z.strictObject({
   watch,
   feeds: setting(
     feeds(),
-    'changes that are published to subjects of the broker: maps with `name`, `prefix` and `subject`; the same on every store. See [watch.md](../guides/feeds.md#into-nats)',
+    'change feeds to publish to NATS, each with `name`, `prefix` and `subject`; must be identical on all stores. See [feeds.md](../guides/feeds.md)',
     { default: [] },
   ),
   raft,
@@ -414,7 +413,5 @@ type DeepReadonly<T> = T extends (infer Item)[]
     ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> }
     : T
 
-/**
- * The effective configuration. Sizes are bytes, durations (`placement.downAfter`) milliseconds, whatever they were written as.
- */
+/** The parsed configuration, with sizes in bytes and durations in milliseconds. */
 export type Config = DeepReadonly<z.output<typeof configSchema>>

@@ -1,16 +1,14 @@
-/**
- * The schema as a flat table of dotted names, and the way between such names and trees of values.
- */
+/** Flattens the schema into a table keyed by dotted name, and accesses nested values by such names. */
 import { z } from 'zod'
 import { configSchema, metaOf, type SettingMeta } from './schema.ts'
 
 export interface Setting extends SettingMeta {
-  /** Such as `raft.tickMs`. */
+  /** The dotted name, such as `raft.tickMs`. */
   readonly name: string
   readonly schema: z.ZodType
 }
 
-/** In the order of the schema. */
+/** All settings, in schema order. */
 export const SETTINGS: ReadonlyMap<string, Setting> = new Map(
   collect(configSchema, '').map((setting) => [setting.name, setting]),
 )
@@ -34,7 +32,7 @@ export function getAt(tree: unknown, name: string): unknown {
   return value
 }
 
-/** Sections on the way are made. Names come from the table, so that they are never those of an object's own machinery. */
+/** Creates missing sections. `name` must come from SETTINGS, which rules out prototype pollution. */
 export function setAt(tree: Tree, name: string, value: unknown): void {
   const keys = name.split('.')
   const last = keys.pop() ?? name

@@ -1,4 +1,4 @@
-/** Values of settings as complaints quote them: short, and never a secret. */
+/** Formats a value for an error message, truncated and without secrets. */
 import { redactValue } from './redact.ts'
 import type { Setting } from './settings.ts'
 

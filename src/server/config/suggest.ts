@@ -1,14 +1,12 @@
-/**
- * "Did you mean": the known word that is closest to an unknown one, if any is close enough to be worth naming.
- */
+/** Spelling suggestions ("did you mean") for unknown names. */
 
-/** The candidate that is spelled most like `word`, or else the one that begins like it. */
+/** Returns the closest candidate by edit distance, or else by common leading words. */
 export function suggest(word: string, candidates: Iterable<string>): string | undefined {
   const known = [...candidates]
   return similarSpelling(word, known) ?? sameBeginning(word, known)
 }
 
-/** `['raft', 'tick', 'ms']` of `raft.tickMs`. */
+/** Splits `raft.tickMs` into `['raft', 'tick', 'ms']`. */
 export function wordsOf(name: string): readonly string[] {
   return name
     .replace(/([a-z0-9])([A-Z])/g, '$1 $2')
@@ -18,8 +16,8 @@ export function wordsOf(name: string): readonly string[] {
 }
 
 /**
- * The candidate that has the most words in common with the beginning of `name`, as `tickMs` for `tickMillis`. Undefined where several have: a guess among them
- * would mislead. The section of a dotted name alone is no beginning.
+ * Returns the candidate that shares the most leading words with `name`, such as `tickMs` for `tickMillis`. Returns
+ * undefined on a tie, or if only the section matches, because a guess would mislead.
  */
 export function sameBeginning(name: string, candidates: readonly string[]): string | undefined {
   const words = wordsOf(name)
@@ -38,7 +36,7 @@ export function sameBeginning(name: string, candidates: readonly string[]): stri
   return best
 }
 
-/** The candidate with the fewest edits from `word`, at most a third of its letters; differences in case and separators are free. */
+/** Returns the closest candidate within an edit distance of a third of the length. Ignores case and separators. */
 export function similarSpelling(word: string, candidates: readonly string[]): string | undefined {
   const plain = normalized(word)
   let best: string | undefined
@@ -57,7 +55,7 @@ function normalized(word: string): string {
   return word.toLowerCase().replace(/[-_]/g, '')
 }
 
-/** Insertions, deletions, replacements and swaps of neighbours that lead from `a` to `b`; `limit` or more when it reaches that. */
+/** Edit distance with adjacent transpositions. Any result of `limit` or more means "too far". */
 function editDistance(a: string, b: string, limit: number): number {
   if (Math.abs(a.length - b.length) >= limit) return limit
   let beforeLast: number[] = []

@@ -1,6 +1,6 @@
 /**
- * Settings from the environment and from flags, where there is only text. `FLOTILLA_RAFT__TICK_MS=20` and `--set raft.tickMs=20` say the same.
- * A part of a map has a name of its own: `FLOTILLA_STORE__LABELS__HOST`, `store.labels.host`.
+ * Reads settings from environment variables (`FLOTILLA_RAFT__TICK_MS=20`) and flags (`--set raft.tickMs=20`). Map
+ * entries can be set individually, as in `FLOTILLA_STORE__LABELS__HOST` or `store.labels.host`.
  */
 import { parseDocument } from 'yaml'
 import type { Assignment, Layer, Place, SourceKind } from './assignment.ts'
@@ -9,7 +9,7 @@ import { suggest } from './suggest.ts'
 
 const PREFIX = 'FLOTILLA_'
 
-/** Of the environment, only names that begin with `FLOTILLA_` and contain `__` are configuration. */
+/** Reads only variables that start with `FLOTILLA_` and contain `__`. */
 export function readEnvironmentLayer(environment: Readonly<Record<string, string | undefined>>): Layer {
   const collector = new Collector('env', environmentName)
   for (const variable of Object.keys(environment).sort()) {
@@ -21,14 +21,14 @@ export function readEnvironmentLayer(environment: Readonly<Record<string, string
   return collector
 }
 
-/** `flags` maps dotted names to texts. */
+/** `flags` maps setting names to unparsed values. */
 export function readFlagLayer(flags: Readonly<Record<string, string>>): Layer {
   const collector = new Collector('flag', (name) => name)
   for (const [name, text] of Object.entries(flags)) collector.add(`--set ${name}`, name, text)
   return collector
 }
 
-/** `raft.tickMs` as a variable: `FLOTILLA_RAFT__TICK_MS`. */
+/** Converts `raft.tickMs` to `FLOTILLA_RAFT__TICK_MS`. */
 export function environmentName(name: string): string {
   const words = name.split('.').map((key) => key.replace(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase())
   return PREFIX + words.join('__')
@@ -54,9 +54,9 @@ class Collector implements Layer {
   }
 
   add(placeText: string, name: string, text: string): void {
-    // What Node puts in place of bytes that are not UTF-8.
+    // Node replaces invalid UTF-8 with U+FFFD, so the original bytes are lost.
     if (text.includes('\ufffd')) {
-      this.errors.push(`${placeText}: is not UTF-8, and some of it is lost; write it in UTF-8, or in a file`)
+      this.errors.push(`${placeText}: is not UTF-8; encode it as UTF-8, or set it in a file`)
       return
     }
     const place: Place = { text: placeText }
@@ -75,7 +75,7 @@ class Collector implements Layer {
     }
     const near = suggest(name, SETTINGS.keys())
     const cure =
-      near === undefined ? 'flotilla start --help names the sections' : `did you mean ${this.#display(near)}?`
+      near === undefined ? 'flotilla start --help lists the sections' : `did you mean ${this.#display(near)}?`
     this.errors.push(`${placeText}: unknown setting ${name}; ${cure}`)
   }
 
@@ -91,7 +91,7 @@ class Collector implements Layer {
   }
 }
 
-/** The value that a text on a command line stands for; of a name that this version does not know, a word or a number. */
+/** Parses a command-line value. The value of an unknown setting is parsed as a scalar. */
 export function settingFromText(name: string, text: string): unknown {
   const setting = SETTINGS.get(name)
   if (text === 'null' || setting === undefined) return readScalar(text)
@@ -120,7 +120,7 @@ function readScalar(text: string): unknown {
   return /^-?[0-9]{1,15}(\.[0-9]+)?$/.test(text) ? Number(text) : text
 }
 
-/** A text that is no YAML stands for itself, and is then refused as a wrong value. */
+/** Returns invalid YAML as a string, which validation then rejects. */
 function readYaml(text: string): unknown {
   const document = parseDocument(text, { prettyErrors: false, logLevel: 'silent' })
   return document.errors.length > 0 ? text : document.toJS({ maxAliasCount: 0 })

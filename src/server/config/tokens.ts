@@ -1,12 +1,10 @@
-/**
- * The setting `gateway.tokens`: who may use the gateway. The file holds digests only; a secret that stands there in clear is refused with the cure.
- */
+/** The schema of `gateway.tokens`. It accepts only hashes, and rejects plaintext tokens. */
 import { z } from 'zod'
 import { LIMITS, utf8Encode } from '../../base/index.ts'
 import { document, IDENTIFIER, type Leaf } from './leaf.ts'
 
 const TOKEN_HASH = /^sha256:[0-9a-f]{64}$/
-/** Each is compared with what a request offers, every time. */
+/** Every request's token is compared with all of them. */
 const TOKENS_MAX = 100
 const PREFIXES_MAX = 100
 
@@ -16,11 +14,11 @@ const prefix = z
   .refine((text) => utf8Encode(text).length <= LIMITS.keyBytesMax)
 
 const tokenSchema = z.strictObject({
-  /** For audit events and logs. */
+  /** Identifies the token in audit events and logs. */
   name: z.string().regex(IDENTIFIER),
   hash: z.string().regex(TOKEN_HASH),
   role: z.literal(['read', 'write', 'admin']),
-  /** Texts, taken as UTF-8. Absent: every key. */
+  /** Restricts access to these UTF-8 key prefixes. If absent, all keys are accessible. */
   prefixes: z.array(prefix).min(1).max(PREFIXES_MAX).exactOptional(),
 })
 
@@ -30,21 +28,21 @@ type AsRead = Pick<TokenSetting, 'name' | 'hash' | 'role'> & { readonly prefixes
 export function tokens(): Leaf<TokenSetting[]> {
   return document(
     z.array(tokenSchema).max(TOKENS_MAX),
-    `a list of at most ${TOKENS_MAX} maps {name, hash, role: read|write|admin, prefixes?}, never the token itself; flotilla token new makes a token and its hash, flotilla token hash the hash of one you have`,
+    `a list of at most ${TOKENS_MAX} maps {name, hash, role: read|write|admin, prefixes?}, without plaintext tokens; generate a hash with flotilla token new or flotilla token hash`,
     Object.keys(tokenSchema.shape),
   )
 }
 
-/** What is wrong between tokens that are each fine by themselves; a sentence for each. */
+/** Returns a message for each duplicate name, duplicate hash, and admin token with prefixes. */
 export function tokenContradictions(entries: readonly Readonly<AsRead>[]): string[] {
   const sentences: string[] = []
   const names = new Set<string>()
   const hashes = new Set<string>()
   for (const { name, hash, role, prefixes } of entries) {
-    if (names.has(name)) sentences.push(`names ${name} twice; expected a name of its own for each token`)
-    if (hashes.has(hash)) sentences.push(`has the hash of ${name} twice; expected each token once`)
+    if (names.has(name)) sentences.push(`must have unique names, but has ${name} twice`)
+    if (hashes.has(hash)) sentences.push(`must have unique hashes, but has the hash of ${name} twice`)
     if (role === 'admin' && prefixes !== undefined) {
-      sentences.push(`confines ${name} to prefixes, but the role admin reaches everything; expected read or write`)
+      sentences.push(`must not restrict ${name} to prefixes, because the admin role has full access; use read or write`)
     }
     names.add(name)
     hashes.add(hash)
@@ -52,7 +50,7 @@ export function tokenContradictions(entries: readonly Readonly<AsRead>[]): strin
   return sentences
 }
 
-/** The bytes of a hash that the schema accepted. */
+/** Decodes a validated `sha256:...` hash. */
 export function digestOf(hash: string): Uint8Array {
   return Buffer.from(hash.slice(hash.indexOf(':') + 1), 'hex')
 }

@@ -1,7 +1,4 @@
-/**
- * Sizes and durations as people write them in configuration, and back. Strict: what has no obvious meaning is refused rather than guessed.
- * Used by the configuration and by the flags of the command line.
- */
+/** Parses and formats sizes and percentages. Ambiguous input is rejected. */
 const BYTE_UNITS: Readonly<Record<string, number>> = {
   b: 1,
   kb: 1000,
@@ -23,7 +20,7 @@ const DURATION_UNITS = [
   ['ms', 1],
 ] as const
 
-/** Whole bytes of `64MiB`, `256KiB`, `1.5GB` or a plain number; undefined when it is none of these. */
+/** Parses `64MiB`, `1.5GB` or a plain number. Returns undefined unless the result is a whole number of bytes. */
 export function parseBytes(value: unknown): number | undefined {
   if (typeof value === 'number') return Number.isSafeInteger(value) && value >= 0 ? value : undefined
   if (typeof value !== 'string') return undefined
@@ -34,7 +31,7 @@ export function parseBytes(value: unknown): number | undefined {
   return Number.isSafeInteger(bytes) ? bytes : undefined
 }
 
-/** The shortest exact spelling that `parseBytes` reads back. */
+/** Uses the largest binary unit that represents the size exactly. */
 export function formatBytes(bytes: number): string | number {
   for (const unit of BINARY_UNITS) {
     const size = BYTE_UNITS[unit.toLowerCase()] as number
@@ -43,14 +40,13 @@ export function formatBytes(bytes: number): string | number {
   return bytes
 }
 
-/** 0.05 for `5%`; undefined for anything else. */
+/** Parses `5%` as 0.05. Returns undefined for invalid input. */
 export function parsePercent(value: unknown): number | undefined {
   const match = typeof value === 'string' ? /^([0-9]{1,3}(?:\.[0-9]{1,3})?) ?%$/.exec(value) : null
   const percent = Number(match?.[1] ?? Number.NaN)
   return percent <= 100 ? percent / 100 : undefined
 }
 
-/** The spelling that `parsePercent` reads back. */
 export function formatPercent(share: number): string {
   return `${Math.round(share * 100_000) / 1000}%`
 }

@@ -1,18 +1,18 @@
-/** The complaint about a key that means nothing, with the key that was probably meant. */
+/** Builds the error for an unknown configuration key, with a suggestion. */
 import { isDeepStrictEqual } from 'node:util'
 import { onLine, type Place } from './assignment.ts'
 import { SETTINGS } from './settings.ts'
 import { sameBeginning, similarSpelling, wordsOf } from './suggest.ts'
 
-/** `section` is empty at the top; `keys` are those that exist there. */
+/** `section` is empty for the root. `keys` lists the section's valid keys. */
 export function unknownKey(place: Place, section: string, word: string, keys: readonly string[]): string {
-  const where = section === '' ? 'at the top' : `in ${section}`
+  const where = section === '' ? 'at the top level' : `in ${section}`
   return `${place.text}: unknown key ${JSON.stringify(word)} ${where}${onLine(place)}; ${cureForUnknown(section, word, keys)}`
 }
 
-/** What to write instead, as the end of a sentence. */
+/** Suggests a key, or lists the valid ones. */
 export function cureForUnknown(section: string, word: string, keys: readonly string[]): string {
-  // The right word in the wrong section is as common as a wrong letter; so is `logLevel` for `log.level`.
+  // Also detect a valid key in the wrong section, and flattened names such as `logLevel` for `log.level`.
   const words = wordsOf(word)
   const elsewhere = [...SETTINGS.keys()].find(
     (name) =>
@@ -21,9 +21,9 @@ export function cureForUnknown(section: string, word: string, keys: readonly str
       !keys.some((key) => name === `${section}.${key}`),
   )
   const near = similarSpelling(word, keys)
-  // Several words do not come together by chance.
+  // A match of several words is stronger evidence than similar spelling.
   const meant = words.length > 1 ? (elsewhere ?? near) : (near ?? elsewhere)
   const guess = meant ?? sameBeginning(word, keys)
   if (guess !== undefined) return `did you mean ${JSON.stringify(guess)}?`
-  return `${section === '' ? 'the sections' : 'the keys there'} are ${keys.join(', ')}`
+  return `${section === '' ? 'the sections' : 'the valid keys'} are ${keys.join(', ')}`
 }

@@ -1,7 +1,4 @@
-/**
- * A configuration seen by a gateway that runs without a store. The file is the same as that of a store, so that one file does for both; this says which of
- * its settings mean something there.
- */
+/** Determines which settings apply to a storeless gateway, which accepts the same configuration file as a store. */
 import type { SettingSource } from './load.ts'
 import type { Config } from './schema.ts'
 import { getAt, SETTINGS, type Setting } from './settings.ts'
@@ -9,16 +6,16 @@ import { getAt, SETTINGS, type Setting } from './settings.ts'
 const OF_STORES =
   /^(?:cluster\.bootstrap|store|storage|watch|raft|placement|transport\.embedded|observability\.rpcLog)(?:\.|$)/
 
-/** What such a gateway shows: what it goes by itself, and what can be changed for the whole cluster, over any gateway. */
+/** The settings that it shows: its own, and the cluster-wide settings, which any gateway can change. */
 export const SETTINGS_WITHOUT_STORE: ReadonlySet<string> = new Set(
   [...SETTINGS.values()].filter((setting) => setting.dynamic || !isOfStores(setting)).map(({ name }) => name),
 )
 
-/** What somebody has set, by section, and has no effect without a store; such a file was made for a store. */
+/** Lists the explicitly configured sections that have no effect without a store. */
 export function unusedWithoutStore(config: Config, sources: ReadonlyMap<string, SettingSource>): string[] {
   const isSaid = (name: string): boolean => (sources.get(name) ?? 'default') !== 'default'
   const said = [...SETTINGS.values()].filter(
-    // A file that wants no broker here gets none.
+    // A disabled feature, such as `transport.embedded: false`, needs no notice.
     (setting) => isOfStores(setting) && isSaid(setting.name) && getAt(config, setting.name) !== false,
   )
   return [...new Set(said.map(({ name }) => OF_STORES.exec(name)?.[0].replace(/\.$/, '') ?? name))]

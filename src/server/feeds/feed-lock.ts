@@ -1,6 +1,6 @@
 /**
- * Chooses the one process that publishes a feed: a key with a lifetime, which its owner touches. Who does not get to do that has lost it before it goes. A process that slept may
- * find out too late, so nothing may depend on this alone.
+ * Elects a feed's publisher with a key whose TTL the holder renews. A holder that cannot renew gives up before the key
+ * expires. A paused process may notice too late, so correctness must not depend on this lock alone.
  */
 import { type Clock, latin1ToBytes, type Timer } from '../../base/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
@@ -8,7 +8,7 @@ import type { Router } from '../../router/index.ts'
 
 const TTL_SECONDS = 15
 const TOUCH_MS = 5_000
-/** Counted from when the last touch that succeeded was sent. */
+/** Measured from the send time of the last successful renewal. */
 const HELD_MS = 12_000
 const CALL = { timeoutMs: 4_000 }
 
@@ -16,7 +16,7 @@ export class FeedLock {
   readonly #router: Router
   readonly #clock: Clock
   readonly #key: string
-  /** Nobody else says this. */
+  /** Unique to this process. */
   readonly #owner: Uint8Array
   #revision: number | undefined
   #heldUntilMs = 0
@@ -33,7 +33,9 @@ export class FeedLock {
     return this.#revision !== undefined && this.#clock.nowMs() < this.#heldUntilMs
   }
 
-  /** Whether it is ours now. `lost` is called once when it is not any more. Rejects with a FlotillaError when the cluster cannot say. */
+  /**
+   * Tries to acquire the lock. Calls `lost` once if it is later lost. Rejects with FlotillaError if the request fails.
+   */
   async take(lost: () => void): Promise<boolean> {
     const sentMs = this.#clock.nowMs()
     const options = { ...CALL, ttlSeconds: TTL_SECONDS }
@@ -49,7 +51,7 @@ export class FeedLock {
     this.#timer?.cancel()
     const revision = this.#revision
     this.#revision = undefined
-    // If this fails, it goes by itself.
+    // If the delete fails, the key expires.
     if (revision !== undefined)
       await this.#router.delete(this.#key, { kind: 'revision', revision }, CALL).catch(ignored)
   }
@@ -66,7 +68,7 @@ export class FeedLock {
     })
   }
 
-  /** False when it is certainly somebody else's, or gone. */
+  /** Returns false if the lock has definitely expired or changed hands. */
   async #touch(): Promise<boolean> {
     const revision = this.#revision
     if (revision === undefined) return false
@@ -76,14 +78,14 @@ export class FeedLock {
       if (result.kind !== 'touch' || !result.found) return false
       this.#heldUntilMs = sentMs + HELD_MS
     } catch (error) {
-      // Nobody answered: it is ours for as long as it was.
+      // Without a response, the previous deadline still applies.
       ignored(error)
     }
     return true
   }
 }
 
-/** What the router rejects with is an operating error; anything else is a bug. */
+/** Ignores operational errors and rethrows programmer errors. */
 function ignored(error: unknown): void {
   if (!(error instanceof FlotillaError)) throw error
 }

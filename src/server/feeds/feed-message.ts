@@ -1,15 +1,15 @@
-/** How a change is said on a subject of the broker: a pure translation, which consumers can undo. */
+/** Encodes a change as a NATS message. Consumers can reverse the encoding to recover the key. */
 
 import type { WatchEvent } from '../../router/index.ts'
 import type { OutgoingMessage } from '../../transport/index.ts'
 
 const NOTHING = new Uint8Array(0)
-/** The broker takes lines of 4 KiB, with more in them than the subject. */
+/** NATS limits a protocol line, which includes the subject, to 4 KiB. */
 const SUBJECT_CHARS_MAX = 2_000
-/** What headers and their frame may add to a payload, beside the names of the key. */
+/** The maximum header overhead, excluding the encoded key. */
 const HEADERS_BYTES = 400
 
-/** Undefined for events that are no change. `payloadBytesMax`: a value that does not fit is announced by its headers alone. */
+/** Returns undefined if the event is not a change. A value that does not fit in `payloadBytesMax` is omitted. */
 export function messageOf(
   subject: string,
   event: WatchEvent,
@@ -46,7 +46,7 @@ export function markerOf(subject: string, prefix: string, kind: 'resync' | 'sync
   return { subject: `${subject}.${fits ? `${parents}.` : ''}=${kind}`, headers, payload: NOTHING }
 }
 
-/** A slash becomes a dot, letters, digits, `_` and `-` stay, every other byte is `=XX`, and `=` alone is nothing between two slashes. */
+/** Maps `/` to `.`, keeps letters, digits, `_` and `-`, and escapes other bytes as `=XX`. An empty segment is `=`. */
 export function subjectText(key: string): string {
   return key
     .split('/')

@@ -1,4 +1,4 @@
-/** Changes published to subjects of the broker, as the setting `feeds` asks for. Every gateway takes part; for each feed one of them does the work. */
+/** Starts the configured change feeds. All gateways compete for each feed's lock, and the holder publishes. */
 
 import type { Clock, Logger } from '../../base/index.ts'
 import type { FeedDocument } from '../../gateway/documents/index.ts'
@@ -11,7 +11,7 @@ import { Feed, type FeedOptions, feedKeys } from './feed.ts'
 
 export interface Feeds {
   describe(): readonly FeedDocument[]
-  /** Lets other processes go on with what this one published. */
+  /** Stops publishing and releases the locks, so that other processes can take over. */
   stop(): Promise<void>
 }
 
@@ -37,7 +37,7 @@ export async function startFeeds(config: Config, router: Router, clock: Clock, l
   }
 }
 
-/** All feeds of a process, which know of one another. */
+/** Creates the feeds. Each skips the checkpoint and lock keys of all of them, to avoid a feedback loop. */
 export function feedsOf(settings: readonly FeedSetting[], options: Omit<FeedOptions, 'ownKeys'>): Feed[] {
   const ownKeys = new Set(settings.map(feedKeys).flatMap(Object.values))
   return settings.map((setting) => new Feed(setting, { ...options, ownKeys }))

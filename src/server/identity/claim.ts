@@ -7,41 +7,42 @@ import { isGivenUp } from './lives.ts'
 import { IdentityRefusal, runsAlready, wasGivenUp } from './refusal.ts'
 
 /**
- * May this process speak as its store? A process that speaks under an id before that is known cuts off the store that lives under it, even if it is refused a moment later.
- * So the question comes from an address of the asker's own: first to the id itself, then to the other stores.
+ * Checks at startup whether this process may use its store id. Sending under that id would cut off a running instance,
+ * even if this process were rejected moments later. The check therefore uses a temporary address to query both the id
+ * itself and the other stores.
  */
 export interface ClaimOptions {
   readonly clock: Clock
-  /** Under an address that nobody else has. */
+  /** A transport with a unique temporary address. */
   readonly asker: Transport
   readonly cluster: string
-  /** This process as it would be; its stamp is the next one of its directory, and nobody was told of it yet. */
+  /** This instance, with its directory's next generation, which has not been announced yet. */
   readonly self: Life
-  /** The other stores that it knows of. */
+  /** The known peer stores. */
   readonly others: readonly StoreId[]
 }
 
 export type ClaimVerdict =
   | { readonly kind: 'granted' }
   | { readonly kind: 'refused'; readonly refusal: IdentityRefusal }
-  /** Nobody lives under the id, but the store went on after this data was copied, and `furthest` it had come as others remember. */
+  /** The id is free, but the directory is a stale copy. `furthest` is the newest instance that peers remember. */
   | { readonly kind: 'set-back'; readonly furthest: Life }
 
 const GRANTED: ClaimVerdict = { kind: 'granted' }
 
-/** After the broker was away, the store that lives under the id has to find it again, too. Stores look for it four times a second. */
+/** Time for a running instance to reconnect after a broker outage. Stores retry four times per second. */
 const RETURN_MS = 1_000
 const ATTEMPT_MS = 300
 const PAUSE_MS = 50
-/** Where the broker cannot tell whether anybody has an address, silence for so long means that nobody has. */
+/** If the broker cannot report whether an address is in use, it counts as free after this timeout. */
 const SILENCE_MS = 600
 /**
- * How long a process that has the address and does not answer is waited for. A busy one answers long before; a frozen machine, or one that lost its power and whose
- * connection the broker still keeps, must not be in its successor's way for ever.
+ * The timeout for an address that is subscribed but unresponsive. A busy process responds much sooner, and a frozen or
+ * powered-off machine whose broker connection lingers must not block its successor forever.
  */
 const SLEEPER_MS = 10_000
 
-/** Stays pending while there is no broker. Answers that it is granted when the asker was closed meanwhile. */
+/** Waits for as long as no broker is available. Resolves to `granted` if the transport is closed meanwhile. */
 export async function claim(options: ClaimOptions): Promise<ClaimVerdict> {
   const { clock, asker, self, others } = options
   if (asker.state !== 'open') {
@@ -53,7 +54,7 @@ export async function claim(options: ClaimOptions): Promise<ClaimVerdict> {
   const refused = new Promise<ClaimVerdict>((resolve) => {
     for (const each of rest) void each.then((verdict) => verdict.kind === 'refused' && resolve(verdict))
   })
-  // Where somebody lives under the id, that is the reason that helps most, and it comes at once.
+  // Prefer reporting a running instance, which is the most useful error and arrives quickly.
   const early = await Promise.race([holder, refused.then(() => pause(clock, ATTEMPT_MS))])
   if (early?.kind === 'refused') return early
   return await Promise.race([refused, Promise.all([holder, ...rest]).then(gravest)])
@@ -73,12 +74,12 @@ async function askHolder(options: ClaimOptions): Promise<ClaimVerdict> {
   const { self, cluster } = options
   const replies = await question(options, self.store, SLEEPER_MS, [{ kind: 'identify', store: self.store }])
   if (replies === undefined) return GRANTED
-  // Any answer is a sign of life, also a refusal, and one that cannot be read.
+  // Any response, even an error or an unreadable one, proves that an instance is running.
   const [reply] = replies
   return { kind: 'refused', refusal: runsAlready(self, cluster, reply?.kind === 'identity' ? reply.life : undefined) }
 }
 
-/** Other stores remember how far this one had come, and know whether the cluster has it with other data. */
+/** Checks this directory against the generation and incarnation that a peer has recorded. */
 async function askOther(options: ClaimOptions, store: StoreId): Promise<ClaimVerdict> {
   const { self } = options
   const replies = await question(options, store, SILENCE_MS, [
@@ -95,14 +96,14 @@ async function askOther(options: ClaimOptions, store: StoreId): Promise<ClaimVer
     if (verdict.kind === 'refuse')
       return { kind: 'refused', refusal: new IdentityRefusal('STORE_MISMATCH', verdict.reason) }
   }
-  // Others are told of a stamp only when it is on the disk. A process with one that this directory has yet to reach has it from a later state of the same data.
+  // Generations are announced only once durable, so a peer that has seen this one or a higher one saw newer data.
   const isSetBack = life?.incarnation === self.incarnation && life.stamp >= self.stamp
   return isSetBack ? { kind: 'set-back', furthest: life } : GRANTED
 }
 
 /**
- * Asks a store until it has answered everything. Undefined when nobody has its address, when it was silent for `patienceMs` though somebody has it, or
- * when the asker was closed. An answer that cannot be read is undefined, too.
+ * Retries until a store has responded to all requests. Returns undefined if its address is unused, it stays
+ * unresponsive for `timeoutMs`, or the transport closes. An unreadable response becomes an undefined element.
  */
 async function question(
   { clock, asker }: ClaimOptions,
@@ -113,7 +114,7 @@ async function question(
   for (let sinceMs = clock.nowMs(); ; await pause(clock, PAUSE_MS)) {
     if (asker.state === 'closed') return undefined
     if (asker.state !== 'open') {
-      // Without a broker nobody can answer, which says nothing of anybody.
+      // Time without a broker does not count towards the timeout.
       sinceMs = clock.nowMs()
       continue
     }

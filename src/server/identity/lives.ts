@@ -4,17 +4,18 @@ import type { GivenUpStore, Life } from '../../protocol/index.ts'
 import { type Admission, sessionStamp, stampedSession } from '../../transport/index.ts'
 
 /**
- * Which process is the rightful one under each store id, as far as this store has heard. It remembers and compares; it talks to nobody. The rule is the same
- * everywhere, so that all who know the same two processes come to the same answer:
+ * The instance registry tracks the legitimate process for each store id. It performs no I/O, and all stores apply the
+ * same rule, so they agree on any two instances that they both know.
  *
- * A data directory has a **stamp**, a number that only grows: by one when a process begins there, and every few seconds while its store takes part in anything. Of
- * two processes with the same data, the one with the higher stamp knows of more promises of that store, and prevails. That is right for a successor, which began with
- * all that its predecessor had, and for an original beside a copy, which lacks what came after. With the same stamp the higher session prevails, which is the later one
- * or, of two copies, drawn by chance. Stamps only grow and each side compares with what it has itself by now, so they never both give way.
+ * A data directory has a generation (stored as `stamp`), which increases at every start and every few seconds while the
+ * store writes to its log. Of two instances with the same incarnation, the higher generation wins, because it reflects
+ * more votes and log entries. A restarted process thus beats its predecessor, and an original beats a stale copy. Ties
+ * go to the higher session, which is the later one or, for two copies, random. Generations only increase and each side
+ * compares against its current value, so two instances never both yield.
  */
 /**
- * A store that was given up for lost has this stamp from then on, wherever it is remembered. No directory comes as far by itself, so whatever comes back with the old data does not prevail. Releases that know
- * nothing of this take it for an older copy of its own data, and keep what it has out.
+ * The generation recorded for a permanently fenced store. No directory reaches it, so the old data always loses.
+ * Releases without fencing treat that data as rolled back, which also keeps it out of service.
  */
 const GIVEN_UP_STAMP = 2 ** 31
 
@@ -25,15 +26,15 @@ export function isGivenUp({ stamp }: Pick<Life, 'stamp'>): boolean {
 export class Lives {
   readonly #known = new Map<StoreId, Life>()
   readonly #registeredAs: (store: StoreId) => string | undefined
-  /** Grows with each change, for those who write it down. */
+  /** A change counter, which shows when the registry needs saving. */
   changes = 0
 
-  /** `registeredAs` answers the incarnation that the cluster knows a store by; undefined or empty where there is none. */
+  /** `registeredAs` returns a store's incarnation in the shard map, or undefined or an empty string if it has none. */
   constructor(registeredAs: (store: StoreId) => string | undefined) {
     this.#registeredAs = registeredAs
   }
 
-  /** All that it knows, of registered stores and of others. */
+  /** Includes instances of unregistered stores. */
   all(): IterableIterator<Life> {
     return this.#known.values()
   }
@@ -43,7 +44,7 @@ export class Lives {
     return life === undefined || this.#isForeign(store, life.incarnation) ? undefined : life
   }
 
-  /** Somebody tells of a process. False when another one under the same id prevails over it. */
+  /** Records an announcement. Returns false if a known instance with the same id supersedes it. */
   hear(life: Life): boolean {
     if (this.#isForeign(life.store, life.incarnation)) return true
     const known = this.of(life.store)
@@ -52,16 +53,17 @@ export class Lives {
     return true
   }
 
-  /** The store is lost for good, and with it this data. */
+  /** Permanently fences a store's incarnation. */
   giveUp({ store, incarnation }: GivenUpStore, atMs: number, random: Random): void {
     const session = stampedSession(GIVEN_UP_STAMP, random)
     const whereabouts = { host: '', directory: '', pid: 0, sinceMs: atMs }
     this.#keep({ store, incarnation, session, stamp: GIVEN_UP_STAMP, hasData: true, whereabouts })
   }
 
-  /** Whether a process of which a frame came is to be heard under its address from now on. */
+  /** Decides whether to accept frames from an instance under its store's address. */
   admit(store: StoreId, incarnation: string, session: number): Admission {
-    // It may be a store that lost its data and has to learn that; the one that the cluster knows comes first.
+    // The registered incarnation has priority. If it is gone, admit this one so that it can learn that its data was
+    // lost.
     if (this.#isForeign(store, incarnation)) return 'when-gone'
     const stamp = sessionStamp(session)
     const known = this.of(store)
@@ -69,7 +71,7 @@ export class Lives {
     if (stamp === undefined) return 'now'
     if (known === undefined || known.incarnation !== incarnation) return 'now'
     if (known.session === session) return 'now'
-    // What it has raised its stamp to since it began, its words tell.
+    // A session encodes only the generation at startup. Later increases arrive through announcements.
     if (!isAhead({ ...known, session, stamp }, known)) return 'never'
     this.#keep({ ...known, session, stamp })
     return 'now'
@@ -88,7 +90,9 @@ export class Lives {
 
 type Compared = Pick<Life, 'incarnation' | 'session' | 'stamp' | 'hasData'>
 
-/** Whether `one` prevails over `other`, which has the same store id. With different data, the one that has any prevails: the other was never of use to anybody. */
+/**
+ * Returns whether `one` supersedes `other` under the same id. Across incarnations, one with data beats an empty one.
+ */
 export function isAhead(one: Compared, other: Compared): boolean {
   if (one.incarnation !== other.incarnation && one.hasData !== other.hasData) return one.hasData
   return one.stamp > other.stamp || (one.stamp === other.stamp && one.session > other.session)

@@ -10,18 +10,18 @@ import { type IdentityRefusal, prevailedOver, setBackBecause, wasGivenUp, wasSet
 import { readStamps, writeStamps } from './stamps.ts'
 
 /**
- * Keeps this process the only one that acts under its store's id, or ends it. The steps, in order:
+ * Ensures that only one process acts under a store id, and stops this process if it loses:
  *
- * 1. `claim` asks, under an address of its own, whether another process lives under the id, and whether the store has gone on since this data was copied. Where it has,
- *    the process may run as the store, but nothing that the directory holds may take part: the store has it replaced from its peers (`SetBack`).
- * 2. `begin` raises the directory's stamp, durably. Only now the transport opens under the id.
- * 3. `settle` says a word to the id, which all processes that have it hear, this one included. Of two that began at the same moment, one ends here, before
- *    it has taken part in anything.
- * 4. `watch` repeats the word every few seconds and after each reconnect, for processes that could not hear each other before, and tells the other stores how far
- *    this one has come. While the store takes part in anything, its stamp is raised first.
+ * 1. `claim` checks, from a temporary address, for a running instance and for a rolled-back directory. After a rollback
+ *    the process may run, but all its replicas must be rebuilt from peers.
+ * 2. `begin` durably increments the directory generation. Only then does the transport open under the store id.
+ * 3. `settle` announces this instance to its own address, which reaches every process with that id. Of two that start
+ *    simultaneously, one exits here, before participating in Raft.
+ * 4. `watch` repeats the announcement periodically and after reconnecting, to detect previously partitioned instances,
+ *    and sends it to peers. If the log has been written, the generation is incremented first.
  *
- * Who prevails is a rule of `lives.ts`. Raising the stamp needs a sign of life from another store since the last time, where there are others: a machine that was
- * frozen, or is alone in its part of the network, must not overtake its successor.
+ * `instance-registry.ts` defines which instance wins. Unless the store has no peers, each increment requires a peer's
+ * announcement since the previous one, so that a frozen or isolated machine cannot overtake its successor.
  */
 export interface PresenceOptions {
   readonly id: StoreId
@@ -31,28 +31,28 @@ export interface PresenceOptions {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** Absent for a store that keeps nothing: each of its processes is a new one. */
+  /** Absent for an in-memory store, which has a new incarnation on every start. */
   readonly record: SmallRecord | undefined
   readonly transport: Pick<Transport, 'say'>
-  /** The incarnation that the cluster knows a store by, if it does. */
+  /** Returns a store's incarnation in the shard map, if any. */
   readonly registeredAs: (store: StoreId) => string | undefined
-  /** All stores that this one knows of. */
+  /** Returns all known store ids. */
   readonly stores: () => readonly StoreId[]
   readonly hasData: () => boolean
-  /** Grows when the store promises something to others. */
+  /** A counter that increases whenever the store persists votes or log entries. */
   readonly promises: () => number
-  /** Another process prevails: nothing may leave this one any more. */
+  /** Called if another instance wins. This process must then send nothing more. */
   readonly onDefeat: (reason: IdentityRefusal) => void
 }
 
 const WORD_INTERVAL_MS = 3_000
-/** How long the own word may take to come back. */
+/** The timeout for receiving this process's own announcement. */
 const ECHO_MS = 500
-/** To how many others a store tells its stamp at a time, in turn: some of them will be there when it matters. */
+/** Peers notified per interval, round-robin, so that some of them are likely to be up at the next start. */
 const TOLD_AT_ONCE = 8
-/** What others have come to is written down with the own stamp, or after so long. */
+/** Peer generations are saved with each local increment, or after this interval. */
 const MEMORY_INTERVAL_MS = 30_000
-/** A process that is told off goes on asking for a moment. */
+/** Rate limit for notices to a superseded instance, which keeps sending for a moment. */
 const RETELL_MS = 500
 
 export class Presence {
@@ -68,7 +68,7 @@ export class Presence {
   #hasCompany = false
   #nextToTell = 0
   #changesWritten = 0
-  /** Ends with the last write that was asked for. */
+  /** Settles when the last queued write completes. */
   #writing: Promise<unknown> = Promise.resolve()
   #stampWritten = 0
   #writtenMs: number
@@ -88,43 +88,42 @@ export class Presence {
     this.#setBack = written?.setBack
   }
 
-  /** By which this process's frames are known. Constant from `begin` on. */
+  /** Identifies this process's frames. Constant after `begin`. */
   get session(): number {
     return this.#session
   }
 
-  /** Whether the data directory was put back to an earlier state since it was new, and what that concerns. */
+  /** The directory's recorded rollback, if it has ever had one. */
   get setBack(): DirectoryRollback | undefined {
     return this.#setBack
   }
 
-  /** This process, as others are told of it. */
+  /** This instance as announced to peers. */
   get self(): Life {
     const { id: store, incarnation, whereabouts, hasData } = this.#options
     return { store, incarnation, session: this.session, stamp: this.#stamp, hasData: hasData(), whereabouts }
   }
 
-  /** Who lives under a store's id, as far as is known here. */
+  /** Returns the known instance of a store id. */
   identify(store: StoreId): Life | undefined {
     return store === this.#options.id ? this.self : this.#lives.of(store)
   }
 
-  /** All processes that it knows of. */
   get others(): readonly Life[] {
     return [...this.#lives.all()]
   }
 
-  /** From when it resolves, a process with this data is not listened to any more, now and after every restart. Rejects when that cannot be written. */
+  /** Fences these incarnations. Resolves once that is durable, and rejects if the write fails. */
   async giveUp(stores: readonly GivenUpStore[], atMs: number): Promise<void> {
     const known = new Set(this.others.filter(isGivenUp).map(({ incarnation }) => incarnation))
-    // Of one whose data nobody remembers, nothing could be recognised.
+    // A store with an unknown incarnation cannot be recognised, and so cannot be fenced.
     for (const store of stores)
       if (store.incarnation !== '' && !known.has(store.incarnation))
         this.#lives.giveUp(store, atMs, this.#options.random)
     await this.#write(this.#stamp)
   }
 
-  /** See `claim.ts`. Rejects with IdentityRefusal. */
+  /** See `claim.ts`. Rejects with IdentityError. */
   async claim(asker: Transport): Promise<void> {
     const { clock, cluster, random, stores, whereabouts } = this.#options
     const verdict = await claim({ clock, asker, cluster, self: this.self, others: stores() })
@@ -135,20 +134,20 @@ export class Presence {
     this.#session = stampedSession(this.#stamp, random)
   }
 
-  /** The directory has a new process. Rejects when that cannot be written. */
+  /** Persists this instance's generation. Rejects if the write fails. */
   async begin(): Promise<void> {
     await this.#write(this.#stamp)
   }
 
-  /** What the store has found out about its directory having been set back. Written down soon; until it is, the next start finds more to replace than it must. */
+  /** Saves the extent of a rollback in the background. A crash before that only causes extra replicas to be rebuilt. */
   noteSetBack(setBack: DirectoryRollback): void {
     this.#setBack = setBack
     void this.#write(this.#stamp).catch((error: unknown) => this.#complain(error))
   }
 
   /**
-   * Resolves when everybody who has this address has heard of this process, and had the time to answer: one that began at the same moment hears the first word, and its
-   * own is here before the second one is back. Rejects with IdentityRefusal when that one prevails.
+   * Resolves after two announcement round trips. A simultaneously starting instance receives the first, and its reply
+   * arrives before the second returns. Rejects with IdentityError if that instance wins.
    */
   async settle(): Promise<void> {
     for (let round = 0; round < 2; round++) {
@@ -182,7 +181,7 @@ export class Presence {
     this.#onEcho?.()
   }
 
-  /** There is a connection again, and a process that could not be heard may be there. What was promised meanwhile counts. */
+  /** Announces again after a reconnect, with an updated generation, in case another instance is now reachable. */
   connected(): void {
     if (this.#timer === undefined) return
     void this.#raise().then(() => {
@@ -190,7 +189,7 @@ export class Presence {
     })
   }
 
-  /** Of several processes under another store's address, who is to be heard. */
+  /** Decides whether to accept frames from a peer instance, and notifies it if it is superseded. */
   admit(store: StoreId, incarnation: string, session: number): Admission {
     const admission = this.#lives.admit(store, incarnation, session)
     if (admission === 'never') this.#tellOff(store)
@@ -212,7 +211,7 @@ export class Presence {
     const { cluster, onDefeat } = this.#options
     const { self } = this
     if (isAhead(life, self)) {
-      // The same process further on: this machine was put back to an earlier moment.
+      // The same session with a higher generation means that this machine was rolled back while running.
       if (isGivenUp(life)) this.#defeat = wasGivenUp(self, life)
       else this.#defeat = life.session === self.session ? wasSetBack(self) : prevailedOver(self, cluster, life)
       this.close()
@@ -220,7 +219,7 @@ export class Presence {
     } else if (life.session === self.session) {
       this.#onEcho?.()
     } else {
-      // It hears this and ends.
+      // The other instance exits when it receives this announcement.
       this.#introduce()
     }
   }
@@ -239,7 +238,7 @@ export class Presence {
     }
   }
 
-  /** Tells a process that has no right to its address who has. */
+  /** Sends the legitimate instance's record to a superseded instance. */
   #tellOff(store: StoreId): void {
     const { clock, transport } = this.#options
     const life = this.#lives.of(store)
@@ -249,7 +248,7 @@ export class Presence {
     transport.say(store, encodeWord(life))
   }
 
-  /** Raises the stamp where something was promised since the last time, and writes down what is news. */
+  /** Increments the generation if the log has been written since the last increment, and saves pending changes. */
   async #raise(): Promise<void> {
     const { id, clock, stores, promises } = this.#options
     const isAlone = stores().every((store) => store === id)
@@ -271,12 +270,12 @@ export class Presence {
     this.#hasCompany = false
   }
 
-  /** A disk without room or with worse: the writer of the log has more to say about that. What was written before stays. */
+  /** Not fatal: the previous record stays valid, and the log writer reports serious disk errors. */
   #complain(error: unknown): void {
-    this.#options.logger.log('warn', 'the stamp of the data directory could not be written', { error: String(error) })
+    this.#options.logger.log('warn', 'could not save the generation of the data directory', { error: String(error) })
   }
 
-  /** One after the other, each with all that is known by then. */
+  /** Writes are serialised, and each saves the state as of when it runs. */
   #write(stamp: number): Promise<void> {
     const write = async (): Promise<void> => {
       const { record, clock } = this.#options

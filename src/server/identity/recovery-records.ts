@@ -5,11 +5,11 @@ import { isGivenUp } from './lives.ts'
 import type { Presence } from './presence.ts'
 
 /**
- * What a store keeps of recoveries: the stores that were given up are with the stamps of the others (`Presence`), reports are in a record of their own, as JSON
- * `{ format, reports }`. A store that keeps nothing has both for as long as it runs.
+ * A store's records of unsafe recoveries. Fenced stores are saved in the instance registry, and reports in a separate
+ * JSON record, `{ format, reports }`. An in-memory store keeps both only while it runs.
  */
 const FORMAT = 1
-/** The oldest go first. */
+/** The oldest reports are dropped first. */
 const REPORTS_MAX = 20
 
 export class RecoveryRecords implements NonNullable<StoreOptions['recovery']> {
@@ -17,7 +17,7 @@ export class RecoveryRecords implements NonNullable<StoreOptions['recovery']> {
   readonly #record: SmallRecord | undefined
   reports: readonly string[]
 
-  /** `presence` is there from when the store knows who it is. */
+  /** `presence` returns undefined until the identity guard has been created. */
   constructor(presence: () => Presence | undefined, record: SmallRecord | undefined) {
     this.#presence = presence
     this.#record = record
@@ -43,7 +43,7 @@ export class RecoveryRecords implements NonNullable<StoreOptions['recovery']> {
   }
 }
 
-/** None of what another release wrote. */
+/** Ignores a record in an unknown format. */
 function readReports(text: string | undefined): readonly string[] {
   if (text === undefined) return []
   const { format, reports } = JSON.parse(text) as Readonly<Record<string, unknown>>

@@ -1,11 +1,11 @@
 import type { Life, Whereabouts } from '../../protocol/index.ts'
 
 /**
- * Why a process must not run as its store: what it says when it ends. The sentences name both processes, because people look for the one that they did not know of.
+ * A fatal store identity conflict. Messages describe both processes, so that the operator can find the unexpected one.
  */
 export class IdentityRefusal extends Error {
   override readonly name = 'IdentityRefusal'
-  /** STORE_LOCKED: the store runs elsewhere; STORE_MISMATCH: this data is not, or no longer, that of the store. */
+  /** STORE_LOCKED: another instance is running. STORE_MISMATCH: the directory is not the store's current data. */
   readonly code: 'STORE_LOCKED' | 'STORE_MISMATCH'
 
   constructor(code: 'STORE_LOCKED' | 'STORE_MISMATCH', message: string) {
@@ -15,41 +15,41 @@ export class IdentityRefusal extends Error {
 }
 
 const ONE_ID_EACH =
-  'Stop one of them, or give this store an id of its own (store.id), or its cluster (cluster.id) where two clusters share a broker'
+  'Stop one of them, or use a different store.id. Clusters that share a broker must have different cluster.id values'
 
-/** `other` is undefined where it cannot say who it is. */
+/** `other` is undefined if the running instance did not identify itself. The 0.2.0 demo matches "runs already". */
 export function runsAlready(self: Life, cluster: string, other: Life | undefined): IdentityRefusal {
   const who = other === undefined ? 'a process of an older release' : describe(other.whereabouts)
-  const message = `store ${self.store} of cluster ${cluster} runs already: ${who}. This one, ${describe(self.whereabouts)}, ends without having taken part. ${ONE_ID_EACH}`
+  const message = `store ${self.store} of cluster ${cluster} runs already: ${who}. This instance (${describe(self.whereabouts)}) is exiting without joining the cluster. ${ONE_ID_EACH}`
   return new IdentityRefusal('STORE_LOCKED', message)
 }
 
-/** Two processes met while both took part. */
+/** Two running instances discovered each other, and this one lost. */
 export function prevailedOver(self: Life, cluster: string, other: Life): IdentityRefusal {
-  const message = `two processes ran as store ${self.store} of cluster ${cluster}, and this one ends: ${describe(self.whereabouts)}. ${describe(other.whereabouts)} goes on. ${ONE_ID_EACH}`
+  const message = `two processes ran as store ${self.store} of cluster ${cluster}. This one (${describe(self.whereabouts)}) is exiting, superseded by ${describe(other.whereabouts)}. ${ONE_ID_EACH}`
   return new IdentityRefusal('STORE_LOCKED', message)
 }
 
-/** Others know of a later state of this very process: the machine was put back to an earlier moment while it ran. */
+/** Peers have seen a later generation of this same process. */
 export function wasSetBack(self: Life): IdentityRefusal {
   const message =
-    `store ${self.store} was put back to an earlier moment while it ran: ${describe(self.whereabouts)}. It has forgotten what it promised since, and ends. ` +
-    'When it is started again, its replicas are made anew from the other stores'
+    `store ${self.store} was rolled back while running, for example by a VM snapshot restore (${describe(self.whereabouts)}). It may have lost votes and log entries, so it is shutting down. ` +
+    'Restart it to rebuild its replicas from the other stores'
   return new IdentityRefusal('STORE_MISMATCH', message)
 }
 
-/** The cluster went on without the store, and without whatever only this directory has. */
+/** An unsafe recovery excluded this store, and any writes that only its directory has. */
 export function wasGivenUp(self: Life, { whereabouts }: Life): IdentityRefusal {
   const { host, directory } = self.whereabouts
   const message =
-    `store ${self.store} was given up for lost at ${new Date(whereabouts.sinceMs).toISOString()}, and the cluster went on without it: ${directory} on ${host} stays as it is, and takes no part any more. ` +
-    'To look for writes that are missing, see docs/operations/recovery.md. To use this machine again, start with an empty directory under a new store.id'
+    `store ${self.store} was permanently fenced by a recovery at ${new Date(whereabouts.sinceMs).toISOString()}. ${directory} on ${host} is unchanged, but cannot rejoin the cluster. ` +
+    'To search it for lost writes, see docs/operations/recovery.md. To reuse this machine, start with an empty directory and a new store.id'
   return new IdentityRefusal('STORE_MISMATCH', message)
 }
 
-/** Why nothing that this directory holds may take part. `furthest` is how far the store had come. */
+/** Explains why the directory's replicas must be rebuilt. `furthest` is the newest known instance. */
 export function setBackBecause({ host, directory }: Whereabouts, furthest: Life): string {
-  return `${directory} on ${host} is an older copy of the data of store ${furthest.store}, which went on after it was made, as ${describe(furthest.whereabouts)}`
+  return `${directory} on ${host} is an older copy of the data of store ${furthest.store}, which later ran as ${describe(furthest.whereabouts)}`
 }
 
 function describe({ host, directory, pid, sinceMs }: Whereabouts): string {

@@ -1,6 +1,9 @@
 /**
- * What a store writes down of stamps, in its data directory: its own, how far it has heard others come, and whether the directory was set back. JSON:
- * `{ format, stamp, stores, setBack }`, with each store as `lifeToPlain` has it, and `setBack` as null or `[reason, replica id or null]`.
+ * The format of `stamps.0` and `stamps.1`: JSON `{ format, stamp, stores, setBack }`.
+ *
+ * - `stamp`: the directory's generation.
+ * - `stores`: the known peer instances, in their wire representation.
+ * - `setBack`: null, or `[reason, replica id or null]` after a rollback.
  */
 import { FieldReader, type Life, lifeToPlain, readLife } from '../../protocol/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
@@ -18,7 +21,7 @@ export function writeStamps({ stamp, stores, setBack }: Stamps): string {
   return JSON.stringify({ format: FORMAT, stamp, stores: stores.map(lifeToPlain), setBack: plain })
 }
 
-/** Undefined for what another release wrote, or nobody. */
+/** Returns undefined if the record is absent or has an unknown format. */
 export function readStamps(text: string | undefined): Stamps | undefined {
   if (text === undefined) return undefined
   const { format, stamp, stores, setBack } = JSON.parse(text) as Readonly<Record<string, unknown>>

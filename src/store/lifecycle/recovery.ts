@@ -15,13 +15,13 @@ import { inventoryOf } from './inventory.ts'
 import type { ReplicaCreation } from './replica-creation.ts'
 
 /**
- * What this store does when shards have lost their quorum for good. It decides nothing about which replica is to go on: the operator's gateway has looked at all stores, and the argument for what
- * it asks is in `src/router/recovery/`. What is judged here is that the replica is still what it was then.
+ * The store's side of unsafe recovery after permanent quorum loss. The coordinator in `src/router/recovery/` chooses
+ * the surviving replica. Each step here verifies that the replica has not changed since the coordinator's inventory.
  */
 export interface RecoveryParts {
   readonly table: ReplicaTable
   readonly creation: ReplicaCreation
-  /** The cluster's, as this store goes by them. */
+  /** Returns this store's copy of the cluster-wide settings. */
   readonly settings: () => ClusterConfig
 }
 
@@ -42,7 +42,10 @@ export class StoreRecovery {
     this.#notes = store.options.recovery ?? new MemoryNotes()
   }
 
-  /** Whether what a replica without a leader finds in its log may not be what its group wants: the group may be begun anew from it. */
+  /**
+   * True once this store has taken part in a recovery. A leaderless replica may then apply entries that its group never
+   * committed.
+   */
   get isUnderWay(): boolean {
     return this.#hasBegun || this.#notes.givenUp.length > 0 || this.#notes.reports.length > 0
   }
@@ -86,27 +89,27 @@ export class StoreRecovery {
 
   #giveUp(call: Call, { stores, atMs }: Step<'give-up'>): void {
     if (stores.some(({ store }) => store === this.#store.id)) {
-      answerError(call, invalidChange(0, `store ${this.#store.id} lives and cannot be given up`))
+      answerError(call, invalidChange(0, `store ${this.#store.id} is running and cannot be declared lost`))
       return
     }
     this.#hasBegun = true
     this.#answer(call, 0, this.#notes.giveUp(stores, atMs))
   }
 
-  /** The disk may refuse. */
+  /** Responds when `work` is durable, or with NOT_READY if the write fails. */
   #answer(call: Call, shard: number, work: Promise<unknown>): void {
     work.then(
       () => call.answer(DONE),
-      (error: unknown) => answerError(call, notReady(shard, `store ${this.#store.id} cannot write it down: ${error}`)),
+      (error: unknown) => answerError(call, notReady(shard, `store ${this.#store.id} could not persist the recovery step: ${error}`)),
     )
   }
 
-  /** The replica that the step is for, where it is one that others could begin from. */
+  /** Returns the step's replica, or responds with an error if it cannot take part. */
   #replica(call: Call, { shard, replica: id }: { readonly shard: number; readonly replica: ReplicaId }) {
     const replica = this.#store.replicas.get(shard)
-    if (!this.#hasBegun) answerError(call, invalidChange(shard, 'nobody has given up the lost stores here yet'))
+    if (!this.#hasBegun) answerError(call, invalidChange(shard, 'the lost stores must be fenced on this store first'))
     else if (replica?.id !== id || replica.installing)
-      answerError(call, notReady(shard, `replica ${id} of shard ${shard} does not run on store ${this.#store.id}`))
+      answerError(call, notReady(shard, `replica ${id} of shard ${shard} is not running on store ${this.#store.id}`))
     else return replica
     return undefined
   }
@@ -117,30 +120,31 @@ export class StoreRecovery {
       answerError(call, notReady(group, `the replica of shard ${group} on store ${this.#store.id} has no state`))
       return
     }
-    // Its left neighbour may be about to take this shard in, and then needs it as its last leader wanted it.
+    // The left neighbour may have a committed merge of this shard pending, which must see the state before
+    // force-commit.
     const left = [...this.#store.replicas.values()].find(({ shard }) => shard.end === replica.shard.start)
     if (left !== undefined && left.group !== group && left.appliedIndex < left.raft.commitIndex) {
-      answerError(call, notReady(group, `shard ${left.group} on store ${this.#store.id} has something to apply first`))
+      answerError(call, notReady(group, `shard ${left.group} on store ${this.#store.id} must apply its committed entries first`))
       return
     }
-    // What is still being written is a part of the log already.
+    // This includes entries that are still being written.
     raft.commitAll()
     this.#store.loop.wake(replica)
     this.#when(call, replica, () => isSettled(replica))
   }
 
-  /** Answers when it is so; the asker tries again after its deadline. */
+  /** Polls until the condition holds. At the deadline it responds with NOT_READY, and the coordinator retries. */
   #when(call: Call, replica: Replica, isSo: () => boolean): void {
     const { clock } = this.#store.options
     if (isSo()) call.answer(DONE)
     else if (clock.nowMs() < call.deadlineMs - LOOK_MS && !replica.isRetired)
       clock.after(LOOK_MS, () => this.#when(call, replica, isSo))
-    else answerError(call, notReady(replica.group, `shard ${replica.group} is not that far on store ${this.#store.id}`))
+    else answerError(call, notReady(replica.group, `shard ${replica.group} has not caught up on store ${this.#store.id}`))
   }
 
   #yield(call: Call, replica: Replica, { to, term, lastIndex, lastTerm }: Step<'yield'>): void {
     const { loop } = this.#store
-    // As if its leader had asked for this election: no lease of an earlier leader may refuse.
+    // Mark the request as a leadership transfer, so that an earlier leader's lease cannot block the vote.
     const log = { lastLogIndex: lastIndex, lastLogTerm: lastTerm }
     loop.receive(replica, { type: 'RequestVote', from: to, to: replica.id, term, ...log, leadershipTransfer: true })
     loop.writeSoon(() => {
@@ -151,7 +155,7 @@ export class StoreRecovery {
           call,
           notReady(
             replica.group,
-            `the replica on store ${this.#store.id} is in term ${now}, or has more than replica ${to}`,
+            `the replica on store ${this.#store.id} (term ${now}) has a newer term or log than replica ${to}`,
           ),
         )
     })
@@ -164,7 +168,7 @@ export class StoreRecovery {
     const mayLead = term < step.term || (term === step.term && (votedFor === 0 || votedFor === replica.id))
     const [problem] = shardProblems(step.shard)
     if (!isAsSeen || !mayLead || problem !== undefined) {
-      answerError(call, notReady(group, `shard ${group} has gone on since it was looked at`))
+      answerError(call, notReady(group, `shard ${group} has changed since the recovery was planned`))
       return
     }
     const record = this.#renewed(replica, step)
@@ -219,11 +223,11 @@ export class StoreRecovery {
 }
 
 function whyNotFounded(shard: Shard, hasBegun: boolean): string | undefined {
-  if (!hasBegun) return 'nobody has given up the lost stores here yet'
+  if (!hasBegun) return 'the lost stores must be fenced on this store first'
   return shardProblems(shard)[0]
 }
 
-/** Whether everything that the replica has is applied, and durable in its log. */
+/** Returns whether the replica's whole log is durable and applied. */
 function isSettled({ raft, appliedIndex, queue }: Replica): boolean {
   return appliedIndex === raft.lastIndex && appliedIndex >= INITIAL_INDEX && !raft.isWriting && queue.isEmpty
 }

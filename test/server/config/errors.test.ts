@@ -1,4 +1,4 @@
-/** Every class of mistake: named with its place, its value and what was expected, all of them at once. */
+/** Configuration errors are reported together, each with its location, value and requirement. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '../../../src/server/config/index.ts'
@@ -14,7 +14,7 @@ test('a file that cannot be read', () => {
   assert.deepEqual(directory, { ok: false, errors: ['/: cannot be read: it is a directory'] })
 })
 
-test('unknown keys: line, column, and the key that was meant', () => {
+test('an unknown key is reported with line, column and a suggestion', () => {
   const errors = errorsOf({ text: 'store:\n  id: s1\nraft:\n  tickMz: 50\nplacemnt: {}\n' })
   assert.deepEqual(errors, [
     'flotilla.yaml:4:3: unknown key "tickMz" in raft on line 4; did you mean "tickMs"?',
@@ -22,12 +22,12 @@ test('unknown keys: line, column, and the key that was meant', () => {
   ])
 })
 
-test('a key in the wrong section is pointed to the right one', () => {
+test('suggests the right section for a misplaced key', () => {
   const [error] = errorsOf({ text: 'tickMs: 50\n' })
   assert.equal(error, 'flotilla.yaml:1:1: unknown key "tickMs" at the top on line 1; did you mean "raft.tickMs"?')
 })
 
-test('a key like no other is answered with those that there are', () => {
+test('lists the valid keys if there is no suggestion', () => {
   const [error = ''] = errorsOf({ text: 'placement: { merge: { zzzzzz: 1 } }' })
   assert.match(
     error,
@@ -46,7 +46,7 @@ test('unknown keys in the environment and in flags', () => {
   assert.equal(errors[3], '--set raft.tickmz: unknown setting raft.tickmz; did you mean raft.tickMs?')
 })
 
-test('wrong types and ranges: key, line, value and what is expected', () => {
+test('type and range errors include the key, line, value and requirement', () => {
   const text = `
 raft:
   tickMs: fast
@@ -86,7 +86,7 @@ observability:
   ])
 })
 
-test('a part of a list or a map is named with its own place', () => {
+test('an invalid list item or map entry has its own location', () => {
   const text = `
 cluster:
   bootstrap:
@@ -114,7 +114,7 @@ transport:
   )
 })
 
-test('a value where a section belongs, and a file that is no map', () => {
+test('the file and its sections must be maps', () => {
   assert.match(
     errorsOf({ text: 'raft: 5' })[0] ?? '',
     /^flotilla\.yaml:1:7: raft on line 1 is not a section; expected a map with some of tickMs,/,
@@ -137,13 +137,13 @@ test('text that is not YAML', () => {
   assert.doesNotMatch(quoting, /hush/)
 })
 
-test('aliases that multiply without bound are refused', () => {
+test('rejects excessive alias expansion', () => {
   const level = (name: string, of: string): string => `${name}: &${name} [${Array(10).fill(`*${of}`).join(', ')}]`
   const bomb = `store:\n  labels:\n    a: &a [x, x]\n    ${level('b', 'a')}\n    ${level('c', 'b')}\n    ${level('d', 'c')}\n`
   assert.match(errorsOf({ text: bomb }).join('\n'), /store\.labels on line \d+ has too many aliases/)
 })
 
-test('wrong values in the environment and in flags are named with where they were said', () => {
+test('errors name the environment variable or flag', () => {
   const errors = errorsOf({ env: { FLOTILLA_RAFT__TICK_MS: 'x' }, flags: { 'raft.preVote': 'maybe' } })
   assert.deepEqual(errors, [
     'FLOTILLA_RAFT__TICK_MS: raft.tickMs is "x"; expected a whole number from 1 to 10000',
@@ -151,12 +151,12 @@ test('wrong values in the environment and in flags are named with where they wer
   ])
 })
 
-test('a wrong value is wrong even where another source overrides it', () => {
+test('validates overridden values', () => {
   const errors = errorsOf({ text: 'raft: { tickMs: x }', flags: { 'raft.tickMs': '50' } })
   assert.equal(errors.length, 1)
 })
 
-test('settings that contradict each other', () => {
+test('rejects conflicting settings', () => {
   const cases: [string, RegExp][] = [
     [
       'raft: { electionTicks: 4, heartbeatTicks: 4 }',

@@ -1,4 +1,4 @@
-/** Configuration files as people, editors and Windows save them: read as they were meant, or refused in one sentence that names the cause. */
+/** Configuration file encodings, and errors for common editing mistakes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { configOf, errorsOf, load, loadGood } from './support.ts'
@@ -10,7 +10,7 @@ function utf16(text: string, isBigEndian: boolean): Buffer {
   return isBigEndian ? bytes.swap16() : bytes
 }
 
-test('what a file says of its encoding is followed', () => {
+test('detects the file encoding', () => {
   const expected = configOf({ text: TEXT })
   assert.deepEqual(expected.store.labels, { host: 'Zürich' })
   const forms: Readonly<Record<string, Uint8Array>> = {
@@ -25,7 +25,7 @@ test('what a file says of its encoding is followed', () => {
   for (const [form, text] of Object.entries(forms)) assert.deepEqual(configOf({ text }), expected, form)
 })
 
-test('what is no text is refused with its line, whatever it may have meant', () => {
+test('rejects invalid text with its line number', () => {
   const cases: readonly (readonly [text: Uint8Array, error: string])[] = [
     [
       Buffer.from(TEXT, 'latin1'),
@@ -47,7 +47,7 @@ test('what is no text is refused with its line, whatever it may have meant', () 
   for (const [text, error] of cases) assert.deepEqual(errorsOf({ text }), [error])
 })
 
-test('a variable that is not UTF-8 is refused: Node has lost what it was', () => {
+test('rejects an environment variable that is not UTF-8', () => {
   const [error] = errorsOf({ env: { FLOTILLA_STORE__LABELS__HOST: 'Z\ufffdrich' } })
   assert.equal(
     error,
@@ -55,7 +55,7 @@ test('a variable that is not UTF-8 is refused: Node has lost what it was', () =>
   )
 })
 
-test('a file that sets nothing is worth a word, and refused where settings are needed', () => {
+test('an empty file is a warning, or an error if settings are required', () => {
   const silence = 'flotilla.yaml: sets nothing: it is empty, or a comment from beginning to end'
   for (const text of ['', '\n\n', '# raft:\n#   tickMs: 5\n', 'raft:\n', '{}']) {
     assert.deepEqual(loadGood({ text }).warnings, [silence], JSON.stringify(text))
@@ -65,7 +65,7 @@ test('a file that sets nothing is worth a word, and refused where settings are n
   assert.deepEqual([others.config.raft.tickMs, others.warnings], [40, [silence]])
 })
 
-test('one mistake is one sentence', () => {
+test('one mistake produces one error', () => {
   const fence = 'begins or ends a code block of Markdown; keep only what is inside of it'
   for (const before of ['\n', 'Put this into a file:\n'])
     assert.deepEqual(errorsOf({ text: `${before}\`\`\`yaml\n${TEXT}\`\`\`\n` }), [`flotilla.yaml:2:1: line 2 ${fence}`])
@@ -79,14 +79,14 @@ test('one mistake is one sentence', () => {
   assert.deepEqual(configOf({ text: `store: { labels: { host: ${label} } }` }).store.labels, { host: label })
 })
 
-test('a key that begins like a known one, or stands in another section, is led there', () => {
+test('suggests keys with the same prefix or from another section', () => {
   const meant = (text: string): string => /did you mean "(.*)"\?$/.exec(errorsOf({ text })[0] ?? '')?.[1] ?? 'nothing'
   assert.equal(meant('raft: { tickMillis: 50 }'), 'tickMs')
   assert.equal(meant('raft: { electionTimeout: 10 }'), 'electionTicks')
   assert.equal(meant('raft: { tick-ms: 50 }'), 'tickMs')
   assert.equal(meant('observability: { logLevel: debug }'), 'observability.log.level')
   assert.equal(meant('storeId: s1'), 'store.id')
-  // Two begin so.
+  // The prefix is ambiguous.
   assert.equal(meant('raft: { maxMessages: 5 }'), 'nothing')
   const others = errorsOf({ env: { FLOTILLA_RAFT__TICK_MILLIS: '50' }, flags: { 'raft.tickMillis': '50' } })
   assert.deepEqual(others, [
@@ -95,7 +95,7 @@ test('a key that begins like a known one, or stands in another section, is led t
   ])
 })
 
-test('a path with something for a shell to replace is refused, wherever it is written', () => {
+test('rejects unexpanded shell syntax in paths from any source', () => {
   const why = 'written out: only shells replace ~ and $NAME (./~ is a directory of that name)'
   const text = `
 store: { dir: ~/flotilla }

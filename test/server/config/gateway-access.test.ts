@@ -1,4 +1,4 @@
-/** Who may use the gateway, as configuration says it: nothing is open to others by accident, and no secret stands in a file. */
+/** Access settings: no accidental exposure, and no plaintext tokens. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -26,7 +26,7 @@ function errorsOf(text: string): string {
   return loaded.ok ? '' : loaded.errors.join('\n')
 }
 
-test('a gateway that others can reach needs tokens, or the word that it shall be open', () => {
+test('a non-loopback gateway requires tokens or allowAnonymous', () => {
   for (const listen of ['0.0.0.0:8080', '"[::]:8080"', '10.0.0.1:8080', 'db.example:8080', '127.0.0.1.example:8080']) {
     assert.match(
       errorsOf(`gateway: { listen: ${listen} }`),
@@ -40,7 +40,7 @@ test('a gateway that others can reach needs tokens, or the word that it shall be
   }
 })
 
-test('pages of other origins are named exactly, or all of them where tokens are asked for', () => {
+test('CORS origins must be exact, or * with tokens', () => {
   const named = load('gateway: { cors: { origins: ["https://shop.example", "http://localhost:3000"] } }')
   assert.ok(named.ok)
   assert.deepEqual(named.config.gateway.cors.origins, ['https://shop.example', 'http://localhost:3000'])
@@ -62,7 +62,7 @@ test('pages of other origins are named exactly, or all of them where tokens are 
     assert.equal(load(`gateway: { cors: { origins: ["*"] }, ${open} }`).ok, true)
 })
 
-test('tokens have names, hashes, roles and prefixes, and a list of secrets is refused with the cure', () => {
+test('accepts hashed tokens with roles and prefixes, and rejects plaintext tokens', () => {
   const good = load(`
 gateway:
   tokens:
@@ -93,7 +93,7 @@ gateway:
   }
 })
 
-test('tokens that contradict each other are refused', () => {
+test('rejects conflicting tokens', () => {
   const entries: [string, RegExp][] = [
     [`{ name: a, hash: "${HASH}", role: read }, { name: a, hash: "${OTHER}", role: read }`, /names a twice/],
     [`{ name: a, hash: "${HASH}", role: read }, { name: b, hash: "${HASH}", role: write }`, /the hash of b twice/],
@@ -102,7 +102,7 @@ test('tokens that contradict each other are refused', () => {
   for (const [list, expected] of entries) assert.match(errorsOf(`gateway: { tokens: [${list}] }`), expected)
 })
 
-test('a broker that others can reach, or that nobody hosts, is worth a warning', () => {
+test('warns about an exposed or missing embedded broker', () => {
   const warnings = (transport: string, founders = '[s1, s2, s3]'): string => {
     const loaded = load(`
 cluster: { bootstrap: { stores: ${founders} } }
@@ -121,7 +121,7 @@ transport: { ${transport} }`)
   assert.doesNotMatch(secured, /whoever reaches it/)
   assert.match(secured, /the broker of 3 stores/)
   assert.equal(warnings(`${far}, embedded: true, token: a`, '[s1]'), '')
-  // Credentials in the address are those of a client; the embedded broker asks for none.
+  // Credentials in the URL apply only to the client, and do not protect the embedded broker.
   const inAddress = warnings('servers: ["nats://a:hush@10.0.0.1:4222"], embedded: true', '[s1]')
   assert.match(inAddress, /whoever reaches it/)
   assert.doesNotMatch(inAddress, /hush/)
@@ -129,7 +129,7 @@ transport: { ${transport} }`)
     assert.equal(warnings(fine), '', fine)
 })
 
-test('an address that means every interface is not one to tell others', () => {
+test('warns about advertising a wildcard address', () => {
   for (const listen of ['0.0.0.0:8080', '"[::]:8080"']) {
     const loaded = load(`gateway: { listen: ${listen}, allowAnonymous: true }`)
     assert.ok(loaded.ok)

@@ -1,4 +1,4 @@
-/** Where settings come from, what they are when nobody says anything, and what comes out of printing them. */
+/** Configuration sources, precedence, defaults and serialisation. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -7,7 +7,7 @@ import { configOf, errorsOf, load, loadGood } from './support.ts'
 
 const MiB = 1024 * 1024
 
-test('the defaults are those that are documented', () => {
+test('the defaults match the documentation', () => {
   assert.deepEqual(configOf({}), {
     cluster: { id: 'dev', bootstrap: { stores: ['s1', 's2', 's3'], replicas: 3, shards: 8 } },
     store: { id: 's1', dir: './data/s1', labels: {} },
@@ -67,7 +67,7 @@ test('the defaults are those that are documented', () => {
   })
 })
 
-test('an empty file, an empty section and a comment say nothing', () => {
+test('empty files, empty sections and comments set nothing', () => {
   const defaults = configOf({})
   for (const text of ['', '# nothing\n', 'raft:\n', 'raft: {}\ncluster: { bootstrap: }\n', '{}', '\uFEFF{}']) {
     assert.deepEqual(configOf({ text }), defaults, JSON.stringify(text))
@@ -80,13 +80,13 @@ test('JSON is read as well as YAML', () => {
   assert.deepEqual(config.store.labels, { host: 'a' })
 })
 
-test('anchors stand for what they name', () => {
+test('resolves YAML anchors', () => {
   const config = configOf({ text: 'store: { id: &me s2 }\ncluster: { bootstrap: { stores: [*me] } }' })
   assert.deepEqual(config.cluster.bootstrap.stores, ['s2'])
   assert.equal(config.cluster.bootstrap.replicas, 1)
 })
 
-test('defaults that depend on other settings follow them, whatever their source', () => {
+test('dependent defaults use values from any source', () => {
   assert.equal(configOf({ env: { FLOTILLA_STORE__ID: 'b' } }).store.dir, './data/b')
   const flags = { 'cluster.bootstrap.stores': 'only' }
   const { config, sources } = loadGood({ flags })
@@ -94,7 +94,7 @@ test('defaults that depend on other settings follow them, whatever their source'
   assert.equal(sources.get('cluster.bootstrap.replicas'), 'default')
 })
 
-test('flags beat the environment, that beats the file, that beats the default, and each setting knows its source', () => {
+test('precedence is flags, environment, file, default, and the source is recorded', () => {
   const text = 'raft: { tickMs: 11, electionTicks: 21, heartbeatTicks: 3 }'
   const env = { FLOTILLA_RAFT__TICK_MS: '12', FLOTILLA_RAFT__ELECTION_TICKS: '22' }
   const { config, sources } = loadGood({ text, env, flags: { 'raft.tickMs': '13' } })
@@ -140,7 +140,7 @@ test('every setting has a source', () => {
   assert.deepEqual([...sources.keys()].sort(), names(config, '').sort())
 })
 
-test('text becomes the type of its setting', () => {
+test("parses strings according to the setting's type", () => {
   const config = configOf({
     env: {
       FLOTILLA_CLUSTER__BOOTSTRAP__STORES: 's1, s2,s3',
@@ -169,23 +169,23 @@ test('text becomes the type of its setting', () => {
   assert.equal(config.observability.log.level, 'warn')
 })
 
-test('parts of a map may be given one by one', () => {
+test('map entries can be set individually', () => {
   const env = { FLOTILLA_STORE__LABELS__HOST: 'a', FLOTILLA_STORE__LABELS__ZONE: '7' }
   assert.deepEqual(configOf({ env }).store.labels, { host: 'a', zone: '7' })
   assert.deepEqual(configOf({ text: 'store: { labels: { rack: r } }', env }).store.labels, { host: 'a', zone: '7' })
 })
 
-test('other variables of the environment are not configuration', () => {
+test('ignores unrelated environment variables', () => {
   const env = { FLOTILLA_NATS: 'x', FLOTILLA_ENDPOINT: 'y', FLOTILLA_TOKEN: 'z', OTHER__RAFT__TICK_MS: '1', PATH: '/' }
   assert.deepEqual(configOf({ env }), configOf({}))
 })
 
-test('null in an optional credential is none, null in transport.tls refuses encryption', () => {
+test('null unsets a credential, and disables TLS in transport.tls', () => {
   const { transport } = configOf({ text: 'transport: { user: null, token: , tls: null }' })
   assert.deepEqual([transport.user, transport.token, transport.tls], [undefined, undefined, null])
 })
 
-test('what is allowed but probably not meant is said', () => {
+test('warns about valid but risky settings', () => {
   const advised = (text: string): string => loadGood({ text }).warnings.join('\n')
   assert.equal(advised('store: { id: s1 }'), '')
   assert.match(
@@ -196,7 +196,7 @@ test('what is allowed but probably not meant is said', () => {
   assert.equal(advised('observability: { tracing: { otlp: "http://127.0.0.1:4318" } }'), '')
 })
 
-test('secrets are not shown, and everything else is', () => {
+test('redacts only secrets', () => {
   const config = configOf({
     text: `
 transport: { servers: ['nats://user:hush@h:1', 'hush@h:2', 'nats://h:3'], password: hush, user: me, tls: { key: hush, caFile: hush } }
@@ -213,7 +213,7 @@ observability: { tracing: { otlp: 'http://user:hush@h:4318/v1' } }`,
   assert.equal(config.transport.password, 'hush')
 })
 
-test('complaints do not show secrets either', () => {
+test('errors contain no secrets', () => {
   const errors = errorsOf({
     text: `
 transport:
@@ -228,7 +228,7 @@ observability: { tracing: { otlp: 'ftp://user:hush@h' } }`,
   assert.doesNotMatch(errors.join('\n'), /hush/)
 })
 
-test('property: a printed configuration is read back as itself', () => {
+test('property: a formatted configuration round-trips', () => {
   const identifier = fc.stringMatching(/^[A-Za-z][A-Za-z0-9_-]{0,20}$/)
   const word = fc.string({ minLength: 1, maxLength: 20, unit: 'grapheme-ascii' })
   const settings = fc.record({

@@ -1,4 +1,4 @@
-/** Settings of the cluster over those of the process: what beats what, and patches judged whole. */
+/** Cluster-wide settings: precedence and atomic validation of patches. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -48,13 +48,13 @@ test('every setting is shown with its value, its default and its source', () => 
   assert.equal(shown['storage.segmentBytes']?.unit, 'bytes')
 })
 
-test('what is dynamic is what the contract says', () => {
+test('exactly the documented settings are dynamic', () => {
   for (const { name, dynamic } of SETTINGS.values()) {
     assert.equal(dynamic, /^(placement\.|gateway\.limits\.|observability\.|storage\.scrub)/.test(name), name)
   }
 })
 
-test('secrets are replaced wherever they are shown', () => {
+test('redacts secrets in all output', () => {
   const secretive = start({
     'transport.password': 'hunter2',
     'transport.user': 'u',
@@ -67,7 +67,7 @@ test('secrets are replaced wherever they are shown', () => {
   assert.doesNotMatch(JSON.stringify(planPatch(secretive, cluster, patch)), /hunter2/)
 })
 
-test('a patch is nested, and what the schema makes of its values is what the cluster keeps', () => {
+test('a nested patch yields normalised values', () => {
   const planned = plan({
     placement: { downAfter: '10s', split: { bytes: '1GiB' } },
     gateway: { limits: { valueBytes: 4096 } },
@@ -89,12 +89,12 @@ test('a patch is nested, and what the schema makes of its values is what the clu
     unit: 'ms',
   })
   assert.equal(Object.keys(planned.shown).length, 5)
-  // What is shown can be sent back.
+  // Displayed values are valid input.
   const again = plan({ placement: { downAfter: 10_000 } })
   assert.deepEqual(again.ok && again.changes, [['placement.downAfter', 10_000]])
 })
 
-test('null returns a setting, or all of a section, to the next source', () => {
+test('null removes the override of a setting or section', () => {
   const cluster = { 'placement.downAfter': 1000, 'gateway.limits.inflight': 5 }
   const one = plan({ placement: { downAfter: null } }, cluster)
   assert.ok(one.ok)
@@ -114,7 +114,7 @@ test('null returns a setting, or all of a section, to the next source', () => {
   assert.deepEqual(plan({}), { ok: true, changes: [], shown: {} })
 })
 
-test('one mistake refuses the whole patch, and says what was meant', () => {
+test('one error rejects the whole patch, with a suggestion', () => {
   refused({ placement: { downAftr: '5s' } }, /unknown setting "placement\.downAftr"; did you mean "downAfter"\?/)
   refused({ downAfter: '5s' }, /unknown setting "downAfter"; did you mean "placement\.downAfter"\?/)
   refused({ 'placement.downAfter': '5s' }, /names are nested here: \{"placement":\{"downAfter":\.\.\.\}\}/)
@@ -137,14 +137,14 @@ test('one mistake refuses the whole patch, and says what was meant', () => {
   )
 })
 
-test('settings that contradict each other are refused together, and a patch that ends it is taken', () => {
+test('rejects a patch that creates a conflict, and accepts one that resolves it', () => {
   refused({ placement: { merge: { bytes: '90MiB' } } }, /placement\.merge\.bytes is 90MiB; expected at most half/)
   const apart = { 'placement.merge.bytes': 90 * 2 ** 20 }
   assert.ok(plan({ placement: { downAfter: '9s' } }, apart).ok, 'what was wrong before is not its fault')
   assert.ok(plan({ placement: { split: { bytes: '1GiB' } } }, apart).ok)
 })
 
-test('what admission goes by can be changed while it runs, within bounds', () => {
+test('admission limits are dynamic and range-checked', () => {
   const planned = plan({ gateway: { limits: { inflightMin: 16, queueDelayMs: 250 } } })
   assert.ok(planned.ok)
   const { limits } = effectiveConfig(started, new Map(planned.changes)).config.gateway
@@ -153,7 +153,7 @@ test('what admission goes by can be changed while it runs, within bounds', () =>
   refused({ gateway: { limits: { queueDelayMs: '1s' } } }, /queueDelayMs is "1s"; expected a whole number/)
 })
 
-test('what this version does not understand of the cluster is left out', () => {
+test('ignores unknown cluster-wide settings', () => {
   const cluster = new Map<string, unknown>([
     ['placement.downAfter', 'soon'],
     ['raft.tickMs', 1],
@@ -169,7 +169,7 @@ test('what this version does not understand of the cluster is left out', () => {
   assert.equal(acceptsSetting('placement.downAfter', null), true)
 })
 
-test('any document is refused with a sentence, or planned so that stores accept it', () => {
+test('any JSON patch is either rejected or acceptable to stores', () => {
   const names = [...SETTINGS.keys()].flatMap((name) => name.split('.'))
   const word = fc.oneof(fc.constantFrom(...names), fc.string())
   const value = fc.oneof(fc.jsonValue(), fc.constantFrom('5m', '64MiB', 'info', 100, true))

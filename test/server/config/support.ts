@@ -1,4 +1,4 @@
-/** Loads configuration from texts, through real files in a directory that is removed afterwards. */
+/** Loads test configurations through temporary files. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,7 +12,7 @@ export interface Sources {
   readonly needsSettings?: boolean
 }
 
-/** Places in complaints begin with `flotilla.yaml`, without the directory. */
+/** Strips the temporary directory from error locations. */
 export function load({ text, env = {}, flags = {}, needsSettings = false }: Sources): LoadResult {
   if (text === undefined) return loadConfig({ env, flags })
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-config-'))

@@ -1,4 +1,4 @@
-/** Sizes, durations, addresses and suggestions: the small readers below the configuration. */
+/** Parsers for sizes, durations and addresses, and spelling suggestions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -12,7 +12,7 @@ import {
   suggest,
 } from '../../../src/server/config/index.ts'
 
-test('sizes are read as people write them', () => {
+test('parses sizes with units', () => {
   const cases: [unknown, number | undefined][] = [
     ['64MiB', 64 * 1024 * 1024],
     ['256KiB', 256 * 1024],
@@ -38,7 +38,7 @@ test('sizes are read as people write them', () => {
   for (const [value, expected] of cases) assert.equal(parseBytes(value), expected, JSON.stringify(value))
 })
 
-test('durations are read with their units', () => {
+test('parses durations with units', () => {
   const cases: [unknown, number | undefined][] = [
     ['50ms', 50],
     ['2s', 2000],
@@ -58,7 +58,7 @@ test('durations are read with their units', () => {
   for (const [value, expected] of cases) assert.equal(parseDurationMs(value), expected, JSON.stringify(value))
 })
 
-test('what is printed is read back as the same number', () => {
+test('formatted values round-trip', () => {
   fc.assert(fc.property(fc.nat({ max: 2 ** 40 }), (bytes) => parseBytes(formatBytes(bytes)) === bytes))
   fc.assert(fc.property(fc.nat({ max: 2 ** 40 }), (ms) => parseDurationMs(formatDurationMs(ms)) === ms))
   assert.equal(formatBytes(64 * 1024 * 1024), '64MiB')
@@ -86,7 +86,7 @@ test('listen addresses have a host and a port', () => {
   }
 })
 
-test('suggestions are close words only', () => {
+test('suggests only similar words', () => {
   const words = ['tickMs', 'electionTicks', 'heartbeatTicks', 'preVote']
   assert.equal(suggest('tickMz', words), 'tickMs')
   assert.equal(suggest('tick_ms', words), 'tickMs')

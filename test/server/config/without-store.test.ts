@@ -1,4 +1,4 @@
-/** The configuration of a gateway without a store: what it is warned of, what has no effect, what it shows. */
+/** The configuration of a storeless gateway: warnings, ignored settings and displayed settings. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig, SETTINGS_WITHOUT_STORE, unusedWithoutStore } from '../../../src/server/config/index.ts'
@@ -18,17 +18,17 @@ function load(embedded: string) {
   return loaded
 }
 
-test('the file of a store does, and warnings are about the gateway alone', () => {
+test("accepts a store's file, and warns only about gateway settings", () => {
   const { config, sources, warnings } = load('false')
   assert.equal(warnings.length, 1)
   assert.match(warnings[0] ?? '', /gateway\.tokens on line 6 are sent unencrypted/)
   assert.deepEqual(unusedWithoutStore(config, sources), ['cluster.bootstrap', 'store', 'raft', 'observability.rpcLog'])
-  // Who expects a broker of this process hears that there is none.
+  // A request for an embedded broker is reported as ignored.
   const hosting = load('true')
   assert(unusedWithoutStore(hosting.config, hosting.sources).includes('transport.embedded'))
 })
 
-test('it shows its own settings and those that can be changed for the cluster', () => {
+test('shows its own settings and the cluster-wide settings', () => {
   const shown = [...SETTINGS_WITHOUT_STORE]
   for (const name of ['cluster.id', 'gateway.listen', 'placement.downAfter', 'storage.scrubBytesPerSecond'])
     assert(shown.includes(name), name)
