@@ -1,14 +1,12 @@
-/**
- * Byte strings: order, equality, text. Keys are compared as unsigned bytes, everywhere in the program.
- */
+/** Comparison and text conversion of byte strings. Keys are always ordered as unsigned bytes. */
 const encoder = new TextEncoder()
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-/** Works on any Uint8Array without making a Buffer of it first, which would cost more than the reading. */
+/** Works on any Uint8Array. Wrapping it in a Buffer first would cost more than the conversion. */
 export const latin1Slice = Buffer.prototype.latin1Slice
 
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0)
 
-/** Lexicographic order of unsigned bytes; a prefix sorts before what extends it. Negative, zero or positive. */
+/** Compares lexicographically, and returns a negative number, zero or a positive number. A prefix sorts first. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length)
   for (let i = 0; i < length; i++) {
@@ -22,17 +20,17 @@ export function utf8Encode(text: string): Uint8Array {
   return encoder.encode(text)
 }
 
-/** The text of valid UTF-8, or undefined when the bytes are not valid UTF-8. */
+/** Returns undefined if the bytes are not valid UTF-8. */
 export function utf8Decode(bytes: Uint8Array): string | undefined {
   try {
     return strictDecoder.decode(bytes)
   } catch {
-    // The only error of a fatal decoder is malformed input, and that is the answer.
+    // A fatal decoder throws only for malformed input.
     return undefined
   }
 }
 
-/** The smallest byte string greater than every string that starts with `prefix`; undefined means "no upper bound". */
+/** Returns the exclusive upper bound of the keys with this prefix, or undefined if there is none. */
 export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
   for (let i = prefix.length - 1; i >= 0; i--) {
     const byte = prefix[i] as number
@@ -45,7 +43,7 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
   return undefined
 }
 
-/** The bytes as a string of code units 0 to 255: a cheap Map key with the same order as the bytes. */
+/** Maps each byte to one code unit. The result is a cheap Map key that sorts like the bytes. */
 export function bytesToLatin1(bytes: Uint8Array): string {
   return latin1Slice.call(bytes as Buffer, 0, bytes.length)
 }

@@ -1,8 +1,8 @@
 import { removeAt } from './lists.ts'
 
 /**
- * Tells code that works for a caller that nobody waits any more. An `AbortSignal` is such a signal; `Cancellation` is one that costs next to nothing, for what every
- * request has: an `AbortController` makes an event, an error and its stack each time.
+ * The subset of `AbortSignal` that request handling uses. `Cancellation` implements it cheaply enough for every
+ * request, whereas `AbortController` allocates an event, an error and a stack trace on each abort.
  */
 export interface CancelSignal {
   readonly aborted: boolean
@@ -36,7 +36,7 @@ export class Cancellation implements CancelSignal {
   }
 }
 
-/** The same for who takes nothing but an `AbortSignal`. */
+/** Adapts a CancelSignal for APIs that require a real `AbortSignal`. */
 export function abortSignalOf(signal: CancelSignal): AbortSignal {
   const controller = new AbortController()
   if (signal.aborted) controller.abort()

@@ -1,29 +1,30 @@
 /**
- * The ports through which time, randomness and scheduling enter the program. Real adapters live in `server`, virtual
- * ones in the simulator. Code below `server` never calls Date, Math.random, setTimeout or setImmediate itself.
+ * The ports for time, scheduling and randomness. `server` provides real adapters and the simulator provides virtual
+ * ones. Layers below `server` never call Date, Math.random, setTimeout or setImmediate directly.
  */
 export interface Timer {
   cancel(): void
 }
 
 export interface Clock {
-  /** Monotonic milliseconds with a fraction; only differences mean something. */
+  /** Monotonic time in fractional milliseconds, from an arbitrary origin. */
   nowMs(): number
-  /** Milliseconds since 1970 as this machine believes; for people's eyes and for expiry, never for ordering. */
+  /** Local wall-clock time in Unix milliseconds. It can jump, so never use it to order operations. */
   wallMs(): number
-  /** Calls `run` once, not before `delayMs` have passed. Does not keep the process alive by itself. */
+  /** Calls `run` once, after at least `delayMs`. The timer does not keep the process alive. */
   after(delayMs: number, run: () => void): Timer
-  /** Calls `run` soon, after what has already arrived from the outside world was delivered (a turn of the event loop). */
+  /** Calls `run` after pending I/O has been delivered, like `setImmediate`. */
   soon(run: () => void): void
 }
 
 export interface Random {
-  /** A whole number in [0, bound). */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number
 }
 
 /**
- * Milliseconds until this clock's next multiple of `everyMs`. What comes round every second or so, and may come a little earlier or later, begins then: all of it together wakes an idle process once.
+ * Returns the delay until the clock's next multiple of `everyMs`. Periodic tasks align their timers with it, so that an
+ * idle process wakes once for all of them.
  */
 export function untilBeat(clock: Pick<Clock, 'nowMs'>, everyMs: number): number {
   return Math.ceil(everyMs - (clock.nowMs() % everyMs))

@@ -1,46 +1,45 @@
-/**
- * What all stores of a cluster have in common besides the shard map, as one of them knows it: a clock that no single machine can spoil, and the
- * formats that every store can read. The placement driver keeps both.
- */
+/** A store's view of the cluster clock and the cluster format version. The placement driver maintains both. */
 
 /**
- * Milliseconds that the placement driver counts; wall clocks play no part. A store knows the time only between two bounds. What is to last until a moment of it is over when `low` has reached
- * `high` of its beginning and as much more; add a second, because a new driver may set the time back by a little, and a machine that slept may not notice.
+ * Cluster time is a millisecond counter kept by the placement driver, independent of wall clocks. A store knows it only
+ * as an interval. A duration has certainly elapsed once `low` reaches the starting `high` plus that duration. Add one
+ * second of grace, because a new driver may set the time back slightly and a short suspension may go undetected.
  *
- * Time is written down every ten seconds, for the day when all stores are down, only while somebody asks for it: a store with lifetimes asks every few seconds, and no other does. Otherwise it is written down every ten minutes.
+ * The driver persists the time so that it survives a full cluster outage. It does so every ten seconds while stores
+ * with TTL keys request the time, and otherwise every ten minutes.
  */
 export interface ClusterTime {
-  /** The cluster's time is at least this. Undefined when the last word of the driver is too old to delete anything by it. */
+  /** The lower bound. Undefined if the last update from the driver is too old to justify expiring a key. */
   low(): number | undefined
-  /** The cluster's time is at most this. Undefined while this store has not heard any, or none since it slept. */
+  /** The upper bound. Undefined until the first update after a start or a suspension. */
   high(): number | undefined
 }
 
 export interface FormatsInUse {
-  /** What the log and the data of any shard may hold: every registered store can read formats up to this number. */
+  /** The highest format allowed in logs and data. Every registered store can read it. */
   readonly inUse: number
   /**
-   * Undefined where `format` is in use. Otherwise asks the driver to raise the number, and says for the caller of this moment why that has not happened yet:
-   * a request that needs the format is refused with `NOT_READY` and this text, and may be repeated.
+   * Returns undefined if `format` is enabled. Otherwise requests an upgrade from the driver and returns the reason for
+   * the delay, which the caller reports in a retryable `NOT_READY` error.
    */
   whyNotYet(format: number): string | undefined
 }
 
-/** What every release reads, and every cluster begins with. */
+/** The initial format, which every release reads. */
 export const FORMAT_FIRST = 1
-/** Since which format commands know lifetimes and what lies beside a key. */
+/** Adds TTLs and per-key metadata rows. */
 export const FORMAT_LIFETIMES = 2
-/** Since which format replicas keep changes for watchers. */
+/** Adds the change history for watches. */
 export const FORMAT_WATCH = 3
-/** Since which format writes can be repeated: what became of them is kept beside their keys. */
+/** Adds deduplication records for idempotent writes. */
 export const FORMAT_OUTCOMES = 4
-/** Since which format commands are transactions: they say what their writes rely on. */
+/** Adds single-shard transactions with read-set validation. */
 export const FORMAT_TRANSACTIONS = 5
-/** Since which format transactions span shards: keys are locked, and what will be written lies beside them. */
+/** Adds locks and write intents for cross-shard transactions. */
 export const FORMAT_LOCKS = 6
-/** Since which format shards can be told to go on with higher revisions. */
+/** Adds the command that raises a shard's revision. */
 export const FORMAT_REVISIONS = 7
-/** The newest format that this release reads. Invariant: whatever the formats up to this one brought is understood here, by machines and by storage. */
+/** The newest format that this release reads. State machines and storage must support every format up to it. */
 export const FORMAT_READ = Math.max(
   FORMAT_LIFETIMES,
   FORMAT_WATCH,

@@ -1,13 +1,14 @@
 /**
- * A number for bytes, to tell two requests apart that claim to be the same one. Not for secrets, and not against somebody who looks for two that are alike: he would deceive himself alone. Numbers
- * are compared with stored ones that another release may have made, so the way to them never changes.
+ * A non-cryptographic hash that detects reuse of an idempotency key for a different request. A deliberate collision
+ * affects only the client that sends it. Hashes are stored and compared across releases, so the algorithm must not
+ * change.
  */
 const FIRST_FACTOR = 0x9e37_79b1
 const SECOND_FACTOR = 0x85eb_ca77
 const HIGH_BITS = 21
 const U32 = 0x1_0000_0000
 
-/** 53 bits: a safe integer, and never 0. About a millisecond for 1 MiB. */
+/** Returns a non-zero 53-bit integer. Takes about 1 ms per MiB. */
 export function contentHash(bytes: Uint8Array): number {
   let first = bytes.length
   let second = ~bytes.length
@@ -25,13 +26,13 @@ export function contentHash(bytes: Uint8Array): number {
     first = mix(first, bytes[i] as number, FIRST_FACTOR)
     second = mix(second, bytes[i] as number, SECOND_FACTOR)
   }
-  // Once more, so that the last bytes reach all bits.
+  // Final mixing spreads the last bytes over all output bits.
   const low = mix(mix(first, second, FIRST_FACTOR), 0, SECOND_FACTOR) >>> 0
   const high = mix(mix(second, first, SECOND_FACTOR), 0, FIRST_FACTOR) >>> (32 - HIGH_BITS)
   return high * U32 + low || 1
 }
 
-/** One to one in `word`, so that a difference in one place alone is never lost. */
+/** Bijective in `word`, so a difference in a single word always changes the state. */
 function mix(state: number, word: number, factor: number): number {
   const product = Math.imul(state ^ word, factor)
   return product ^ (product >>> 15)

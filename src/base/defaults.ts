@@ -1,6 +1,6 @@
 /**
- * Defaults of settings that more than the configuration goes by: a store inside a program has no configuration, and simulations and tests are to behave as a store does
- * that was told nothing. The schema in `server/config/` takes them from here, and those of planning from `shard-map`.
+ * Defaults shared by the configuration schema, embedded stores, the simulator and tests. Planner defaults are in
+ * `shard-map`.
  */
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -21,19 +21,19 @@ export const DEFAULTS = {
   },
   placement: { downAfterMs: 300_000, snapshotBytesPerSecond: 64 * MiB },
   gateway: {
-    /** At a few microseconds of work each this is far below the default deadline; more would only wait in vain. */
+    /** This many requests complete well within the default deadline. Admitting more would only add queueing. */
     inflightMax: 2000,
-    /** Enough for clients of one process each, and few enough to be answered within a second or two by a cluster that is cold, or shares its machine. */
+    /** Enough for a typical client process, and low enough for a cold or shared machine to serve in a second or two. */
     inflightMin: 128,
-    /** Many times what a write takes where nothing waits, and what people hardly notice. */
+    /** Many times the latency of an unqueued write, but barely noticeable to users. */
     queueDelayMs: 100,
     /**
-     * The client must be the one that closes first: a request on its way to a connection that the gateway is closing is lost, and a load balancer answers 502. Most let go of
-     * idle connections after 60 s, some after 90 s. Much longer would outlast what firewalls remember of a connection.
+     * The client must close idle connections first. Otherwise a request can race with the close, and a load balancer
+     * returns 502. Most use an idle timeout of 60 or 90 s. A much longer one would exceed firewall connection tracking.
      */
     keepAliveMs: 120_000,
   },
-  /** People notice it, and a healthy cluster has next to none. */
+  /** Noticeable to users, and rare in a healthy cluster. */
   slow: { afterMs: 250 },
   tracing: { ratio: 1 },
 } as const

@@ -1,12 +1,12 @@
-/** How full a store's disk is, in one word and in figures, as stores tell each other and people. `storage/disk-space.ts` judges. */
+/** Disk usage as reported between stores and to operators. The storage layer computes it. */
 
 /**
- * From the best to the worst; the places are what is sent.
+ * Ordered from best to worst. The index is the wire value.
  *
- * - `ample`: nothing to say.
- * - `filling`: more is in use than the first mark at which people are warned.
- * - `full`: the reserve is touched. It is for the log, flushes, compaction and deletes.
- * - `exhausted`: half of the reserve is gone. What is left is for getting out of there.
+ * - `ample`: no shortage.
+ * - `filling`: usage exceeds the first warning threshold.
+ * - `full`: free space is below the reserve, which is kept for the log, flushes, compaction and deletes.
+ * - `exhausted`: half of the reserve is used. The rest is kept for freeing space.
  */
 export const DISK_STATES = ['ample', 'filling', 'full', 'exhausted'] as const
 
@@ -14,14 +14,14 @@ export type DiskState = (typeof DISK_STATES)[number]
 
 export interface DiskFigures {
   readonly capacityBytes: number
-  /** What the store may still use. */
+  /** Free space available to the store. */
   readonly availableBytes: number
-  /** With less than this free the store takes nothing in that grows data. */
+  /** Below this much free space, the store rejects writes that add data. */
   readonly reserveBytes: number
   readonly state: DiskState
 }
 
-/** Whether the reserve is touched. */
+/** Returns whether free space is below the reserve. */
 export function isShortOfRoom(state: DiskState): boolean {
   return state === 'full' || state === 'exhausted'
 }

@@ -1,6 +1,6 @@
 /**
- * The port for events: typed facts about what the process did, for people and tools. Emitting never blocks and never fails. Which events there are
- * says `event-catalogue.ts`; who gets them says the bus in `observe`.
+ * The port for emitting typed events. Emitting never blocks or throws. `event-catalogue.ts` defines the events, and the
+ * bus in `observe` delivers them.
  */
 import {
   EVENT_CATALOGUE,
@@ -29,31 +29,31 @@ type DataOf<Fields> = {
   >
 }
 
-/** What an event is about. */
+/** Context fields common to all events. */
 interface Subject {
   readonly term?: number
   readonly index?: number
-  /** Another store. */
+  /** The id of the other store involved. */
   readonly peer?: string
-  /** Of the request that led to it, where that was traced. */
+  /** The trace of the request that caused the event, if it was traced. */
   readonly traceId?: string
 }
 
 type Known<Type extends EventType> = Subject & {
   readonly type: Type
-  /** Where one occurrence weighs more or less than the catalogue says. */
+  /** Overrides the catalogue's level for this occurrence. */
   readonly level?: LogLevel
 } & (Catalogue[Type]['family'] extends GroupFamily ? { readonly group: number } : { readonly group?: number }) &
   (keyof Catalogue[Type]['data'] extends never
     ? { readonly data?: undefined }
     : { readonly data: DataOf<Catalogue[Type]['data']> })
 
-/** An event of the catalogue, with exactly the data of its type. */
+/** A built-in event, with the data fields of its type. */
 export type CatalogueEvent = { readonly [Type in EventType]: Known<Type> }[EventType]
 
-/** An event of an application that embeds the program. */
+/** An event defined by an application that embeds Flotilla. */
 export interface CustomEvent extends Subject {
-  /** snake_case. */
+  /** A name in snake_case. */
   readonly type: `custom_${string}`
   readonly level: LogLevel
   readonly group?: number
@@ -64,13 +64,13 @@ export type EventRecord = CatalogueEvent | CustomEvent
 
 export interface EventSink {
   emit(event: EventRecord): void
-  /** Whether anybody would hear of events of this type now. Asked before an event is built that happens with every write. */
+  /** Returns whether any output subscribes to this type. Check it before building a per-write event. */
   wants(type: EventType): boolean
 }
 
 export const silentEvents: EventSink = { emit() {}, wants: () => false }
 
-/** The row of a type; undefined for custom types and for texts that are no type. */
+/** Returns undefined for custom and unknown types. */
 export function eventDefinition(type: string): EventDefinition | undefined {
   return Object.hasOwn(EVENT_CATALOGUE, type) ? EVENT_CATALOGUE[type as EventType] : undefined
 }

@@ -1,14 +1,14 @@
 /**
- * The figures of which each store keeps a history: their units, what they say, and how many of them become one. The order is the format of the files that hold them, and their names are in links and
- * scripts: append only.
+ * The metrics in each store's built-in history. Their order defines the file format and their names are public, so only
+ * append to the list.
  */
 export type FigureUnit = 'seconds' | 'bytes' | 'bytes/s' | '/s' | 'share' | 'count'
 
 export interface FigureDefinition {
   readonly unit: FigureUnit
-  /** Of several moments: their mean, or the highest of them. */
+  /** The aggregation used for downsampling. */
   readonly joined: 'mean' | 'max'
-  /** One sentence without its full stop. */
+  /** A description without a final full stop. */
   readonly meaning: string
 }
 
@@ -21,50 +21,50 @@ function max(unit: FigureUnit, meaning: string): FigureDefinition {
 }
 
 export const FIGURES = {
-  requests: mean('/s', 'Requests for data that this gateway answered'),
-  failures: mean('/s', 'Those of them that failed for no fault of the client (5xx)'),
-  refusals: mean('/s', 'Those of them that were refused because there were too many (429)'),
-  read_p50: mean('seconds', 'Half of the reads of single keys took no longer'),
-  read_p99: max('seconds', 'All but one in a hundred reads of single keys took no longer'),
-  write_p50: mean('seconds', 'Half of the writes of single keys took no longer'),
-  write_p99: max('seconds', 'All but one in a hundred writes of single keys took no longer'),
-  range_p99: max('seconds', 'The same for scans and range deletes'),
-  batch_p99: max('seconds', 'The same for batches'),
-  in_progress: max('count', 'HTTP requests without an answer'),
-  reads: mean('/s', 'Linearizable reads that leaders here served'),
-  proposals: mean('/s', 'Writes that leaders here proposed'),
-  applied: mean('/s', 'Entries that replicas here applied'),
-  writes_waiting: max('count', 'Writes that waited for their group'),
-  reads_waiting: max('count', 'Reads that waited for a quorum'),
-  syncs: mean('/s', 'Writes of the shared log'),
-  sync_p50: mean('seconds', 'Half of them were durable by then'),
-  sync_p99: max('seconds', 'All but one in a hundred of them were durable by then'),
-  log_bytes: mean('bytes/s', 'Written to the shared log'),
-  flush_p99: max('seconds', 'All but one in a hundred flushes of applied writes took no longer'),
-  loop_busy: mean('share', 'Of the time, that the event loop was busy'),
-  loop_delay_p99: max('seconds', 'All but one in a hundred moments, the event loop was no later'),
-  loop_delay_max: max('seconds', 'The event loop was at most so late'),
-  gc: mean('share', 'Of the time, that garbage was collected'),
-  gc_pause_max: max('seconds', 'The longest garbage collection'),
-  cpu: mean('share', 'Of one processor, that the process used'),
-  memory: mean('bytes', 'Memory of the process'),
-  heap: mean('bytes', 'Of that, objects of JavaScript'),
-  log_size: mean('bytes', 'Segments of the shared log'),
-  data_size: mean('bytes', 'Shards on this store, as last estimated'),
-  unflushed: max('bytes', 'Applied writes that only memory and the log held'),
-  disk_free: mean('bytes', 'Free on the disk with the data directory'),
-  snapshots: max('count', 'Snapshots on their way to other stores'),
+  requests: mean('/s', 'Data requests completed by this gateway'),
+  failures: mean('/s', 'Data requests that failed with a server error (5xx)'),
+  refusals: mean('/s', 'Data requests rejected because of overload (429)'),
+  read_p50: mean('seconds', 'Median latency of single-key reads'),
+  read_p99: max('seconds', 'p99 latency of single-key reads'),
+  write_p50: mean('seconds', 'Median latency of single-key writes'),
+  write_p99: max('seconds', 'p99 latency of single-key writes'),
+  range_p99: max('seconds', 'p99 latency of scans and range deletes'),
+  batch_p99: max('seconds', 'p99 latency of batches'),
+  in_progress: max('count', 'HTTP requests in progress'),
+  reads: mean('/s', 'Linearizable reads served by local leaders'),
+  proposals: mean('/s', 'Writes proposed by local leaders'),
+  applied: mean('/s', 'Entries applied by local replicas'),
+  writes_waiting: max('count', 'Writes waiting for their Raft group'),
+  reads_waiting: max('count', 'Reads waiting for a quorum'),
+  syncs: mean('/s', 'Syncs of the shared log'),
+  sync_p50: mean('seconds', 'Median log sync latency'),
+  sync_p99: max('seconds', 'p99 log sync latency'),
+  log_bytes: mean('bytes/s', 'Bytes written to the shared log'),
+  flush_p99: max('seconds', 'p99 latency of flushes to the storage engine'),
+  loop_busy: mean('share', 'Event loop utilisation'),
+  loop_delay_p99: max('seconds', 'p99 event loop delay'),
+  loop_delay_max: max('seconds', 'Maximum event loop delay'),
+  gc: mean('share', 'Fraction of time spent in garbage collection'),
+  gc_pause_max: max('seconds', 'Longest garbage collection pause'),
+  cpu: mean('share', 'CPU usage as a fraction of one core'),
+  memory: mean('bytes', 'Resident memory'),
+  heap: mean('bytes', 'JavaScript heap in use'),
+  log_size: mean('bytes', 'Size of the shared log'),
+  data_size: mean('bytes', 'Estimated size of the shards on this store'),
+  unflushed: max('bytes', 'Applied writes not yet flushed to the storage engine'),
+  disk_free: mean('bytes', 'Free space on the data disk'),
+  snapshots: max('count', 'Outgoing Raft snapshots in progress'),
   messages: mean('/s', 'Raft messages sent to other stores'),
-  sent_bytes: mean('bytes/s', 'Sent over the broker'),
-  received_bytes: mean('bytes/s', 'Received over the broker'),
-  reconnects: mean('/s', 'Connections to the broker that were lost and came back'),
-  leaders: mean('count', 'Shards that this store led'),
-  replicas: mean('count', 'Replicas that this store had'),
-  leaderless: max('count', 'Replicas here that knew no leader'),
-  elections: mean('/s', 'Elections that replicas here won'),
-  apply_lag: max('count', 'Entries that were committed and not yet applied'),
-  shards: mean('count', 'Shards in the map that this store knew'),
-  watches: mean('count', 'Watches that this gateway served'),
+  sent_bytes: mean('bytes/s', 'Bytes sent through the broker'),
+  received_bytes: mean('bytes/s', 'Bytes received through the broker'),
+  reconnects: mean('/s', 'Broker reconnections'),
+  leaders: mean('count', 'Shards led by this store'),
+  replicas: mean('count', 'Replicas on this store'),
+  leaderless: max('count', 'Local replicas without a leader'),
+  elections: mean('/s', 'Elections won by local replicas'),
+  apply_lag: max('count', 'Committed entries not yet applied'),
+  shards: mean('count', 'Shards in the local copy of the shard map'),
+  watches: mean('count', 'Active watches on this gateway'),
 } as const satisfies Readonly<Record<string, FigureDefinition>>
 
 export type FigureName = keyof typeof FIGURES

@@ -1,9 +1,6 @@
-/**
- * A distribution counted with plain numbers: cheap enough for paths that run thousands of times a second, and read by the code that makes metrics of it. Not
- * cumulative; readers add up.
- */
+/** A fixed-bucket histogram that is cheap enough for hot paths. Bucket counts are not cumulative. */
 export class Histogram {
-  /** Upper bounds, ascending, inclusive; one more count than bounds is kept, for what lies above all of them. */
+  /** Inclusive upper bounds in ascending order. `counts` has one extra bucket for larger values. */
   readonly bounds: readonly number[]
   readonly counts: Float64Array
   sum = 0
@@ -24,12 +21,15 @@ export class Histogram {
   }
 }
 
-/** For durations in seconds, from a tenth of a millisecond on. */
+/** Bucket bounds for durations in seconds. */
 export const SECONDS_BOUNDS: readonly number[] = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ]
 
-/** Below or at that bound lies `part` of what the counts of a histogram say, interpolated within its bucket; undefined where nothing was counted. What lies above all bounds counts as the last of them. */
+/**
+ * Estimates a quantile (`part`, from 0 to 1) by interpolating within its bucket. The result is capped at the last
+ * bound, and is undefined for an empty histogram.
+ */
 export function quantileOf(bounds: readonly number[], counts: ArrayLike<number>, part: number): number | undefined {
   let total = 0
   for (let position = 0; position < counts.length; position++) total += counts[position] as number

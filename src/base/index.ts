@@ -1,4 +1,4 @@
-/** The ground floor: assertions, bytes, limits, and the ports through which the world enters. Imports nothing. */
+/** The lowest layer: assertions, byte utilities, limits and ports. It has no dependencies. */
 export { AssertionFailure, assert, present, unreachable } from './assert.ts'
 export {
   bytesToLatin1,

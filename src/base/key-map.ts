@@ -1,39 +1,43 @@
 /**
- * A hash table for the keys of the database, where every write passes through. A `Map` costs too much there: it reads each key again when it grows and each key
- * of a bucket when it looks one up, which are cache misses, and in Node 26 it also enters every key into V8's global string table. This one keeps the hashes in one
- * typed array (open addressing, linear probing) and looks at a key only when its hash matches.
+ * A hash table for database keys on the write path. A `Map` is too slow there: it dereferences keys on every resize and
+ * bucket scan, which causes cache misses, and on Node 26 it also interns each key. This table stores hashes in a typed
+ * array (open addressing with linear probing) and reads a key only if its hash matches.
  *
- * Entries are in the order of insertion, except that a delete moves the last one into the gap. So the order never depends on hashes, and simulations repeat.
+ * Entries are kept in insertion order, except that a delete moves the last entry into the gap. The order never depends
+ * on the hashes, which keeps simulations deterministic.
  */
 import { appended } from './lists.ts'
 
-/** Drawn for each process, so that clients cannot choose keys that collide. */
+/** Random per process, to prevent hash flooding. */
 const SEED = crypto.getRandomValues(new Int32Array(1))[0] as number
-/** Up to so many keys are compared one by one: most transactions have no more in a shard. */
+/** Maps up to this size use linear search. Most transactions have no more keys per shard. */
 const UNHASHED_MAX = 4
 const SLOTS_MIN = 32
 const ABSENT = -1
 
-// A key is usually looked up in several tables in a row.
+// Caches the last hash, because a key is usually looked up in several tables in a row.
 let lastKey = ''
 let lastHash = computeHash(lastKey)
 
 export class KeyMap<Value> implements Iterable<[string, Value]> {
   #keys: string[] = []
   #values: Value[] = []
-  /** Two numbers a slot: the hash, and the entry's position plus one (0: empty). Invariant: a power of two of slots, at most half of them used. */
+  /**
+   * Each slot holds a hash and the entry's position plus one (0 means empty). The slot count is a power of two, and the
+   * load factor is at most 0.5.
+   */
   #slots: Int32Array | undefined
 
   constructor(entries?: Iterable<readonly [string, Value]>) {
     if (entries !== undefined) for (const [key, value] of entries) this.set(key, value)
   }
 
-  /** No copy, and valid until the map changes. */
+  /** The internal array, valid until the map changes. */
   get keys(): readonly string[] {
     return this.#keys
   }
 
-  /** As `keys`; the value of a key is at the same position. */
+  /** The internal array, parallel to `keys`. */
   get values(): readonly Value[] {
     return this.#values
   }
@@ -52,7 +56,7 @@ export class KeyMap<Value> implements Iterable<[string, Value]> {
     return position === ABSENT ? undefined : this.#values[position]
   }
 
-  /** Returns the value that the key had. */
+  /** Returns the previous value. */
   set(key: string, value: Value): Value | undefined {
     const slots = this.#slots
     const slot = slots === undefined ? 0 : this.#find(slots, key)
@@ -73,7 +77,7 @@ export class KeyMap<Value> implements Iterable<[string, Value]> {
     return undefined
   }
 
-  /** Returns the value that the key had. */
+  /** Returns the deleted value. */
   delete(key: string): Value | undefined {
     const slots = this.#slots
     const slot = slots === undefined ? 0 : this.#find(slots, key)
@@ -93,7 +97,7 @@ export class KeyMap<Value> implements Iterable<[string, Value]> {
     return previous
   }
 
-  /** The slot that has the key, or the empty one where it would go. */
+  /** Returns the key's slot, or the empty slot where it would be inserted. */
   #find(slots: Int32Array, key: string): number {
     const hash = hashOf(key)
     const mask = slots.length - 2
@@ -131,7 +135,7 @@ function occupy(slots: Int32Array, hash: number, position: number): void {
   slots[slot + 1] = position + 1
 }
 
-/** Empties a slot without a tombstone: later entries of the run move up where a search for them would otherwise end at the gap. */
+/** Backward-shift deletion: moves later entries of the probe run into the gap, so that no tombstone is needed. */
 function vacate(slots: Int32Array, vacated: number): void {
   const mask = slots.length - 2
   let gap = vacated
@@ -153,7 +157,7 @@ function hashOf(key: string): number {
   return lastHash
 }
 
-/** 30 bits, which V8 holds without allocating. */
+/** Returns 30 bits, which V8 stores without allocating. */
 function computeHash(key: string): number {
   let hash = SEED
   for (let i = 0; i < key.length; i++) {

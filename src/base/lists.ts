@@ -1,16 +1,16 @@
-/** Array operations for hot paths, where the usual ones cost more than the work itself. */
+/** Array operations for hot paths, where the built-in equivalents are too expensive. */
 
-/** The list of nothing, for those who would otherwise allocate one with every request. Not frozen: a frozen array has another shape than the lists beside it. */
+/** A shared empty array. It is not frozen, because that would give it a different V8 shape from other arrays. */
 export const NONE: readonly never[] = []
 
-/** Takes off what lies behind `length`. V8 pops in place, and leaves its compiled code for each `list.length = length`, which takes longer than all that is popped on a hot path. */
+/** Truncates by popping. Assigning to `length` makes V8 leave optimised code, which costs more than a few pops. */
 export function shorten(list: unknown[], length: number): void {
   while (list.length > length) list.pop()
 }
 
 /**
- * The list with one more item: the same array or a new one, so the caller keeps the result. The first `push` makes V8 reserve room for 17 items, and most lists of a request
- * have one or two.
+ * Appends an item and returns the list, which may be a new array. The first `push` would make V8 reserve 17 elements,
+ * but most per-request lists have one or two.
  */
 export function appended<Item>(list: Item[], item: Item): Item[] {
   if (list.length === 0) return [item]
@@ -19,13 +19,13 @@ export function appended<Item>(list: Item[], item: Item): Item[] {
   return list
 }
 
-/** `splice` without the array that it returns. */
+/** Like `splice`, without allocating a result array. */
 export function removeAt(list: unknown[], position: number): void {
   for (let i = position + 1; i < list.length; i++) list[i - 1] = list[i]
   list.pop()
 }
 
-/** Sorts in place by a text of each item, unless that is the order already: `sort` allocates a kilobyte however short the list is. */
+/** Sorts in place by a string key. Skips sorted input, because `sort` allocates 1 KB even for a short list. */
 export function sortBy<Item>(list: Item[], textOf: (item: Item) => string): Item[] {
   for (let i = 1; i < list.length; i++) {
     if (textOf(list[i - 1] as Item) <= textOf(list[i] as Item)) continue

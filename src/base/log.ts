@@ -1,7 +1,4 @@
-/**
- * The port for diagnostics: what a person reads to understand a process. Never on the path of a single entry, and never
- * given secrets or user values.
- */
+/** The logging port. Never log per Raft entry, and never log secrets or user values. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 
 export interface Logger {

@@ -1,6 +1,6 @@
-/** What numbers of unknown origin must be before anybody counts with them. Called by decoders. */
+/** Validation of untrusted numbers in decoders. */
 
-/** A whole number that JavaScript counts exactly, from 0 on. */
+/** Returns whether the value is a non-negative safe integer. */
 export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }

@@ -1,15 +1,18 @@
 import type { Clock } from './clock.ts'
 
-/** A second of one machine is at most so many of another, because each of their clocks may run 5 % fast or slow. */
+/** The maximum ratio between the clock rates of two machines, each of which may drift by 5%. */
 export const CLOCKS_APART_MAX = 1.05 / 0.95
 
-/** By so much the two clocks may differ for other reasons: rounding, and a wall clock that is being slewed. */
+/** Tolerance for rounding and wall-clock slewing. */
 const APART_MS = 20
 
 /**
- * A clock for what must not last longer than it says, whatever happens to the machine. The monotonic clock stands still while a machine is suspended (Linux, macOS); the wall clock
- * goes on, and is right again before any process runs. So where the wall clock has got ahead since the last look, that time has passed as well. A wall clock that is set forward
- * looks the same, and makes things end early. A virtual machine that is stopped from outside, whose wall clock is not corrected when it wakes, is not noticed.
+ * A monotonic clock that also counts system suspension, for leases and other upper bounds on time.
+ *
+ * On Linux and macOS the monotonic clock stops during suspension, but the wall clock is correct again before any
+ * process runs. Any forward jump of the wall clock is therefore counted as elapsed time. Setting the wall clock forward
+ * has the same effect, and safely ends leases early. A VM pause is not detected if the wall clock is not corrected on
+ * resume.
  */
 export class PassedTime {
   readonly #clock: Clock
@@ -21,12 +24,12 @@ export class PassedTime {
     this.#aheadMs = clock.wallMs() - clock.nowMs()
   }
 
-  /** Only differences mean something. */
+  /** Milliseconds from an arbitrary origin. */
   nowMs(): number {
     const nowMs = this.#clock.nowMs()
     const aheadMs = this.#clock.wallMs() - nowMs
     if (aheadMs - this.#aheadMs > APART_MS) this.#sleptMs += aheadMs - this.#aheadMs
-    // A slow difference between the clocks is no sleep.
+    // Reset the baseline on every call, so that gradual drift does not count as suspension.
     this.#aheadMs = aheadMs
     return nowMs + this.#sleptMs
   }

@@ -1,6 +1,6 @@
 /**
- * The port through which a store notes each message between its replicas and others: a few numbers per message, nothing else, because it stands on the hot
- * path. Which message is an answer to which is worked out later, by the implementation of this.
+ * The port through which a store records its Raft messages. It is on the hot path, so it takes only a few primitive
+ * values per message. The implementation matches responses to requests later.
  */
 export const RPC_KIND = {
   RequestVote: 1,
@@ -19,8 +19,8 @@ export type RpcKind = (typeof RPC_KIND)[keyof typeof RPC_KIND]
 
 export interface RpcRecorder {
   /**
-   * `index`: the last index of entries, the index of a snapshot or of an answer, or the id of a read round; 0 where there is none. `failed`: it could not be
-   * sent, or it is an answer that refuses.
+   * `index` is the last entry index, the snapshot or response index, the read round id, or 0. `failed` means that a
+   * request could not be sent or that a response is a rejection.
    */
   note(
     kind: RpcKind,
@@ -32,6 +32,6 @@ export interface RpcRecorder {
     bytes: number,
     failed: boolean,
   ): void
-  /** Everything noted since the last call happened now: one look at the clock for a frame that came in, or for a turn whose frames have left. */
+  /** Timestamps all messages recorded since the last call, so that the clock is read once per frame or turn. */
   stamp(): void
 }

@@ -1,8 +1,9 @@
 import type { Random } from './clock.ts'
 
 /**
- * All chance that repeats from a seed, in simulations, workloads and tests: a small fast generator (sfc32, Chris Doty-Humphrey's "small fast counting" generator) whose streams are told
- * apart by name, so that one more draw in one place does not shift every other place. The same seed and name give the same numbers anywhere.
+ * A deterministic generator for simulations, workloads and tests (sfc32, by Chris Doty-Humphrey). Named streams are
+ * independent, so an extra draw in one component does not affect the others. A seed and name produce the same sequence
+ * on every platform.
  */
 export class SeededRandom implements Random {
   #a: number
@@ -17,7 +18,7 @@ export class SeededRandom implements Random {
     for (let i = 0; i < 12; i++) this.bits()
   }
 
-  /** A whole number in [0, 2^32). */
+  /** Returns an integer in [0, 2^32). */
   bits(): number {
     const sum = (this.#a + this.#b + this.#counter) | 0
     this.#counter = (this.#counter + 1) | 0
@@ -27,7 +28,7 @@ export class SeededRandom implements Random {
     return sum >>> 0
   }
 
-  /** In [0, 1), with 32 bits of resolution. */
+  /** Returns a number in [0, 1), with 32 bits of resolution. */
   unit(): number {
     return this.bits() / 2 ** 32
   }
@@ -36,7 +37,7 @@ export class SeededRandom implements Random {
     return Math.floor((this.bits() / 2 ** 32) * bound)
   }
 
-  /** A whole number in [min, max]. */
+  /** Returns an integer in [min, max]. */
   between(min: number, max: number): number {
     return min + this.below(max - min + 1)
   }
@@ -45,12 +46,12 @@ export class SeededRandom implements Random {
     return perMille > 0 && this.below(1000) < perMille
   }
 
-  /** Undefined only for an empty list. */
+  /** Returns undefined only for an empty list. */
   pick<T>(values: readonly T[]): T | undefined {
     return values[this.below(values.length)]
   }
 
-  /** Some of the values, each with the given chance, in order. */
+  /** Keeps each value with the given probability, preserving order. */
   sample<T>(values: readonly T[], perMille: number): T[] {
     return values.filter(() => this.chance(perMille))
   }
@@ -60,7 +61,7 @@ export class SeededRandom implements Random {
     return values.map(() => left.splice(this.below(left.length), 1)[0] as T)
   }
 
-  /** A source of its own, which goes on in the same way however often the others are asked. */
+  /** Creates an independent generator. */
   fork(): SeededRandom {
     return new SeededRandom(this.bits())
   }

@@ -1,8 +1,8 @@
-/** Paths as they come out of files, variables and `--name=value`, where no shell has been. */
+/** Detects unexpanded shell syntax in paths from files, environment variables and `--name=value`. */
 
 /**
- * Whether a path begins with what only shells replace: `~`, `~ada`, `$HOME`. As it stands it would name a directory that is really called so, and nobody means
- * that; users who mean that write `./~`.
+ * Returns whether a path starts with `~`, `~user` or a variable such as `$HOME`. A directory with that literal name is
+ * almost never intended, and can be written as `./~`.
  */
 export function isForShells(path: string): boolean {
   return /^(?:~[\w-]*|\$[A-Za-z_]\w+|\$\{\w+\}|%\w{2,}%)(?:[/\\]|$)/.test(path)

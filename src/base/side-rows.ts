@@ -1,16 +1,16 @@
 /**
- * The names of rows that are kept beside the record of a key. State machines make them, and the data store sorts by them, so that what belongs to a key goes wherever the key goes; how
- * they lie among all other rows is told in `data-keys.ts` in `src/storage/`.
+ * Keys of per-key metadata rows (side rows). They sort by their user key, so they move with it in splits, merges and
+ * snapshots. `data-keys.ts` in `src/storage/` describes the complete key layout.
  */
 export const SIDE_ROWS = '\u0100'
 const SIDE_ROWS_UNIT = SIDE_ROWS.charCodeAt(0)
 
-/** What a side row holds. Numbers from 1 to 254, and each stands in data: none is ever used again for something else. */
+/** Row kinds, from 1 to 254. They are stored on disk, so never reuse a number. */
 export const SIDE_ROW_STAGED = 1
 export const SIDE_ROW_OUTCOME = 2
 export const SIDE_ROW_DECISION = 4
 
-/** The row of one kind beside `key`; `id` has one code unit per byte, and tells rows of the same kind apart. */
+/** Builds a row key. `id` is a Latin-1 byte string that distinguishes rows of the same kind. */
 export function sideRowOf(key: string, kind: number, id: string): string {
   return `${SIDE_ROWS}${escapeKey(key)}\0${String.fromCharCode(kind)}${id}`
 }
@@ -19,7 +19,7 @@ export function isSideRow(row: string): boolean {
   return row.charCodeAt(0) === SIDE_ROWS_UNIT
 }
 
-/** What a prepared transaction will write: such a row is usually deleted milliseconds after it was put. */
+/** Returns whether the row is a write intent. Intents are usually deleted within milliseconds. */
 export function isStagedRow(row: string): boolean {
   return isSideRow(row) && kindOfSideRow(row) === SIDE_ROW_STAGED
 }
@@ -28,7 +28,7 @@ export function escapeKey(key: string): string {
   return key.includes('\0') ? key.replaceAll('\0', '\0\u00ff') : key
 }
 
-/** The key that a row is about: of a side row, or of the beginning of one, its owner's; of a record its own. */
+/** Returns the user key that owns a row or a row prefix. A user record owns itself. */
 export function ownerOfRow(row: string): string {
   if (!isSideRow(row)) return row
   const end = ownerEnd(row)
@@ -36,12 +36,11 @@ export function ownerOfRow(row: string): string {
   return owner.includes('\0') ? owner.replaceAll('\0\u00ff', '\0') : owner
 }
 
-/** What a side row holds. */
 export function kindOfSideRow(row: string): number {
   return row.charCodeAt(ownerEnd(row) + 1)
 }
 
-/** Where the escaped key of a side row ends: at the first 0x00 that is not escaped. */
+/** Returns the position of the first unescaped 0x00, which terminates the user key. */
 function ownerEnd(row: string): number {
   let at = row.indexOf('\0', 1)
   while (at >= 0 && row[at + 1] === '\u00ff') at = row.indexOf('\0', at + 2)

@@ -1,45 +1,45 @@
 /**
- * Text files as people, editors and Windows save them. What a file says of its own encoding is followed; bytes that are no text are refused by their line, because a
- * guess would keep other characters than were meant. Everybody who reads text files decodes them here. Reads no files itself.
+ * Decodes user-supplied text files in UTF-8 or UTF-16. Invalid bytes are rejected with a line number, because guessing
+ * an encoding could silently change the content.
  */
 import { utf8Decode, utf8Encode } from './bytes.ts'
 
 export interface TextForm {
   readonly encoding: 'utf-8' | 'utf-16le' | 'utf-16be'
-  /** Bytes of the byte-order mark, which is no part of the text. */
+  /** The length of the byte order mark. */
   readonly markBytes: number
 }
 
-/** Why bytes are no text. `why` goes on after "line 3". */
+/** A decoding error. `why` completes a sentence that starts with "line N". */
 export interface NoText {
   readonly ok: false
-  /** Counted from 1. */
+  /** One-based line number. */
   readonly line: number
   readonly why: string
 }
 
 export type DecodedText = { readonly ok: true; readonly text: string } | NoText
 
-/** How many bytes of its beginning say what a file is. */
+/** The number of leading bytes needed to detect the encoding. */
 export const TEXT_HEAD_BYTES = 4
 
-/** What people hand over in place of the text that it is made of. */
+/** Magic numbers of unsupported formats that users may pass by mistake. */
 const BINARY_FORMS: readonly (readonly [begins: readonly number[], is: string])[] = [
   [[0x1f, 0x8b], 'compressed by gzip'],
   [[0x28, 0xb5, 0x2f, 0xfd], 'compressed by zstd'],
-  [[0x50, 0x4b, 0x03, 0x04], 'a zip archive, as spreadsheets are'],
+  [[0x50, 0x4b, 0x03, 0x04], 'a zip archive, such as a spreadsheet'],
   [[0xff, 0xfe, 0x00, 0x00], 'UTF-32'],
   [[0x00, 0x00, 0xfe, 0xff], 'UTF-32'],
 ]
 
 /**
- * The encoding that the first bytes of a file tell: by their mark, or because text that begins with a character of ASCII has a zero beside it in UTF-16
- * (YAML 1.2 §5.2). Everything else is taken for UTF-8, and decoding shows whether it is.
+ * Detects the encoding from the byte order mark, or from the zero byte of a leading ASCII character in UTF-16 (YAML 1.2
+ * §5.2). Assumes UTF-8 otherwise.
  */
 export function textFormOf(head: Uint8Array): TextForm | NoText {
   const begins = (bytes: readonly number[]): boolean => bytes.every((byte, index) => head[index] === byte)
   const binary = BINARY_FORMS.find(([bytes]) => begins(bytes))
-  if (binary !== undefined) return { ok: false, line: 1, why: `is no text: the file is ${binary[1]}` }
+  if (binary !== undefined) return { ok: false, line: 1, why: `is not text: the file is ${binary[1]}` }
   if (begins([0xef, 0xbb, 0xbf])) return { encoding: 'utf-8', markBytes: 3 }
   if (begins([0xff, 0xfe])) return { encoding: 'utf-16le', markBytes: 2 }
   if (begins([0xfe, 0xff])) return { encoding: 'utf-16be', markBytes: 2 }
@@ -49,7 +49,7 @@ export function textFormOf(head: Uint8Array): TextForm | NoText {
   return { encoding: 'utf-8', markBytes: 0 }
 }
 
-/** The text of a whole file, without its byte-order mark. */
+/** Decodes a whole file and strips its byte order mark. */
 export function decodeTextFile(bytes: Uint8Array): DecodedText {
   const form = textFormOf(bytes)
   if ('ok' in form) return form
@@ -66,10 +66,10 @@ export function decodeTextFile(bytes: Uint8Array): DecodedText {
   }
 }
 
-/** Where and why bytes are no UTF-8. The line counts from the first of them. */
+/** Locates and describes the first invalid UTF-8 byte. Line numbers are relative to `bytes`. */
 export function noUtf8(bytes: Uint8Array): NoText {
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes)
-  // What could not be decoded became U+FFFD; one that stands in the bytes themselves is innocent.
+  // Invalid bytes decode to U+FFFD. Skip occurrences that were literally in the input.
   let at = 0
   let offset = 0
   for (let found = text.indexOf('\ufffd'); found >= 0; found = text.indexOf('\ufffd', at)) {
@@ -85,16 +85,16 @@ export function noUtf8(bytes: Uint8Array): NoText {
   return { ok: false, line, why: `is not UTF-8: it has the byte 0x${byte.toString(16).padStart(2, '0')}${meaning}` }
 }
 
-/** `text`: with U+FFFD where it could not be decoded. */
+/** `text` has U+FFFD in place of invalid input. */
 function noUtf16(text: string): NoText {
   return {
     ok: false,
     line: linesBefore(text.slice(0, Math.max(0, text.indexOf('\ufffd')))),
-    why: 'is not UTF-16, though the file begins as such',
+    why: 'is not UTF-16, although the file starts as UTF-16',
   }
 }
 
-/** The number of the line that a text of whole lines and a beginning ends in. */
+/** Returns the number of the line on which `text` ends. */
 function linesBefore(text: string): number {
   return text.split(/\r\n|\r|\n/).length
 }

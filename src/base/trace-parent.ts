@@ -1,10 +1,10 @@
-/** The text by which traces go from program to program: the header `traceparent` of W3C Trace Context. Read by the gateway and by clients. */
+/** Parses the `traceparent` header (W3C Trace Context, section 3.2) for the gateway and clients. */
 
 const TRACE_PARENT = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/
 const ZERO_TRACE = '0'.repeat(32)
 const ZERO_SPAN = '0'.repeat(16)
 
-/** What a caller's `traceparent` says (W3C Trace Context, section 3.2); undefined when it is not valid. */
+/** Returns undefined if the header is invalid. */
 export function parseTraceParent(
   traceParent: string,
 ): { readonly traceId: string; readonly spanId: string; readonly flags: string } | undefined {

@@ -1,31 +1,32 @@
 /**
- * Finds where that which happened since a moment begins in a history. A history stands in the order in which things happened; its times are what the
- * machine's clock said, and clocks are set. So the moment is looked for once, from the oldest time on, and everything behind that place happened since,
- * whatever its own time says. Pure.
+ * Finds the first history entry at or after a given time, tolerating clock changes. Entries are in append order, but
+ * their wall-clock timestamps need not be. The search scans from the oldest entry, and everything after the first match
+ * is included regardless of its timestamp.
  */
 export class Beginning<Place> {
   readonly #sinceMs: number
   readonly #nowMs: number
   #place: Place | undefined
 
-  /** Both in milliseconds since 1970. */
+  /** Both times are in Unix milliseconds. */
   constructor(sinceMs: number, nowMs: number) {
     this.#sinceMs = sinceMs
     this.#nowMs = nowMs
   }
 
-  /** Undefined while nothing has happened since, as far as visited. */
+  /** The start position found so far, or undefined if no entry matches yet. */
   get place(): Place | undefined {
     return this.#place
   }
 
-  /** Called with one place after the other, oldest first, until the answer is true: then `place` is the beginning. */
+  /** Call this for each entry, oldest first. Returns true once `place` is final. */
   visit(place: Place, wallMs: number): boolean {
     if (wallMs < this.#sinceMs) {
       this.#place = undefined
       return false
     }
-    // A time that is yet to come only says that the clock was ahead. When it was is known from what follows; with nothing behind it, it was just now.
+    // A future timestamp means that the clock was ahead, so later entries decide. If there are none, it counts as
+    // recent.
     this.#place ??= place
     return wallMs <= this.#nowMs
   }

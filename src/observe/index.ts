@@ -1,4 +1,4 @@
-/** What operators see: logs, events and their history, metrics, the messages between stores. */
+/** Observability: logs, events, metrics, the RPC log, profiles and traces. */
 export { EventBus, type EventBusOptions, type EventBusStats } from './events/bus.ts'
 export type { Event, EventFilter, EventOutput, EventSubscription } from './events/event.ts'
 export { type FileOutputOptions, fileOutput } from './events/file-output.ts'

@@ -2,20 +2,17 @@ import pino from 'pino'
 import type { Logger, LogLevel } from '../base/index.ts'
 import { LEVEL_RANK } from './levels.ts'
 
-/**
- * What a process tells people: JSON lines for machines that collect them, one readable line for a terminal. Written to standard error, so that
- * standard output stays free for data.
- */
+/** The process logger writes JSON or human-readable lines to standard error, leaving standard output for data. */
 export type LogFormat = 'json' | 'pretty'
 
 export interface LogOptions {
   readonly level: LogLevel
   readonly format: LogFormat
-  /** Goes into every line. */
+  /** The store id included in every line. */
   readonly store: string
 }
 
-/** What lines are written to. */
+/** A destination for log lines, such as `process.stderr`. */
 export interface LineStream {
   readonly isTTY?: boolean
   write(text: string): unknown
@@ -28,7 +25,7 @@ export const LEVEL_COLOUR: Readonly<Record<LogLevel, string>> = {
   error: '\u001b[31m',
 }
 
-/** A logger whose level and format may change while it is in use. */
+/** A logger that can be reconfigured at run time. */
 export interface AdjustableLogger extends Logger {
   adjust(level: LogLevel, format: LogFormat): void
 }
@@ -48,7 +45,7 @@ function linesOf(options: LogOptions): Logger {
 }
 
 function jsonLogger(options: LogOptions): Logger {
-  // Through the stream, not the descriptor: a reader that went away must not keep a process from ending.
+  // Write to the stream instead of the descriptor, so that a dead reader cannot block the process from exiting.
   const lines = pino(
     { level: options.level, base: { store: options.store }, timestamp: pino.stdTimeFunctions.isoTime },
     process.stderr,
@@ -72,7 +69,7 @@ function prettyLogger(options: LogOptions): Logger {
   }
 }
 
-/** One line for a terminal: time of day, level, store, words, fields. */
+/** Formats the time, level, store, message and fields as one line. */
 export function prettyLine(
   isoTime: string,
   colour: string | undefined,
@@ -94,7 +91,7 @@ function fieldsToText(fields: Record<string, unknown> | undefined): string {
   return text
 }
 
-/** Whatever came from outside must not begin a line of its own, nor speak to the terminal. */
+/** Escapes control characters, to prevent log injection and terminal escape sequences. */
 function oneLine(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what is looked for
   return text.replace(/[\u0000-\u001f\u007f-\u009f\u2028\u2029]/g, (character) =>

@@ -1,16 +1,16 @@
 /**
- * Profiles of this process through V8's own inspector, in the formats that the developer tools of browsers open. Nothing is measured, and nothing costs
- * anything, until somebody asks. The caller sees to it that there is one at a time.
+ * On-demand profiling through the V8 inspector, in formats that browser developer tools can open. There is no cost
+ * while idle. The caller must run only one profile at a time.
  */
 import { Session } from 'node:inspector/promises'
 import type { Clock } from '../base/index.ts'
 
-/** A thousand looks a second find what takes a percent of the time, and cost about that. */
+/** Sampling at 1 kHz resolves about 1% of CPU time, and costs about as much. */
 const CPU_SAMPLING_US = 1_000
-/** One sample per so many bytes allocated, on average. */
+/** The average number of allocated bytes between samples. */
 const HEAP_SAMPLING_BYTES = 16 * 1024
 
-/** The JSON of a `.cpuprofile`. Rejects with the reason of `signal` when that is aborted. */
+/** Returns `.cpuprofile` JSON. Rejects with the signal's reason if it is aborted. */
 export async function takeCpuProfile(seconds: number, clock: Clock, signal: AbortSignal): Promise<string> {
   return withInspector(async (session) => {
     await session.post('Profiler.enable')
@@ -22,7 +22,7 @@ export async function takeCpuProfile(seconds: number, clock: Clock, signal: Abor
   })
 }
 
-/** The JSON of a `.heapprofile`: what was allocated meanwhile, what has been collected since included. */
+/** Returns `.heapprofile` JSON for allocations during the interval, including objects that were collected. */
 export async function takeHeapProfile(seconds: number, clock: Clock, signal: AbortSignal): Promise<string> {
   return withInspector(async (session) => {
     await session.post('HeapProfiler.enable')
@@ -36,7 +36,7 @@ export async function takeHeapProfile(seconds: number, clock: Clock, signal: Abo
   })
 }
 
-/** Disconnecting ends whatever a session has begun. */
+/** Disconnecting also stops any running profiler. */
 async function withInspector(use: (session: Session) => Promise<string>): Promise<string> {
   const session = new Session()
   session.connect()

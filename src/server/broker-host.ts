@@ -5,14 +5,14 @@ import { isLoopbackHost } from './config/address.ts'
 import { systemClock } from './system.ts'
 
 /**
- * Decides whether this process hosts the broker. `false` never; `true` on the first server address; `auto` the same, but only where
- * that address is loopback and nobody listens there yet, which is the case for the first process on a developer's machine. It has no
- * encryption, so where that is insisted on, `auto` leaves the address to a nats-server.
+ * Starts the embedded broker on the first server address, if `embedded` calls for it. With `auto`, it starts only if
+ * that address is loopback and free, as for the first process on a developer's machine. The embedded broker has no TLS,
+ * so `auto` never starts it if TLS is required.
  */
 export async function hostBroker(options: {
   readonly embedded: 'auto' | boolean
   readonly servers: readonly string[]
-  /** Whether connections are to be encrypted whatever the address says. */
+  /** Whether TLS is required regardless of the address scheme. */
   readonly isEncrypted: boolean
   readonly auth: {
     readonly user?: string | undefined
@@ -41,13 +41,13 @@ export async function hostBroker(options: {
     logger.log('info', `hosting the embedded broker at ${broker.url}`)
     return broker
   } catch (error) {
-    // Somebody listens there already: that is the broker then.
+    // Use the broker that is already listening there.
     if (embedded === 'auto' && error instanceof BrokerListenError && error.code === 'ADDRESS_IN_USE') return undefined
     throw error
   }
 }
 
-/** Why none of these NATS servers lets a store in now, in a sentence; undefined where one does. For people who wait for stores to start. */
+/** Describes why none of these NATS servers accepts a connection, or returns undefined if one does. */
 export async function brokerTrouble(servers: readonly string[]): Promise<string | undefined> {
   return await findBrokerTrouble({ servers, clock: systemClock })
 }

@@ -1,20 +1,20 @@
 import { FlotillaError } from '../protocol/index.ts'
 
-/** For callers that no compiler checks: what is misspelt in the options of `connect`, `openStore` or `createCluster` must not be left out in silence. */
+/** Runtime validation for `connect`, `openStore` and `createCluster`, so that misspelt options are not ignored. */
 
-/** What `typeof` says of a value, or the words that it may be. */
+/** A `typeof` result, or a list of allowed strings. */
 type Kind = 'string' | 'number' | 'boolean' | 'object' | readonly string[]
 
-/** Throws INVALID_ARGUMENT for a name that `known` has not, or a value of another kind; `undefined` is none. `what` begins the sentence. */
+/** Throws INVALID_ARGUMENT for an unknown name or a wrong type. Ignores undefined values. `what` names the function. */
 export function checkOptions(what: string, options: object, known: Readonly<Record<string, Kind>>): void {
-  if (typeof options !== 'object' || options === null) throw refused(`${what} takes its options in an object`)
+  if (typeof options !== 'object' || options === null) throw refused(`the options of ${what} must be an object`)
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined) continue
     const kind = Object.hasOwn(known, name) ? known[name] : undefined
     if (kind === undefined) {
       throw refused(`${what} has no option ${name.slice(0, 50)}: it takes ${Object.keys(known).join(', ')}`)
     }
-    // Without the value, which may be a secret.
+    // Omit the value, which may be a secret.
     if (!isOfKind(value, kind)) {
       throw refused(`${name} must be ${typeof kind === 'string' ? `of type ${kind}` : kind.join(' or ')}`)
     }

@@ -1,6 +1,6 @@
 /**
- * The one bus of a process: takes what is emitted, and hands it to outputs in batches, later. Emitting costs a look into a set for what nobody wants, and
- * a push into a bounded queue for what somebody does; it never waits. An output that cannot keep up loses events, and is told how many.
+ * Delivers a process's events to outputs in batches, without blocking the emitter. An unwanted event costs a set
+ * lookup, and a wanted one a push onto a bounded queue. A slow output loses events and then receives `events_dropped`.
  */
 import {
   type Clock,
@@ -16,11 +16,11 @@ import { LEVEL_RANK } from '../levels.ts'
 import type { Event, EventOutput, EventSubscription } from './event.ts'
 
 export interface EventBusOptions {
-  /** Whose events `emit` takes. */
+  /** The store id attached to emitted events. */
   readonly store: string
   readonly clock: Clock
   readonly outputs?: readonly EventSubscription[]
-  /** Events that wait for one output. */
+  /** The maximum number of events queued per output. */
   readonly queueMax?: number
 }
 
@@ -30,7 +30,7 @@ export interface EventBusStats {
   readonly outputFailures: number
 }
 
-/** An emitted event on its way; its text is made when an output takes it. */
+/** A queued event. It is formatted only on delivery. */
 interface Waiting {
   readonly record: EventRecord
   readonly level: LogLevel
@@ -44,14 +44,14 @@ interface Outlet extends EventSubscription {
   readonly queue: Waiting[]
   dropped: number
   isBusy: boolean
-  /** It failed, and the others know: they hear of it again when it has worked in between. */
+  /** The output's failure has been reported. It is not reported again until a write has succeeded. */
   isBroken: boolean
 }
 
-/** A few seconds of a very talkative process; some megabytes. */
+/** A few seconds of events at a high rate, or a few megabytes. */
 const QUEUE_MAX = 8192
 const BATCH_MAX = 512
-/** How long closing waits for an output that does not answer. */
+/** How long `close` waits for an unresponsive output. */
 const CLOSE_MS_MAX = 2_000
 
 export class EventBus implements EventSink {
@@ -80,7 +80,12 @@ export class EventBus implements EventSink {
     return { emitted: this.#sequence, dropped: this.#dropped, outputFailures: this.#failures }
   }
 
-  /** From now on the output gets events too; the answer ends that, without closing the output. */
+  /**
+   * Subscribes an output. The returned function unsubscribes it without closing it.
+   *
+   * @example
+   * const unsubscribe = bus.add({ output: consoleOutput(), level: 'warn' })
+   */
   add(subscription: EventSubscription): () => void {
     const outlet: Outlet = {
       ...subscription,
@@ -98,7 +103,7 @@ export class EventBus implements EventSink {
     }
   }
 
-  /** From now on the output, which was added before, gets this level and above. */
+  /** Changes the minimum level of a subscribed output. */
   setLevel(output: EventOutput, level: LogLevel): void {
     for (const outlet of this.#outlets) if (outlet.output === output) outlet.rankMin = LEVEL_RANK[level]
     this.#recount()
@@ -112,12 +117,12 @@ export class EventBus implements EventSink {
     this.#take(record, this.#store)
   }
 
-  /** The sink of another store in the same process. */
+  /** Returns a sink for another store in the same process. */
   of(store: string): EventSink {
     return { emit: (record) => this.#take(record, store), wants: (type) => this.wants(type) }
   }
 
-  /** Resolves when everything emitted so far is with the outputs. */
+  /** Resolves when all events emitted so far have been delivered. */
   async flush(): Promise<void> {
     this.#drain()
     while (this.#outlets.some((outlet) => outlet.isBusy || outlet.queue.length > 0)) {
@@ -127,7 +132,7 @@ export class EventBus implements EventSink {
     }
   }
 
-  /** Hands over what waits and closes the outputs; an output that hangs is left behind. */
+  /** Flushes and closes the outputs, waiting for at most two seconds. */
   async close(): Promise<void> {
     const ended = this.flush().then(() => Promise.all(this.#outlets.map(({ output }) => output.close?.())))
     const impatience = new Promise<void>((resolve) => {
@@ -143,7 +148,7 @@ export class EventBus implements EventSink {
     const level = record.level ?? definition?.level
     if (level === undefined) return
     const rank = LEVEL_RANK[level]
-    // An occurrence may weigh more than its type: then the set does not know.
+    // The set reflects only default levels, so an event with its own level needs a separate check.
     if (!this.#wanted.has(record.type) && (definition?.level === level || rank < this.#customRankMin)) return
     const waiting: Waiting = { record, level, store, sequence: ++this.#sequence, wallMs: this.#clock.wallMs() }
     for (const outlet of this.#outlets) {
@@ -158,7 +163,7 @@ export class EventBus implements EventSink {
         this.#dropped++
       }
     }
-    // The process may be about to end: outputs that write at once shall have it.
+    // Deliver errors synchronously, because the process may be about to exit.
     if (level === 'error') this.#drain()
     else this.#schedule()
   }
@@ -176,7 +181,7 @@ export class EventBus implements EventSink {
     for (const outlet of this.#outlets) this.#pump(outlet)
   }
 
-  /** Gives an output what waits for it, as long as it takes that at once. */
+  /** Writes queued batches until the queue is empty or the output returns a promise. */
   #pump(outlet: Outlet): void {
     while (!outlet.isBusy && (outlet.queue.length > 0 || outlet.dropped > 0)) {
       const events = outlet.queue.splice(0, BATCH_MAX).map((waiting) => this.#complete(waiting))
@@ -190,7 +195,7 @@ export class EventBus implements EventSink {
           outlet.isBroken = false
         }
       } catch (error) {
-        // An output is foreign code or a disk; neither may end the store.
+        // A failure in application code or diagnostic I/O must not stop the store.
         outlet.isBusy = false
         this.#failed(outlet, error)
       }
@@ -204,7 +209,6 @@ export class EventBus implements EventSink {
         () => {
           outlet.isBroken = false
         },
-        // An output is foreign code or a disk; neither may end the store.
         (error: unknown) => this.#failed(outlet, error),
       )
       .then(() => {
@@ -217,7 +221,7 @@ export class EventBus implements EventSink {
     this.#failures++
     if (failing.isBroken) return
     failing.isBroken = true
-    // Told to the others: told to itself, a broken output would never be done.
+    // Notify only the other outputs. Notifying the failed one would cause an endless loop.
     const record: EventRecord = {
       type: 'event_output_failed',
       data: { output: failing.output.name, error: error instanceof Error ? error.message : String(error) },
@@ -281,12 +285,12 @@ export class EventBus implements EventSink {
   }
 }
 
-/** Stores of one cluster may begin in the same millisecond, and their events are shown in one list. */
+/** Keeps event ids distinct among stores that start in the same millisecond. */
 function nameMark(store: string): string {
   return (contentHash(utf8Encode(store)) % 36 ** 3).toString(36).padStart(3, '0')
 }
 
-/** `write: (events) => list.push(...events)` answers a number, and is done. */
+/** A synchronous output may return any value, as `list.push(...events)` does. */
 function isPromise(answer: unknown): answer is PromiseLike<unknown> {
   return typeof answer === 'object' && answer !== null && 'then' in answer && typeof answer.then === 'function'
 }

@@ -1,12 +1,10 @@
-/**
- * An event as outputs get it: what was emitted, with its identity, its time and its store. The same shape goes into files and over HTTP.
- */
+/** An event with its id, timestamp and store. Outputs, files and the HTTP API all use this shape. */
 import type { LogLevel } from '../../base/index.ts'
 
 export interface Event {
-  /** Unique: the bus's beginning and a counter. Later events of one bus have higher counters. */
+  /** A unique id: a prefix that identifies the bus, and an increasing counter. */
   readonly id: string
-  /** ISO 8601 with milliseconds, as this machine's clock believes. */
+  /** Local wall-clock time in ISO 8601, with milliseconds. */
   readonly ts: string
   readonly level: LogLevel
   readonly type: string
@@ -16,16 +14,16 @@ export interface Event {
   readonly index?: number
   readonly peer?: string
   readonly traceId?: string
-  /** Empty where the type says it all. */
+  /** Type-specific fields. May be empty. */
   readonly data: Readonly<Record<string, unknown>>
 }
 
-/** As methods are, so that an output may ask for an `Event[]`. */
+/** Method syntax makes the parameter bivariant, so an output may declare a mutable `Event[]`. */
 type Writer<Answer> = { write(events: readonly Event[]): Answer }['write']
 
 /**
- * Where events go. Called with batches, in order, never again before the last call's promise has settled. Any other answer means nothing: `(events) => list.push(...events)` is
- * an output, too, and `void | Promise<void>` would refuse it.
+ * A destination for events. `write` receives batches in order. If it returns a promise, the next call waits for it.
+ * Other return values are ignored; the type is a union of functions because `void | Promise<void>` would reject them.
  */
 export interface EventOutput {
   readonly name: string
@@ -33,21 +31,21 @@ export interface EventOutput {
   close?: (() => void) | (() => Promise<void>)
 }
 
-/** An output, and what it is to get. */
+/** An output and the events that it receives. */
 export interface EventSubscription {
   readonly output: EventOutput
-  /** Events below it are not even built for this output; `info` where nothing is said. */
+  /** The minimum level. Defaults to `info`. */
   readonly level?: LogLevel
-  /** Only these types, whatever their level. The only way to hear of types that happen with every write. */
+  /** Selects these types regardless of level. Per-write event types are delivered only if listed here. */
   readonly types?: readonly string[]
 }
 
-/** Which events of the past, or of the stream, somebody wants to see. */
+/** A filter for stored or streamed events. */
 export interface EventFilter {
   readonly types?: readonly string[]
   readonly level?: LogLevel
   readonly group?: number
   readonly peer?: string
-  /** Milliseconds since 1970. */
+  /** Unix milliseconds. */
   readonly sinceMs?: number
 }

@@ -1,6 +1,6 @@
 /**
- * Events as JSON lines in a file that starts anew when it is full: the full one becomes `name.1`, that one `name.2`, and so on; the oldest goes. Diagnostics:
- * nothing here waits for the disk, and a line may be lost with the machine.
+ * Writes events as JSON lines to a file that rotates to `name.1`, `name.2` and so on. Writes are not synced, so a power
+ * failure can lose recent events.
  */
 import { appendFile, mkdir, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
@@ -9,7 +9,7 @@ import type { EventOutput } from './event.ts'
 export interface FileOutputOptions {
   readonly path: string
   readonly bytesMax?: number
-  /** Full files that are kept beside the current one. */
+  /** The number of rotated files to keep. Defaults to 4. */
   readonly keep?: number
 }
 
@@ -55,7 +55,7 @@ async function rotate(file: string, keep: number): Promise<void> {
     try {
       await rename(from, keep === 0 ? `${file}.0` : `${file}.${age + 1}`)
     } catch (error) {
-      // There were not that many yet.
+      // That rotation does not exist yet.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
     }
   }

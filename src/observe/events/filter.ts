@@ -1,4 +1,4 @@
-/** Whether an event passes a filter, its time aside: that is a question of its place in the history, or of nothing where events are followed as they happen. Pure. */
+/** Applies an event filter, except for `sinceMs`, which the history resolves by position. */
 import { LEVEL_RANK } from '../levels.ts'
 import type { Event, EventFilter } from './event.ts'
 

@@ -1,8 +1,8 @@
 /**
- * The events of a store on disk, bounded: segments of JSON lines that are deleted from the oldest on. It is an output of the bus and answers queries. What
- * a crash tore off is one line at the end of a segment, which readers pass by. Nothing here waits for the disk to be durable: it is for people.
+ * A store's bounded, queryable event history: segments of JSON lines, deleted oldest first. Writes are not synced,
+ * because the data is only diagnostic. A crash can leave a partial last line, which readers skip.
  *
- *   events/000000000001.jsonl    one event a line, oldest first; the highest number is being written
+ *     events/000000000001.jsonl    one event per line, oldest first; the highest number is the active segment
  */
 import { appendFile, mkdir, readdir, readFile, rm, stat, truncate } from 'node:fs/promises'
 import path from 'node:path'
@@ -11,23 +11,23 @@ import type { Event, EventFilter, EventOutput } from './event.ts'
 import { passes } from './filter.ts'
 
 export interface EventHistoryOptions {
-  /** Undefined: only what memory holds. */
+  /** If undefined, events are kept only in memory. */
   readonly directory: string | undefined
-  /** The machine's clock, in milliseconds since 1970. */
+  /** Returns the time in Unix milliseconds. */
   readonly wallMs: () => number
   readonly segmentBytes?: number
   readonly segmentsMax?: number
-  /** Events kept in memory where there is no directory. */
+  /** The number of events kept if there is no directory. */
   readonly memoryMax?: number
 }
 
 export const SEGMENT_BYTES = 1024 * 1024
-/** With the bytes above: a hundred thousand events or so. */
+/** Holds about 100,000 events. */
 const SEGMENTS_MAX = 32
 const MEMORY_MAX = 2_000
 const SEGMENT_NAME = /^(\d{12})\.jsonl$/
 const NEWLINE = 0x0a
-/** Near the beginning of a line; the rest need not be read to know the time. */
+/** Extracts the timestamp without parsing the whole line. */
 const TIME = /"ts":"([^"]+)"/
 
 interface Place {
@@ -45,9 +45,9 @@ export class EventHistory implements EventOutput {
   readonly #segmentsMax: number
   readonly #memoryMax: number
   readonly #memory: Event[] = []
-  /** Ascending; the last is being written. */
+  /** Segment numbers in ascending order. The last is active. */
   #segments: number[] = []
-  /** The latest time in a segment that is full, once somebody wanted to know it. */
+  /** Lazily cached maximum timestamp of each full segment. */
   readonly #latestMs = new Map<number, number>()
   #bytes = 0
   #writing: Promise<void> = Promise.resolve()
@@ -60,7 +60,7 @@ export class EventHistory implements EventOutput {
     this.#memoryMax = options.memoryMax ?? MEMORY_MAX
   }
 
-  /** Takes up what is there. Rejects with the file system's error when the directory cannot be used. */
+  /** Opens or creates the history. Rejects with a file system error if the directory is unusable. */
   static async open(options: EventHistoryOptions): Promise<EventHistory> {
     const history = new EventHistory(options)
     if (options.directory !== undefined) await history.#begin(options.directory)
@@ -75,12 +75,12 @@ export class EventHistory implements EventOutput {
     }
     const text = events.map((event) => `${JSON.stringify(event)}\n`).join('')
     const written = this.#append(this.#directory, Buffer.from(text))
-    // Readers wait for it, whether it went well or not; the bus hears of a failure.
+    // Readers only wait for completion. The bus handles a failure.
     this.#writing = written.catch(() => {})
     return written
   }
 
-  /** The newest `limit` events that pass, newest first. */
+  /** Returns the newest `limit` matching events, newest first. */
   async query(filter: EventFilter, limit: number): Promise<Event[]> {
     const found: Event[] = []
     const take = (event: Event): boolean => {
@@ -117,7 +117,7 @@ export class EventHistory implements EventOutput {
     return beginning.place ?? this.#memory.length
   }
 
-  /** Undefined when nothing has happened since. Segments that are known to be older are not read. */
+  /** Returns the position of the first event since the given time, if any. Skips segments known to be older. */
   async #since(sinceMs: number): Promise<Place | undefined> {
     const beginning = new Beginning<Place>(sinceMs, this.#wallMs())
     for (const segment of [...this.#segments]) {
@@ -157,7 +157,7 @@ export class EventHistory implements EventOutput {
     }
     const file = this.#file(last)
     const bytes = await readFile(file)
-    // A torn line would swallow the next one.
+    // Remove a partial line, which would otherwise corrupt the next one.
     this.#bytes = bytes.lastIndexOf(NEWLINE) + 1
     if (this.#bytes < bytes.length) await truncate(file, this.#bytes)
     await this.#forget()
@@ -175,7 +175,7 @@ export class EventHistory implements EventOutput {
       await appendFile(file, bytes)
       this.#bytes += bytes.length
     } catch (error) {
-      // It may have written a part: the next line must not continue it. Somebody may also have removed the directory.
+      // Prepare for the next write: the directory may have been deleted, or a partial line written.
       await mkdir(directory, { recursive: true })
       this.#bytes = await cutTornLine(file)
       throw error
@@ -202,7 +202,7 @@ async function cutTornLine(file: string): Promise<number> {
   return bytes
 }
 
-/** Empty when rotation has just taken the file away. */
+/** Returns an empty string if rotation has deleted the file. */
 async function readSegment(file: string): Promise<string> {
   try {
     return await readFile(file, 'utf8')
@@ -212,16 +212,16 @@ async function readSegment(file: string): Promise<string> {
   }
 }
 
-/** Undefined for what a crash or an accident has made of a line. */
+/** Returns undefined for a partial or corrupt line. */
 function parseLine(line: string): Event | undefined {
   if (line === '') return undefined
   try {
     const event = JSON.parse(line) as Partial<Event> | null
     if (typeof event?.type !== 'string' || typeof event.ts !== 'string') return undefined
-    // Some programs that wrote here left out data that would have been empty.
+    // Older releases omitted empty `data`.
     return { ...(event as Event), data: event.data ?? {} }
   } catch {
-    // Torn or damaged: the other lines are still worth showing.
+    // Skip this line and keep the others.
     return undefined
   }
 }

@@ -1,12 +1,14 @@
-/**
- * Outputs that write lines: readable ones for a terminal, JSON for machines that collect logs. A file with rotation is in `file-output.ts`, the history
- * that people query in `history.ts`.
- */
+/** Event outputs for terminals, log collectors and callbacks. */
 import pino from 'pino'
 import { LEVEL_COLOUR, type LineStream, prettyLine } from '../logger.ts'
 import type { Event, EventOutput } from './event.ts'
 
-/** One readable line an event. */
+/**
+ * Writes one human-readable line per event.
+ *
+ * @example
+ * bus.add({ output: consoleOutput(process.stdout) })
+ */
 export function consoleOutput(stream: LineStream = process.stderr): EventOutput {
   const coloured = stream.isTTY === true && process.env.NO_COLOR === undefined
   return {
@@ -22,7 +24,12 @@ export function consoleOutput(stream: LineStream = process.stderr): EventOutput 
   }
 }
 
-/** One JSON object a line, as `pino` writes them: `time`, `level` as a number, `msg` is the type. */
+/**
+ * Writes one JSON object per line in `pino` format: `time`, a numeric `level`, and the event type as `msg`.
+ *
+ * @example
+ * bus.add({ output: jsonOutput(), level: 'debug' })
+ */
 export function jsonOutput(stream: LineStream = process.stderr): EventOutput {
   const lines = pino({ level: 'trace', base: null, timestamp: false }, stream)
   return {
@@ -33,7 +40,12 @@ export function jsonOutput(stream: LineStream = process.stderr): EventOutput {
   }
 }
 
-/** For tests and for those who collect events themselves. */
+/**
+ * Calls a function for each event.
+ *
+ * @example
+ * bus.add({ output: callbackOutput('audit', (event) => console.log(event.type)) })
+ */
 export function callbackOutput(name: string, take: (event: Event) => void): EventOutput {
   return {
     name,

@@ -1,19 +1,23 @@
 /**
- * A file of figures that overwrites its oldest: a row for each step of the clock, each in the place that its time gives it. A row that was never written, was torn or is damaged does not exist. Nothing
- * waits until it is durable. Without a path it lives in memory.
+ * A ring file of metric samples, with one row per time step at the position `step % rows`. Unwritten, torn and corrupt
+ * rows read as absent. Writes are not synced. Without a path, the ring is kept in memory.
  *
- *   0   4  "FFIG"    4  4  format: 1    8  4  bytes of a row    12  4  rows    16  4  milliseconds of a step    20  44  0
- *   64  rows, each:
- *       0  4  CRC-32 over the rest   4  4  0   8  8  number of the step since 1970   16  4 x 64  figures in the order of FIGURES, NaN for what is not known
+ *     header (offset, bytes)               row (offset, bytes)
+ *     0   4   "FFIG"                       0   4       CRC-32 of the rest
+ *     4   4   format: 1                    4   4       zero
+ *     8   4   bytes per row                8   8       step number since 1970
+ *     12  4   number of rows               16  4 x 64  values in the order of FIGURES; NaN if unknown
+ *     16  4   milliseconds per step
+ *     20  44  zero
  *
- * Little-endian, but for the figures, which are as the machine has them.
+ * Rows start at offset 64. The values use native byte order, and all other fields are little-endian.
  */
 import { type FileHandle, open } from 'node:fs/promises'
 import { crc32 } from 'node:zlib'
 
 const HEADER_BYTES = 64
 const FORMAT = 1
-/** Room for more figures than there are, so that a release with more of them goes on with the file. */
+/** Includes spare columns, so that a release can add metrics without changing the format. */
 export const COLUMNS = 64
 const VALUES_AT = 16
 const ROW_BYTES = VALUES_AT + COLUMNS * 4
@@ -31,11 +35,11 @@ export class FigureFile {
     this.#memory = Buffer.alloc(file === undefined ? rows * ROW_BYTES : 0)
   }
 
-  /** Begins anew where the file is of another kind or size. Rejects with the file system's error. */
+  /** Resets a file whose header does not match. Rejects with a file system error. */
   static async open(path: string | undefined, stepMs: number, rows: number): Promise<FigureFile> {
     if (path === undefined) return new FigureFile(stepMs, rows, undefined)
     const wanted = headerOf(stepMs, rows)
-    // Reads and writes, creates, and keeps what is there.
+    // Create the file without truncating it, then reopen it for positional writes.
     const file = await open(path, 'a+').then(async (created) => {
       await created.close()
       return open(path, 'r+')
@@ -54,7 +58,7 @@ export class FigureFile {
     }
   }
 
-  /** `values`: one for each column. */
+  /** `values` must have one element per column. */
   async write(step: number, values: Float32Array): Promise<void> {
     const row = Buffer.alloc(ROW_BYTES)
     row.writeDoubleLE(step, 8)
@@ -65,7 +69,7 @@ export class FigureFile {
     else await this.#file.write(row, 0, ROW_BYTES, HEADER_BYTES + at)
   }
 
-  /** What is known of the steps from `first` up to, and without, `end`; at most as many as there are rows. */
+  /** Returns the stored rows of the steps in [first, end), limited to the ring's capacity. */
   async read(first: number, end: number): Promise<Map<number, Float32Array>> {
     const found = new Map<number, Float32Array>()
     let step = Math.max(first, end - this.rows)
@@ -88,7 +92,7 @@ export class FigureFile {
 
   async #bytes(at: number, length: number): Promise<Buffer> {
     if (this.#file === undefined) return this.#memory.subarray(at, at + length)
-    // Behind the end of the file there is nothing yet, and zeros are no row.
+    // Bytes beyond the end of the file stay zero, which is not a valid row.
     const bytes = Buffer.alloc(length)
     await this.#file.read(bytes, 0, length, HEADER_BYTES + at)
     return bytes
@@ -104,6 +108,6 @@ function headerOf(stepMs: number, rows: number): Buffer {
 
 function valuesOf(row: Buffer, step: number): Float32Array | undefined {
   if (row.readDoubleLE(8) !== step || row.readUInt32LE(0) !== crc32(row.subarray(4))) return undefined
-  // A copy, which begins where numbers may begin.
+  // Copy the bytes to satisfy the alignment that Float32Array requires.
   return new Float32Array(new Uint8Array(row.subarray(VALUES_AT)).buffer)
 }

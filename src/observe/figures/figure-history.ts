@@ -1,7 +1,6 @@
 /**
- * The figures of a store over two weeks: every ten seconds of the last day, and every two minutes of the time before. What a crash or a damaged file takes away are figures, never more.
- *
- *   history/figures-10s.ring, history/figures-120s.ring    see figure-file
+ * A store's metric history: 10-second samples for one day in `history/figures-10s.ring`, and 2-minute samples for two
+ * weeks in `history/figures-120s.ring`. A crash or a corrupt file loses only samples.
  */
 import { mkdir } from 'node:fs/promises'
 import path from 'node:path'
@@ -11,13 +10,13 @@ import { COLUMNS, FigureFile } from './figure-file.ts'
 export const FIGURE_STEP_MS = 10_000
 const DAY_MS = 86_400_000
 export const FIGURES_KEPT_MS = 14 * DAY_MS
-/** Fine steps in a coarse one. */
+/** The number of fine steps per coarse step. */
 const FOLD = 12
 const COARSE_MS = FIGURE_STEP_MS * FOLD
 
 export type Figures = Readonly<Partial<Record<FigureName, number | undefined>>>
 
-/** Steps of one length, the first of which begins at `fromMs`, a multiple of that. */
+/** Selects `steps` intervals of `stepMs`. `fromMs` must be a multiple of `stepMs`. */
 export interface FigureQuery {
   readonly fromMs: number
   readonly stepMs: number
@@ -34,7 +33,7 @@ export class FigureHistory {
     this.#coarse = coarse
   }
 
-  /** `directory`: undefined keeps them in memory. Rejects with the file system's error when it cannot be used. */
+  /** Keeps the history in memory if `directory` is undefined. Rejects with a file system error. */
   static async open(directory: string | undefined, wallMs: number): Promise<FigureHistory> {
     if (directory !== undefined) await mkdir(directory, { recursive: true })
     const file = (stepMs: number, keptMs: number): Promise<FigureFile> => {
@@ -47,9 +46,9 @@ export class FigureHistory {
     return history
   }
 
-  /** The figures of the step that has just ended. */
+  /** Records the sample of the step that has just ended. */
   async write(wallMs: number, figures: Figures): Promise<void> {
-    // The timer may be somewhat early or late.
+    // Round, because the timer may fire slightly early or late.
     const step = Math.round(wallMs / FIGURE_STEP_MS) - 1
     const values = Float32Array.from({ length: COLUMNS }, (_, column) => {
       const name = FIGURE_NAMES[column]
@@ -59,14 +58,14 @@ export class FigureHistory {
     if ((step + 1) % FOLD === 0) await this.#fold(Math.floor(step / FOLD))
   }
 
-  /** For each name a list with a value for each step; null where nothing is known. */
+  /** Returns one value per step for each metric, or null if there is no sample. */
   async read({ fromMs, stepMs, steps, names }: FigureQuery): Promise<Record<string, (number | null)[]>> {
     const endMs = fromMs + steps * stepMs
     const first = Math.floor(fromMs / COARSE_MS)
     const end = Math.ceil(endMs / COARSE_MS)
     const fine = await this.#fine.read(first * FOLD, end * FOLD)
     const coarse = await this.#coarse.read(first, end)
-    // Where there are fine ones, what is missing between them was never there: the store did not run.
+    // A gap between fine samples means that the store was down, so do not fill it from coarse samples.
     for (const step of fine.keys()) coarse.delete(Math.floor(step / FOLD))
     const columns = names.map((name) => ({ name, column: FIGURE_NAMES.indexOf(name), values: [] as (number | null)[] }))
     for (let fromStepMs = fromMs; fromStepMs < endMs; fromStepMs += stepMs) {
@@ -82,7 +81,7 @@ export class FigureHistory {
     await this.#coarse.close()
   }
 
-  /** A process may have ended in the middle of a coarse step, or before it could write one. */
+  /** Writes the coarse samples that the previous process did not complete. */
   async #catchUp(wallMs: number): Promise<void> {
     const now = Math.floor(wallMs / COARSE_MS)
     const first = now - DAY_MS / COARSE_MS + 1
@@ -102,7 +101,7 @@ export class FigureHistory {
   }
 }
 
-/** Those of a span. A span that is shorter than their step is within one of them. */
+/** Returns the rows that overlap a time span. */
 function rowsOf(rows: Map<number, Float32Array>, rowMs: number, fromMs: number, spanMs: number): Float32Array[] {
   const found: Float32Array[] = []
   for (let step = Math.floor(fromMs / rowMs); step * rowMs < fromMs + spanMs; step++) {
@@ -112,7 +111,7 @@ function rowsOf(rows: Map<number, Float32Array>, rowMs: number, fromMs: number, 
   return found
 }
 
-/** NaN where none of them knows it. */
+/** Aggregates one column. Returns NaN if no row has a value. */
 function joined(rows: readonly Float32Array[], name: FigureName, column: number): number {
   const known = rows.map((row) => row[column] as number).filter((value) => !Number.isNaN(value))
   if (known.length === 0) return Number.NaN
@@ -120,7 +119,7 @@ function joined(rows: readonly Float32Array[], name: FigureName, column: number)
   return known.reduce((sum, value) => sum + value, 0) / known.length
 }
 
-/** Four digits are what a curve shows, and what is worth sending. */
+/** Four significant digits are enough for a chart, and keep responses small. */
 function shownValue(value: number): number | null {
   return Number.isFinite(value) ? Number(value.toPrecision(4)) : null
 }

@@ -1,6 +1,6 @@
 /**
- * Every metric of the program: its type, what it says, its unit and labels, and the part that owns it. The page, the reference, the dashboards and the alert
- * rules are made from this table. Names follow Prometheus: base units, `_total` for counters. Node's own metrics (`nodejs_*`, `process_*`) are beside it.
+ * The catalogue of all metrics except the Node.js defaults (`nodejs_*`, `process_*`). The metrics endpoint, reference
+ * page, dashboards and alert rules are derived from it. Names follow Prometheus conventions.
  */
 export type MetricOwner = 'raft' | 'storage' | 'transport' | 'placement' | 'gateway' | 'client' | 'process'
 export type MetricType = 'counter' | 'gauge' | 'histogram'
@@ -22,7 +22,7 @@ function gauge(owner: MetricOwner, help: string, unit: MetricUnit = 'none') {
   return { type: 'gauge', owner, help, unit, labels: [] as const } as const
 }
 
-/** A gauge with a series for each of several things. */
+/** A gauge with labels. */
 function gauges<const Labels extends readonly string[]>(
   owner: MetricOwner,
   help: string,
@@ -43,7 +43,7 @@ export const METRICS = {
   raft_commit_index: gauges('raft', 'Highest index known to be committed', 'none', ['group']),
   raft_applied_index: gauges('raft', 'Highest index applied', 'none', ['group']),
   raft_log_length: gauges('raft', 'Entries kept in the log of the replica', 'entries', ['group']),
-  flotilla_shard_size_bytes: gauges('storage', 'Bytes of the shard, as last estimated', 'bytes', ['group']),
+  flotilla_shard_size_bytes: gauges('storage', 'Estimated size of the shard', 'bytes', ['group']),
   flotilla_shard_reads_per_second: gauges('client', 'Reads served by this replica', 'none', ['group']),
   flotilla_shard_writes_per_second: gauges('client', 'Writes applied by this replica', 'none', ['group']),
 
@@ -56,34 +56,34 @@ export const METRICS = {
   raft_messages_received_total: counter('raft', 'Raft messages received from other stores'),
   raft_proposals_total: counter('raft', 'Writes proposed by leaders of this store'),
   raft_replicas: gauges('raft', 'Replicas on this store by role', 'none', ['role']),
-  raft_leaderless_replicas: gauge('raft', 'Replicas on this store that know no leader'),
+  raft_leaderless_replicas: gauge('raft', 'Replicas on this store without a known leader'),
   raft_commit_lag_entries: gauge('raft', 'Entries committed and not yet applied, over all replicas', 'entries'),
   raft_apply_queue_entries: gauge('raft', 'Entries waiting for the state machines', 'entries'),
   raft_writes_waiting: gauge('raft', 'Writes waiting for their group'),
   raft_reads_waiting: gauge('raft', 'Reads waiting for a quorum round'),
 
-  // The log and the data.
-  storage_syncs_total: counter('storage', 'Writes of the shared log made durable'),
-  storage_sync_duration_seconds: histogram('storage', 'Seconds until a write of the shared log was durable'),
+  // Storage.
+  storage_syncs_total: counter('storage', 'Syncs of the shared log'),
+  storage_sync_duration_seconds: histogram('storage', 'Latency of writing and syncing the shared log'),
   storage_log_bytes_total: counter('storage', 'Bytes written to the shared log', 'bytes'),
   storage_log_segments: gauge('storage', 'Segment files of the shared log'),
-  storage_log_size_bytes: gauge('storage', 'Bytes of segment files of the shared log', 'bytes'),
-  storage_overlay_bytes: gauge('storage', 'Applied bytes that only memory holds', 'bytes'),
-  storage_flush_duration_seconds: histogram('storage', 'Seconds until applied writes were durable in the engine'),
-  storage_data_bytes: gauge('storage', 'Bytes of all shards on this store, as last estimated', 'bytes'),
-  storage_disk_capacity_bytes: gauge('storage', 'Size of the disk with the data directory', 'bytes'),
-  storage_disk_available_bytes: gauge('storage', 'What is free of it for this process', 'bytes'),
-  storage_disk_reserve_bytes: gauge('storage', 'With less free than this, no writes that grow data are taken', 'bytes'),
-  storage_damaged_groups: gauge('storage', 'Groups that do not run here because their log or data is damaged'),
+  storage_log_size_bytes: gauge('storage', 'Total size of the shared log segments', 'bytes'),
+  storage_overlay_bytes: gauge('storage', 'Applied bytes not yet flushed to the storage engine', 'bytes'),
+  storage_flush_duration_seconds: histogram('storage', 'Latency of flushes to the storage engine'),
+  storage_data_bytes: gauge('storage', 'Estimated size of all shards on this store', 'bytes'),
+  storage_disk_capacity_bytes: gauge('storage', 'Capacity of the data disk', 'bytes'),
+  storage_disk_available_bytes: gauge('storage', 'Free space available to this process on the data disk', 'bytes'),
+  storage_disk_reserve_bytes: gauge('storage', 'Free space below which writes that add data are rejected', 'bytes'),
+  storage_damaged_groups: gauge('storage', 'Replicas stopped because their log or data is corrupt'),
   storage_scrub_bytes_total: counter(
     'storage',
-    'Bytes of the data engine that the search for damage has read',
+    'Bytes read by the scrubber',
     'bytes',
   ),
-  storage_scrub_findings_total: counter('storage', 'Damaged parts that it has found'),
-  storage_scrub_tables: gauge('storage', 'Files of the data engine that it looks at'),
-  storage_scrub_tables_unseen: gauge('storage', 'Those of them that it has not looked at since the start'),
-  storage_snapshots_sending: gauge('storage', 'Snapshots on their way to other stores'),
+  storage_scrub_findings_total: counter('storage', 'Corrupt regions found by the scrubber'),
+  storage_scrub_tables: gauge('storage', 'Storage engine files tracked by the scrubber'),
+  storage_scrub_tables_unseen: gauge('storage', 'Files not yet scrubbed since startup'),
+  storage_snapshots_sending: gauge('storage', 'Outgoing Raft snapshots in progress'),
 
   // Connections.
   transport_frames_sent_total: counter('transport', 'Frames sent to other processes'),
@@ -91,57 +91,57 @@ export const METRICS = {
   transport_sent_bytes_total: counter('transport', 'Bytes of frames sent', 'bytes'),
   transport_received_bytes_total: counter('transport', 'Bytes of frames received', 'bytes'),
   transport_items_dropped_total: counter('transport', 'One-way items dropped for lack of credit or connection'),
-  transport_replies_dropped_total: counter('transport', 'Answers whose asker was gone, or that found no room'),
-  transport_replies_late_total: counter('transport', 'Answers that came after their request had ended'),
-  transport_malformed_frames_total: counter('transport', 'Frames that could not be read'),
-  transport_stale_frames_total: counter('transport', 'Frames that came twice or too late'),
-  transport_fragments_dropped_total: counter('transport', 'Messages of which a fragment was missing'),
-  transport_credit_stalls_total: counter('transport', 'Times a destination ran out of credit'),
-  transport_reconnects_total: counter('transport', 'Connections to the broker that were lost and came back'),
-  transport_requests_pending: gauge('transport', 'Requests to other processes without an answer yet'),
-  transport_peers: gauge('transport', 'Processes that are remembered'),
+  transport_replies_dropped_total: counter('transport', 'Responses dropped because the requester was gone or the queue was full'),
+  transport_replies_late_total: counter('transport', 'Responses received after their request had ended'),
+  transport_malformed_frames_total: counter('transport', 'Malformed frames received'),
+  transport_stale_frames_total: counter('transport', 'Duplicate or late frames received'),
+  transport_fragments_dropped_total: counter('transport', 'Messages dropped because a fragment was missing'),
+  transport_credit_stalls_total: counter('transport', 'Times that a destination ran out of flow-control credit'),
+  transport_reconnects_total: counter('transport', 'Broker reconnections'),
+  transport_requests_pending: gauge('transport', 'Outstanding requests to other processes'),
+  transport_peers: gauge('transport', 'Peer processes tracked by the transport'),
   transport_connected: gauge('transport', '1 while all connections to the broker are open, else 0'),
 
   // The shard map and the placement driver.
-  placement_map_version: gauge('placement', 'Version of the shard map this store knows'),
-  placement_shards: gauge('placement', 'Shards in the map this store knows'),
-  placement_stores: gauges('placement', 'Stores in the map this store knows, by state', 'none', ['state']),
+  placement_map_version: gauge('placement', 'Version of the local copy of the shard map'),
+  placement_shards: gauge('placement', 'Shards in the local copy of the shard map'),
+  placement_stores: gauges('placement', 'Stores in the local copy of the shard map, by state', 'none', ['state']),
   placement_driver_leads: gauge('placement', '1 on the store that acts as placement driver, else 0'),
-  placement_unanswered_seconds: gauge('placement', 'Seconds since the driver answered a heartbeat', 'seconds'),
+  placement_unanswered_seconds: gauge('placement', 'Seconds since the last heartbeat response from the placement driver', 'seconds'),
 
   // Requests.
   flotilla_http_request_duration_seconds: histogram(
     'gateway',
-    'Seconds from the head of an HTTP request to the end of its answer',
+    'HTTP latency, from the request headers to the end of the response',
     ['route', 'method', 'status'],
   ),
-  flotilla_http_requests_in_progress: gauge('gateway', 'HTTP requests without an answer yet'),
+  flotilla_http_requests_in_progress: gauge('gateway', 'HTTP requests in progress'),
   flotilla_reads_total: counter('client', 'Linearizable reads served by leaders of this store'),
-  flotilla_router_calls_total: counter('client', 'Requests that the router of this process took'),
-  flotilla_router_attempts_total: counter('client', 'Attempts of the router, retries among them'),
-  flotilla_router_failures_total: counter('client', 'Requests that the router had to fail'),
+  flotilla_router_calls_total: counter('client', 'Requests received by the router'),
+  flotilla_router_attempts_total: counter('client', 'Router attempts, including retries'),
+  flotilla_router_failures_total: counter('client', 'Requests that failed in the router'),
   flotilla_feed_failing: gauges('client', '1 while the feed cannot deliver its changes', 'none', ['feed']),
   flotilla_feed_lag_seconds: gauges('client', 'How long the feed has been failing or had a backlog', 'seconds', [
     'feed',
   ]),
   flotilla_feed_resyncs: gauges('client', 'How often the feed has had to publish all keys again', 'none', ['feed']),
-  flotilla_watches: gauge('client', 'Watches that this process serves'),
-  flotilla_watched_shards: gauge('client', 'Shards of which this store keeps the latest changes for watches'),
-  flotilla_watch_history_bytes: gauge('client', 'Memory that these changes take', 'bytes'),
-  flotilla_watch_history_dropped_total: counter('client', 'Blocks of changes that made room for newer ones'),
+  flotilla_watches: gauge('client', 'Active watches in this process'),
+  flotilla_watched_shards: gauge('client', 'Shards for which this store keeps a change history'),
+  flotilla_watch_history_bytes: gauge('client', 'Memory used by the change history', 'bytes'),
+  flotilla_watch_history_dropped_total: counter('client', 'Blocks evicted from the change history'),
 
   // The process.
-  flotilla_ready: gauge('process', '1 when the store can serve, else 0'),
+  flotilla_ready: gauge('process', '1 if the process is ready, else 0'),
   flotilla_replicas: gauge('process', 'Replicas on this store'),
   flotilla_leaders: gauge('process', 'Groups led by this store'),
   flotilla_uptime_seconds: gauge('process', 'Seconds since the store started', 'seconds'),
   flotilla_loop_turns_total: counter('process', 'Turns of the store loop'),
   flotilla_loop_busy_seconds_total: counter('process', 'Seconds spent in turns of the store loop', 'seconds'),
   flotilla_events_total: counter('process', 'Events emitted'),
-  flotilla_events_dropped_total: counter('process', 'Events that an output could not take in time'),
-  flotilla_event_output_failures_total: counter('process', 'Times that an output of events failed'),
+  flotilla_events_dropped_total: counter('process', 'Events dropped because an output was too slow'),
+  flotilla_event_output_failures_total: counter('process', 'Failed writes to event outputs'),
   flotilla_rpc_log_rows: gauge('process', 'Rows of the RPC log'),
-  flotilla_rpc_log_dropped_total: counter('process', 'Messages that found no room on their way to the RPC log'),
+  flotilla_rpc_log_dropped_total: counter('process', 'Messages dropped from the RPC log because its buffers were full'),
   flotilla_build_info: gauges('process', 'Always 1; the labels identify the build', 'none', ['version', 'commit']),
 } as const satisfies Readonly<Record<string, MetricDefinition>>
 

@@ -1,12 +1,10 @@
-/**
- * The text that Prometheus reads (exposition format 0.0.4), from the catalogue and the numbers of the moment. Pure.
- */
+/** Renders metric values in the Prometheus text exposition format 0.0.4. */
 import type { Histogram } from '../../base/index.ts'
 import { METRICS, type MetricDefinition, type MetricName } from './catalogue.ts'
 
 type Catalogue = typeof METRICS
 
-/** One value of a metric with labels; in the order of the catalogue's labels. */
+/** One series of a labelled metric. Label values follow the order in the catalogue. */
 export interface Sample {
   readonly labels: readonly string[]
   readonly value: number
@@ -23,7 +21,7 @@ type ReadingOf<Name extends MetricName> = Catalogue[Name]['type'] extends 'histo
     ? number
     : Iterable<Sample>
 
-/** A value, or values with labels, for every metric of the catalogue. Processes without a store leave out what only stores have. */
+/** The current values of all metrics. A storeless gateway supplies only a subset. */
 export type MetricsReading = { readonly [Name in MetricName]: ReadingOf<Name> }
 
 export function exposition(reading: Partial<MetricsReading>): string {

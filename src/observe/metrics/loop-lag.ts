@@ -1,20 +1,23 @@
-/** How late the event loop was, under the names that `prom-client` gives these figures. Its own monitor looks every 10 ms, which is more than an idle store does otherwise, and counts those 10 ms as lag. */
+/**
+ * Replaces the event loop lag metrics of `prom-client`, keeping their names. Its monitor samples every 10 ms, which
+ * would dominate an idle store's CPU use, and it counts that interval as lag.
+ */
 import { Gauge, type Registry } from 'prom-client'
 
 const MS_PER_SECOND = 1e3
 
-/** How late timers fired since the last `reset`, in milliseconds. */
+/** Timer delays since the last `reset`, in milliseconds. */
 export interface LateTimers {
   readonly min: number
   readonly max: number
   readonly mean: number
   readonly stddev: number
-  /** As much as all but so many in a hundred were late at most. */
+  /** `percent` is from 0 to 100. */
   percentile(percent: number): number
   reset(): void
 }
 
-/** `registry` has the default metrics already. */
+/** `registry` must already contain the default metrics. */
 export function replaceLoopLag(registry: Registry, delay: LateTimers): void {
   const readers: (() => void)[] = []
   const add = (figure: string, help: string, readMs: () => number, collect?: () => void): void => {
@@ -23,7 +26,7 @@ export function replaceLoopLag(registry: Registry, delay: LateTimers): void {
     const gauge = new Gauge({ name, help, registers: [registry], ...(collect === undefined ? {} : { collect }) })
     readers.push(() => gauge.set(readMs() / MS_PER_SECOND))
   }
-  // The first to be collected reads for all: they begin anew together.
+  // The first gauge collects for all of them, because they share one reset.
   add(
     'min',
     'The minimum recorded event loop delay.',

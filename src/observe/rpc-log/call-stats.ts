@@ -1,4 +1,4 @@
-/** Figures over calls: how many, how much, how fast, per type and receiver. Pure. */
+/** Aggregates RPC counts, sizes and latencies by type and receiver. */
 import type { Call } from './call.ts'
 
 export interface CallFigures {
@@ -9,14 +9,14 @@ export interface CallFigures {
   readonly errors: number
   readonly entries: number
   readonly bytes: number
-  /** Of those that were answered; null where none was. */
+  /** Covers the calls that received a response. Null if none did. */
   readonly latencyMs: { readonly p50: number; readonly p95: number; readonly p99: number; readonly max: number } | null
 }
 
 export interface CallStats {
   readonly calls: number
   readonly errors: number
-  /** What the ring holds and can hold, and what found no room on its way there. */
+  /** The ring's size and capacity, and the number of messages dropped before reaching it. */
   readonly ring: { readonly rows: number; readonly rowsMax: number; readonly dropped: number }
   readonly figures: readonly CallFigures[]
 }

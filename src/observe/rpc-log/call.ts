@@ -1,18 +1,22 @@
-/** A message to another store together with what became of it: a row of the RPC log. */
+/** Types of the RPC log. A call is an outgoing Raft message together with its result. */
 export const CALL_TYPES = ['RequestVote', 'PreVote', 'AppendEntries', 'InstallSnapshot', 'TimeoutNow'] as const
 export type CallType = (typeof CALL_TYPES)[number]
 
 /**
- * not-sent: no connection, or no room; no-answer: none came in time; rejected: the follower's log does not fit; refused: the vote was not given.
- * The order is the format on disk: append only.
+ * The order defines the disk format, so only append.
+ *
+ * - `not-sent`: there was no connection, or the queue was full.
+ * - `no-answer`: the call timed out.
+ * - `rejected`: the follower's log did not match.
+ * - `refused`: the vote was not granted.
  */
 export const CALL_ERRORS = ['none', 'not-sent', 'no-answer', 'rejected', 'refused'] as const
 export type CallError = (typeof CALL_ERRORS)[number]
 
 export interface Call {
-  /** Grows with every row of its ring. */
+  /** Contains a sequence number that increases within its ring. */
   readonly id: string
-  /** ISO 8601: when it was sent. */
+  /** The send time, in ISO 8601. */
   readonly ts: string
   readonly from: string
   readonly to: string
@@ -20,18 +24,17 @@ export interface Call {
   readonly group: number
   readonly term: number
   readonly entries: number
-  /** As encoded; of a snapshot only its announcement. */
+  /** The encoded size. For a snapshot, it excludes the data. */
   readonly bytes: number
-  /** Until its answer; null where none came, or none is given. */
+  /** Null if no response arrived or none was expected. */
   readonly latencyMs: number | null
-  /** It carries nothing and only says that the leader lives. */
   readonly heartbeat: boolean
   readonly error: string | null
 }
 
-/** A call that has ended, before it has an identity. Made once and filled again and again. */
+/** A completed call before it is assigned an id. One instance is reused to avoid allocation. */
 export interface EndedCall {
-  /** Position in CALL_TYPES. */
+  /** Index into CALL_TYPES. */
   type: number
   heartbeat: boolean
   peer: number
@@ -40,9 +43,9 @@ export interface EndedCall {
   entries: number
   bytes: number
   sentMs: number
-  /** NaN: there was no answer. */
+  /** NaN if there was no response. */
   latencyMs: number
-  /** Position in CALL_ERRORS. */
+  /** Index into CALL_ERRORS. */
   error: number
 }
 
@@ -65,15 +68,15 @@ export interface CallFilter {
   readonly types?: readonly string[]
   readonly group?: number
   readonly peer?: string
-  /** Milliseconds since 1970. */
+  /** Unix milliseconds. */
   readonly sinceMs?: number
-  /** Heartbeats too. */
+  /** Includes heartbeats. */
   readonly heartbeats?: boolean
-  /** Only what was written later than `after`, up to `upTo`. */
+  /** Selects the rows in (after, upTo]. */
   readonly between?: { readonly after: CallPosition; readonly upTo: CallPosition }
 }
 
-/** Where the log ended at some time: its last rows, whose numbers only grow. */
+/** A position in the log: the last sequence number of each ring. */
 export interface CallPosition {
   readonly calls: number
   readonly heartbeats: number

@@ -1,6 +1,6 @@
 /**
- * Finds the answer to each message: by group, peer and kind, in the order in which they were sent. An acknowledgement of entries answers all that it covers. What
- * stays without an answer ends after a while, so that memory stays bounded. Pure.
+ * Matches responses to requests in send order, with one queue (lane) per group, peer and message kind. Append
+ * acknowledgements are cumulative. Unanswered calls time out, which bounds memory.
  */
 import { RPC_KIND } from '../../base/index.ts'
 import { CALL_ERRORS, CALL_TYPES, type EndedCall, newEndedCall } from './call.ts'
@@ -9,7 +9,7 @@ import { type Lane, NOBODY, OpenCalls } from './open-calls.ts'
 
 const NO_ANSWER_AFTER_MS = 10_000
 const SNAPSHOT_NO_ANSWER_AFTER_MS = 600_000
-/** A follower that is away is sent little, but it may be away for long. */
+/** Bounds the calls that accumulate for an unreachable follower. */
 const LANE_CALLS_MAX = 1_024
 
 const ERROR = {
@@ -20,7 +20,7 @@ const ERROR = {
   refused: CALL_ERRORS.indexOf('refused'),
 } as const
 
-/** Kinds whose answers look alike share a lane. */
+/** Message kinds with the same response type share a lane. */
 const LANES = 5
 const LANE_OF = byKind(
   [RPC_KIND.RequestVote, 0],
@@ -48,18 +48,18 @@ const TYPE_OF = byKind(
 export class Matcher {
   readonly #ended: (call: EndedCall) => void
   readonly #calls = new OpenCalls()
-  /** Of each group, by peer and kind. */
+  /** Keyed by group. */
   readonly #lanes = new Map<number, Lane[]>()
-  /** What is being ended, and what is told of it. */
+  /** Scratch objects, reused for every completed call. */
   readonly #request: Note = newNote()
   readonly #call: EndedCall = newEndedCall()
 
-  /** `ended` is given the same object each time. */
+  /** `ended` receives a reused object and must not retain it. */
   constructor(ended: (call: EndedCall) => void) {
     this.#ended = ended
   }
 
-  /** Calls without an answer yet. */
+  /** The number of outstanding calls. */
   get open(): number {
     return this.#calls.length
   }
@@ -84,7 +84,7 @@ export class Matcher {
     }
   }
 
-  /** Ends what has waited too long. */
+  /** Completes the calls that have timed out. */
   expire(nowMs: number): void {
     for (const [group, lanes] of this.#lanes) {
       let open = 0
@@ -115,7 +115,7 @@ export class Matcher {
       this.#lanes.set(group, lanes)
     }
     const number = peer * LANES + (LANE_OF[kind] as number)
-    // A group has few peers, and most of them one or two lanes.
+    // Linear search suffices: a group has few peers, each with one or two lanes.
     for (const lane of lanes) if (lane.number === number) return lane
     const lane: Lane = { number, first: NOBODY, last: NOBODY, length: 0 }
     lanes.push(lane)
@@ -123,7 +123,7 @@ export class Matcher {
   }
 
   #sent(lane: Lane, note: Note): void {
-    // A transfer has no answer of its own: the vote that follows is one.
+    // TimeoutNow has no response.
     if (note.failed || note.kind === RPC_KIND.TimeoutNow) {
       this.#tell(note, Number.NaN, note.failed ? ERROR.notSent : ERROR.none)
       return
@@ -132,15 +132,15 @@ export class Matcher {
     if (lane.length > LANE_CALLS_MAX) this.#lost(lane, lane.first, NOBODY)
   }
 
-  /** The logs match up to the index: everything that ends there or before has been taken. */
+  /** A successful append response acknowledges all calls that end at or before its index. */
   #acknowledged(lane: Lane, { index, atMs }: Note): void {
     while (lane.first !== NOBODY && this.#calls.index(lane.first) <= index)
       this.#answered(lane, lane.first, NOBODY, atMs, ERROR.none)
   }
 
   /**
-   * A rejection names what stands before the entries that did not fit. The answer to a heartbeat, which has none, carries its read round; heartbeats before it were
-   * lost, and end when their time is over.
+   * Completes the one call that a response identifies. A rejection carries the call's previous log index, and a
+   * heartbeat response carries its read round. Earlier unanswered heartbeats are left to time out.
    */
   #named(lane: Lane, { index, atMs }: Note, error: number): void {
     const calls = this.#calls

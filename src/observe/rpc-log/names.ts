@@ -1,7 +1,7 @@
-/** The names of stores by number, for rows of one size: a JSON list beside them that only grows. */
+/** Interns store ids as numbers, so that rows have a fixed size. The table is an append-only JSON array. */
 import { readFile, rename, writeFile } from 'node:fs/promises'
 
-/** Numbers have two bytes. */
+/** Rows store the number in two bytes. */
 const NAMES_MAX = 65_535
 
 export class Names {
@@ -33,7 +33,7 @@ export class Names {
     return this.#names[number] ?? '?'
   }
 
-  /** Before the rows that need them. */
+  /** Must be called before writing rows that use new names. */
   async save(): Promise<void> {
     if (!this.#isDirty || this.#path === undefined) return
     this.#isDirty = false
@@ -47,7 +47,7 @@ async function readNames(path: string): Promise<string[]> {
     const names: unknown = JSON.parse(await readFile(path, 'utf8'))
     return Array.isArray(names) && names.every((name) => typeof name === 'string') ? names : []
   } catch (error) {
-    // Rows without their names are still worth keeping.
+    // Keep the rows even if the name table is missing or corrupt.
     if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT') return []
     throw error
   }

@@ -1,4 +1,4 @@
-/** What the hot path noted of a message, as the rest of the RPC log takes it. Such objects are made once and filled again and again. */
+/** A message as recorded on the hot path. Instances are reused to avoid allocation. */
 export interface Note {
   kind: number
   peer: number

@@ -1,13 +1,10 @@
-/**
- * Calls that wait for an answer, in columns: lanes of them, each a chain in the order in which they were sent. No object exists per call. Which answer ends which
- * call is decided by the matcher.
- */
+/** Outstanding calls, stored in typed arrays to avoid an object per call. Each lane is a linked list in send order. */
 import type { Note } from './note.ts'
 
 export interface Lane {
-  /** Says peer and kinds. */
+  /** Encodes the peer and the message kind. */
   readonly number: number
-  /** Positions of the oldest and the newest call; NOBODY where the lane is empty. */
+  /** The slots of the oldest and newest call, or NO_SLOT if the lane is empty. */
   first: number
   last: number
   length: number
@@ -28,7 +25,7 @@ const CALLS = 256
 
 export class OpenCalls {
   #fields = new Float64Array(CALLS * FIELDS)
-  /** The next younger call of the lane, or the next free place. */
+  /** Links each slot to the next call in its lane, or to the next free slot. */
   #next = new Int32Array(CALLS)
   #free = NOBODY
   #used = 0
@@ -38,7 +35,7 @@ export class OpenCalls {
     return this.#length
   }
 
-  /** The next younger call of the same lane. */
+  /** Returns the next call in the same lane. */
   after(at: number): number {
     return this.#next[at] as number
   }
@@ -59,7 +56,7 @@ export class OpenCalls {
     return this.#fields[at * FIELDS + SENT_MS] as number
   }
 
-  /** What is sent now is the youngest of its lane. */
+  /** Appends a call to its lane. */
   push(lane: Lane, note: Note): void {
     const at = this.#place()
     const fields = this.#fields
@@ -80,7 +77,7 @@ export class OpenCalls {
     this.#length++
   }
 
-  /** Takes a call out, whose elder in the lane is `before` (NOBODY for the oldest), and says in `call` what it was. */
+  /** Unlinks a call and copies it into `call`. `before` is its predecessor, or NO_SLOT for the first. */
   remove(lane: Lane, at: number, before: number, call: Note): void {
     const fields = this.#fields
     const from = at * FIELDS

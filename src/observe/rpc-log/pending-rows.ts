@@ -1,9 +1,9 @@
-/** Rows that wait to be written, as bytes from the start: what becomes of a message is written into them when it is known, and nothing else is kept of it. */
+/** The write buffer of the RPC log. Completed calls are encoded into it immediately, so no objects are retained. */
 import type { EndedCall } from './call.ts'
 import { ROW_BYTES, writeRow } from './row.ts'
 
 const ROWS_MIN = 256
-/** Rows that wait while the disk is busy. */
+/** Bounds the buffer while the disk is busy. */
 const ROWS_MAX = 65_536
 
 export class PendingRows {
@@ -12,7 +12,7 @@ export class PendingRows {
   #rows = 0
   #sequence: number
 
-  /** `sequence` is that of the first row that is added. */
+  /** `sequence` is the number of the first row to be added. */
   constructor(sequence: number) {
     this.#sequence = sequence
   }
@@ -21,7 +21,7 @@ export class PendingRows {
     return this.#rows === 0
   }
 
-  /** False: there is no room. `from` and `to` are the numbers of names. */
+  /** Returns false if the buffer is full. `from` and `to` are interned store ids. */
   add(call: EndedCall, wallMs: number, from: number, to: number): boolean {
     if (this.#rows * ROW_BYTES === this.#bytes.length) {
       if (this.#rows >= ROWS_MAX) return false
@@ -33,10 +33,10 @@ export class PendingRows {
     return true
   }
 
-  /** Hands out what waits; it belongs to the caller. */
+  /** Returns the buffered rows and transfers their ownership to the caller. */
   take(): Buffer {
     const rows = this.#bytes.subarray(0, this.#rows * ROW_BYTES)
-    // There will probably be as many again.
+    // Expect the next batch to have a similar size.
     this.#use(room(Math.max(ROWS_MIN, this.#rows)))
     this.#rows = 0
     return rows
@@ -48,7 +48,7 @@ export class PendingRows {
   }
 }
 
-/** Rows are written whole, so what was there does not matter. */
+/** Uninitialised memory is safe, because every byte of a row is written. */
 function room(rows: number): Buffer {
   return Buffer.allocUnsafeSlow(rows * ROW_BYTES)
 }

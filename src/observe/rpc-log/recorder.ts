@@ -1,12 +1,12 @@
 /**
- * The hot end of the RPC log: a ring of numbers that is made once. Noting a message is eight stores into an array, and a look at the clock serves all messages of a
- * frame or turn; the reader of the ring does the rest, later. When nobody does in time, messages go unnoted, and that is counted.
+ * The hot-path buffer of the RPC log: a preallocated ring of numbers. Recording a message takes eight array writes, and
+ * the clock is read once per frame or turn. If the ring is not drained in time, messages are dropped and counted.
  */
 import type { Clock, RpcKind, RpcRecorder } from '../../base/index.ts'
 import { type Note, newNote } from './note.ts'
 
 const FIELDS = 9
-/** Some tenths of a second of the busiest store; a bit more than a megabyte. A power of two. */
+/** A power of two. Takes about 1 MB, and holds a few hundred milliseconds of peak traffic. */
 const ROWS = 16_384
 
 export class Recorder implements RpcRecorder {
@@ -18,13 +18,13 @@ export class Recorder implements RpcRecorder {
   readonly #names: string[] = []
   readonly #note: Note = newNote()
   #first = 0
-  /** Notes in the ring; the newest `unstamped` of them have no time yet. */
+  /** The number of rows in the ring. The newest `#unstamped` rows have no timestamp yet. */
   #count = 0
   #unstamped = 0
   #isHastened = false
   dropped = 0
 
-  /** `hasten` is called once when the ring is half full, until it is emptied. `rows` is a power of two. */
+  /** `requestDrain` is called when the ring is half full, at most once per drain. `rows` must be a power of two. */
   constructor(clock: Clock, hasten: () => void, rows: number = ROWS) {
     this.#clock = clock
     this.#hasten = hasten
@@ -32,7 +32,7 @@ export class Recorder implements RpcRecorder {
     this.#fields = new Float64Array(rows * FIELDS)
   }
 
-  /** Names of peers, by their number. */
+  /** Peer ids, indexed by their number. */
   get names(): readonly string[] {
     return this.#names
   }
@@ -81,7 +81,7 @@ export class Recorder implements RpcRecorder {
     this.#hasten()
   }
 
-  /** Hands out what was noted and stamped, oldest first. The object is the same each time. */
+  /** Passes each timestamped row to `take`, oldest first, in a reused object. */
   empty(take: (note: Note) => void): void {
     const fields = this.#fields
     const note = this.#note

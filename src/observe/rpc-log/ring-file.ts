@@ -1,8 +1,15 @@
 /**
- * A file of rows of one size that overwrites its oldest: the row with sequence n has its place at n modulo the capacity. A row that a crash tore fails its
- * checksum and does not exist. With another capacity the file is written anew with the newest rows. Without a path it lives in memory.
+ * A ring file of fixed-size rows, with row n at position `n % capacity`. A torn row fails its checksum and reads as
+ * absent. If the capacity changes, the file is rewritten with the newest rows. Without a path, the ring is kept in
+ * memory.
  *
- *   0   4  "FRPC"     4  4  format: 2     8  4  bytes of a row     12  4  capacity in rows     16  48  0     64  rows
+ *     offset  bytes
+ *     0       4      "FRPC"
+ *     4       4      format: 2
+ *     8       4      bytes per row
+ *     12      4      capacity in rows
+ *     16      48     zero
+ *     64             rows
  */
 import { type FileHandle, open, readFile, rename, writeFile } from 'node:fs/promises'
 import { Beginning } from '../beginning.ts'
@@ -12,7 +19,7 @@ const HEADER_BYTES = 64
 const FORMAT = 2
 const BLOCK_ROWS = 2_048
 
-/** What rows are kept in. */
+/** A file or a memory buffer. */
 interface DiskReserve {
   read(position: number, bytes: number): Promise<Buffer>
   write(position: number, bytes: Buffer): Promise<void>
@@ -22,9 +29,9 @@ interface DiskReserve {
 export class RingFile {
   readonly capacity: number
   readonly #room: DiskReserve
-  /** Of the next row. */
+  /** The sequence number of the next row. */
   #next: number
-  /** The latest time in each run of `BLOCK_ROWS` sequences, so that a search by time need not read them all. */
+  /** The maximum timestamp in each block of `BLOCK_ROWS` rows, which lets a time search skip blocks. */
   readonly #latestMs = new Map<number, number>()
 
   private constructor(room: DiskReserve, capacity: number, next: number) {
@@ -33,7 +40,7 @@ export class RingFile {
     this.#next = next
   }
 
-  /** Rejects with the file system's error. A file that is none of ours is replaced. */
+  /** Replaces a file with an unknown format. Rejects with a file system error. */
   static async open(path: string | undefined, capacity: number): Promise<RingFile> {
     if (path === undefined) return new RingFile(memoryRoom(capacity * ROW_BYTES), capacity, 1)
     const { rows, isCurrent } = await readAll(path, capacity)
@@ -48,17 +55,17 @@ export class RingFile {
     return this.#next
   }
 
-  /** Rows that are there, as far as their number tells. */
+  /** The row count, including any torn rows. */
   get rows(): number {
     return Math.min(this.#next - 1, this.capacity)
   }
 
-  /** Appends rows that carry the sequences from `next` on. */
+  /** The rows' sequence numbers must start at `next`. */
   async append(rows: Buffer): Promise<void> {
     const view = viewOf(rows)
     for (let at = 0; at < rows.length; at += ROW_BYTES) this.#noteTime(this.#next + at / ROW_BYTES, readTime(view, at))
     let first = this.#next
-    // More than the whole ring: the oldest of them would be overwritten at once.
+    // If the batch exceeds the capacity, skip the rows that it would overwrite itself.
     const skipped = Math.max(0, rows.length / ROW_BYTES - this.capacity)
     let from = skipped * ROW_BYTES
     first += skipped
@@ -76,7 +83,7 @@ export class RingFile {
     }
   }
 
-  /** Newest first, until `visit` says false. */
+  /** Visits rows newest first, until `visit` returns false. */
   async backward(visit: (row: Row) => boolean): Promise<void> {
     let end = this.#next
     const begin = this.#first
@@ -88,7 +95,7 @@ export class RingFile {
     }
   }
 
-  /** The sequence from which on everything was written since a moment; undefined when nothing was. Both in milliseconds since 1970. */
+  /** Returns the sequence number of the first row since `sinceMs`, if any. Times are in Unix milliseconds. */
   async since(sinceMs: number, nowMs: number): Promise<number | undefined> {
     const beginning = new Beginning<number>(sinceMs, nowMs)
     const end = this.#next
@@ -102,7 +109,7 @@ export class RingFile {
         first = blockEnd
         continue
       }
-      // The end of the file may cut through it.
+      // A block may wrap around the end of the file.
       const count = Math.min(blockEnd - first, this.capacity - (first % this.capacity))
       const rows = await this.#read(first, count)
       if (rows.some(({ sequence, wallMs }) => beginning.visit(sequence, wallMs))) return beginning.place
@@ -111,7 +118,7 @@ export class RingFile {
     return beginning.place
   }
 
-  /** The oldest that is not overwritten. */
+  /** The oldest retained sequence number. */
   get #first(): number {
     return Math.max(1, this.#next - this.capacity)
   }
@@ -122,13 +129,13 @@ export class RingFile {
     if (latestMs === undefined || wallMs > latestMs) this.#latestMs.set(block, wallMs)
   }
 
-  /** Those of `count` rows that are there; they stand in one piece. */
+  /** Reads the valid rows of a range that does not wrap around. */
   async #read(first: number, count: number): Promise<Row[]> {
     const view = viewOf(await this.#room.read((first % this.capacity) * ROW_BYTES, count * ROW_BYTES))
     const rows: Row[] = []
     for (let i = 0; i < count; i++) {
       const row = readRow(view, i * ROW_BYTES)
-      // Overwritten while this was reading, or torn.
+      // Skip rows that are torn or were overwritten during the read.
       if (row !== undefined && row.sequence === first + i) rows.push(row)
     }
     return rows
@@ -148,7 +155,7 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-/** All whole rows in the order of their sequence. */
+/** Returns all valid rows in sequence order. */
 async function readAll(path: string, capacity: number): Promise<{ rows: FoundRow[]; isCurrent: boolean }> {
   let bytes: Buffer
   try {
@@ -185,7 +192,7 @@ async function rewrite(path: string, capacity: number, rows: readonly FoundRow[]
     rowBytes.copy(bytes, at)
     end = Math.max(end, at + ROW_BYTES)
   }
-  // What was never written need not be in the file.
+  // Omit the unused tail.
   await writeFile(`${path}.new`, bytes.subarray(0, end))
   await rename(`${path}.new`, path)
 }

@@ -1,24 +1,24 @@
 /**
- * The bytes of one row of the RPC log on disk, little-endian:
+ * The disk format of an RPC log row (offset, bytes), little-endian:
  *
- *   0   4  sum over the rest                 40  4  entries
- *   4   1  type (order of CALL_TYPES)        44  4  bytes
- *   5   1  1 for heartbeats                  48  4  latency in microseconds, 2^32 - 1 for none
- *   6   1  error (order of CALL_ERRORS)      52  2  number of the sender's name
- *   7   1  0                                 54  2  number of the receiver's name
- *   8   8  sequence, from 1                  56  8  0
- *   16  8  when it was sent, ms since 1970
- *   24  8  term
- *   32  8  group
+ *     0   4  checksum of the rest              40  4  entries
+ *     4   1  type (index into CALL_TYPES)      44  4  bytes
+ *     5   1  1 for a heartbeat                 48  4  latency in microseconds; 2^32 - 1 for none
+ *     6   1  error (index into CALL_ERRORS)    52  2  interned sender id
+ *     7   1  zero                              54  2  interned receiver id
+ *     8   8  sequence number, from 1           56  8  zero
+ *     16  8  send time in Unix milliseconds
+ *     24  8  term
+ *     32  8  group
  *
- * The sum is one of 32 bits over the other 15 words, each rotated and multiplied into it: a row is written for every message, so it has to be cheap, and
- * it only has to tell rows that a crash tore.
+ * The checksum is a rotate-and-multiply hash of the other 15 words. It must be cheap, because every message produces a
+ * row, and it only needs to detect torn writes.
  */
 import type { EndedCall } from './call.ts'
 
 export const ROW_BYTES = 64
 const NO_LATENCY = 0xffffffff
-/** Further from 1970 there are no dates (ECMA-262, time values and time range). */
+/** The largest valid Date value (ECMA-262, "Time Values and Time Range"). */
 const DATE_MS_MAX = 8.64e15
 
 export interface Row {
@@ -46,7 +46,7 @@ export function writeRow(
   to: number,
 ): void {
   const { latencyMs } = call
-  // NaN, which stands for no answer, is not below any limit.
+  // NaN, which means no response, fails this comparison.
   const latencyUs = latencyMs >= 0 ? Math.min(NO_LATENCY - 1, Math.round(latencyMs * 1000)) : NO_LATENCY
   target.setUint32(offset + 4, call.type | (call.heartbeat ? 1 << 8 : 0) | (call.error << 16), true)
   target.setFloat64(offset + 8, sequence, true)
@@ -61,12 +61,12 @@ export function writeRow(
   target.setUint32(offset, sumOf(target, offset), true)
 }
 
-/** When the call of a row was sent, in milliseconds since 1970. The row must be whole. */
+/** Returns a row's send time without validating the row. */
 export function readTime(source: DataView, offset: number): number {
   return source.getFloat64(offset + 16, true)
 }
 
-/** Undefined for what was never written, was torn, or has no place in time. */
+/** Returns undefined for an unwritten or torn row, or one with an invalid timestamp. */
 export function readRow(source: DataView, offset: number): Row | undefined {
   if (offset + ROW_BYTES > source.byteLength) return undefined
   if (source.getUint32(offset, true) !== sumOf(source, offset)) return undefined
@@ -89,7 +89,10 @@ export function readRow(source: DataView, offset: number): Row | undefined {
   }
 }
 
-/** Each step is reversible, so damage within one word never goes unnoticed. The factor is that of FNV-1a; the start makes the sum of zeros another number than zero. */
+/**
+ * Each step is reversible, so corruption within one word is always detected. The multiplier is the FNV prime. The
+ * non-zero seed makes an all-zero row invalid.
+ */
 export function sumOf(view: DataView, offset: number): number {
   let sum = ROW_BYTES
   for (let at = offset + 4; at < offset + ROW_BYTES; at += 4)

@@ -1,6 +1,7 @@
 /**
- * The log of messages between stores: takes notes from the hot path, matches answers now and then, and keeps what came of each in a bounded ring on disk. It
- * records what this store sends; answers come to the one who asked. Heartbeats have a ring of their own, so that they push nothing else out.
+ * The RPC log records the Raft messages that this store sends. It periodically drains the hot-path buffer, matches
+ * responses, and writes the results to a ring file. Heartbeats use a separate ring so that they do not evict other
+ * calls.
  */
 import { mkdir } from 'node:fs/promises'
 import path from 'node:path'
@@ -17,18 +18,18 @@ import type { Row } from './row.ts'
 export interface RpcLogOptions {
   readonly store: string
   readonly clock: Clock
-  /** Undefined keeps it in memory. */
+  /** If undefined, the log is kept in memory. */
   readonly directory: string | undefined
   readonly maxRows: number
-  /** Told once when the log can no longer be written; it goes on without. */
+  /** Called once after a write error, which disables further recording. */
   readonly onFailure?: (error: Error) => void
 }
 
-/** The recorder asks for more where much is noted, and who reads has it emptied first. */
+/** The buffer is also drained when it is half full, and before each query. */
 const EMPTY_EVERY_MS = 1_000
 const HEARTBEAT_SHARE = 10
 const ROWS_MIN = 16
-/** Rows stand in the order in which calls ended: an unanswered one ends this much after it began. */
+/** Rows are ordered by completion, so a call that timed out can appear this long after its send time. */
 const DISORDER_MS = 15_000
 
 interface Track {
@@ -43,9 +44,9 @@ export class RpcLog {
   readonly #heartbeats: Track
   readonly #recorder: Recorder
   readonly #matcher: Matcher
-  /** What the machine's clock is ahead of the monotonic one; looked at again and again, because clocks are set. */
+  /** Wall time minus monotonic time. Refreshed periodically, because the wall clock can change. */
   #wallOffsetMs: number
-  /** Numbers of names on disk: this store's own, and those of its peers by the recorder's number. */
+  /** The interned ids of this store and, indexed by the recorder's numbering, of its peers. */
   readonly #from: number
   readonly #to: number[] = []
   #timer: Timer | undefined
@@ -68,7 +69,7 @@ export class RpcLog {
     this.#arm()
   }
 
-  /** Rejects with the file system's error when the directory cannot be used. */
+  /** Rejects with a file system error if the directory is unusable. */
   static async open(options: RpcLogOptions): Promise<RpcLog> {
     const { directory, maxRows } = options
     const at = (name: string): string | undefined => (directory === undefined ? undefined : path.join(directory, name))
@@ -79,12 +80,11 @@ export class RpcLog {
     return new RpcLog(options, await Names.open(at('names.json')), calls, heartbeats)
   }
 
-  /** For the store's loop. */
   get recorder(): RpcRecorder {
     return this.#recorder
   }
 
-  /** Messages that found no room on their way here. */
+  /** The number of messages dropped because a buffer was full or the log had failed. */
   get dropped(): number {
     return this.#dropped + this.#recorder.dropped
   }
@@ -93,7 +93,7 @@ export class RpcLog {
     return this.#calls.ring.rows
   }
 
-  /** The newest `limit` calls that pass, newest first. */
+  /** Returns the newest `limit` matching calls, newest first. */
   async query(filter: CallFilter, limit: number): Promise<Call[]> {
     const rows: Row[] = []
     await this.#visit(filter, limit, (row) => rows.push(row))
@@ -102,34 +102,34 @@ export class RpcLog {
       .map((row) => this.#call(row))
   }
 
-  /** Figures over everything that passes. */
+  /** Aggregates all matching calls. */
   async stats(filter: CallFilter): Promise<CallStats> {
     const builder = new StatsBuilder()
     await this.#visit(filter, Number.POSITIVE_INFINITY, (row) => builder.add(this.#call(row)))
     return builder.finish({ rows: this.rows, rowsMax: this.#calls.ring.capacity, dropped: this.dropped })
   }
 
-  /** Writes what was noted. Calls that still wait for an answer are lost with the process. */
+  /** Writes the completed calls and discards outstanding ones. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#empty()
     this.#isClosed = true
     this.#timer?.cancel()
     await this.#writing
-    // What was noted just as a write came to its end has not been taken along by it.
+    // Rows added just as the last write finished are still pending.
     if (!this.#hasFailed) await this.#write()
     await this.#calls.ring.close()
     await this.#heartbeats.ring.close()
   }
 
-  /** Where the log ends: everything noted so far is in front of that. */
+  /** Flushes the log and returns its end position. */
   async end(): Promise<CallPosition> {
     this.#empty()
     await this.#writing
     return { calls: this.#calls.ring.next - 1, heartbeats: this.#heartbeats.ring.next - 1 }
   }
 
-  /** Newest first within each ring. */
+  /** Visits matching rows, newest first within each ring. */
   async #visit(filter: CallFilter, limit: number, take: (row: Row) => void): Promise<void> {
     await this.end()
     const { sinceMs, between } = filter
@@ -154,7 +154,8 @@ export class RpcLog {
       (types === undefined || types.includes(typeOf(row))) &&
       (group === undefined || row.group === group) &&
       (peer === undefined || this.#names.name(row.from) === peer || this.#names.name(row.to) === peer) &&
-      // It ended since, and was sent before. What looks older still was noted while the clock was wrong.
+      // Exclude calls sent shortly before `sinceMs`. A much older timestamp at this position means that the clock was
+      // wrong.
       (sinceMs === undefined || row.wallMs >= sinceMs || row.wallMs < sinceMs - DISORDER_MS)
     )
   }
@@ -198,7 +199,7 @@ export class RpcLog {
         this.#isBusy = false
       },
       (error: unknown) => {
-        // A full or broken disk ends the store elsewhere; here it ends only the log.
+        // A disk error here disables only the RPC log. The storage layer decides whether the store must stop.
         this.#isBusy = false
         this.#hasFailed = true
         this.#options.onFailure?.(error instanceof Error ? error : new Error(String(error)))
@@ -233,8 +234,8 @@ function typeOf({ type }: Row): Call['type'] {
 }
 
 /**
- * By the time at which each was sent. Rows come newest first within each ring; one that claims to be much later than the one written after it was noted
- * before the clock was set back, and so were all in front of it.
+ * Sorts by send time, correcting for a clock that was set back. Input is newest first within each ring. If a row's
+ * timestamp is much later than its successor's, that row and all older ones predate the clock change.
  */
 function newestFirst(rows: readonly Row[]): Row[] {
   let before: Row | undefined

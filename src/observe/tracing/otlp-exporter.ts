@@ -1,25 +1,25 @@
 /**
- * Sends spans to a collector as OTLP over HTTP, with OpenTelemetry's own libraries. They are loaded here, when somebody wants traces, and nowhere else; batching,
- * retries and the bound on what waits are theirs.
+ * Exports spans over OTLP/HTTP. The OpenTelemetry libraries provide batching, retries and the queue limit. They are
+ * imported only here, and only when tracing is enabled.
  */
 import type { SpanRecord } from '../../base/index.ts'
 import type { SpanExporter } from './request-tracer.ts'
 
 export interface OtlpOptions {
-  /** Of the collector, such as `http://127.0.0.1:4318`; without a path, `/v1/traces` is meant. */
+  /** The collector's URL, such as `http://127.0.0.1:4318`. `/v1/traces` is appended if it is missing. */
   readonly url: string
   readonly store: string
   readonly version: string
-  /** What is added to the clock of spans to get milliseconds since 1970. */
+  /** Added to span times to obtain Unix milliseconds. */
   readonly wallOffsetMs: number
 }
 
 const TRACES_PATH = '/v1/traces'
 const EXPORT_EVERY_MS = 1_000
 const EXPORT_TIMEOUT_MS = 5_000
-/** Then spans are lost; the traced requests of some seconds. */
+/** Holds a few seconds of traced requests. Further spans are dropped. */
 const QUEUE_MAX = 4_096
-/** Of OpenTelemetry's API: the numbers are its protocol. */
+/** Enum values of the OpenTelemetry API. */
 const KINDS = { internal: 0, server: 1, client: 2 } as const
 const STATUS_UNSET = 0
 const STATUS_ERROR = 2
@@ -27,7 +27,7 @@ const SAMPLED = 1
 
 const NEEDED = ['api', 'exporter-trace-otlp-http', 'resources', 'sdk-trace'].map((name) => `@opentelemetry/${name}`)
 
-/** Rejects with what to install when the libraries are not there. */
+/** Rejects with installation instructions if the libraries are missing. */
 export async function openOtlpExporter(options: OtlpOptions): Promise<SpanExporter> {
   const { BatchSpanProcessor, OTLPTraceExporter, resourceFromAttributes } = await loadLibraries()
   const processor = new BatchSpanProcessor({
@@ -73,7 +73,7 @@ export async function openOtlpExporter(options: OtlpOptions): Promise<SpanExport
     },
     close: () =>
       processor.shutdown().catch(() => {
-        // The collector is not there; that must not keep a store from stopping.
+        // An unreachable collector must not block shutdown.
       }),
   }
 }
@@ -87,7 +87,7 @@ async function loadLibraries() {
     ])
     return { OTLPTraceExporter, BatchSpanProcessor, resourceFromAttributes }
   } catch (error) {
-    // They are optional: most stores run without.
+    // The packages are optional peer dependencies.
     throw new Error(`tracing needs packages that are not installed: npm install ${NEEDED.join(' ')}`, {
       cause: error,
     })

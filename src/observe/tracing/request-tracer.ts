@@ -1,13 +1,13 @@
 /**
- * Decides which requests are traced and gives their spans identities; what becomes of ended spans is the exporter's business. A caller that says it traces is
- * followed. Requests of others are traced by a share of them, and never more than a few a second, so that tracing stays cheap however busy the store is.
+ * Samples requests and generates trace and span ids. A caller's sampling decision is honoured. Other requests are
+ * sampled by ratio, with a rate limit that keeps tracing cheap under load.
  */
 import type { Clock, Random, SpanRecord, TraceContext, Tracer } from '../../base/index.ts'
 
-/** Takes ended spans; never waits and never fails. */
+/** Receives completed spans. `export` must not block or throw. */
 export interface SpanExporter {
   export(span: SpanRecord): void
-  /** Hands over what waits. */
+  /** Flushes queued spans. */
   close(): Promise<void>
 }
 
@@ -15,7 +15,7 @@ export interface RequestTracerOptions {
   readonly clock: Clock
   readonly random: Random
   readonly exporter: SpanExporter
-  /** Of the requests whose callers do not trace, 0 to 1. */
+  /** The fraction of requests without a trace parent to sample, from 0 to 1. */
   readonly ratio: number
 }
 
@@ -60,7 +60,7 @@ export class RequestTracer implements Tracer {
     return { traceId, spanId: this.#word() + this.#word() }
   }
 
-  /** Eight hex digits, never all zero: identities of zeros mean none. */
+  /** Returns eight hex digits. Never returns zero, because an all-zero id is invalid. */
   #word(): string {
     return (this.#options.random.below(0xffffffff) + 1).toString(16).padStart(8, '0')
   }

@@ -1,13 +1,11 @@
-/**
- * Network addresses in configuration: where a gateway listens, where brokers are. Only their form is checked here, nothing is resolved.
- */
+/** Syntax checks for gateway and broker addresses. No names are resolved. */
 import { parseBrokerAddress } from '../../transport/index.ts'
 
 export interface Listen {
   readonly host: string
-  /** 0 takes any free port. */
+  /** 0 selects any free port. */
   readonly port: number
-  /** As it was written; also the store's address in the shard map. */
+  /** The original text, which is also the store's address in the shard map. */
   readonly text: string
 }
 
@@ -15,24 +13,23 @@ const BRACKETED = /^\[([0-9A-Za-z:.%]+)\](?::([0-9]{1,5}))?$/
 const PLAIN = /^([A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?)(?::([0-9]{1,5}))?$/
 const PORT_MAX = 65_535
 
-/** The parts of `host:port` or `[::1]:port`; undefined when it is neither. */
+/** Parses `host:port` or `[::1]:port`. Returns undefined for other input. */
 export function parseListen(value: unknown): Listen | undefined {
   if (typeof value !== 'string') return undefined
   const parts = parseHostPort(value)
   return parts?.port === undefined ? undefined : { host: parts.host, port: parts.port, text: value }
 }
 
-/** Whether only this machine can reach it. A name counts only where every system resolves it so. */
+/** Recognises loopback addresses and `localhost`. Other names could resolve to anything. */
 export function isLoopbackHost(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\.[0-9]+\.[0-9]+\.[0-9]+$/.test(host)
 }
 
-/** Whether `value` says where a NATS server is; see `parseBrokerAddress`. */
 export function isBrokerAddress(value: unknown): value is string {
   return typeof value === 'string' && typeof parseBrokerAddress(value) !== 'string'
 }
 
-/** The address without the credentials it may carry. */
+/** Redacts any credentials in an address. */
 export function withoutCredentials(address: string): string {
   return address.replace(/^([a-z]+:\/\/)?.*@/i, '$1<redacted>@')
 }

@@ -1,7 +1,4 @@
-/**
- * A configuration file out of settings given as texts, for programs that write one for a person to go on with. The text that comes out is read again before
- * anybody sees it; where it goes is the caller's.
- */
+/** Generates the text of a commented configuration file, and verifies that it parses to the intended configuration. */
 import { isDeepStrictEqual } from 'node:util'
 import { assert } from '../../base/index.ts'
 import { type LoadResult, loadConfig } from './load.ts'
@@ -11,12 +8,12 @@ import type { Config } from './schema.ts'
 import { getAt, SETTINGS } from './settings.ts'
 
 export interface ComposeOptions {
-  /** Dotted names and texts, as `--set` takes them. */
+  /** Unparsed values by setting name, as in `--set`. */
   readonly flags: Readonly<Record<string, string>>
-  /** Dotted names of what is written also where it is at its default. */
+  /** Settings to write even if they have their default values. */
   readonly always: readonly string[]
   readonly heading: string
-  /** By dotted name of a setting or a section. */
+  /** Keyed by setting or section name. */
   readonly comments: Readonly<Record<string, string>>
 }
 
@@ -26,7 +23,7 @@ export type Composed =
       /** YAML. */
       readonly text: string
       readonly config: Config
-      /** Whether something in it is never shown elsewhere. */
+      /** Whether the text contains values that are normally redacted. */
       readonly hasSecrets: boolean
       readonly warnings: readonly string[]
     }
@@ -47,8 +44,8 @@ export function composeFile({ flags, always, heading, comments }: ComposeOptions
   )
   const text = formatSettings(settings, heading, comments)
   const readBack = loadConfig({ text, env: {} })
-  assert(readBack.ok, `the written configuration is refused: ${readBack.ok ? '' : readBack.errors.join('; ')}`)
-  assert(isDeepStrictEqual(readBack.config, config), 'the written configuration reads back as another one')
+  assert(readBack.ok, `the generated configuration is invalid: ${readBack.ok ? '' : readBack.errors.join('; ')}`)
+  assert(isDeepStrictEqual(readBack.config, config), 'the generated configuration does not round-trip')
   const hasSecrets = written.some((setting) => {
     const value = getAt(config, setting.name)
     return !isDeepStrictEqual(redactValue(setting, value), value)

@@ -1,6 +1,4 @@
-/**
- * What must hold between settings that are each fine by themselves, and what is allowed but worth a word.
- */
+/** Validates combinations of settings, and warns about valid but risky ones. */
 
 import { type BrokerAddress, findUnusableKey, parseBrokerAddress } from '../../transport/index.ts'
 import { isLoopbackHost, withoutCredentials } from './address.ts'
@@ -8,13 +6,13 @@ import type { Config } from './schema.ts'
 import { tokenContradictions } from './tokens.ts'
 import { formatBytes } from './units.ts'
 
-/** A sentence about the setting `name`. */
+/** A problem with a setting. `sentence` is printed after its name. */
 export interface Finding {
   readonly name: string
   readonly sentence: string
 }
 
-/** Contradictions: the process must not start with them. */
+/** Returns the conflicts that prevent startup. */
 export function contradictions(config: Config): Finding[] {
   return [
     ...clusterContradictions(config),
@@ -29,14 +27,14 @@ function clusterContradictions({ cluster, raft }: Config): Finding[] {
   const { stores, replicas } = cluster.bootstrap
   const repeated = stores.find((store, index) => stores.indexOf(store) !== index)
   if (repeated !== undefined) {
-    findings.push({ name: 'cluster.bootstrap.stores', sentence: `names ${repeated} twice; expected each store once` })
+    findings.push({ name: 'cluster.bootstrap.stores', sentence: `must list each store once, but lists ${repeated} twice` })
   }
   if (replicas > stores.length) {
-    const sentence = `is ${replicas}, but cluster.bootstrap.stores names ${stores.length}; expected at most one replica for each store`
+    const sentence = `is ${replicas}, but must not exceed the number of cluster.bootstrap.stores (${stores.length})`
     findings.push({ name: 'cluster.bootstrap.replicas', sentence })
   }
   if (raft.heartbeatTicks >= raft.electionTicks) {
-    const sentence = `is ${raft.heartbeatTicks}; expected less than raft.electionTicks, which is ${raft.electionTicks}`
+    const sentence = `is ${raft.heartbeatTicks}, but must be less than raft.electionTicks (${raft.electionTicks})`
     findings.push({ name: 'raft.heartbeatTicks', sentence })
   }
   return findings
@@ -50,32 +48,32 @@ function transportContradictions({ transport }: Config): Finding[] {
   )
   const [first, second] = given
   if (first !== undefined && second !== undefined) {
-    findings.push({ name: second, sentence: `is given beside ${first}; expected one kind of credentials` })
+    findings.push({ name: second, sentence: `must not be combined with ${first}; use one kind of credentials` })
   }
   if (password !== undefined && user === undefined) {
-    findings.push({ name: 'transport.password', sentence: 'is given without transport.user; expected both' })
+    findings.push({ name: 'transport.password', sentence: 'requires transport.user' })
   }
   const unusable = findUnusableKey({ clusterKey, clusterKeyAccepted })
   if (unusable !== undefined) findings.push({ name: `transport.${unusable.name}`, sentence: unusable.why })
   const addresses = brokerAddresses(transport)
   if (tls === null && addresses.some((address) => address.isEncrypted)) {
-    const sentence = 'is null, which refuses encryption, and a tls:// address of transport.servers insists on it'
+    const sentence = 'must not be null (TLS disabled) when transport.servers has a tls:// address'
     findings.push({ name: 'transport.tls', sentence })
   }
   if (embedded !== true) return findings
   if (addresses[0]?.isEncrypted === true) {
-    const sentence = 'is true at a tls:// address, but the embedded broker has no TLS; use a nats-server'
+    const sentence = 'must not be true with a tls:// address: the embedded broker has no TLS; use a nats-server'
     findings.push({ name: 'transport.embedded', sentence })
   }
   if (tls !== undefined && tls !== null) {
     findings.push({
       name: 'transport.tls',
-      sentence: 'is given, but the embedded broker has no TLS; use a nats-server',
+      sentence: 'must not be set: the embedded broker has no TLS; use a nats-server',
     })
   }
   const foreign = nkey !== undefined ? 'transport.nkey' : creds !== undefined ? 'transport.creds' : undefined
   if (foreign !== undefined) {
-    const sentence = 'is given, but the embedded broker knows only transport.user with a password, or transport.token'
+    const sentence = 'is not supported by the embedded broker; use transport.user with a password, or transport.token'
     findings.push({ name: foreign, sentence })
   }
   return findings
@@ -88,8 +86,8 @@ function brokerAddresses({ servers }: Config['transport']): BrokerAddress[] {
 function sizeContradictions({ placement }: Config): Finding[] {
   const { split, merge } = placement
   if (merge.bytes * 2 <= split.bytes) return []
-  // Two shards just below the limit for merging would make one that is split again at once.
-  const sentence = `is ${formatBytes(merge.bytes)}; expected at most half of placement.split.bytes, which is ${formatBytes(split.bytes)}`
+  // Otherwise, merging two small shards could produce one that is split again immediately.
+  const sentence = `is ${formatBytes(merge.bytes)}, but must be at most half of placement.split.bytes (${formatBytes(split.bytes)})`
   return [{ name: 'placement.merge.bytes', sentence }]
 }
 
@@ -102,46 +100,46 @@ function gatewayContradictions({ gateway }: Config): Finding[] {
     gateway.tls?.caFile === undefined &&
     !gateway.allowAnonymous
   ) {
-    const sentence = `is ${text}, where others can reach it, and gateway.tokens is empty; expected tokens (flotilla token new makes them), client certificates (gateway.tls.caFile), a loopback address, or gateway.allowAnonymous: true where everybody in the network may read and write everything`
+    const sentence = `is ${text}, which is reachable from the network and requires authentication; set gateway.tokens (see flotilla token new) or gateway.tls.caFile, use a loopback address, or set gateway.allowAnonymous: true to give every client full access`
     findings.push({ name: 'gateway.listen', sentence })
   }
   if (gateway.cors.origins.includes('*') && gateway.tokens.length === 0 && !gateway.allowAnonymous) {
     const sentence =
-      'has *, and gateway.tokens is empty, so that every page in a browser of this machine could read and write everything; expected tokens, the origins of the pages that may, or gateway.allowAnonymous: true'
+      'must not contain * while gateway.tokens is empty, because any web page would have full access; add tokens, list specific origins, or set gateway.allowAnonymous: true'
     findings.push({ name: 'gateway.cors.origins', sentence })
   }
   return findings
 }
 
-/** Allowed, but probably not what was meant. */
+/** Returns the warnings that apply to any gateway. */
 export function gatewayAdvice({ gateway }: Config): Finding[] {
   if (isLoopbackHost(gateway.listen.host) || gateway.tokens.length === 0 || gateway.tls !== null) return []
-  const sentence = 'are sent unencrypted; set gateway.tls, unless the network is encrypted or a proxy ends TLS'
+  const sentence = 'are sent unencrypted; set gateway.tls, unless the network is encrypted or a proxy terminates TLS'
   return [{ name: 'gateway.tokens', sentence }]
 }
 
-/** The same for a process with a store. */
+/** Returns all warnings for a store, including those for its gateway. */
 export function advice(config: Config): Finding[] {
   const findings = gatewayAdvice(config)
   const { gateway } = config
   if (['0.0.0.0', '::'].includes(gateway.listen.host)) {
-    const sentence = `is ${gateway.listen.text}, and that is what the others are told; name the address at which this machine is reached`
+    const sentence = `is ${gateway.listen.text}, which is advertised to other stores and clients; use a routable address of this machine`
     findings.push({ name: 'gateway.listen', sentence })
   }
   const { bootstrap } = config.cluster
   findings.push(...embeddedAdvice(config.transport, bootstrap.stores.length))
   if (bootstrap.replicas % 2 === 0) {
-    const sentence = `is ${bootstrap.replicas}; an odd number survives as many losses with one copy less`
+    const sentence = `is ${bootstrap.replicas}; use an odd number, because one replica fewer tolerates as many failures`
     findings.push({ name: 'cluster.bootstrap.replicas', sentence })
   }
   if (!bootstrap.stores.includes(config.store.id)) {
-    const sentence = `is ${config.store.id}, which cluster.bootstrap.stores does not name: it joins a cluster that exists`
+    const sentence = `is ${config.store.id}, which is not in cluster.bootstrap.stores, so it joins an existing cluster`
     findings.push({ name: 'store.id', sentence })
   }
   return findings
 }
 
-/** Where the broker that a store hosts can be reached by others. */
+/** Returns the warnings about an embedded broker on a non-loopback address. */
 function embeddedAdvice(transport: Config['transport'], founders: number): Finding[] {
   const { embedded, servers, user, token } = transport
   if (isLoopbackHost(brokerAddresses(transport)[0]?.host ?? '')) return []
@@ -153,11 +151,11 @@ function embeddedAdvice(transport: Config['transport'], founders: number): Findi
   if (embedded !== true) return []
   const findings: Finding[] = []
   if (user === undefined && token === undefined) {
-    const sentence = `is true at ${first}, where others can reach it, without transport.user or transport.token; whoever reaches it can read and change everything`
+    const sentence = `is true at ${first} without transport.user or transport.token, so any client on the network has full access`
     findings.push({ name: 'transport.embedded', sentence })
   }
   if (founders > 1) {
-    const sentence = `is true, so this process is the broker of ${founders} stores: set it on this one only, and none of them serves while it is away; in production use a nats-server`
+    const sentence = `is true, so this process is the broker of ${founders} stores and a single point of failure; set it on one store only, and use a nats-server in production`
     findings.push({ name: 'transport.embedded', sentence })
   }
   return findings

@@ -1,12 +1,12 @@
 /** The defaults that depend on other settings. */
 import { DEFAULTS } from '../../base/index.ts'
 
-/** By dotted name. `given` is what holds of the settings that they depend on. */
+/** Returns defaults by setting name. `given` looks up the settings that they depend on. */
 export function dependentDefaults(given: (name: string) => unknown): ReadonlyMap<string, unknown> {
   const founders = given('cluster.bootstrap.stores') as readonly string[]
   return new Map<string, unknown>([
     ['store.dir', `./data/${String(given('store.id'))}`],
-    // Not more than there are founding stores.
+    // Limited by the number of initial members.
     ['cluster.bootstrap.replicas', Math.min(DEFAULTS.bootstrap.replicas, founders.length)],
   ])
 }

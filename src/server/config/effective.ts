@@ -1,6 +1,6 @@
 /**
- * What a store goes by: what its process was started with, and over it what the cluster says of the settings that may change while it runs. A setting of the
- * cluster beats every other source, because it is the only one that is the same on every store. Pure; the composition root decides when.
+ * Computes the effective configuration by overlaying cluster-wide settings on the startup configuration. Cluster-wide
+ * settings take precedence, because they are the only source that is identical on all stores.
  */
 import { dependentDefaults } from './dependent-defaults.ts'
 import type { SettingSource } from './load.ts'
@@ -9,10 +9,10 @@ import { redactValue } from './redact.ts'
 import type { Config } from './schema.ts'
 import { getAt, SETTINGS, type Setting, setAt, type Tree } from './settings.ts'
 
-/** What the process was started with, and where each setting was said. */
+/** The startup configuration and the source of each setting. */
 export interface StartedWith {
   readonly config: Config
-  /** Of a setting that is not here: `default`. */
+  /** A missing entry means `default`. */
   readonly sources: ReadonlyMap<string, SettingSource>
 }
 
@@ -21,10 +21,10 @@ export interface Effective {
   readonly sources: ReadonlyMap<string, SettingSource | 'cluster'>
 }
 
-/** Settings of the cluster by dotted name, as group 1 keeps them. */
+/** Cluster-wide settings by name, as stored by the placement group. */
 export type ClusterSettings = ReadonlyMap<string, unknown>
 
-/** A setting as people and programs are shown it: sizes in bytes and durations in milliseconds, secrets replaced. */
+/** A setting as shown by the API: sizes in bytes, durations in milliseconds and secrets redacted. */
 export interface ShownSetting {
   readonly value: unknown
   readonly default: unknown
@@ -33,7 +33,7 @@ export interface ShownSetting {
   readonly unit?: 'bytes' | 'ms'
 }
 
-/** What this version does not understand of the cluster's settings is left out: stores of a newer one may have been told more. */
+/** Ignores unknown or invalid cluster-wide settings, which a newer release may have written. */
 export function effectiveConfig(started: StartedWith, cluster: ClusterSettings): Effective {
   const tree: Tree = {}
   const sources = new Map<string, SettingSource | 'cluster'>()
@@ -44,17 +44,17 @@ export function effectiveConfig(started: StartedWith, cluster: ClusterSettings):
     setAt(tree, name, isClusters ? parsed.value : getAt(started.config, name))
     sources.set(name, isClusters ? 'cluster' : (started.sources.get(name) ?? 'default'))
   }
-  // Every setting of the schema was copied or parsed by it, so the shape is the schema's.
+  // The cast is safe, because every setting of the schema was copied or parsed.
   return { config: tree as Config, sources }
 }
 
-/** Whether stores of this version can go by this value of a setting that the cluster keeps. Null removes one. */
+/** Returns whether this release accepts a value for a cluster-wide setting. Null removes the setting. */
 export function acceptsSetting(name: string, value: unknown): boolean {
   const setting = SETTINGS.get(name)
   return setting?.dynamic === true && (value === null || parseSetting(setting, value).ok)
 }
 
-/** The settings by name, all of them or those in `names`, in the order of the schema. */
+/** Returns all settings, or those in `names`, in schema order. */
 export function shownSettings(effective: Effective, names?: ReadonlySet<string>): Record<string, ShownSetting> {
   const { config, sources } = effective
   const dependent = dependentDefaults((name) => getAt(config, name))
@@ -74,7 +74,7 @@ export function shownSettings(effective: Effective, names?: ReadonlySet<string>)
   )
 }
 
-/** One value as it is shown; undefined, of a setting without one, as null. */
+/** Formats a value for the API. An unset value becomes null. */
 export function shownAs(setting: Setting, value: unknown): unknown {
   if (value === undefined) return null
   const { leaf } = setting

@@ -1,23 +1,23 @@
-/** The setting `feeds`: which changes are published to subjects of the broker. */
+/** The schema of the `feeds` setting, which publishes changes to NATS subjects. */
 import { z } from 'zod'
 import { LIMITS, utf8Encode } from '../../base/index.ts'
 import { document, IDENTIFIER, type Leaf } from './leaf.ts'
 
 const FEEDS_MAX = 100
 const SUBJECT_CHARS_MAX = 200
-/** Words with dots between them, without wildcards; the subjects of the cluster itself begin with flotilla. */
+/** A NATS subject without wildcards. The prefix `flotilla` is reserved for cluster traffic. */
 const SUBJECT = /^(?!flotilla(?:\.|$))[A-Za-z0-9_$-]+(?:\.[A-Za-z0-9_$-]+)*$/
-/** What stands behind it has room. */
+/** Leaves room for the suffix of the lock key. */
 const KEY_BYTES_MAX = LIMITS.keyBytesMax - 16
 
 const key = z.string().refine((text) => utf8Encode(text).length <= KEY_BYTES_MAX)
 
 const feedSchema = z.strictObject({
   name: z.string().regex(IDENTIFIER),
-  /** Taken as UTF-8; empty for every key. */
+  /** Encoded as UTF-8. An empty prefix selects all keys. */
   prefix: key,
   subject: z.string().regex(SUBJECT).max(SUBJECT_CHARS_MAX),
-  /** Where the feed keeps how far it is. */
+  /** The key that stores the feed's checkpoint. */
   key: key.min(1).exactOptional(),
 })
 
@@ -29,7 +29,7 @@ export function feeds(): Leaf<FeedSetting[]> {
       .array(feedSchema)
       .max(FEEDS_MAX)
       .refine((entries) => new Set(entries.map(({ name }) => name)).size === entries.length),
-    `a list of at most ${FEEDS_MAX} maps {name, prefix, subject, key?}, each with a name of its own; a subject is words with dots between them and does not begin with flotilla`,
+    `a list of at most ${FEEDS_MAX} maps {name, prefix, subject, key?} with unique names, and subjects that have no wildcards and do not start with flotilla`,
     Object.keys(feedSchema.shape),
   )
 }

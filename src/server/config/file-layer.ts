@@ -1,6 +1,6 @@
 /**
- * The configuration file: YAML, and JSON as a part of it. Finds which settings it names and where, and which keys mean nothing. Values are checked later,
- * together with those of the other sources.
+ * Reads a YAML or JSON configuration file into assignments with locations, and reports unknown keys. Values are
+ * validated later, together with the other sources.
  */
 import { isAlias, isMap, isNode, isScalar, LineCounter, type Node, parseDocument, type YAMLMap } from 'yaml'
 import { z } from 'zod'
@@ -10,10 +10,10 @@ import { unknownKey } from './unknown-key.ts'
 
 type YamlDocument = ReturnType<typeof parseDocument>
 
-/** `fileName` is only shown. */
+/** `fileName` is used only in messages. */
 export function readFileLayer(text: string, fileName: string): Layer {
   const lines = new LineCounter()
-  // A CR alone ends a line too (YAML 1.2 §5.4), which the parser does not know.
+  // A lone CR is a line break (YAML 1.2 §5.4), but the parser does not support it.
   const document = parseDocument(text.replace(/\r(?!\n)/g, '\n'), { lineCounter: lines, prettyErrors: false })
   const at = (offset: number): Place => {
     const { line, col } = lines.linePos(offset)
@@ -23,11 +23,11 @@ export function readFileLayer(text: string, fileName: string): Layer {
     const found = form.exec(text)
     if (found === null) continue
     const place = at(found.index + (found[1] ?? '').length)
-    // The parser's complaints would lead nobody to the cause.
+    // The parser's own errors would be misleading here.
     return { assignments: [], errors: [`${place.text}: line ${place.line} ${why}`] }
   }
   if (document.errors.length > 0) {
-    // Of one mistake the parser has several things to say; the first is the nearest to it.
+    // One mistake can cause several errors, so keep only the first on each line.
     const complaints = new Map<number | undefined, string>()
     for (const { pos, message } of document.errors) {
       const place = at(pos[0])
@@ -41,20 +41,20 @@ export function readFileLayer(text: string, fileName: string): Layer {
   return reader
 }
 
-/** What comes along when text is copied from a page. The mistake begins after the first group. */
+/** Artefacts of copying from a web page. The error is located after the first capture group. */
 const FOREIGN_FORMS: readonly { readonly form: RegExp; readonly why: string }[] = [
   {
     form: /^(\s*)(?:`{3,}|~{3,})/m,
-    why: 'begins or ends a code block of Markdown; keep only what is inside of it',
+    why: 'is a Markdown code fence; remove it',
   },
   {
-    // In the indentation, or where a plain one would end a key.
+    // Matches in indentation or directly after a key.
     form: /^( *(?:- )?(?:[A-Za-z]+:)?)[\u00a0\u2000-\u200b\u202f\u205f\u3000]/m,
-    why: 'has a no-break space, as text from web pages has; type a plain one',
+    why: 'has a no-break space; replace it with a plain space',
   },
 ]
 
-/** The parser may quote the source, and that could be a secret. */
+/** Removes source text quoted by the parser, which could contain a secret. */
 function withoutQuotes(message: string): string {
   return message.replace(/: ".*$/s, '')
 }
@@ -70,7 +70,7 @@ class FileReader implements Layer {
     this.#at = at
   }
 
-  /** `name` is that of the section; empty at the top. An empty section says nothing. */
+  /** `name` is the section's name, or empty for the root. An empty section is allowed. */
   readSection(section: z.ZodObject, content: Node | null, name: string): void {
     const node = this.#resolved(content)
     if (node === null || (isScalar(node) && node.value === null)) return
@@ -78,7 +78,7 @@ class FileReader implements Layer {
     if (!isMap(node)) {
       const place = this.#placeOf(node)
       const what = name === '' ? 'the file' : `${name} on line ${place.line}`
-      this.errors.push(`${place.text}: ${what} is not a section; expected a map with some of ${keys.join(', ')}`)
+      this.errors.push(`${place.text}: ${what} must be a map with keys from ${keys.join(', ')}`)
       return
     }
     for (const { key, value } of node.items) {
@@ -105,13 +105,13 @@ class FileReader implements Layer {
       }
       this.assignments.push({ name, value, source: 'file', place, placeOf, placeOfKey })
     } catch (error) {
-      // Aliases that multiply without bound are refused by the parser when they are resolved.
+      // The parser throws ReferenceError if alias expansion exceeds its limit.
       if (!(error instanceof ReferenceError)) throw error
       this.errors.push(`${place.text}: ${name} on line ${place.line} has too many aliases`)
     }
   }
 
-  /** The deepest node that is known on the way. */
+  /** Returns the deepest existing node along the path. */
   #descend(content: Node | null, path: readonly PropertyKey[]): Node | null {
     let node = this.#resolved(content)
     for (const step of path) {

@@ -1,4 +1,4 @@
-/** Configuration: one schema, several sources, every mistake named with its place. */
+/** Configuration: the schema, loading from several sources, validation and formatting. */
 
 export { type Listen, parseListen, withoutCredentials } from './address.ts'
 export { type Composed, type ComposeOptions, composeFile } from './compose.ts'

@@ -1,6 +1,6 @@
 /**
- * The kinds of values that settings have, each a zod schema together with what the loader needs to know about it: how to read it from text, what
- * to say when it is wrong, how to print it. The schema is made of these and nothing else.
+ * The value types from which the schema is built. Each combines a zod schema with its text syntax, its requirement for
+ * error messages, and its formatter.
  */
 import { z } from 'zod'
 import { isForShells } from '../../base/index.ts'
@@ -8,11 +8,11 @@ import type { DiskAmount } from '../../storage/index.ts'
 import { isBrokerAddress, type Listen, parseListen } from './address.ts'
 import { formatBytes, formatDurationMs, formatPercent, parseBytes, parseDurationMs, parsePercent } from './units.ts'
 
-/** How a value is written where there is only text: in the environment and in flags. */
+/** The syntax of a value in environment variables and flags. */
 export type TextForm =
-  /** The text itself. */
+  /** A literal string. */
   | 'text'
-  /** `true`, `false`, `null`, a number, otherwise the text itself. */
+  /** `true`, `false`, `null` or a number; anything else is a string. */
   | 'scalar'
   /** `a,b,c`, or a YAML list in brackets. */
   | 'list'
@@ -24,13 +24,13 @@ export type TextForm =
 export interface Leaf<T> {
   readonly schema: z.ZodType<T>
   readonly form: TextForm
-  /** Completes the sentence "expected ...". */
+  /** Completes the sentence "it must be ...". */
   readonly expected: string
-  /** Of a map with fixed keys. */
+  /** The allowed keys of a map. */
   readonly keys?: readonly string[]
-  /** Of numbers in the effective configuration. */
+  /** The unit of the parsed number. */
   readonly unit?: 'bytes' | 'ms'
-  /** From the effective value back to what a file holds. Absent: they are the same. */
+  /** Converts a parsed value back to its file syntax, if that differs. */
   readonly print?: (value: T) => unknown
 }
 
@@ -42,12 +42,11 @@ export function whole(min: number, max: number): Leaf<number> {
   }
 }
 
-/** A part of a whole. */
 export function share(): Leaf<number> {
   return { schema: z.number().min(0).max(1), form: 'scalar', expected: 'a number from 0 to 1' }
 }
 
-/** The effective value is a number of bytes. */
+/** Parses to a number of bytes. */
 export function size(min: number, max: number): Leaf<number> {
   const expected = `a size from ${formatBytes(min)} to ${formatBytes(max)}, such as 64MiB, or a number of bytes`
   return {
@@ -59,7 +58,7 @@ export function size(min: number, max: number): Leaf<number> {
   }
 }
 
-/** A part of a disk, in one of two ways. */
+/** An absolute size or a percentage of the disk. */
 export function diskAmount(): Leaf<DiskAmount> {
   return {
     schema: parsed((value): DiskAmount | undefined => {
@@ -69,22 +68,22 @@ export function diskAmount(): Leaf<DiskAmount> {
       return bytes === undefined ? undefined : { bytes }
     }),
     form: 'scalar',
-    expected: 'a size such as 2GiB, or a part of the disk such as 5%',
+    expected: 'a size such as 2GiB, or a percentage of the disk such as 5%',
     print: (value) => ('share' in value ? formatPercent(value.share) : formatBytes(value.bytes)),
   }
 }
 
-/** The effective values are numbers from 0 to 1, in ascending order. */
+/** Parses to fractions from 0 to 1, in ascending order. */
 export function percents(): Leaf<number[]> {
   return {
     schema: z.array(parsed(parsePercent)).transform((shares) => shares.sort((a, b) => a - b)),
     form: 'list',
-    expected: 'a list of percentages such as [80%, 90%]; [] is none',
+    expected: 'a list of percentages such as [80%, 90%], or [] for none',
     print: (shares) => shares.map(formatPercent),
   }
 }
 
-/** The effective value is a number of milliseconds. */
+/** Parses to a number of milliseconds. */
 export function duration(minMs: number, maxMs: number): Leaf<number> {
   return {
     schema: parsed(parseDurationMs).refine((durationMs) => durationMs >= minMs && durationMs <= maxMs),
@@ -103,29 +102,29 @@ export function choice<const T extends readonly (string | boolean)[]>(...values:
   return { schema: z.literal(values), form: 'scalar', expected: `one of ${values.join(', ')}` }
 }
 
-/** A name that can be part of subjects, paths and URLs. */
+/** A name that is safe in NATS subjects, paths and URLs. */
 export function identifier(): Leaf<string> {
   return { schema: z.string().regex(IDENTIFIER), form: 'text', expected: IDENTIFIER_EXPECTED }
 }
 
 export const IDENTIFIER = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/
 export const IDENTIFIER_EXPECTED =
-  'a text of 1 to 64 letters, digits, "-" and "_" that begins with a letter or digit (quote it where it is only digits)'
+  'a string of 1 to 64 letters, digits, "-" and "_" that starts with a letter or digit (quote it if it has only digits)'
 
 export function identifiers(): Leaf<string[]> {
   return {
     schema: z.array(z.string().regex(IDENTIFIER)).min(1),
     form: 'list',
-    expected: `a list, at least one, each ${IDENTIFIER_EXPECTED}`,
+    expected: `a non-empty list in which each item is ${IDENTIFIER_EXPECTED}`,
   }
 }
 
-/** Origins of web pages, as browsers spell them; `*` stands for all. */
+/** Web origins in the form that browsers send. `*` matches all. */
 export function origins(): Leaf<string[]> {
   return {
     schema: z.array(z.string().refine(isOrigin)),
     form: 'list',
-    expected: 'a list of origins such as https://shop.example or http://localhost:3000, without a path; * is all',
+    expected: 'a list of origins such as https://shop.example or http://localhost:3000, without a path, or * for all',
   }
 }
 
@@ -133,14 +132,14 @@ function isOrigin(text: string): boolean {
   return text === '*' || (/^https?:/.test(text) && URL.canParse(text) && new URL(text).origin === text)
 }
 
-const WRITTEN_OUT = 'written out: only shells replace ~ and $NAME (./~ is a directory of that name)'
+const WRITTEN_OUT = 'without ~ or $NAME, which are not expanded (use ./~ for a directory of that name)'
 
-/** `what` it is the path of. */
+/** `what` describes the file or directory in error messages. */
 export function path(what: string): Leaf<string> {
   return { schema: writtenPath(), form: 'text', expected: `the path of ${what}, ${WRITTEN_OUT}` }
 }
 
-/** Null stands for "none", as an absent setting does. */
+/** Null is equivalent to an absent setting. */
 export function optionalPath(what: string): Leaf<string | undefined> {
   return {
     schema: z.union([writtenPath(), z.null().transform(() => undefined)]).optional(),
@@ -149,7 +148,7 @@ export function optionalPath(what: string): Leaf<string | undefined> {
   }
 }
 
-/** A path inside of a map, which says itself what is expected. */
+/** A path schema with its own error text, for use inside maps. */
 export function writtenPath(): z.ZodType<string> {
   return z
     .string()
@@ -157,7 +156,7 @@ export function writtenPath(): z.ZodType<string> {
     .refine((text) => !isForShells(text), { params: { expected: `a path ${WRITTEN_OUT}` } })
 }
 
-/** Anything that a schema describes, written as YAML where there is only text. */
+/** A structured value, written as YAML in environment variables and flags. */
 export function document<T>(schema: z.ZodType<T>, expected: string, keys: readonly string[] = []): Leaf<T> {
   return { schema, form: 'document', expected, keys }
 }
@@ -173,7 +172,7 @@ export function optional<T>(leaf: Leaf<T>): Leaf<T | undefined> {
   }
 }
 
-/** Null stands for "none", as an absent setting does. */
+/** Null is equivalent to an absent setting. */
 export function optionalText(expected: string): Leaf<string | undefined> {
   return {
     schema: z.union([z.string().min(1), z.null().transform(() => undefined)]).optional(),
@@ -191,7 +190,7 @@ export function labels(): Leaf<Record<string, string>> {
       .record(z.string().regex(LABEL_NAME), z.string().max(128))
       .refine((entries) => Object.keys(entries).length <= LABELS_MAX),
     form: 'map',
-    expected: `at most ${LABELS_MAX} labels, names of letters, digits, ".", "_", "/" and "-", values of text (quote numbers)`,
+    expected: `at most ${LABELS_MAX} labels, with names of letters, digits, ".", "_", "/" and "-", and string values (quote numbers)`,
   }
 }
 
@@ -199,7 +198,7 @@ export function brokerAddresses(): Leaf<string[]> {
   return {
     schema: z.array(z.string().refine(isBrokerAddress)).min(1),
     form: 'list',
-    expected: 'a list of addresses such as nats://127.0.0.1:4222, or tls://127.0.0.1:4222 to insist on encryption',
+    expected: 'a list of addresses such as nats://127.0.0.1:4222, or tls://127.0.0.1:4222 to require TLS',
   }
 }
 
@@ -212,7 +211,7 @@ export function listen(): Leaf<Listen> {
   }
 }
 
-/** A zod schema for values that a function reads; undefined means that it cannot. */
+/** Builds a schema from a parser that returns undefined for invalid input. */
 function parsed<T>(parse: (value: unknown) => T | undefined): z.ZodType<T> {
   return z.unknown().transform((value, context) => {
     const result = parse(value)

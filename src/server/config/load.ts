@@ -1,6 +1,6 @@
 /**
- * From the sources to the effective configuration: flags before environment before file before default, each setting from exactly one of them. Reports
- * everything that is wrong at once, with places, and never with secrets.
+ * Loads the configuration. Each setting comes from one source, in this order of precedence: flags, environment, file,
+ * default. All errors are reported together, with locations and without secrets.
  */
 import type { z } from 'zod'
 import { readTextFile } from '../read-text-file.ts'
@@ -19,14 +19,14 @@ export type SettingSource = 'default' | 'file' | 'env' | 'flag'
 export interface LoadOptions {
   /** The path of a YAML or JSON file. */
   readonly file?: string
-  /** What such a file would hold, instead of one. */
+  /** Configuration text to use instead of reading a file. */
   readonly text?: string
-  /** Refuses `file` when neither it nor any other source sets anything; otherwise that is a warning. */
+  /** Makes an empty `file` an error instead of a warning, unless another source sets something. */
   readonly needsSettings?: boolean
-  /** Dotted names and texts, as `--set` takes them. */
+  /** Unparsed values by setting name, as in `--set`. */
   readonly flags?: Readonly<Record<string, string>>
   readonly env: Readonly<Record<string, string | undefined>>
-  /** For a gateway without a store: no warnings about what only concerns stores. */
+  /** Suppresses the warnings that apply only to stores. */
   readonly isWithoutStore?: boolean
 }
 
@@ -34,9 +34,9 @@ export type LoadResult =
   | {
       readonly ok: true
       readonly config: Config
-      /** Of every setting, by dotted name. */
+      /** The source of every setting, by name. */
       readonly sources: ReadonlyMap<string, SettingSource>
-      /** Sentences about what is allowed but probably not meant, or without effect. */
+      /** Messages about settings that are valid but risky or ineffective. */
       readonly warnings: readonly string[]
     }
   | { readonly ok: false; readonly errors: readonly string[] }
@@ -52,8 +52,8 @@ export function loadConfig(options: LoadOptions): LoadResult {
   if (!read.ok) return { ok: false, errors: [`${file}${read.line === undefined ? '' : `:${read.line}`}: ${read.why}`] }
   const layer = readFileLayer(read.text, file)
   if (!isSilent(layer)) return merge([layer, ...others])
-  // Perhaps a disk was full when it was written, and a store would start with a name and a directory that nobody chose.
-  const silence = `${file}: sets nothing: it is empty, or a comment from beginning to end`
+  // The file may have been truncated by a full disk. A store would then start with a default id and directory.
+  const silence = `${file}: sets nothing: the file is empty or contains only comments`
   if (options.needsSettings === true && others.every(isSilent)) return { ok: false, errors: [silence] }
   const merged = merge(others)
   return merged.ok ? { ...merged, warnings: [silence, ...merged.warnings] } : merged
@@ -63,10 +63,10 @@ function isSilent({ assignments, errors }: Layer): boolean {
   return assignments.length === 0 && errors.length === 0
 }
 
-/** `layers` in rising precedence. */
+/** Later layers take precedence. */
 function mergeLayers(layers: readonly Layer[], adviceOn: (config: Config) => readonly Finding[]): LoadResult {
   const errors = layers.flatMap((layer) => layer.errors)
-  // A value that another source overrides is checked too: it is wrong all the same.
+  // Overridden values are validated too.
   const assignments = layers.flatMap((layer) => layer.assignments)
   errors.push(...assignments.flatMap(complaintsOf))
   if (errors.length > 0) return { ok: false, errors }
@@ -94,7 +94,7 @@ function complaintsOf(assignment: Assignment): string[] {
   if (setting === undefined) return []
   const parsed = setting.schema.safeParse(assignment.value)
   if (parsed.success) return []
-  // A union has one issue for each of its branches; people want to hear of one place once.
+  // A union reports one issue per branch, so remove duplicates.
   return [...new Set(parsed.error.issues.flatMap((issue) => complaints(assignment, setting, issue)))]
 }
 
@@ -107,10 +107,10 @@ function complaints(assignment: Assignment, setting: Setting, issue: z.core.$Zod
   const place = assignment.placeOf(issue.path)
   const name = [setting.name, ...issue.path.map(String)].join('.')
   const value = shownValue(setting, valueAt(assignment.value, issue.path))
-  return [`${place.text}: ${name}${onLine(place)} is ${value}; expected ${expectedOf(issue) ?? setting.leaf.expected}`]
+  return [`${place.text}: ${name}${onLine(place)} is ${value}; it must be ${expectedOf(issue) ?? setting.leaf.expected}`]
 }
 
-/** Where a part of a value knows better than the whole what it should be. */
+/** Returns the more specific requirement of a nested value, if it has one. */
 function expectedOf(issue: z.core.$ZodIssue): string | undefined {
   const expected: unknown = issue.code === 'custom' ? issue.params?.expected : undefined
   return typeof expected === 'string' ? expected : undefined
@@ -124,7 +124,7 @@ function valueAt(value: unknown, path: readonly PropertyKey[]): unknown {
   return inner
 }
 
-/** A finding with the place that it is about. */
+/** Formats a finding with its source location. */
 function located({ name, sentence }: Finding, assignments: ReadonlyMap<string, Assignment>): string {
   const place = assignments.get(name)?.place
   return place === undefined ? `${name} ${sentence}` : `${place.text}: ${name}${onLine(place)} ${sentence}`

@@ -1,6 +1,6 @@
 /**
- * One value for one setting, as a cluster keeps it: what the schema makes of it, so that every store goes by the same number, whatever it was written
- * as. For values that come as JSON; a duration may be the number of milliseconds that `GET /admin/config` shows.
+ * Normalises the JSON value of a cluster-wide setting, so that all stores use the same number however it was written. A
+ * duration may also be a number of milliseconds, as returned by `GET /admin/config`.
  */
 import type { Setting } from './settings.ts'
 import { formatDurationMs } from './units.ts'

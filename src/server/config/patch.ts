@@ -1,6 +1,6 @@
 /**
- * Changes of the cluster's settings as people ask for them: a merge patch (RFC 7396), nested as the file is. Judges it whole, by the same schema as
- * every other source, and says what group 1 should be told. Pure; nothing is changed here.
+ * Validates a JSON merge patch (RFC 7396) of the cluster-wide settings against the configuration schema, and returns
+ * the changes to propose to the placement group. It has no side effects.
  */
 import { z } from 'zod'
 import { contradictions } from './cross-checks.ts'
@@ -20,12 +20,11 @@ import { cureForUnknown } from './unknown-key.ts'
 export type PatchPlan =
   | {
       readonly ok: true
-      /** Null returns a setting to the next source. */
+      /** Null removes the cluster-wide override. */
       readonly changes: readonly (readonly [name: string, value: unknown])[]
-      /** The settings that the patch names, as they will be. */
+      /** The resulting values of the patched settings. */
       readonly shown: Record<string, ShownSetting>
     }
-  /** Sentences. */
   | { readonly ok: false; readonly errors: readonly string[] }
 
 export function planPatch(started: StartedWith, cluster: ClusterSettings, patch: unknown): PatchPlan {
@@ -38,7 +37,7 @@ export function planPatch(started: StartedWith, cluster: ClusterSettings, patch:
     else next.set(name, value)
   }
   const effective = effectiveConfig(started, next)
-  // What was contradictory before is not this patch's fault, and perhaps the way out of it.
+  // Ignore existing conflicts, because the patch may be a step towards resolving them.
   const before = contradictions(effectiveConfig(started, cluster).config).map(({ name }) => name)
   const wrong = contradictions(effective.config).filter(({ name }) => !before.includes(name))
   if (wrong.length > 0) return { ok: false, errors: wrong.map(({ name, sentence }) => `${name} ${sentence}`) }
@@ -50,12 +49,12 @@ class PatchReader {
   readonly errors: string[] = []
   readonly changes = new Map<string, unknown>()
 
-  /** `name` is that of the section; empty at the top. */
+  /** `name` is the section's name, or empty for the root. */
   read(section: z.ZodObject, patch: unknown, name: string): void {
     const keys = Object.keys(section.shape)
     if (typeof patch !== 'object' || patch === null || Array.isArray(patch)) {
       const what = name === '' ? 'the patch' : name
-      this.errors.push(`${what} is not a section; expected an object with some of ${keys.join(', ')}`)
+      this.errors.push(`${what} must be an object with keys from ${keys.join(', ')}`)
       return
     }
     for (const [word, value] of Object.entries(patch)) {
@@ -70,7 +69,7 @@ class PatchReader {
 
   #refuseUnknown(section: string, word: string, keys: readonly string[]): void {
     const name = section === '' ? word : `${section}.${word}`
-    const cure = SETTINGS.has(word) ? `names are nested here: ${nested(word)}` : cureForUnknown(section, word, keys)
+    const cure = SETTINGS.has(word) ? `use nested objects: ${nested(word)}` : cureForUnknown(section, word, keys)
     this.errors.push(`unknown setting ${JSON.stringify(name)}; ${cure}`)
   }
 
@@ -82,11 +81,11 @@ class PatchReader {
     else {
       const parsed = parseSetting(setting, value)
       if (parsed.ok) this.changes.set(name, parsed.value)
-      else this.errors.push(`${name} is ${shownValue(setting, value)}; expected ${setting.leaf.expected}`)
+      else this.errors.push(`${name} is ${shownValue(setting, value)}; it must be ${setting.leaf.expected}`)
     }
   }
 
-  /** Everything in a section returns to the next source. */
+  /** Removes all overrides in a section. */
   #forget(section: string): void {
     for (const setting of SETTINGS.values()) {
       if (!setting.name.startsWith(`${section}.`)) continue
@@ -97,12 +96,12 @@ class PatchReader {
 
   #refuseStatic({ name }: Setting): void {
     this.errors.push(
-      `${name} cannot be changed while the cluster runs; change it where the store is started, and restart it`,
+      `${name} cannot be changed while the cluster runs; change the store's configuration and restart it`,
     )
   }
 }
 
-/** `{"a":{"b":...}}` of `a.b`. */
+/** Formats `a.b` as `{"a":{"b":...}}`. */
 function nested(name: string): string {
   const keys = name.split('.')
   return `${keys.map((key) => `{${JSON.stringify(key)}:`).join('')}...${'}'.repeat(keys.length)}`

@@ -1,9 +1,9 @@
-/** Configuration back into text: whole, for people and for reading it again, or only some settings, for files that programs write. */
+/** Serialises a configuration, or selected settings, as YAML. */
 import { Document, isMap, isScalar, type Scalar, stringify } from 'yaml'
 import type { Config } from './schema.ts'
 import { getAt, SETTINGS, setAt, type Tree } from './settings.ts'
 
-/** YAML that reads back as the same configuration. Secrets are in it; see `redactConfig`. */
+/** The result parses to the same configuration. It includes secrets; see `redactConfig`. */
 export function formatConfig(config: Config): string {
   const tree: Tree = {}
   for (const { name, leaf } of SETTINGS.values()) {
@@ -14,8 +14,8 @@ export function formatConfig(config: Config): string {
 }
 
 /**
- * YAML of the settings given as dotted names with values as a file has them. `heading` becomes a comment before them; `comments` go before the settings
- * and sections that they name, as far as those are there.
+ * Formats settings, given by name with values in file syntax. `heading` becomes the opening comment, and each entry of
+ * `comments` precedes its setting or section if that is present.
  */
 export function formatSettings(
   settings: Readonly<Record<string, unknown>>,
@@ -34,7 +34,7 @@ export function formatSettings(
   return `${heading.replace(/^/gm, '# ')}\n${document.toString()}`
 }
 
-/** The key that the last word of a dotted name is, where the document has it. */
+/** Returns the key node of a setting or section, if the document has it. */
 function keyNode(document: Document, name: string): Scalar | undefined {
   const words = name.split('.')
   const last = words.pop()

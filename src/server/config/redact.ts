@@ -1,15 +1,15 @@
-/** Secrets out of values that people will see. */
+/** Redacts secrets in configuration values. */
 import { withoutCredentials } from './address.ts'
 import type { Config } from './schema.ts'
 import { getAt, SETTINGS, type Setting, setAt, type Tree } from './settings.ts'
 
 export const REDACTED = '<redacted>'
 
-/** The configuration with every secret replaced; for logs and for `GET /admin/config`. */
+/** Returns a copy that is safe for logs and `GET /admin/config`. */
 export function redactConfig(config: Config): Config {
   const copy: Tree = {}
   for (const setting of SETTINGS.values()) setAt(copy, setting.name, redactValue(setting, getAt(config, setting.name)))
-  // Every setting of the schema was copied, so the shape is that of the original.
+  // The cast is safe, because every setting of the schema was copied.
   return copy as Config
 }
 
