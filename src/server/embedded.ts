@@ -86,6 +86,15 @@ export interface Cluster extends Client {
   startStore(id: string): Promise<void>
 }
 
+/**
+ * Starts a cluster in this process, and resolves when all its stores are ready.
+ *
+ * @example
+ * const cluster = await createCluster({ stores: 3 })
+ * await cluster.stopStore('s2')
+ * await cluster.put('greeting', 'hello')
+ * await cluster.close()
+ */
 export async function createCluster(options: CreateClusterOptions = {}): Promise<Cluster> {
   checkOptions('createCluster', options, CLUSTER_OPTIONS)
   const count = within('stores', options.stores ?? 3, STORES_MAX)

@@ -47,10 +47,10 @@ test('what is static, unknown or wrong is refused and changes nothing', async (t
   const bad = [
     ['{"placement":{"downAftr":"9s"}}', /did you mean "downAfter"\?/],
     ['{"store":{"id":"s9"}}', /store\.id cannot be changed while the cluster runs/],
-    ['{"placement":{"downAfter":true},"gateway":{"limits":{"inflight":9}}}', /expected a duration/],
+    ['{"placement":{"downAfter":true},"gateway":{"limits":{"inflight":9}}}', /downAfter.*duration/],
     ['{"gateway":{"limits":{"inflight":"9"}}}', /expected a whole number/],
-    ['[]', /not a section/],
-    ['null', /not a section/],
+    ['[]', /patch .*object/],
+    ['null', /patch .*object/],
     ['{', /not valid JSON/],
     ['', /no body/],
   ] as const

@@ -96,7 +96,7 @@ test('a store hands out profiles and a bundle that tells much and betrays nothin
       assert(text.includes(`flotilla-s1/${name}\0`), `${name} is missing`)
       assert(text.includes(expected), `${name} does not say ${expected}`)
     }
-    assert(!text.includes('this could not be told'), text.slice(text.indexOf('this could not be told')).slice(0, 200))
+    assert(!text.includes('could not be collected'), text.slice(text.indexOf('could not be collected')).slice(0, 200))
     if (spawnSync('tar', ['--version']).status === 0)
       assert.equal(execFileSync('tar', ['-tzf', archive], { encoding: 'utf8' }).trim().split('\n').length, 10)
   } finally {

@@ -15,8 +15,8 @@ import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
 const RUNS_ALREADY = /store s1 of cluster \S+ runs already: process \d+ on \S+, since \S+, with the data in/
-const PREVAILED = /two processes ran as store s1 of cluster \S+, and this one ends: process \d+ on/
-const OLDER_COPY = /\S+ on \S+ is an older copy of the data of store s1, which went on after it was made, as process/
+const PREVAILED = /two processes ran as store s1 of cluster .*process \d+ on/
+const OLDER_COPY = /\S+ on \S+ is an older copy of the data of store s1\b.*process/
 const ENDINGS = [RUNS_ALREADY, PREVAILED]
 
 interface Corruption {

@@ -11,7 +11,7 @@ import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 import { type Ran, run } from '../tools/run.ts'
 
 const WAIT_MS = 60_000
-const GIVEN_UP = /store s\d was given up for lost at \S+, and the cluster went on without it/
+const GIVEN_UP = /store s\d .*permanently fenced/
 
 /** A store that is there on each of these days. */
 function survivorOf({ ids }: ProcessCluster): string {

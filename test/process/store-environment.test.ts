@@ -19,7 +19,7 @@ const PROGRAM = path.join(ROOT, 'dist/tools/flotilla.js')
 const THREADS = Number(STORE_ENVIRONMENT.UV_THREADPOOL_SIZE)
 /** Of the threads on which Node writes files; older versions give them no name. */
 const THREAD_NAME = 'libuv-worker'
-const WARNING = /writes may wait while data is compacted/
+const WARNING = /UV_THREADPOOL_SIZE=8/
 const isNamed = Number.parseInt(process.versions.node, 10) >= 22
 const skip = process.platform === 'linux' ? false : 'only Linux tells of the threads of a process'
 

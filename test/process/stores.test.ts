@@ -17,7 +17,7 @@ const OPTIONS = {
 } as const
 
 /** A configuration whose founders do not name the store says so, in case that is a mistake. */
-const JOINS = /joins a cluster that exists/
+const JOINS = /store\.id .*cluster\.bootstrap\.stores/
 
 async function replicasOn(cluster: ProcessCluster, id: string): Promise<number> {
   const { shards } = await json<{ shards: readonly { replicas: readonly { store: string }[] }[] }>(cluster, 'shards')

@@ -89,7 +89,7 @@ test('identifies itself, shows its settings, and refers store-only queries to a 
   const bundle = gunzipSync(await (await ask('/debug/bundle')).arrayBuffer()).toString('latin1')
   assert.match(bundle, /map\.json/)
   assert.match(bundle, /support bundle of a gateway without a store/)
-  assert.doesNotMatch(bundle, /replicas\.ndjson|could not be told/)
+  assert.doesNotMatch(bundle, /replicas\.ndjson|could not be collected/)
 
   assert.equal((await ask('/kv/a', { method: 'PUT', body: 'x' })).status, 204)
   const stale = await ask('/kv/a?consistency=stale')

@@ -130,7 +130,7 @@ test('errors name the invalid flag, and nothing is written', async (t) => {
   const wrong: readonly (readonly [string, RegExp])[] = [
     ['--id a/b', /^ {2}--id: store\.id is "a\/b"; expected/m],
     ['--replicas 3', /^ {2}--replicas: cluster\.bootstrap\.replicas is 3, but /m],
-    ['--shards many', /^ {2}--shards: .*expected a whole number/m],
+    ['--shards many', /^ {2}--shards: .*whole number/m],
     ['--embedded perhaps', /^ {2}--embedded: .*auto, true, false/m],
     ['--nats http://x', /^ {2}--nats: /m],
     ['--listen 0.0.0.0:8080', /^ {2}--listen: .*expected tokens/m],

@@ -16,6 +16,12 @@ export interface FileOutputOptions {
 const BYTES_MAX = 16 * 1024 * 1024
 const KEEP = 4
 
+/**
+ * Creates an output that rotates its file at `bytesMax` (16 MiB by default).
+ *
+ * @example
+ * bus.add({ output: fileOutput({ path: 'events.jsonl' }) })
+ */
 export function fileOutput(options: FileOutputOptions): EventOutput {
   const { bytesMax = BYTES_MAX, keep = KEEP } = options
   let bytes: number | undefined

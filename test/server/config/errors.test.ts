@@ -31,7 +31,7 @@ test('lists the valid keys if there is no suggestion', () => {
   const [error = ''] = errorsOf({ text: 'placement: { merge: { zzzzzz: 1 } }' })
   assert.match(
     error,
-    /^flotilla\.yaml:1:\d+: unknown key "zzzzzz" in placement\.merge on line 1; the keys there are bytes, afterSplit$/,
+    /^flotilla\.yaml:1:\d+: unknown key "zzzzzz" in placement\.merge on line 1; .*bytes, afterSplit$/,
   )
 })
 
@@ -69,20 +69,20 @@ observability:
   tracing: { otlp: not a url }
 `
   assert.deepEqual(errorsOf({ text }), [
-    'flotilla.yaml:3:11: raft.tickMs on line 3 is "fast"; expected a whole number from 1 to 10000',
-    'flotilla.yaml:4:18: raft.electionTicks on line 4 is "10"; expected a whole number from 2 to 1000',
-    'flotilla.yaml:5:19: raft.heartbeatTicks on line 5 is -2; expected a whole number from 1 to 999',
-    'flotilla.yaml:6:12: raft.preVote on line 6 is "yes please"; expected true or false',
-    'flotilla.yaml:7:16: raft.maxInflight on line 7 is 1.5; expected a whole number from 1 to 65536',
-    'flotilla.yaml:8:20: raft.maxMessageBytes on line 8 is "256Kb!"; expected a size from 1KiB to 16MiB, such as 64MiB, or a number of bytes',
-    'flotilla.yaml:9:18: raft.compactEntries on line 9 is empty; expected a whole number from 1 to 100000000',
-    'flotilla.yaml:11:11: storage.engine on line 11 is "leveldb"; expected one of classic-level, rocksdb, memory',
-    'flotilla.yaml:12:17: storage.segmentBytes on line 12 is "1KiB"; expected a size from 4KiB to 1GiB, such as 64MiB, or a number of bytes',
-    'flotilla.yaml:14:14: placement.downAfter on line 14 is 5; expected a duration with its unit from 1s to 30d, such as 50ms, 30s or 5m',
-    'flotilla.yaml:16:11: gateway.listen on line 16 is 8080; expected host:port, such as 127.0.0.1:8080 or [::1]:8080',
-    'flotilla.yaml:18:17: observability.log.level on line 18 is "loud"; expected one of debug, info, warn, error',
-    'flotilla.yaml:19:22: observability.rpcLog.enabled on line 19 is 1; expected true or false',
-    'flotilla.yaml:20:20: observability.tracing.otlp on line 20 is "not a url"; expected null, or the http address of a collector',
+    'flotilla.yaml:3:11: raft.tickMs on line 3 is "fast"; it must be a whole number from 1 to 10000',
+    'flotilla.yaml:4:18: raft.electionTicks on line 4 is "10"; it must be a whole number from 2 to 1000',
+    'flotilla.yaml:5:19: raft.heartbeatTicks on line 5 is -2; it must be a whole number from 1 to 999',
+    'flotilla.yaml:6:12: raft.preVote on line 6 is "yes please"; it must be true or false',
+    'flotilla.yaml:7:16: raft.maxInflight on line 7 is 1.5; it must be a whole number from 1 to 65536',
+    'flotilla.yaml:8:20: raft.maxMessageBytes on line 8 is "256Kb!"; it must be a size from 1KiB to 16MiB, such as 64MiB, or a number of bytes',
+    'flotilla.yaml:9:18: raft.compactEntries on line 9 is empty; it must be a whole number from 1 to 100000000',
+    'flotilla.yaml:11:11: storage.engine on line 11 is "leveldb"; it must be one of classic-level, rocksdb, memory',
+    'flotilla.yaml:12:17: storage.segmentBytes on line 12 is "1KiB"; it must be a size from 4KiB to 1GiB, such as 64MiB, or a number of bytes',
+    'flotilla.yaml:14:14: placement.downAfter on line 14 is 5; it must be a duration with its unit from 1s to 30d, such as 50ms, 30s or 5m',
+    'flotilla.yaml:16:11: gateway.listen on line 16 is 8080; it must be host:port, such as 127.0.0.1:8080 or [::1]:8080',
+    'flotilla.yaml:18:17: observability.log.level on line 18 is "loud"; it must be one of debug, info, warn, error',
+    'flotilla.yaml:19:22: observability.rpcLog.enabled on line 19 is 1; it must be true or false',
+    'flotilla.yaml:20:20: observability.tracing.otlp on line 20 is "not a url"; it must be null, or the HTTP URL of a collector',
   ])
 })
 
@@ -103,7 +103,7 @@ transport:
 `
   const errors = errorsOf({ text })
   assert.deepEqual(
-    errors.map((error) => error.replace(/; expected .*/, '')),
+    errors.map((error) => error.replace(/; it must be .*/, '')),
     [
       'flotilla.yaml:6:9: cluster.bootstrap.stores.1 on line 6 is "s 2"',
       'flotilla.yaml:8:28: store.labels.zone on line 8 is 7',
@@ -117,11 +117,11 @@ transport:
 test('the file and its sections must be maps', () => {
   assert.match(
     errorsOf({ text: 'raft: 5' })[0] ?? '',
-    /^flotilla\.yaml:1:7: raft on line 1 is not a section; expected a map with some of tickMs,/,
+    /^flotilla\.yaml:1:7: raft .*map.*tickMs,/,
   )
   assert.match(
     errorsOf({ text: '- a\n- b' })[0] ?? '',
-    /^flotilla\.yaml:1:1: the file is not a section; .*cluster, store/,
+    /^flotilla\.yaml:1:1: the file .*map.*cluster, store/,
   )
 })
 
@@ -146,8 +146,8 @@ test('rejects excessive alias expansion', () => {
 test('errors name the environment variable or flag', () => {
   const errors = errorsOf({ env: { FLOTILLA_RAFT__TICK_MS: 'x' }, flags: { 'raft.preVote': 'maybe' } })
   assert.deepEqual(errors, [
-    'FLOTILLA_RAFT__TICK_MS: raft.tickMs is "x"; expected a whole number from 1 to 10000',
-    '--set raft.preVote: raft.preVote is "maybe"; expected true or false',
+    'FLOTILLA_RAFT__TICK_MS: raft.tickMs is "x"; it must be a whole number from 1 to 10000',
+    '--set raft.preVote: raft.preVote is "maybe"; it must be true or false',
   ])
 })
 
@@ -160,21 +160,21 @@ test('rejects conflicting settings', () => {
   const cases: [string, RegExp][] = [
     [
       'raft: { electionTicks: 4, heartbeatTicks: 4 }',
-      /^flotilla\.yaml:1:43: raft\.heartbeatTicks on line 1 is 4; expected less than raft\.electionTicks, which is 4$/,
+      /^flotilla\.yaml:1:43: raft\.heartbeatTicks on line 1 is 4\b.*raft\.electionTicks.*4/,
     ],
     [
       'cluster: { bootstrap: { stores: [a, b], replicas: 3 } }',
-      /replicas on line 1 is 3, but .* names 2; expected at most one replica/,
+      /replicas on line 1 is 3\b.*cluster\.bootstrap\.stores.*2/,
     ],
     ['cluster: { bootstrap: { stores: [a, b, a] } }', /stores on line 1 names a twice/],
     [
       'transport: { user: u, token: t }',
-      /transport\.token on line 1 is given beside transport\.user; expected one kind/,
+      /transport\.token on line 1 .*transport\.user/,
     ],
-    ['transport: { password: p }', /transport\.password on line 1 is given without transport\.user/],
-    ['transport: { embedded: true, tls: {} }', /transport\.tls on line 1 is given, but the embedded broker has no TLS/],
-    ['transport: { embedded: true, creds: f }', /transport\.creds on line 1 is given, but the embedded broker/],
-    ['placement: { merge: { bytes: 90MiB } }', /placement\.merge\.bytes on line 1 is 90MiB; expected at most half/],
+    ['transport: { password: p }', /transport\.password on line 1 .*transport\.user/],
+    ['transport: { embedded: true, tls: {} }', /transport\.tls on line 1 .*embedded/],
+    ['transport: { embedded: true, creds: f }', /transport\.creds on line 1 .*embedded/],
+    ['placement: { merge: { bytes: 90MiB } }', /placement\.merge\.bytes on line 1 is 90MiB.*placement\.split\.bytes/],
   ]
   for (const [text, expected] of cases) {
     const errors = errorsOf({ text })

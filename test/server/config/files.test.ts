@@ -37,11 +37,11 @@ test('rejects invalid text with its line number', () => {
     ],
     [
       Buffer.concat([utf16(`\ufeff${TEXT}`, false), Buffer.from([0x00, 0xd8, 0x41, 0x00])]),
-      'flotilla.yaml:6: line 6 is not UTF-16, though the file begins as such; save the file as UTF-8',
+      'flotilla.yaml:6: line 6 is not UTF-16, although the file starts as UTF-16; save the file as UTF-8',
     ],
     [
       Buffer.from([0x1f, 0x8b, 0x08, 0x00]),
-      'flotilla.yaml:1: line 1 is no text: the file is compressed by gzip; save the file as UTF-8',
+      'flotilla.yaml:1: line 1 is not text: the file is compressed by gzip; save the file as UTF-8',
     ],
   ]
   for (const [text, error] of cases) assert.deepEqual(errorsOf({ text }), [error])
@@ -51,12 +51,12 @@ test('rejects an environment variable that is not UTF-8', () => {
   const [error] = errorsOf({ env: { FLOTILLA_STORE__LABELS__HOST: 'Z\ufffdrich' } })
   assert.equal(
     error,
-    'FLOTILLA_STORE__LABELS__HOST: is not UTF-8, and some of it is lost; write it in UTF-8, or in a file',
+    'FLOTILLA_STORE__LABELS__HOST: is not UTF-8; encode it as UTF-8, or set it in a file',
   )
 })
 
 test('an empty file is a warning, or an error if settings are required', () => {
-  const silence = 'flotilla.yaml: sets nothing: it is empty, or a comment from beginning to end'
+  const silence = 'flotilla.yaml: sets nothing: the file is empty or contains only comments'
   for (const text of ['', '\n\n', '# raft:\n#   tickMs: 5\n', 'raft:\n', '{}']) {
     assert.deepEqual(loadGood({ text }).warnings, [silence], JSON.stringify(text))
     assert.deepEqual(load({ text, needsSettings: true }), { ok: false, errors: [silence] }, JSON.stringify(text))
@@ -66,14 +66,14 @@ test('an empty file is a warning, or an error if settings are required', () => {
 })
 
 test('one mistake produces one error', () => {
-  const fence = 'begins or ends a code block of Markdown; keep only what is inside of it'
+  const fence = 'is a Markdown code fence; remove it'
   for (const before of ['\n', 'Put this into a file:\n'])
     assert.deepEqual(errorsOf({ text: `${before}\`\`\`yaml\n${TEXT}\`\`\`\n` }), [`flotilla.yaml:2:1: line 2 ${fence}`])
   assert.deepEqual(errorsOf({ text: TEXT.replace('  tickMs', '\ttickMs') }), [
     'flotilla.yaml:5:1: line 5 is not valid YAML: Tabs are not allowed as indentation',
   ])
   assert.deepEqual(errorsOf({ text: TEXT.replace('tickMs: 40', 'tickMs:\u00a040') }), [
-    'flotilla.yaml:5:10: line 5 has a no-break space, as text from web pages has; type a plain one',
+    'flotilla.yaml:5:10: line 5 has a no-break space; replace it with a plain space',
   ])
   const label = 'Z\u00a0rich'
   assert.deepEqual(configOf({ text: `store: { labels: { host: ${label} } }` }).store.labels, { host: label })
@@ -96,19 +96,19 @@ test('suggests keys with the same prefix or from another section', () => {
 })
 
 test('rejects unexpanded shell syntax in paths from any source', () => {
-  const why = 'written out: only shells replace ~ and $NAME (./~ is a directory of that name)'
+  const why = 'without ~ or $NAME, which are not expanded (use ./~ for a directory of that name)'
   const text = `
 store: { dir: ~/flotilla }
 transport: { creds: $HOME/app.creds, tls: { caFile: ~ada/ca.pem } }
 gateway: { tls: { certFile: '~/s1.crt', keyFile: /etc/s1.key } }
 `
   assert.deepEqual(errorsOf({ text, env: { FLOTILLA_STORE__DIR: '~/a' }, flags: { 'store.dir': '~' } }), [
-    `flotilla.yaml:2:15: store.dir on line 2 is "~/flotilla"; expected a path ${why}`,
-    `flotilla.yaml:3:21: transport.creds on line 3 is "$HOME/app.creds"; expected a path ${why}`,
-    `flotilla.yaml:3:53: transport.tls.caFile on line 3 is not valid; expected a path ${why}`,
-    `flotilla.yaml:4:29: gateway.tls.certFile on line 4 is "~/s1.crt"; expected a path ${why}`,
-    `FLOTILLA_STORE__DIR: store.dir is "~/a"; expected a path ${why}`,
-    `--set store.dir: store.dir is "~"; expected a path ${why}`,
+    `flotilla.yaml:2:15: store.dir on line 2 is "~/flotilla"; it must be a path ${why}`,
+    `flotilla.yaml:3:21: transport.creds on line 3 is "$HOME/app.creds"; it must be a path ${why}`,
+    `flotilla.yaml:3:53: transport.tls.caFile on line 3 is not valid; it must be a path ${why}`,
+    `flotilla.yaml:4:29: gateway.tls.certFile on line 4 is "~/s1.crt"; it must be a path ${why}`,
+    `FLOTILLA_STORE__DIR: store.dir is "~/a"; it must be a path ${why}`,
+    `--set store.dir: store.dir is "~"; it must be a path ${why}`,
   ])
   assert.equal(configOf({ text: 'store: { dir: ./~/flotilla }' }).store.dir, './~/flotilla')
   assert.equal(configOf({ text: 'store: { dir: /srv/~backup }' }).store.dir, '/srv/~backup')

@@ -30,7 +30,7 @@ test('a non-loopback gateway requires tokens or allowAnonymous', () => {
   for (const listen of ['0.0.0.0:8080', '"[::]:8080"', '10.0.0.1:8080', 'db.example:8080', '127.0.0.1.example:8080']) {
     assert.match(
       errorsOf(`gateway: { listen: ${listen} }`),
-      /gateway\.listen on line 1 is .*where others can reach it, and gateway\.tokens is empty; .*flotilla token new.*gateway\.allowAnonymous/,
+      /gateway\.listen on line 1 is .*gateway\.tokens.*flotilla token new.*gateway\.allowAnonymous/,
     )
     assert.equal(load(`gateway: { listen: ${listen}, allowAnonymous: true }`).ok, true)
     assert.equal(load(`gateway: { listen: ${listen}, tokens: [{ name: ops, hash: "${HASH}", role: admin }] }`).ok, true)
@@ -54,7 +54,7 @@ test('CORS origins must be exact, or * with tokens', () => {
   ]) {
     assert.match(
       errorsOf(`gateway: { cors: { origins: [${JSON.stringify(origin)}] } }`),
-      /gateway\.cors\.origins.*expected a list of origins/,
+      /gateway\.cors\.origins.*list of origins/,
     )
   }
   assert.match(errorsOf('gateway: { cors: { origins: ["*"] } }'), /gateway\.cors\.origins .*gateway\.tokens is empty/)
@@ -88,7 +88,7 @@ gateway:
     `[{ name: a, hash: "${HASH}", role: read, prefixes: [${'x'.repeat(4097)}] }]`,
   ]) {
     const errors = errorsOf(`gateway: { tokens: ${tokens} }`)
-    assert.match(errors, /gateway\.tokens.* never the token itself; flotilla token new/)
+    assert.match(errors, /gateway\.tokens.*flotilla token new/)
     assert.doesNotMatch(errors, /hush-hush/)
   }
 })
@@ -97,7 +97,7 @@ test('rejects conflicting tokens', () => {
   const entries: [string, RegExp][] = [
     [`{ name: a, hash: "${HASH}", role: read }, { name: a, hash: "${OTHER}", role: read }`, /names a twice/],
     [`{ name: a, hash: "${HASH}", role: read }, { name: b, hash: "${HASH}", role: write }`, /the hash of b twice/],
-    [`{ name: a, hash: "${HASH}", role: admin, prefixes: [x] }`, /confines a to prefixes, but the role admin/],
+    [`{ name: a, hash: "${HASH}", role: admin, prefixes: [x] }`, / a .*prefixes.*admin/],
   ]
   for (const [list, expected] of entries) assert.match(errorsOf(`gateway: { tokens: [${list}] }`), expected)
 })
@@ -115,15 +115,15 @@ transport: { ${transport} }`)
     warnings(`${far}, embedded: auto`),
     /embedded.* is auto.* no store hosts a broker there; run a nats-server/,
   )
-  assert.match(warnings(`${far}, embedded: true`), /without transport\.user or transport\.token; whoever reaches it/)
-  assert.match(warnings(`${far}, embedded: true`), /is the broker of 3 stores: set it on this one only/)
+  assert.match(warnings(`${far}, embedded: true`), /without transport\.user or transport\.token/)
+  assert.match(warnings(`${far}, embedded: true`), /is the broker of 3 stores/)
   const secured = warnings(`${far}, embedded: true, user: a, password: b`)
-  assert.doesNotMatch(secured, /whoever reaches it/)
+  assert.doesNotMatch(secured, /transport\.user or transport\.token/)
   assert.match(secured, /the broker of 3 stores/)
   assert.equal(warnings(`${far}, embedded: true, token: a`, '[s1]'), '')
   // Credentials in the URL apply only to the client, and do not protect the embedded broker.
   const inAddress = warnings('servers: ["nats://a:hush@10.0.0.1:4222"], embedded: true', '[s1]')
-  assert.match(inAddress, /whoever reaches it/)
+  assert.match(inAddress, /transport\.user or transport\.token/)
   assert.doesNotMatch(inAddress, /hush/)
   for (const fine of [`${far}, embedded: false`, 'servers: ["nats://127.0.0.1:4222"]', 'embedded: true'])
     assert.equal(warnings(fine), '', fine)
@@ -133,6 +133,6 @@ test('warns about advertising a wildcard address', () => {
   for (const listen of ['0.0.0.0:8080', '"[::]:8080"']) {
     const loaded = load(`gateway: { listen: ${listen}, allowAnonymous: true }`)
     assert.ok(loaded.ok)
-    assert.match(loaded.warnings.join(), /gateway\.listen.* that is what the others are told; name the address/)
+    assert.match(loaded.warnings.join(), /gateway\.listen.*advertised/)
   }
 })

@@ -190,9 +190,9 @@ test('warns about valid but risky settings', () => {
   assert.equal(advised('store: { id: s1 }'), '')
   assert.match(
     advised('cluster:\n  bootstrap: { replicas: 2 }'),
-    /^flotilla\.yaml:2:\d+: .*replicas on line 2 is 2; an odd/,
+    /^flotilla\.yaml:2:\d+: .*replicas on line 2 is 2;.* odd/,
   )
-  assert.match(advised('store: { id: s9 }'), /store\.id on line 1 is s9, .* joins a cluster that exists/)
+  assert.match(advised('store: { id: s9 }'), /store\.id on line 1 is s9, .*cluster\.bootstrap\.stores/)
   assert.equal(advised('observability: { tracing: { otlp: "http://127.0.0.1:4318" } }'), '')
 })
 

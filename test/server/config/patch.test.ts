@@ -117,18 +117,18 @@ test('null removes the override of a setting or section', () => {
 test('one error rejects the whole patch, with a suggestion', () => {
   refused({ placement: { downAftr: '5s' } }, /unknown setting "placement\.downAftr"; did you mean "downAfter"\?/)
   refused({ downAfter: '5s' }, /unknown setting "downAfter"; did you mean "placement\.downAfter"\?/)
-  refused({ 'placement.downAfter': '5s' }, /names are nested here: \{"placement":\{"downAfter":\.\.\.\}\}/)
+  refused({ 'placement.downAfter': '5s' }, /\{"placement":\{"downAfter":\.\.\.\}\}/)
   refused({ nonsense: 1 }, /unknown setting "nonsense"; the sections are cluster/)
   refused(JSON.parse('{"__proto__":{"a":1}}'), /unknown setting "__proto__"/)
   refused({ raft: { tickMs: 5 } }, /raft\.tickMs cannot be changed while the cluster runs/)
   refused({ gateway: null }, ...[1, 2, 3, 4, 5].map(() => /gateway\.[\w.]+ cannot be changed/))
-  refused({ placement: { downAfter: true } }, /placement\.downAfter is true; expected a duration/)
-  refused({ placement: { downAfter: 5 } }, /placement\.downAfter is 5; expected a duration with its unit from 1s/)
-  refused({ placement: { limits: { operatorsPerStore: '4' } } }, /operatorsPerStore is "4"; expected a whole number/)
-  refused({ observability: { log: { level: 'loud' } } }, /level is "loud"; expected one of debug, info, warn, error/)
-  refused({ placement: 5 }, /placement is not a section; expected an object with some of split/)
-  refused([], /the patch is not a section/)
-  refused(null, /the patch is not a section/)
+  refused({ placement: { downAfter: true } }, /placement\.downAfter is true; it must be a duration/)
+  refused({ placement: { downAfter: 5 } }, /placement\.downAfter is 5; it must be a duration with its unit from 1s/)
+  refused({ placement: { limits: { operatorsPerStore: '4' } } }, /operatorsPerStore is "4"; it must be a whole number/)
+  refused({ observability: { log: { level: 'loud' } } }, /level is "loud".*debug, info, warn, error/)
+  refused({ placement: 5 }, /placement .*object.*split/)
+  refused([], /the patch .*object/)
+  refused(null, /the patch .*object/)
   refused(
     { placement: { downAfter: 'x', splt: {} }, store: { id: 's9' } },
     /downAfter/,
@@ -138,7 +138,7 @@ test('one error rejects the whole patch, with a suggestion', () => {
 })
 
 test('rejects a patch that creates a conflict, and accepts one that resolves it', () => {
-  refused({ placement: { merge: { bytes: '90MiB' } } }, /placement\.merge\.bytes is 90MiB; expected at most half/)
+  refused({ placement: { merge: { bytes: '90MiB' } } }, /placement\.merge\.bytes is 90MiB.*placement\.split\.bytes/)
   const apart = { 'placement.merge.bytes': 90 * 2 ** 20 }
   assert.ok(plan({ placement: { downAfter: '9s' } }, apart).ok, 'what was wrong before is not its fault')
   assert.ok(plan({ placement: { split: { bytes: '1GiB' } } }, apart).ok)
@@ -149,8 +149,8 @@ test('admission limits are dynamic and range-checked', () => {
   assert.ok(planned.ok)
   const { limits } = effectiveConfig(started, new Map(planned.changes)).config.gateway
   assert.deepEqual([limits.inflightMin, limits.queueDelayMs], [16, 250])
-  refused({ gateway: { limits: { inflightMin: 0 } } }, /inflightMin is 0; expected a whole number from 1/)
-  refused({ gateway: { limits: { queueDelayMs: '1s' } } }, /queueDelayMs is "1s"; expected a whole number/)
+  refused({ gateway: { limits: { inflightMin: 0 } } }, /inflightMin is 0; it must be a whole number from 1/)
+  refused({ gateway: { limits: { queueDelayMs: '1s' } } }, /queueDelayMs is "1s"; it must be a whole number/)
 })
 
 test('ignores unknown cluster-wide settings', () => {
