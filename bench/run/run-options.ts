@@ -2,7 +2,7 @@
  * The options of `bench run` as a checked value: text from the command line in, numbers with units or a sentence about what is wrong out.
  * Pure; `program.ts` declares the flags and hands their texts over.
  */
-import { LIMITS } from '../../src/base/index.ts'
+import { durationToMs, LIMITS } from '../../src/base/index.ts'
 import type { HttpEndpoint } from '../http/index.ts'
 import {
   KEY_COUNT_MAX,
@@ -155,12 +155,11 @@ export function parseHttpEndpoint(text: string): HttpEndpoint {
   return { host: host.replace(/^\[|\]$/g, ''), port: Number(port) }
 }
 
-const DURATION_UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }
 
 /** `500ms`, `10s`, `2m`, `1h`; a bare number is seconds. */
 export function durationMs(flag: string, text: string, minMs: number): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/.exec(text)
-  const value = Number(match?.[1]) * (DURATION_UNITS_MS[match?.[2] ?? 's'] ?? Number.NaN)
+  const value = match === null ? Number.NaN : durationToMs(`${match[1]}${match[2] ?? 's'}`)
   if (!(value >= minMs && value <= DURATION_MS_MAX)) {
     throw new UsageError(`${flag} ${text} is not a duration such as 500ms, 10s or 2m`)
   }

@@ -73,3 +73,6 @@ export {
 } from './text-file.ts'
 export { parseTraceParent } from './trace-parent.ts'
 export { type SpanName, type SpanRecord, silentTracer, type TraceContext, type Tracer } from './tracing.ts'
+export { fnv1a } from './fnv.ts'
+export { durationToMs, formatDurationMs } from './duration.ts'
+export type { KeyRange } from './key-range.ts'

@@ -1,3 +1,4 @@
+import { fnv1a } from './fnv.ts'
 import type { Random } from './clock.ts'
 
 /**
@@ -14,7 +15,7 @@ export class SeededRandom implements Random {
   constructor(seed: number, stream = '') {
     this.#a = Math.floor(seed / 2 ** 32) | 0
     this.#b = seed | 0
-    this.#c = hashText(stream)
+    this.#c = fnv1a(stream) | 0
     for (let i = 0; i < 12; i++) this.bits()
   }
 
@@ -65,10 +66,4 @@ export class SeededRandom implements Random {
   fork(): SeededRandom {
     return new SeededRandom(this.bits())
   }
-}
-
-function hashText(text: string): number {
-  let hash = 0x811c9dc5
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  return hash
 }

@@ -1,13 +1,8 @@
 import type { Key } from '../../shard-map/index.ts'
-import { bytesToLatin1, LIMITS, prefixEnd, utf8Encode } from '../base/index.ts'
+import { type KeyRange, bytesToLatin1, LIMITS, prefixEnd, utf8Encode } from '../base/index.ts'
 import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
 import type { Bytes, ScanOptions, WatchOptions } from './types.ts'
 
-/** Validates and converts keys, values and ranges before anything is sent. */
-interface KeyRange {
-  start: Key
-  end: Key | undefined
-}
 
 export function invalid(code: ErrorCode, message: string, hint?: string): FlotillaError {
   return new FlotillaError({

@@ -7,7 +7,7 @@
  *   1       4     checksum of query and position, big-endian
  *   5       rest  position: the bytes of a key or of another list's position
  */
-import { latin1ToBytes } from '../base/index.ts'
+import { fnv1a, latin1ToBytes } from '../base/index.ts'
 import { invalidArgument } from './failures.ts'
 import { base64UrlDecode } from './percent.ts'
 
@@ -41,7 +41,5 @@ const CURE = 'Send the same query again with the cursor of its last answer, or l
 /** FNV-1a over both, with a separator that cannot move: the length of the first. */
 function checksum(query: string, position: string): number {
   const text = `${query.length}:${query}${position}`
-  let hash = 0x811c9dc5
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  return hash >>> 0
+  return fnv1a(text)
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Key } from '../../shard-map/index.ts'
-import { LIMITS, latin1ToBytes, utf8Decode } from '../base/index.ts'
+import { durationToMs, LIMITS, latin1ToBytes, utf8Decode } from '../base/index.ts'
 import type { Consistency } from '../protocol/index.ts'
 import { invalidArgument, refusal } from './failures.ts'
 import { percentDecode } from './percent.ts'
@@ -84,8 +84,7 @@ export class Query {
   durationMs(name: string, msMax: number): number | undefined {
     const value = this.#parameters.get(name)
     if (value === undefined) return undefined
-    const match = /^([0-9]{1,9})(ms|s|m|h)$/.exec(value)
-    const milliseconds = match === null ? Number.NaN : Number(match[1]) * millisecondsPer(match[2] ?? '')
+    const milliseconds = /^[0-9]{1,9}(?:ms|s|m|h)$/.test(value) ? durationToMs(value) : Number.NaN
     if (!(milliseconds >= 0 && milliseconds <= msMax)) {
       throw invalidArgument(`${name} is a duration such as 30s, at most ${msMax / 1000}s`)
     }
@@ -114,10 +113,6 @@ export class Query {
 }
 
 export const EMPTY_QUERY = new Query('')
-
-function millisecondsPer(unit: string): number {
-  return unit === 'ms' ? 1 : unit === 's' ? 1000 : unit === 'm' ? 60_000 : 3_600_000
-}
 
 function parse(text: string): Map<string, Key> {
   const parameters = new Map<string, Key>()

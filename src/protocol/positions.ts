@@ -3,6 +3,7 @@
  * whatever becomes of its shard, so this holds through splits, merges and moves, and names no shard. Pure functions over lists that nobody changes; stores read
  * from such a position, routers carry it forward, and tokens spell it.
  */
+import type { KeyRange } from '../base/index.ts'
 import type { Key } from '../../shard-map/index.ts'
 
 /** Everything up to and including `revision` was seen, from `start` to where the next one begins. */
@@ -18,10 +19,7 @@ export type Positions = readonly Position[]
 export const UNREAD = -1
 
 /** A part of the keys; without `end` it has none. */
-export interface KeySpan {
-  readonly start: Key
-  readonly end: Key | undefined
-}
+export type KeySpan = KeyRange
 
 export function positionAt(positions: Positions, key: Key): number {
   let low = 0

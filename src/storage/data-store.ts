@@ -1,3 +1,4 @@
+import type { KeyRange } from '../base/index.ts'
 import type { GroupId } from './log-store.ts'
 
 /**
@@ -75,12 +76,7 @@ export const DAMAGED_BEFORE = 'it was found damaged before this start'
  */
 export type GroupState = Uint8Array | (() => Uint8Array)
 
-export interface KeyRange {
-  /** Inclusive. */
-  readonly start: DataKey
-  /** Exclusive; undefined means no upper bound. */
-  readonly end: DataKey | undefined
-}
+export type { KeyRange }
 
 export interface ScanOptions extends KeyRange {
   readonly reverse: boolean

@@ -19,6 +19,7 @@
  * | 0x03, destroy marker  | 0 or 1, then 0 (the length of its first key)                                           |
  * | 0x10, user value      | 1, then at most 0x1f (the revision has 53 bits)                                        |
  */
+import { fnv1a } from '../base/index.ts'
 import { crc32 } from 'node:zlib'
 import type { EngineKey } from './kv-store.ts'
 
@@ -73,8 +74,7 @@ function isOld(key: EngineKey, bytes: Uint8Array): boolean {
 
 /** The hash of the key is where the checksum begins, so that both cost one call: equal bytes under two keys differ as long as the hashes do. */
 function checksumOf(key: EngineKey, content: Uint8Array): number {
-  let hash = 0x811c9dc5
-  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193)
+  const hash = fnv1a(key)
   // Without bytes zlib gives back the beginning or 0, by whether there is memory behind the array.
-  return content.length === 0 ? hash >>> 0 : crc32(content, hash >>> 0)
+  return content.length === 0 ? hash : crc32(content, hash)
 }

@@ -4,7 +4,7 @@
  *
  * The data store owns one. It is filled from the engine when somebody asks for the first time, and from then on with what is flushed. Code that writes side rows in another way says so: then it begins anew.
  */
-import { isSideRow } from '../base/index.ts'
+import { fnv1a, isSideRow } from '../base/index.ts'
 import type { DataKey } from './data-store.ts'
 import type { EngineIterator, EngineKey, EngineRange, IterateOptions } from './kv-store.ts'
 
@@ -98,8 +98,7 @@ export class SideRowFilter {
 
 /** Of what both kinds of keys have in common: all but the first code unit. Odd, so that as a step it leads to other bits. */
 function hashOf(row: DataKey | EngineKey): number {
-  let hash = 0x811c9dc5
-  for (let i = 1; i < row.length; i++) hash = Math.imul(hash ^ row.charCodeAt(i), 0x01000193)
+  const hash = fnv1a(row, undefined, 1) | 0
   return mixed(hash) | 1
 }
 

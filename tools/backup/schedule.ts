@@ -2,12 +2,12 @@
  * Scheduling and retries for `flotilla backup --every`. The schedule is derived from the existing backups, so a restart
  * neither skips a backup nor adds one.
  */
+import { durationToMs } from '../../src/base/index.ts'
 import { CliError, type Context, EXIT, printable, UsageError, write } from '../cli/index.ts'
 import { pause } from '../cli/retry.ts'
 import { isSnapshotLost } from '../transfer/snapshot.ts'
 
 const DAY_MS = 86_400_000
-const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: DAY_MS }
 const DAYS_MAX = 366
 /** Shorter than a snapshot's one-minute idle timeout, so that the retry can resume. */
 const RETRY_MS = 30_000
@@ -26,8 +26,7 @@ export interface Schedule {
 
 /** Parses `--every` into milliseconds. Throws UsageError if it is invalid. */
 export function parseInterval(text: string): number {
-  const [, number = '0', unit = ''] = /^([0-9]{1,8})([smhd])$/.exec(text) ?? []
-  const everyMs = Number(number) * (UNITS_MS[unit] ?? 0)
+  const everyMs = /^[0-9]{1,8}[smhd]$/.test(text) ? durationToMs(text) : 0
   if (everyMs > 0 && everyMs <= DAYS_MAX * DAY_MS) return everyMs
   throw new UsageError(`--every must be from 1s to ${DAYS_MAX}d, such as 30m, 6h or 1d, but is ${JSON.stringify(text)}`)
 }

@@ -1,4 +1,5 @@
 /** The state of one command invocation: parsed global options, the HTTP client and the output format. */
+import { durationToMs } from '../../src/base/index.ts'
 import type { Command } from 'commander'
 import { CliError, EXIT, UsageError } from './cli-error.ts'
 import { type Context, write } from './context.ts'
@@ -159,7 +160,6 @@ export function outputFormat(flags: GlobalFlags, context: Context, pipeFormat: F
   )
 }
 
-const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 } as const
 
 const DURATION = /^([0-9]{1,9}(?:\.[0-9]{1,3})?)(ms|s|m|h)$/
 
@@ -169,8 +169,7 @@ export function isDuration(text: string): boolean {
 
 /** Parses a duration such as `500ms`, `2s` or `1m` to milliseconds. `flag` is used in the error message. */
 export function parseDuration(flag: string, text: string, msMax: number): number {
-  const match = DURATION.exec(text)
-  const durationMs = match === null ? 0 : Number(match[1]) * UNITS_MS[match[2] as keyof typeof UNITS_MS]
+  const durationMs = isDuration(text) ? durationToMs(text) : 0
   if (durationMs >= 1 && durationMs <= msMax) return Math.round(durationMs)
   throw new UsageError(
     `${flag} ${JSON.stringify(text)} is not a duration from 1ms to ${msMax / 60_000}m, such as 500ms, 2s or 1m`,

@@ -1,10 +1,8 @@
+import type { KeyRange } from '../../base/index.ts'
 import type { Key } from '../../../shard-map/index.ts'
 
 /** Ranges of keys, and what is left of one when others are taken away. An open end is beyond the highest key. */
-export interface Range {
-  readonly start: Key
-  readonly end: Key | undefined
-}
+export type Range = KeyRange
 
 export const ALL_KEYS: Range = { start: '', end: undefined }
 

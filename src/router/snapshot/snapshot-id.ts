@@ -6,9 +6,8 @@
  *   5     stores, each: 1 length of its id, 8 number of the view, id
  */
 import type { StoreId } from '../../../shard-map/index.ts'
-import { bytesToLatin1, LIMITS } from '../../base/index.ts'
+import { fnv1a, bytesToLatin1, LIMITS } from '../../base/index.ts'
 import { ByteReader, ByteWriter } from '../../machine/index.ts'
-import { textHash } from '../text-hash.ts'
 
 /** One store's views of the shards that it led. */
 export interface ViewName {
@@ -28,7 +27,7 @@ export function encodeSnapshotId(views: readonly ViewName[]): string {
   const stores = body.finish()
   const whole = new ByteWriter(5 + bytes)
     .u8(FORMAT)
-    .u32(textHash(bytesToLatin1(stores)))
+    .u32(fnv1a(bytesToLatin1(stores)))
     .bytes(stores)
   return Buffer.from(whole.finish()).toString('base64url')
 }
@@ -38,7 +37,7 @@ export function decodeSnapshotId(id: string): readonly ViewName[] | undefined {
   if (id.length > ID_CHARS_MAX || !/^[\w-]+$/.test(id)) return undefined
   const bytes = Buffer.from(id, 'base64url')
   const reader = new ByteReader(bytes)
-  if (reader.u8() !== FORMAT || reader.u32() !== textHash(bytesToLatin1(bytes.subarray(5)))) return undefined
+  if (reader.u8() !== FORMAT || reader.u32() !== fnv1a(bytesToLatin1(bytes.subarray(5)))) return undefined
   const views: ViewName[] = []
   while (reader.remaining > 0) {
     const chars = reader.u8()

@@ -3,7 +3,7 @@
  * asking, a `Watcher` is what its consumer sees, and `Listing` tells it first what is there.
  */
 import type { Shard } from '../../../shard-map/index.ts'
-import { LIMITS, type Timer } from '../../base/index.ts'
+import { fnv1a, LIMITS, type Timer } from '../../base/index.ts'
 import {
   commonSpan,
   type ErrorValue,
@@ -16,7 +16,6 @@ import {
   UNREAD,
 } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { textHash } from '../text-hash.ts'
 import type { CallOptions, Watch, WatchRequest } from '../types.ts'
 import type { Member } from './audience.ts'
 import { partsOf } from './compare-tokens.ts'
@@ -255,7 +254,7 @@ export class WatchHub {
       },
       newNumber: () => {
         this.#numbers = (this.#numbers + 1) % NUMBERS_MAX
-        return textHash(this.#context.channel.address) * NUMBERS_MAX + this.#numbers
+        return fnv1a(this.#context.channel.address) * NUMBERS_MAX + this.#numbers
       },
     })
     this.#feeds.set(name, feed)

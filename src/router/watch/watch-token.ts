@@ -8,9 +8,8 @@
  * The first position begins where the range does, so the brackets are left out there. Numbers are written seven bits at a time, the lowest first.
  */
 import { type Key, keyFromBytes, keyToBytes } from '../../../shard-map/index.ts'
-import { LIMITS } from '../../base/index.ts'
+import { fnv1a, LIMITS } from '../../base/index.ts'
 import type { KeySpan, Position, Positions } from '../../protocol/index.ts'
-import { textHash } from '../text-hash.ts'
 
 const FORMAT = 1
 const HEADER_BYTES = 5
@@ -60,7 +59,7 @@ export function decodeToken(range: KeySpan, token: string): Positions | undefine
 }
 
 function checksumOf({ start, end }: KeySpan): number {
-  return textHash(end ?? '', textHash(`${start.length} ${end === undefined ? 0 : 1} ${start}`))
+  return fnv1a(end ?? '', fnv1a(`${start.length} ${end === undefined ? 0 : 1} ${start}`))
 }
 
 /** Spells one token after the other, thousands a second where many watches are quiet. */

@@ -1,4 +1,5 @@
-/** Parses and formats sizes and percentages. Ambiguous input is rejected. */
+/** Parses and formats sizes, percentages and durations. Ambiguous input is rejected. */
+import { durationToMs } from '../../base/index.ts'
 const BYTE_UNITS: Readonly<Record<string, number>> = {
   b: 1,
   kb: 1000,
@@ -12,13 +13,6 @@ const BYTE_UNITS: Readonly<Record<string, number>> = {
 }
 const BINARY_UNITS = ['TiB', 'GiB', 'MiB', 'KiB'] as const
 
-const DURATION_UNITS = [
-  ['d', 86_400_000],
-  ['h', 3_600_000],
-  ['m', 60_000],
-  ['s', 1000],
-  ['ms', 1],
-] as const
 
 /** Parses `64MiB`, `1.5GB` or a plain number. Returns undefined unless the result is a whole number of bytes. */
 export function parseBytes(value: unknown): number | undefined {
@@ -51,21 +45,10 @@ export function formatPercent(share: number): string {
   return `${Math.round(share * 100_000) / 1000}%`
 }
 
-/** Milliseconds of `50ms`, `2s`, `5m`, `1h30m` or `7d`; undefined for anything else, a number without a unit among it. */
+/** Returns undefined unless the value is a duration with units that equals a whole number of milliseconds. */
 export function parseDurationMs(value: unknown): number | undefined {
-  if (typeof value !== 'string' || !/^(?:[0-9]{1,15}(?:\.[0-9]{1,6})?(?:ms|s|m|h|d))+$/.test(value)) return undefined
-  let totalMs = 0
-  for (const [, amount, unit] of value.matchAll(/([0-9.]+)(ms|s|m|h|d)/g)) {
-    const unitMs = DURATION_UNITS.find(([name]) => name === unit)?.[1] ?? Number.NaN
-    totalMs += Number(amount) * unitMs
-  }
-  return Number.isSafeInteger(totalMs) ? totalMs : undefined
+  const durationMs = typeof value === 'string' ? durationToMs(value) : Number.NaN
+  return Number.isSafeInteger(durationMs) ? durationMs : undefined
 }
 
-/** The shortest spelling in one unit that `parseDurationMs` reads back. */
-export function formatDurationMs(durationMs: number): string {
-  for (const [unit, unitMs] of DURATION_UNITS) {
-    if (durationMs > 0 && durationMs % unitMs === 0) return `${durationMs / unitMs}${unit}`
-  }
-  return `${durationMs}ms`
-}
+export { formatDurationMs } from '../../base/index.ts'
