@@ -155,7 +155,6 @@ export function parseHttpEndpoint(text: string): HttpEndpoint {
   return { host: host.replace(/^\[|\]$/g, ''), port: Number(port) }
 }
 
-
 /** `500ms`, `10s`, `2m`, `1h`; a bare number is seconds. */
 export function durationMs(flag: string, text: string, minMs: number): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/.exec(text)

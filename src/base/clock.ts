@@ -26,6 +26,6 @@ export interface Random {
  * Returns the delay until the clock's next multiple of `everyMs`. Periodic tasks align their timers with it, so that an
  * idle process wakes once for all of them.
  */
-export function untilBeat(clock: Pick<Clock, 'nowMs'>, everyMs: number): number {
+export function alignedDelayMs(clock: Pick<Clock, 'nowMs'>, everyMs: number): number {
   return Math.ceil(everyMs - (clock.nowMs() % everyMs))
 }

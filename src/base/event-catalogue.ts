@@ -38,7 +38,11 @@ export const EVENT_CATALOGUE = {
     address: 'text',
     version: 'text',
   }),
-  node_stopping: row('process', 'info', 'Graceful shutdown began. New requests are rejected and leadership is transferred.'),
+  node_stopping: row(
+    'process',
+    'info',
+    'Graceful shutdown began. New requests are rejected and leadership is transferred.',
+  ),
   node_stopped: row('process', 'info', 'Shutdown is complete and all data is flushed.'),
   node_ready: row('process', 'info', 'The process became ready.'),
   node_not_ready: row('process', 'warn', 'The process is no longer ready.', { reason: 'text' }),
@@ -54,11 +58,7 @@ export const EVENT_CATALOGUE = {
 
   // The Raft core.
   state_changed: row('raft', 'debug', 'The role of a replica changed.', { from: 'text', to: 'text' }),
-  pre_vote_started: row(
-    'raft',
-    'debug',
-    'A replica reached its election timeout and started a pre-vote.',
-  ),
+  pre_vote_started: row('raft', 'debug', 'A replica reached its election timeout and started a pre-vote.'),
   election_started: row('raft', 'info', 'A replica became a candidate and requested votes.'),
   election_won: row('raft', 'info', 'A local replica won an election.'),
   election_lost: row('raft', 'info', 'A local candidate lost an election or discovered another leader.'),
@@ -70,11 +70,17 @@ export const EVENT_CATALOGUE = {
   leader_changed: row('raft', 'info', 'The group has a new leader.'),
   leader_lost: row('raft', 'info', 'The replica no longer has a known leader.'),
   leadership_lost: row('raft', 'info', 'A local leader stepped down.', { to: 'text' }),
-  quorum_lost: row('raft', 'warn', 'A leader stepped down after losing contact with its quorum for an election timeout.'),
+  quorum_lost: row(
+    'raft',
+    'warn',
+    'A leader stepped down after losing contact with its quorum for an election timeout.',
+  ),
   append_refused: row('raft', 'debug', 'A follower rejected entries that do not match its log.', {
     prevLogIndex: 'number',
   }),
-  peer_backed_off: row('raft', 'debug', 'A leader lowered the next index of a follower to find a matching entry.', { nextIndex: 'number' }),
+  peer_backed_off: row('raft', 'debug', 'A leader lowered the next index of a follower to find a matching entry.', {
+    nextIndex: 'number',
+  }),
   peer_unreachable: row('raft', 'debug', 'A message to a member could not be delivered.'),
   leader_transfer_started: row('raft', 'info', 'A leadership transfer started.'),
   leader_transfer_aborted: row('raft', 'warn', 'A leadership transfer timed out.'),
@@ -90,7 +96,9 @@ export const EVENT_CATALOGUE = {
   }),
   membership_refused: row('replica', 'warn', 'A membership change was rejected.', { reason: 'text' }),
   joint_membership_leaving: row('replica', 'debug', 'The group is leaving joint consensus.'),
-  replica_called: row('replica', 'info', 'An incoming Raft message created an uninitialised replica.', { replica: 'number' }),
+  replica_called: row('replica', 'info', 'An incoming Raft message created an uninitialised replica.', {
+    replica: 'number',
+  }),
   replica_created: row('replica', 'info', 'A replica was created or recreated on this store.', {
     replica: 'number',
   }),
@@ -176,16 +184,23 @@ export const EVENT_CATALOGUE = {
     reserveBytes: 'number',
     capacityBytes: 'number',
   }),
-  disk_full: row('storage', 'error', 'A write failed because the disk is full. The process is exiting.', { error: 'text' }),
+  disk_full: row('storage', 'error', 'A write failed because the disk is full. The process is exiting.', {
+    error: 'text',
+  }),
 
   // The placement driver.
   placement_led: row('placement', 'info', 'This store became the placement driver.'),
   placement_left: row('placement', 'info', 'This store is no longer the placement driver.'),
   cluster_bootstrapped: row('placement', 'info', 'The initial shard map was created.', { shards: 'number' }),
   map_updated: row('placement', 'info', 'The shard map has a new version.', { version: 'number' }),
-  replicas_creating: row('placement', 'info', 'The store is creating the new replicas that the shard map assigns to it.', {
-    mapVersion: 'number',
-  }),
+  replicas_creating: row(
+    'placement',
+    'info',
+    'The store is creating the new replicas that the shard map assigns to it.',
+    {
+      mapVersion: 'number',
+    },
+  ),
   formats_raised: row(
     'placement',
     'info',

@@ -11,7 +11,7 @@ export {
   utf8Encode,
 } from './bytes.ts'
 export { abortSignalOf, Cancellation, type CancelSignal } from './cancellation.ts'
-export { type Clock, type Random, type Timer, untilBeat } from './clock.ts'
+export { alignedDelayMs, type Clock, type Random, type Timer } from './clock.ts'
 export {
   type ClusterTime,
   FORMAT_FIRST,
@@ -27,6 +27,7 @@ export {
 export { contentHash } from './content-hash.ts'
 export { DEFAULTS } from './defaults.ts'
 export { DISK_STATES, type DiskFigures, type DiskState, isShortOfRoom } from './disk-state.ts'
+export { durationToMs, formatDurationMs } from './duration.ts'
 export { EVENT_CATALOGUE, type EventDefinition, type EventFamily, type EventType } from './event-catalogue.ts'
 export {
   type CatalogueEvent,
@@ -38,18 +39,19 @@ export {
 } from './events.ts'
 export { FIGURE_NAMES, FIGURES, type FigureDefinition, type FigureName, type FigureUnit } from './figures.ts'
 export { fileFailure, fileFailureCode } from './file-failure.ts'
+export { fnv1a } from './fnv.ts'
 export { Histogram, quantileOf, SECONDS_BOUNDS } from './histogram.ts'
 export { KeyMap } from './key-map.ts'
+export type { KeyRange } from './key-range.ts'
 export { LIMITS } from './limits.ts'
 export { appended, NONE, removeAt, shorten, sortBy } from './lists.ts'
 export { type Logger, type LogLevel, silentLogger } from './log.ts'
 export { isCount } from './numbers.ts'
-export { CLOCKS_APART_MAX, PassedTime } from './passed-time.ts'
 export { revisionFloor } from './revision-floor.ts'
 export { RPC_KIND, type RpcKind, type RpcRecorder } from './rpc-recorder.ts'
 export { SeededRandom } from './seeded-random.ts'
 export { extended, joinWords, unboxed } from './shapes.ts'
-export { isForShells } from './shell-path.ts'
+export { needsShellExpansion } from './shell-path.ts'
 export {
   escapeKey,
   isSideRow,
@@ -62,17 +64,15 @@ export {
   SIDE_ROWS,
   sideRowOf,
 } from './side-rows.ts'
+export { CLOCK_RATE_RATIO_MAX, SuspendAwareClock } from './suspend-aware-clock.ts'
 export {
   type DecodedText,
+  type DecodeError,
   decodeTextFile,
-  type NoText,
-  noUtf8,
   TEXT_HEAD_BYTES,
   type TextForm,
   textFormOf,
+  utf8Error,
 } from './text-file.ts'
 export { parseTraceParent } from './trace-parent.ts'
 export { type SpanName, type SpanRecord, silentTracer, type TraceContext, type Tracer } from './tracing.ts'
-export { fnv1a } from './fnv.ts'
-export { durationToMs, formatDurationMs } from './duration.ts'
-export type { KeyRange } from './key-range.ts'

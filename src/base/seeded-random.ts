@@ -1,5 +1,5 @@
-import { fnv1a } from './fnv.ts'
 import type { Random } from './clock.ts'
+import { fnv1a } from './fnv.ts'
 
 /**
  * A deterministic generator for simulations, workloads and tests (sfc32, by Chris Doty-Humphrey). Named streams are

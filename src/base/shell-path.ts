@@ -4,6 +4,6 @@
  * Returns whether a path starts with `~`, `~user` or a variable such as `$HOME`. A directory with that literal name is
  * almost never intended, and can be written as `./~`.
  */
-export function isForShells(path: string): boolean {
+export function needsShellExpansion(path: string): boolean {
   return /^(?:~[\w-]*|\$[A-Za-z_]\w+|\$\{\w+\}|%\w{2,}%)(?:[/\\]|$)/.test(path)
 }

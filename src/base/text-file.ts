@@ -11,14 +11,14 @@ export interface TextForm {
 }
 
 /** A decoding error. `why` completes a sentence that starts with "line N". */
-export interface NoText {
+export interface DecodeError {
   readonly ok: false
   /** One-based line number. */
   readonly line: number
   readonly why: string
 }
 
-export type DecodedText = { readonly ok: true; readonly text: string } | NoText
+export type DecodedText = { readonly ok: true; readonly text: string } | DecodeError
 
 /** The number of leading bytes needed to detect the encoding. */
 export const TEXT_HEAD_BYTES = 4
@@ -36,7 +36,7 @@ const BINARY_FORMS: readonly (readonly [begins: readonly number[], is: string])[
  * Detects the encoding from the byte order mark, or from the zero byte of a leading ASCII character in UTF-16 (YAML 1.2
  * §5.2). Assumes UTF-8 otherwise.
  */
-export function textFormOf(head: Uint8Array): TextForm | NoText {
+export function textFormOf(head: Uint8Array): TextForm | DecodeError {
   const begins = (bytes: readonly number[]): boolean => bytes.every((byte, index) => head[index] === byte)
   const binary = BINARY_FORMS.find(([bytes]) => begins(bytes))
   if (binary !== undefined) return { ok: false, line: 1, why: `is not text: the file is ${binary[1]}` }
@@ -56,18 +56,18 @@ export function decodeTextFile(bytes: Uint8Array): DecodedText {
   const content = bytes.subarray(form.markBytes)
   if (form.encoding === 'utf-8') {
     const text = utf8Decode(content)
-    return text === undefined ? noUtf8(content) : { ok: true, text }
+    return text === undefined ? utf8Error(content) : { ok: true, text }
   }
   try {
     return { ok: true, text: new TextDecoder(form.encoding, { fatal: true, ignoreBOM: true }).decode(content) }
   } catch {
     // The only error of a fatal decoder is malformed input.
-    return noUtf16(new TextDecoder(form.encoding, { ignoreBOM: true }).decode(content))
+    return utf16Error(new TextDecoder(form.encoding, { ignoreBOM: true }).decode(content))
   }
 }
 
 /** Locates and describes the first invalid UTF-8 byte. Line numbers are relative to `bytes`. */
-export function noUtf8(bytes: Uint8Array): NoText {
+export function utf8Error(bytes: Uint8Array): DecodeError {
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes)
   // Invalid bytes decode to U+FFFD. Skip occurrences that were literally in the input.
   let at = 0
@@ -86,7 +86,7 @@ export function noUtf8(bytes: Uint8Array): NoText {
 }
 
 /** `text` has U+FFFD in place of invalid input. */
-function noUtf16(text: string): NoText {
+function utf16Error(text: string): DecodeError {
   return {
     ok: false,
     line: linesBefore(text.slice(0, Math.max(0, text.indexOf('\ufffd')))),

@@ -1,8 +1,7 @@
 import type { Key } from '../../shard-map/index.ts'
-import { type KeyRange, bytesToLatin1, LIMITS, prefixEnd, utf8Encode } from '../base/index.ts'
+import { bytesToLatin1, type KeyRange, LIMITS, prefixEnd, utf8Encode } from '../base/index.ts'
 import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
 import type { Bytes, ScanOptions, WatchOptions } from './types.ts'
-
 
 export function invalid(code: ErrorCode, message: string, hint?: string): FlotillaError {
   return new FlotillaError({

@@ -1,4 +1,4 @@
-import { CLOCKS_APART_MAX } from '../base/index.ts'
+import { CLOCK_RATE_RATIO_MAX } from '../base/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { Bytes, Client, Lock, Signal } from './types.ts'
 
@@ -88,7 +88,7 @@ export class HeldLock implements Lock {
   /** Subtracts one polling interval, since expiry is noticed only at the next poll. */
   #endOf(sentMs: number): number {
     const { ttlSeconds, pollMs } = this.#options
-    return sentMs + (ttlSeconds * 1000) / CLOCKS_APART_MAX - pollMs
+    return sentMs + (ttlSeconds * 1000) / CLOCK_RATE_RATIO_MAX - pollMs
   }
 
   #nextRenewal(sentMs: number): number {

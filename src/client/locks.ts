@@ -1,4 +1,4 @@
-import { type Clock, PassedTime, type Timer, utf8Decode } from '../base/index.ts'
+import { type Clock, SuspendAwareClock, type Timer, utf8Decode } from '../base/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import { invalid } from './arguments.ts'
 import { HeldLock } from './held-lock.ts'
@@ -44,7 +44,7 @@ export class Locks {
   readonly #clock: Clock
   readonly #awaited: Pick<Clock, 'after'>
   readonly #name: string
-  readonly #passed: PassedTime
+  readonly #passed: SuspendAwareClock
   readonly #held = new Set<HeldLock>()
   #count = 0
   #timer: Timer | undefined
@@ -54,7 +54,7 @@ export class Locks {
     this.#clock = clock
     this.#awaited = awaited
     this.#name = name
-    this.#passed = new PassedTime(clock)
+    this.#passed = new SuspendAwareClock(clock)
   }
 
   /** See `Client.lock`. */

@@ -4,7 +4,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { Key } from '../../shard-map/index.ts'
-import { type KeyRange, bytesToLatin1, latin1ToBytes, prefixEnd } from '../base/index.ts'
+import { bytesToLatin1, type KeyRange, latin1ToBytes, prefixEnd } from '../base/index.ts'
 import { refusal } from './failures.ts'
 
 /** Each may do what those before it may. */
@@ -21,7 +21,6 @@ export interface AccessToken {
 }
 
 const RANK: Readonly<Record<Role, number>> = { read: 0, write: 1, admin: 2 }
-
 
 /** What one token allows. */
 export class Grant {

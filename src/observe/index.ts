@@ -15,7 +15,7 @@ export {
 export { createLogger, type LogFormat, type LogOptions } from './logger.ts'
 export { METRICS, type MetricDefinition, type MetricName, type MetricOwner } from './metrics/catalogue.ts'
 export type { HistogramSample, Sample } from './metrics/exposition.ts'
-export type { LateTimers } from './metrics/loop-lag.ts'
+export type { LoopDelayStats } from './metrics/loop-lag.ts'
 export { busiest, createMetrics, type MetricsPage, type PartReading } from './metrics/page.ts'
 export { takeCpuProfile, takeHeapProfile } from './profiler.ts'
 export type { Call, CallFilter, CallPosition } from './rpc-log/call.ts'

@@ -7,7 +7,7 @@ import {
   type StoreId,
   type StoreInfo,
 } from '../../shard-map/index.ts'
-import { assert, FORMAT_LIFETIMES, type Timer, untilBeat } from '../base/index.ts'
+import { alignedDelayMs, assert, FORMAT_LIFETIMES, type Timer } from '../base/index.ts'
 import {
   encodePlacementCommand,
   formatInUse,
@@ -152,7 +152,7 @@ export class PlacementService implements PlacementHandler {
 
   #arm(): void {
     const { clock } = this.#options
-    this.#timer = clock.after(untilBeat(clock, STEP_MS), () => {
+    this.#timer = clock.after(alignedDelayMs(clock, STEP_MS), () => {
       this.#step()
       if (this.#store !== undefined) this.#arm()
     })

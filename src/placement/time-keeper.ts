@@ -1,5 +1,5 @@
 import type { StoreId } from '../../shard-map/index.ts'
-import { CLOCKS_APART_MAX, type Clock } from '../base/index.ts'
+import { CLOCK_RATE_RATIO_MAX, type Clock } from '../base/index.ts'
 import type { StoreTime } from '../protocol/index.ts'
 import { FRESH_MS } from '../store/index.ts'
 
@@ -20,7 +20,7 @@ const APART_MS_MAX = 1_000
 /** A heartbeat that is older than this has been given up by its store. */
 const HEARTBEAT_MS_MAX = 2_000
 /** For how long stores go by what was told last, on the slowest clock that they may have. */
-const SILENCE_MS = FRESH_MS * CLOCKS_APART_MAX
+const SILENCE_MS = FRESH_MS * CLOCK_RATE_RATIO_MAX
 /** A store whose clock went wrong is not believed for so long; otherwise it could keep the time from everybody. */
 const ODD_MS = 60_000
 /** The time may fall back by so much, and by how long a note waits, when all stores were down. */
@@ -167,5 +167,5 @@ export class TimeKeeper {
 }
 
 function timeOf({ ms, atMs }: Known, notedMs: number, nowMs: number): number {
-  return ms === undefined ? notedMs : ms + (nowMs - atMs) / CLOCKS_APART_MAX
+  return ms === undefined ? notedMs : ms + (nowMs - atMs) / CLOCK_RATE_RATIO_MAX
 }

@@ -3,8 +3,9 @@
  * whatever becomes of its shard, so this holds through splits, merges and moves, and names no shard. Pure functions over lists that nobody changes; stores read
  * from such a position, routers carry it forward, and tokens spell it.
  */
-import type { KeyRange } from '../base/index.ts'
+
 import type { Key } from '../../shard-map/index.ts'
+import type { KeyRange } from '../base/index.ts'
 
 /** Everything up to and including `revision` was seen, from `start` to where the next one begins. */
 export interface Position {

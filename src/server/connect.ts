@@ -6,7 +6,7 @@ import { discoverCluster, openNatsTransport, TransportError, type TransportError
 import { checkOptions } from './check-options.ts'
 import { withoutCredentials } from './config/address.ts'
 import { withoutUndefined } from './nats-credentials.ts'
-import { readTextFile } from './read-text-file.ts'
+import { readTextFile } from './runtime/read-text-file.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
 
 /** Options of `connect`. Broker credentials have the same names as the `transport` settings of a store. */

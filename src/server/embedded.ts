@@ -9,7 +9,7 @@ import { LogStoreError } from '../storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../store/index.ts'
 import { createMemoryHub, type MemoryHub, openMemoryTransport } from '../transport/index.ts'
 import { checkOptions } from './check-options.ts'
-import { type EmbeddedTracer, openEmbeddedTracer, type TracingOptions } from './embedded-tracing.ts'
+import { type EmbeddedTracer, openEmbeddedTracer, type TracingOptions } from './diagnostics/embedded-tracing.ts'
 import { type Node, openNode } from './node.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
 

@@ -2,7 +2,7 @@
 import { createSecureContext } from 'node:tls'
 import type { GatewayTls } from '../gateway/index.ts'
 import type { Config } from './config/index.ts'
-import { readTextFile } from './read-text-file.ts'
+import { readTextFile } from './runtime/read-text-file.ts'
 
 /** Returns undefined if TLS is disabled. Throws an error that names the setting if a file is unusable. */
 export function loadGatewayTls({ gateway }: Config): GatewayTls | undefined {

@@ -1,6 +1,8 @@
 /** Composition roots, which connect the components to real disks, networks and clocks. */
-export { brokerTrouble } from './broker-host.ts'
+
 export { type ConnectOptions, connect } from './connect.ts'
+export type { TracingOptions } from './diagnostics/embedded-tracing.ts'
+export { type CreateEventsOptions, createEvents } from './diagnostics/events.ts'
 export {
   type Cluster,
   type CreateClusterOptions,
@@ -8,12 +10,11 @@ export {
   type OpenStoreOptions,
   openStore,
 } from './embedded.ts'
-export type { TracingOptions } from './embedded-tracing.ts'
-export { type CreateEventsOptions, createEvents } from './events.ts'
-export { IdentityRefusal } from './identity/refusal.ts'
+export { IdentityError } from './identity/identity-error.ts'
 export { readStamps, type Stamps } from './identity/stamps.ts'
 export { composeNode, type Node, type NodeOptions } from './node.ts'
 export type { NodeStorage } from './node-storage.ts'
+export { brokerTrouble } from './runtime/broker-host.ts'
 export { startGatewayProcess } from './start-gateway.ts'
 export { type RunningNode, startNode } from './start-node.ts'
 export { type DirectorySurvey, surveyDirectory } from './survey-directory.ts'

@@ -7,9 +7,9 @@ import { createRouter, type Router } from '../router/index.ts'
 import { type DataStore, DISK_LIMITS_DEFAULT, type DiskLimits, type LogStore, openDataStore } from '../storage/index.ts'
 import { type RaftSettings, RouterPort, Store, type StoreOptions } from '../store/index.ts'
 import { LateTransport, type Transport, type TransportOptions } from '../transport/index.ts'
-import { judgeFounding } from './founding.ts'
+import { decideBootstrap } from './identity/bootstrap.ts'
+import { IdentityGuard } from './identity/identity-guard.ts'
 import { neighboursOnDisk } from './identity/neighbours.ts'
-import { Presence } from './identity/presence.ts'
 import { RecoveryRecords } from './identity/recovery-records.ts'
 import { createMachine } from './machines.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from './node-storage.ts'
@@ -95,11 +95,11 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
     fail = resolve
   })
   try {
-    const ground = await openGround({ options, storage, closers, fail })
-    const { log, data, transport } = ground
+    const resources = await openResources({ options, storage, closers, fail })
+    const { log, data, transport } = resources
     const identity: Identity = { presence: undefined }
-    const store = await createStore(ground, identity)
-    await startStore(ground, store, identity)
+    const store = await createStore(resources, identity)
+    await startStore(resources, store, identity)
     const router = createRouter({
       clock,
       transport,
@@ -128,7 +128,7 @@ interface Composition {
 }
 
 /** The open resources that a store depends on. */
-interface Ground extends Composition {
+interface Resources extends Composition {
   readonly log: LogStore
   readonly data: DataStore
   readonly transport: Transport
@@ -139,10 +139,10 @@ interface Ground extends Composition {
 
 /** A late-bound reference: the store is created before its identity guard, which exists only with identity checks. */
 interface Identity {
-  presence: Presence | undefined
+  presence: IdentityGuard | undefined
 }
 
-async function openGround(composition: Composition): Promise<Ground> {
+async function openResources(composition: Composition): Promise<Resources> {
   const { options, storage, closers, fail } = composition
   const { id, clock, shared } = options
   // Connect to the broker in parallel with opening the log and the data.
@@ -165,8 +165,8 @@ async function openGround(composition: Composition): Promise<Ground> {
 }
 
 /** Creates the store and connects it to its transport, without starting it. */
-async function createStore(ground: Ground, identity: Identity): Promise<Store> {
-  const { options, storage, log, data, transport, fail } = ground
+async function createStore(resources: Resources, identity: Identity): Promise<Store> {
+  const { options, storage, log, data, transport, fail } = resources
   const { id, address, labels, bootstrap, clock, random, events, logger, raft, tracer } = options
   const store = new Store({
     info: { id, address, labels, incarnation: storage.incarnation, version: VERSION, state: 'up' },
@@ -188,7 +188,7 @@ async function createStore(ground: Ground, identity: Identity): Promise<Store> {
     watchHistoryBytes: options.watchHistoryBytes,
     recall: options.recall,
     identify: (other) => identity.presence?.identify(other),
-    onSetBack: (setBack) => identity.presence?.noteSetBack(setBack),
+    onSetBack: (setBack) => identity.presence?.recordRollback(setBack),
     recovery: new RecoveryRecords(() => identity.presence, storage.reports),
     onFatal: fail,
   })
@@ -200,14 +200,14 @@ async function createStore(ground: Ground, identity: Identity): Promise<Store> {
       if (state === 'open') identity.presence?.connected()
       events.emit({ type: `transport_${state}` })
     },
-    onWord: (word) => identity.presence?.heard(word),
+    onWord: (word) => identity.presence?.onAnnouncement(word),
   })
   return store
 }
 
 /** Starts the store, after claiming its id if identity checks are enabled. */
-async function startStore(ground: Ground, store: Store, identity: Identity): Promise<void> {
-  const { options, closers, transport, late, asking } = ground
+async function startStore(resources: Resources, store: Store, identity: Identity): Promise<void> {
+  const { options, closers, transport, late, asking } = resources
   const { bootstrap, clock, logger, events, shared, placement: defaults, acceptsSetting } = options
   const placement = new PlacementService({
     bootstrap,
@@ -219,7 +219,7 @@ async function startStore(ground: Ground, store: Store, identity: Identity): Pro
     ...(acceptsSetting === undefined ? {} : { acceptsSetting }),
   })
   const start = async (): Promise<void> => {
-    const found = await mayFound(ground, store)
+    const found = await mayBootstrap(resources, store)
     // Another instance may have superseded this one during the wait.
     if (closers.isClosing || store.state !== 'starting') return
     await store.start(placement, found, identity.presence?.setBack)
@@ -227,33 +227,33 @@ async function startStore(ground: Ground, store: Store, identity: Identity): Pro
   }
   closers.add(() => store.stop())
   if (shared === undefined || late === undefined || asking === undefined) await start()
-  else await startUnderSharedId({ ...ground, shared, late, asking }, store, identity, start)
+  else await startUnderSharedId({ ...resources, shared, late, asking }, store, identity, start)
 }
 
-type SharedGround = Ground & {
+type SharedResources = Resources & {
   readonly shared: SharedId
   readonly late: LateTransport
   readonly asking: Promise<Transport>
 }
 
 async function startUnderSharedId(
-  ground: SharedGround,
+  resources: SharedResources,
   store: Store,
   identity: Identity,
   start: () => Promise<void>,
 ): Promise<void> {
-  const { options, closers, fail, asking } = ground
-  const presence = presenceOf(ground, store)
+  const { options, closers, fail, asking } = resources
+  const presence = createIdentityGuard(resources, store)
   identity.presence = presence
   const asker = await asking
-  const taken = takePlace(ground, presence, asker).then(start)
+  const taken = claimStoreId(resources, presence, asker).then(start)
   closers.add(async () => {
     presence.close()
     await asker.close()
     // Any error has already been reported below.
     await taken.catch(() => {})
   })
-  const isInTime = await Promise.race([taken.then(() => true), patience(options.clock, START_PATIENCE_MS)])
+  const isInTime = await Promise.race([taken.then(() => true), timeout(options.clock, START_WAIT_MS)])
   // The broker or the id's current holder is unresponsive. Continue in the background, so that probes report the wait.
   if (isInTime === undefined) taken.catch(fail)
 }
@@ -284,10 +284,13 @@ class Closers {
   }
 }
 
-function presenceOf({ options, shared, storage, log, data, transport }: SharedGround, store: Store): Presence {
+function createIdentityGuard(
+  { options, shared, storage, log, data, transport }: SharedResources,
+  store: Store,
+): IdentityGuard {
   const { id, clock, random, logger, bootstrap } = options
   const near = neighboursOnDisk(data)
-  return new Presence({
+  return new IdentityGuard({
     ...shared,
     id,
     incarnation: storage.incarnation,
@@ -308,9 +311,9 @@ function presenceOf({ options, shared, storage, log, data, transport }: SharedGr
 }
 
 /** Runs the startup sequence of `IdentityGuard`. */
-async function takePlace(
-  { options, storage, closers, late }: SharedGround,
-  presence: Presence,
+async function claimStoreId(
+  { options, storage, closers, late }: SharedResources,
+  presence: IdentityGuard,
   asker: Transport,
 ): Promise<void> {
   await presence.claim(asker)
@@ -325,7 +328,10 @@ async function takePlace(
 }
 
 /** Returns whether this store may bootstrap the cluster. Rejects if its id is registered with other data. */
-async function mayFound({ options, storage, log, data, transport, fail }: Ground, store: Store): Promise<boolean> {
+async function mayBootstrap(
+  { options, storage, log, data, transport, fail }: Resources,
+  store: Store,
+): Promise<boolean> {
   const { id, clock } = options
   const { incarnation } = storage
   const founders = store.options.placementShard.replicas.map((replica) => replica.store)
@@ -333,8 +339,8 @@ async function mayFound({ options, storage, log, data, transport, fail }: Ground
     (each) => each.length === 0,
   )
   if (!founders.includes(id) || !isEmpty) return false
-  const asked = judgeFounding({ clock, transport, id, incarnation, founders })
-  const verdict = await Promise.race([asked, patience(clock, FOUNDING_PATIENCE_MS)])
+  const asked = decideBootstrap({ clock, transport, id, incarnation, founders })
+  const verdict = await Promise.race([asked, timeout(clock, BOOTSTRAP_WAIT_MS)])
   if (verdict?.kind === 'refuse') throw new Error(verdict.reason)
   // No majority has responded yet. Keep waiting in the background, so that probes can report why it is not ready.
   if (verdict === undefined)
@@ -349,11 +355,11 @@ async function mayFound({ options, storage, log, data, transport, fail }: Ground
 }
 
 /** How long startup waits for the bootstrap decision before continuing without it. */
-const FOUNDING_PATIENCE_MS = 1_500
+const BOOTSTRAP_WAIT_MS = 1_500
 /** How long startup waits for the identity check before the gateway opens and reports "not ready". */
-const START_PATIENCE_MS = 3_000
+const START_WAIT_MS = 3_000
 
-function patience(clock: Clock, forMs: number): Promise<undefined> {
+function timeout(clock: Clock, forMs: number): Promise<undefined> {
   return new Promise((resolve) => {
     clock.after(forMs, () => resolve(undefined))
   })

@@ -11,33 +11,33 @@ import { SettingsCache } from '../store/index.ts'
 import { discoverCluster, openNatsTransport, type Transport } from '../transport/index.ts'
 import { ClusterContact } from './cluster-contact.ts'
 import { type Config, SETTINGS_WITHOUT_STORE, type SettingSource, unusedWithoutStore } from './config/index.ts'
+import { eventsPort, openProcessEvents, type ProcessEvents } from './diagnostics/events.ts'
+import { logFormat } from './diagnostics/log-format.ts'
+import { LoopDelay } from './diagnostics/loop-delay.ts'
+import { readGatewayMetrics } from './diagnostics/read-metrics.ts'
+import { ReadinessEvents } from './diagnostics/readiness-events.ts'
+import { SlowRequests } from './diagnostics/slow-requests.ts'
+import { makeBundle } from './diagnostics/support-bundle.ts'
+import { Tracing } from './diagnostics/tracing.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
-import { eventsPort, openProcessEvents, type ProcessEvents } from './events.ts'
 import { type Feeds, startFeeds } from './feeds/index.ts'
 import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings.ts'
-import { logFormat } from './log-format.ts'
-import { LoopDelay } from './loop-delay.ts'
 import { natsConnection } from './nats-connection.ts'
-import { readGatewayMetrics } from './read-metrics.ts'
-import { ReadinessEvents } from './readiness-events.ts'
-import { scheduleAsBatch } from './scheduling.ts'
-import { SlowRequests } from './slow-requests.ts'
+import { scheduleAsBatch } from './runtime/scheduling.ts'
+import { tuneV8 } from './runtime/v8-settings.ts'
 import type { RunningNode } from './start-node.ts'
-import { makeBundle } from './support-bundle.ts'
 import { systemClock as clock, systemRandom as random, uniqueName } from './system.ts'
-import { Tracing } from './tracing.ts'
-import { suitV8ToStore } from './v8-settings.ts'
 import { COMMIT, VERSION } from './version.ts'
 
 type Sources = ReadonlyMap<string, SettingSource>
 
-interface Told {
+interface Telemetry {
   readonly logger: ReturnType<typeof createLogger>
   readonly processEvents: ProcessEvents
   readonly tracing: Tracing
 }
 
-interface Reach {
+interface Connection {
   readonly transport: Transport
   readonly router: Router
   readonly contact: ClusterContact
@@ -52,53 +52,53 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
   const id = `gateway@${hostname()}:${given.gateway.listen.port}`
   const config: Config = { ...given, store: { ...given.store, id } }
   const served = gatewaySettings(config)
-  const told = await beginToTell(config)
-  const events = told.processEvents.bus
+  const telemetry = await openTelemetry(config)
+  const events = telemetry.processEvents.bus
   const unused = unusedWithoutStore(config, sources)
-  if (unused.length > 0) told.logger.log('info', `a storeless gateway ignores ${unused.join(', ')}`)
-  let reach: Reach | undefined
+  if (unused.length > 0) telemetry.logger.log('info', `a storeless gateway ignores ${unused.join(', ')}`)
+  let reach: Connection | undefined
   let readiness: ReadinessEvents | undefined
   const close = async (): Promise<void> => {
     readiness?.stop()
     reach?.contact.stop()
     await reach?.router.close()
-    await told.tracing.close()
+    await telemetry.tracing.close()
     events.emit({ type: 'node_stopped' })
-    await told.processEvents.close()
+    await telemetry.processEvents.close()
   }
   try {
-    reach = await reachStores(config, told)
+    reach = await connectToStores(config, telemetry)
     const { contact, router } = reach
     const heard = new SettingsCache()
-    const settings = followSettings({ config, sources }, heard, told)
+    const settings = followSettings({ config, sources }, heard, telemetry)
     contact.start(router.admin, heard)
     let isStopping = false
     const notReady = (): string[] => (isStopping ? ['the gateway is stopping'] : contact.reasons())
     let feeds: Feeds | undefined
-    const face = await openFace({
+    const gateway = await openGateway({
       config,
       served,
-      told,
+      telemetry,
       reach,
       settings,
       notReady,
       feeds: () => feeds?.describe() ?? [],
     })
-    feeds = await startFeeds(config, router, clock, told.logger)
+    feeds = await startFeeds(config, router, clock, telemetry.logger)
     readiness = new ReadinessEvents(events, clock, notReady)
-    events.emit({ type: 'node_started', data: { address: face.address, version: VERSION } })
+    events.emit({ type: 'node_started', data: { address: gateway.address, version: VERSION } })
     return {
-      address: face.address,
+      address: gateway.address,
       // A storeless gateway has no fatal errors.
       failed: new Promise(() => {}),
       notReady,
-      reload: (changed) => reloadGateway(face, config, changed, events),
+      reload: (changed) => reloadGateway(gateway, config, changed, events),
       async stop() {
         events.emit({ type: 'node_stopping' })
         readiness?.stop()
         isStopping = true
         await feeds.stop()
-        await face.close()
+        await gateway.close()
         await close()
       },
     }
@@ -108,13 +108,13 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
   }
 }
 
-async function beginToTell(config: Config): Promise<Told> {
+async function openTelemetry(config: Config): Promise<Telemetry> {
   const { store, observability } = config
   const { level } = observability.log
   const format = logFormat(config)
   const logger = createLogger({ level, format, store: store.id })
   scheduleAsBatch(logger)
-  suitV8ToStore(clock)
+  tuneV8(clock)
   const tracing = new Tracing(clock, random, logger)
   await tracing.configure(config)
   const processEvents = openProcessEvents(store.id, level, format)
@@ -123,7 +123,7 @@ async function beginToTell(config: Config): Promise<Told> {
   return { logger, processEvents, tracing }
 }
 
-async function reachStores(config: Config, { logger, processEvents, tracing }: Told): Promise<Reach> {
+async function connectToStores(config: Config, { logger, processEvents, tracing }: Telemetry): Promise<Connection> {
   const connection = natsConnection(config, logger)
   const address = `gateway-${uniqueName()}`
   const transport = await openNatsTransport({ ...connection, address, incarnation: '', role: 'client' })
@@ -155,7 +155,7 @@ async function reachStores(config: Config, { logger, processEvents, tracing }: T
 function followSettings(
   started: { readonly config: Config; readonly sources: Sources },
   heard: SettingsCache,
-  { logger, processEvents, tracing }: Told,
+  { logger, processEvents, tracing }: Telemetry,
 ): DynamicSettings {
   const settings = new DynamicSettings(started, heard, processEvents.bus, SETTINGS_WITHOUT_STORE)
   settings.follow((now) => {
@@ -168,19 +168,19 @@ function followSettings(
   return settings
 }
 
-async function openFace(parts: {
+async function openGateway(parts: {
   readonly config: Config
   readonly served: ReturnType<typeof gatewaySettings>
-  readonly told: Told
-  readonly reach: Reach
+  readonly telemetry: Telemetry
+  readonly reach: Connection
   readonly settings: DynamicSettings
   readonly notReady: () => string[]
   readonly feeds: Feeds['describe']
 }): Promise<Gateway> {
-  const { config, served, told, reach, settings, notReady, feeds } = parts
+  const { config, served, telemetry, reach, settings, notReady, feeds } = parts
   const { router, transport } = reach
-  const { bus } = told.processEvents
-  const history = eventsPort(told.processEvents)
+  const { bus } = telemetry.processEvents
+  const history = eventsPort(telemetry.processEvents)
   const slow = await SlowRequests.open(config.store.id, undefined, clock, router)
   settings.follow((now) => slow.adjust(now))
   const metrics = createMetrics(
@@ -191,11 +191,11 @@ async function openFace(parts: {
         events: bus,
         feeds,
         isReady: notReady().length === 0,
-        inflight: face.inflight,
+        inflight: gateway.inflight,
       }),
     new LoopDelay(clock),
   )
-  const face = await startGateway({
+  const gateway = await startGateway({
     ...served,
     router,
     storeId: config.store.id,
@@ -210,7 +210,7 @@ async function openFace(parts: {
     },
     clock,
     random,
-    logger: told.logger,
+    logger: telemetry.logger,
     metrics,
     metricsPage: metrics,
     events: bus,
@@ -221,10 +221,10 @@ async function openFace(parts: {
       bundle: () => makeBundle({ node: { router, notReady }, config, metrics, events: history, clock }),
     },
     settings,
-    tracer: told.tracing,
+    tracer: telemetry.tracing,
     slow,
     recall: async (what, query) => (what === 'slow' ? slow.recall(what, query) : undefined),
   })
-  settings.follow((now) => limitGateway(face, now))
-  return face
+  settings.follow((now) => limitGateway(gateway, now))
+  return gateway
 }

@@ -2,20 +2,20 @@ import { type Gateway, startGateway } from '../gateway/index.ts'
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
 import { acceptsSetting, type Config, type SettingSource } from './config/index.ts'
+import { eventsPort } from './diagnostics/events.ts'
+import { logFormat } from './diagnostics/log-format.ts'
+import { LoopDelay } from './diagnostics/loop-delay.ts'
+import { openDiagnostics } from './diagnostics/open-diagnostics.ts'
+import { readMetrics, readStore } from './diagnostics/read-metrics.ts'
+import { ReadinessEvents } from './diagnostics/readiness-events.ts'
+import { makeBundle } from './diagnostics/support-bundle.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
-import { eventsPort } from './events.ts'
 import { type Feeds, startFeeds } from './feeds/index.ts'
 import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings.ts'
-import { logFormat } from './log-format.ts'
-import { LoopDelay } from './loop-delay.ts'
 import { natsConnection } from './nats-connection.ts'
 import { type Node, type NodeOptions, openNode } from './node.ts'
 import { nodeSettings, whereabouts } from './node-settings.ts'
-import { readMetrics, readStore } from './read-metrics.ts'
-import { ReadinessEvents } from './readiness-events.ts'
-import { remember } from './remember.ts'
-import { makeBundle } from './support-bundle.ts'
-import { closeSurroundings, openSurroundings, type Surroundings } from './surroundings.ts'
+import { closeProcessServices, openProcessServices, type ProcessServices } from './runtime/process-services.ts'
 import { systemClock, systemRandom, uniqueName } from './system.ts'
 import { COMMIT, VERSION } from './version.ts'
 
@@ -37,28 +37,28 @@ export async function startNode(
   config: Config,
   sources: ReadonlyMap<string, SettingSource> = new Map(),
 ): Promise<RunningNode> {
-  const faceSettings = gatewaySettings(config)
-  const around = await openSurroundings(config)
-  const { events, processEvents } = around
+  const gatewayOptions = gatewaySettings(config)
+  const services = await openProcessServices(config)
+  const { events, processEvents } = services
   let node: Node | undefined
   let readiness: ReadinessEvents | undefined
   try {
-    const opened = await openNode({ ...nodeSettings(config, sources), ...surroundingsOf(config, around) })
+    const opened = await openNode({ ...nodeSettings(config, sources), ...serviceOptions(config, services) })
     node = opened
     await processEvents.keepHistory(config.storage.engine === 'memory' ? undefined : config.store.dir)
     readiness = new ReadinessEvents(events, systemClock, () => opened.notReady())
     const phase: Phase = { isStopping: false }
     const settings = new DynamicSettings({ config, sources }, opened.store.settings, events)
     let feeds: Feeds | undefined
-    const served = { config, around, node: opened, settings, phase, feeds: () => feeds?.describe() ?? [] }
-    const face = await openGateway(served, faceSettings)
-    feeds = await startFeeds(config, opened.router, systemClock, around.logger)
-    events.emit({ type: 'node_started', data: { address: face.address, version: VERSION } })
-    return new RunningStore({ config, around, node: opened, readiness, face, feeds, phase })
+    const served = { config, services, node: opened, settings, phase, feeds: () => feeds?.describe() ?? [] }
+    const gateway = await openGateway(served, gatewayOptions)
+    feeds = await startFeeds(config, opened.router, systemClock, services.logger)
+    events.emit({ type: 'node_started', data: { address: gateway.address, version: VERSION } })
+    return new RunningStore({ config, services, node: opened, readiness, gateway, feeds, phase })
   } catch (error) {
     readiness?.stop()
     await node?.close()
-    await closeSurroundings(around)
+    await closeProcessServices(services)
     await processEvents.close()
     throw error
   }
@@ -70,9 +70,9 @@ interface Phase {
 }
 
 /** Returns the node options that come from process services and broker connections. */
-function surroundingsOf(
+function serviceOptions(
   config: Config,
-  { logger, events, tracing, rpcLog, recollection }: Surroundings,
+  { logger, events, tracing, rpcLog, diagnostics }: ProcessServices,
 ): Omit<NodeOptions, keyof ReturnType<typeof nodeSettings>> {
   const world = { clock: systemClock, random: systemRandom, logger }
   const connection = natsConnection(config, logger)
@@ -82,7 +82,7 @@ function surroundingsOf(
     tracer: tracing,
     acceptsSetting,
     beginsWithNewestFormat: true,
-    recall: recollection.recall,
+    recall: diagnostics.recall,
     openRpcLog: async () => {
       await rpcLog.configure(config)
       return rpcLog
@@ -101,27 +101,35 @@ function surroundingsOf(
 interface Served {
   readonly feeds: Feeds['describe']
   readonly config: Config
-  readonly around: Surroundings
+  readonly services: ProcessServices
   readonly node: Node
   readonly settings: DynamicSettings
   readonly phase: Phase
 }
 
 /** Subscribes the components to dynamic settings, and starts the HTTP server. */
-async function openGateway(served: Served, faceSettings: ReturnType<typeof gatewaySettings>): Promise<Gateway> {
-  const { config, around, node, settings, phase, feeds } = served
-  const { logger, events, processEvents, rpcLog, tracing, recollection } = around
+async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gatewaySettings>): Promise<Gateway> {
+  const { config, services, node, settings, phase, feeds } = served
+  const { logger, events, processEvents, rpcLog, tracing, diagnostics } = services
   const clock = systemClock
-  let face: Gateway | undefined
-  const metered = { node, events, rpcLog, feeds, inflight: () => face?.inflight ?? 0 }
+  let gateway: Gateway | undefined
+  const metered = { node, events, rpcLog, feeds, inflight: () => gateway?.inflight ?? 0 }
   const metrics = createMetrics(() => readMetrics(metered), new LoopDelay(clock))
   const history = eventsPort(processEvents)
-  settings.follow((now) => adjust(around, node, now))
-  const slow = await remember({ config, around, node, settings, metrics, read: () => readStore(metered), history })
+  settings.follow((now) => adjust(services, node, now))
+  const slow = await openDiagnostics({
+    config,
+    services,
+    node,
+    settings,
+    metrics,
+    read: () => readStore(metered),
+    history,
+  })
   const network = () => node.store.options.transport.selector?.report()
-  recollection.add('network', async () => network())
+  diagnostics.add('network', async () => network())
   const opened = await startGateway({
-    ...faceSettings,
+    ...gatewayOptions,
     router: node.router,
     storeId: config.store.id,
     version: VERSION,
@@ -148,14 +156,14 @@ async function openGateway(served: Served, faceSettings: ReturnType<typeof gatew
     tracer: tracing,
     rpcLog,
     slow,
-    recall: recollection.recall,
+    recall: diagnostics.recall,
   })
-  face = opened
+  gateway = opened
   settings.follow((now) => limitGateway(opened, now))
   return opened
 }
 
-function adjust({ logger, processEvents, rpcLog, tracing }: Surroundings, node: Node, now: Config): void {
+function adjust({ logger, processEvents, rpcLog, tracing }: ProcessServices, node: Node, now: Config): void {
   const { log, events } = now.observability
   logger.adjust(log.level, logFormat(now))
   processEvents.adjust(log.level, logFormat(now), events.level)
@@ -166,10 +174,10 @@ function adjust({ logger, processEvents, rpcLog, tracing }: Surroundings, node: 
 
 interface RunningParts {
   readonly config: Config
-  readonly around: Surroundings
+  readonly services: ProcessServices
   readonly node: Node
   readonly readiness: ReadinessEvents
-  readonly face: Gateway
+  readonly gateway: Gateway
   readonly feeds: Feeds
   readonly phase: Phase
 }
@@ -181,7 +189,7 @@ class RunningStore implements RunningNode {
 
   constructor(parts: RunningParts) {
     this.#parts = parts
-    this.address = parts.face.address
+    this.address = parts.gateway.address
     this.failed = parts.node.failed
   }
 
@@ -190,26 +198,26 @@ class RunningStore implements RunningNode {
   }
 
   reload(changed: Config): string | undefined {
-    const { config, face, around } = this.#parts
-    return reloadGateway(face, config, changed, around.events)
+    const { config, gateway, services } = this.#parts
+    return reloadGateway(gateway, config, changed, services.events)
   }
 
   async stop(): Promise<void> {
-    const { around, node, readiness, face, feeds, phase } = this.#parts
-    const { events, processEvents } = around
+    const { services, node, readiness, gateway, feeds, phase } = this.#parts
+    const { events, processEvents } = services
     events.emit({ type: 'node_stopping' })
     readiness.stop()
     phase.isStopping = true
     await feeds.stop()
     // Transfer leadership while still serving, so that requests wait for a transfer instead of an election.
     await node.store.handOver()
-    await face.close()
+    await gateway.close()
     // Leadership may have returned while the last requests finished.
     await node.store.handOver()
     // Complete other gateways' long-poll requests while the transport is still open.
-    await around.recollection.close()
+    await services.diagnostics.close()
     await node.close()
-    await closeSurroundings(around)
+    await closeProcessServices(services)
     events.emit({ type: 'node_stopped' })
     await processEvents.close()
   }

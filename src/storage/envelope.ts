@@ -19,8 +19,9 @@
  * | 0x03, destroy marker  | 0 or 1, then 0 (the length of its first key)                                           |
  * | 0x10, user value      | 1, then at most 0x1f (the revision has 53 bits)                                        |
  */
-import { fnv1a } from '../base/index.ts'
+
 import { crc32 } from 'node:zlib'
+import { fnv1a } from '../base/index.ts'
 import type { EngineKey } from './kv-store.ts'
 
 export const ENVELOPE_BYTES = 6

@@ -354,8 +354,7 @@ export class World {
     if (error instanceof AssertionFailure) return false
     if (store.isLost) return true
     // Somebody else has its place, or had it.
-    if (error instanceof Error && error.name === 'IdentityRefusal')
-      return store.disk.isSetBack || this.#twinsStarted > 0
+    if (error instanceof Error && error.name === 'IdentityError') return store.disk.isSetBack || this.#twinsStarted > 0
     const isStorage = error instanceof LogStoreError || error instanceof DataStoreError
     return isStorage && (store.disk.errorsGiven > 0 || store.disk.isDamaged)
   }

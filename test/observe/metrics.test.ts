@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Histogram } from '../../src/base/index.ts'
 import { busiest, createMetrics, METRICS, type MetricDefinition, type PartReading } from '../../src/observe/index.ts'
-import { LoopDelay } from '../../src/server/loop-delay.ts'
+import { LoopDelay } from '../../src/server/diagnostics/loop-delay.ts'
 import { systemClock } from '../../src/server/system.ts'
 import { parseExposition } from './exposition.ts'
 

@@ -26,7 +26,7 @@ function matching() {
   const note = (...words: Parameters<RpcRecorder['note']>): string[] => {
     recorder.note(...words)
     recorder.stamp()
-    recorder.empty((each) => matcher.take(each))
+    recorder.drain((each) => matcher.take(each))
     return ended.splice(0)
   }
   return { clock, matcher, note, ended, all }

@@ -30,10 +30,10 @@ test('a full buffer counts dropped messages and requests one drain', () => {
   }
   assert.deepEqual([recorder.waiting, recorder.dropped, hastened], [8, 4, 1])
   const groups: number[] = []
-  recorder.empty((note) => void groups.push(note.group))
+  recorder.drain((note) => void groups.push(note.group))
   recorder.note(Heartbeat, 's3', 99, 1, 0, 0, 1, false)
   recorder.stamp()
-  recorder.empty((note) => void groups.push(note.group, note.peer))
+  recorder.drain((note) => void groups.push(note.group, note.peer))
   assert.deepEqual(groups, [0, 1, 2, 3, 4, 5, 6, 7, 99, 1])
   assert.deepEqual(recorder.names, ['s2', 's3'])
 })
@@ -43,7 +43,7 @@ test('a message can be drained only after it is timestamped', () => {
   const recorder = new Recorder(clock, () => {}, 8)
   const empty = (): number[] => {
     const times: number[] = []
-    recorder.empty((note) => void times.push(note.atMs))
+    recorder.drain((note) => void times.push(note.atMs))
     return times
   }
   const startMs = clock.nowMs()

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CLOCKS_APART_MAX, type Clock, SeededRandom } from '../../src/base/index.ts'
+import { CLOCK_RATE_RATIO_MAX, type Clock, SeededRandom } from '../../src/base/index.ts'
 import { TimeKeeper } from '../../src/placement/time-keeper.ts'
 import { ClusterClock, FRESH_MS } from '../../src/store/upkeep/cluster-clock.ts'
 
@@ -152,7 +152,7 @@ test('a store that slept judges nothing until it has heard the time, and what it
   assert.equal(store.time.low(), undefined)
   assert.equal(store.time.high(), undefined)
   world.round()
-  assert((store.time.high() ?? 0) >= (other.time.high() ?? 0) / CLOCKS_APART_MAX)
+  assert((store.time.high() ?? 0) >= (other.time.high() ?? 0) / CLOCK_RATE_RATIO_MAX)
   assert((store.time.high() ?? 0) >= HOUR_MS)
 })
 

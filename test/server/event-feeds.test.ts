@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { EventsPort, EventView } from '../../src/gateway/index.ts'
-import { EventFeeds } from '../../src/server/event-feeds.ts'
+import { EventFeeds } from '../../src/server/diagnostics/event-feeds.ts'
 import { virtualClock } from '../observe/virtual-clock.ts'
 
 function event(id: string): EventView {

@@ -5,8 +5,8 @@ import { EMPTY_MAP, planBootstrap, type StoreInfo } from '../../shard-map/index.
 import { SeededRandom, silentLogger } from '../../src/base/index.ts'
 import { decodeRequest, encodeReply, type Life, type Reply, type Request } from '../../src/protocol/index.ts'
 import { type ClaimVerdict, claim } from '../../src/server/identity/claim.ts'
-import { Lives } from '../../src/server/identity/lives.ts'
-import { Presence } from '../../src/server/identity/presence.ts'
+import { IdentityGuard } from '../../src/server/identity/identity-guard.ts'
+import { InstanceRegistry } from '../../src/server/identity/instance-registry.ts'
 import { writeStamps } from '../../src/server/identity/stamps.ts'
 import type { SmallRecord } from '../../src/storage/index.ts'
 import type { RequestFailure, Transport } from '../../src/transport/index.ts'
@@ -123,8 +123,8 @@ test('all stores that know two instances choose the same one', () => {
     [older, later],
     [later, older],
   ]) {
-    const lives = new Lives(() => 'mine')
-    for (const life of order) lives.hear(life)
+    const lives = new InstanceRegistry(() => 'mine')
+    for (const life of order) lives.record(life)
     assert.equal(lives.of('s1')?.stamp, 9)
     assert.equal(lives.admit('s1', 'mine', older.session), 'never')
     assert.equal(lives.admit('s1', 'mine', later.session), 'now')
@@ -133,13 +133,19 @@ test('all stores that know two instances choose the same one', () => {
 })
 
 /** An instance of s1 with this generation, whose announcements reach all of `everybody`. */
-function begin(clock: VirtualClock, everybody: Presence[], stamp: number, seed: number, defeats: string[]): Presence {
+function begin(
+  clock: VirtualClock,
+  everybody: IdentityGuard[],
+  stamp: number,
+  seed: number,
+  defeats: string[],
+): IdentityGuard {
   const name = `process ${seed}`
   const record: SmallRecord = {
     read: () => writeStamps({ stamp, stores: [], setBack: undefined }),
     write: async () => {},
   }
-  const presence = new Presence({
+  const presence = new IdentityGuard({
     id: 's1',
     incarnation: 'mine',
     cluster: 'c',
@@ -149,7 +155,7 @@ function begin(clock: VirtualClock, everybody: Presence[], stamp: number, seed: 
     logger: silentLogger,
     record,
     transport: {
-      say: (_, word) => clock.after(1, () => everybody.forEach((each) => void each.heard(word))),
+      say: (_, word) => clock.after(1, () => everybody.forEach((each) => void each.onAnnouncement(word))),
     },
     registeredAs: () => 'mine',
     stores: () => ['s1'],
@@ -169,7 +175,7 @@ test('exactly one of two simultaneously started copies exits during startup', as
   ] as const) {
     const clock = new VirtualClock()
     const defeats: string[] = []
-    const everybody: Presence[] = []
+    const everybody: IdentityGuard[] = []
     const both = [begin(clock, everybody, first, 1, defeats), begin(clock, everybody, second, 2, defeats)]
     // Whether each was defeated before its startup completed.
     const ended = Promise.all(

@@ -4,9 +4,9 @@ import { type TestContext, test } from 'node:test'
 import { silentEvents, silentLogger } from '../../src/base/index.ts'
 import type { SlowRequestDocument } from '../../src/gateway/documents/index.ts'
 import { type Gateway, startGateway } from '../../src/gateway/index.ts'
+import { DiagnosticsRegistry } from '../../src/server/diagnostics/registry.ts'
+import { SlowRequests } from '../../src/server/diagnostics/slow-requests.ts'
 import { composeNode, type Node } from '../../src/server/index.ts'
-import { Recollection } from '../../src/server/recollection.ts'
-import { SlowRequests } from '../../src/server/slow-requests.ts'
 import { systemClock, systemRandom } from '../../src/server/system.ts'
 import { MemoryDisk, MemoryFormatMark, MemoryLog } from '../../src/storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../src/store/index.ts'
@@ -35,7 +35,7 @@ interface Member {
 
 async function openMember(id: string, hub: ReturnType<typeof createMemoryHub>): Promise<Member> {
   const log = new SlowLog((run) => systemClock.soon(run))
-  const recollection = new Recollection()
+  const recollection = new DiagnosticsRegistry()
   const world = { clock: systemClock, random: systemRandom }
   const node = await composeNode(
     {

@@ -7,9 +7,9 @@ import { inlineProgram } from '../support/places.ts'
 /** Tunes V8 for a small, a large and again a small heap, printing a fingerprint of its flags each time. */
 const PROGRAM = `
   import { cachedDataVersionTag } from 'node:v8'
-  import { suitV8ToStore } from './src/server/v8-settings.ts'
+  import { tuneV8 } from './src/server/runtime/v8-settings.ts'
   let look
-  suitV8ToStore({ after: (_, run) => { look = run } })
+  tuneV8({ after: (_, run) => { look = run } })
   const tags = [cachedDataVersionTag()]
   globalThis.ballast = Array.from({ length: 300 }, () => new Array(1 << 17).fill(0.5))
   look()

@@ -1,7 +1,7 @@
 /** Which stores a store asks for support: those it shares a group with. It keeps that list, because finding it means a look at every group. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PassedTime, SeededRandom } from '../../src/base/index.ts'
+import { SeededRandom, SuspendAwareClock } from '../../src/base/index.ts'
 import { StoreLiveness } from '../../src/store/liveness/store-liveness.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { virtualClock } from '../observe/virtual-clock.ts'
@@ -26,7 +26,7 @@ function world() {
   const liveness = new StoreLiveness({
     storeId: 's1',
     clock,
-    passed: new PassedTime(clock),
+    passed: new SuspendAwareClock(clock),
     random: new SeededRandom(1),
     transport: {
       send(to) {

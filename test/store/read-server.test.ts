@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KeyMap, PassedTime, silentTracer } from '../../src/base/index.ts'
+import { KeyMap, SuspendAwareClock, silentTracer } from '../../src/base/index.ts'
 import { encodeRecord, type LockConflict } from '../../src/machine/index.ts'
 import { newLockSet } from '../../src/machine/kv/txn/lock-set.ts'
 import { LockTable } from '../../src/machine/kv/txn/lock-table.ts'
@@ -62,7 +62,7 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
   const server = new ReadServer(
     data,
     new VirtualClock(),
-    new PassedTime(new VirtualClock()),
+    new SuspendAwareClock(new VirtualClock()),
     {} as Fetcher,
     () => assert.fail(),
     () => assert.fail(),

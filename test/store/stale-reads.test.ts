@@ -1,7 +1,7 @@
 /** Without a recent staleness bound, stale reads wait briefly for the leader, but never beyond their deadline. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PassedTime } from '../../src/base/index.ts'
+import { SuspendAwareClock } from '../../src/base/index.ts'
 import type { Reply } from '../../src/protocol/index.ts'
 import type { Call } from '../../src/store/replica/call.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
@@ -23,7 +23,7 @@ function waiting(deadlines: readonly number[]): Scene {
   const refused: string[] = []
   const reads = new StaleReads(
     clock,
-    new PassedTime(clock),
+    new SuspendAwareClock(clock),
     (_, calls) => {
       for (const call of calls) served.set(call.deadlineMs, clock.nowMs())
     },

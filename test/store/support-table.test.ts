@@ -1,7 +1,7 @@
 /** How long stores support one another: it always ends first for the one that relies on it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Clock, PassedTime, SeededRandom } from '../../src/base/index.ts'
+import { type Clock, SeededRandom, SuspendAwareClock } from '../../src/base/index.ts'
 import { SUPPORT_MS, SupportTable } from '../../src/store/liveness/support-table.ts'
 
 /** A store's clocks, moved by hand. */
@@ -12,7 +12,7 @@ class Hands implements Pick<Clock, 'nowMs' | 'wallMs'> {
   readonly table: SupportTable
 
   constructor(seed: number) {
-    this.table = new SupportTable(this.clock, new PassedTime(this.clock), new SeededRandom(seed))
+    this.table = new SupportTable(this.clock, new SuspendAwareClock(this.clock), new SeededRandom(seed))
   }
 
   nowMs = (): number => this.monotonicMs

@@ -1,5 +1,5 @@
 /** Converts failures of files and standard streams to `CliError`. */
-import { fileFailure, fileFailureCode, isForShells } from '../../src/base/index.ts'
+import { fileFailure, fileFailureCode, needsShellExpansion } from '../../src/base/index.ts'
 import { CliError, EXIT, UsageError } from './cli-error.ts'
 
 const CODES: Readonly<Record<string, string>> = {
@@ -31,6 +31,6 @@ export function unforeseenFileError(error: unknown, name?: string): CliError | u
 
 /** Throws `UsageError` for a path with unexpanded shell syntax. `what` names the option or argument. */
 export function refuseShellPath(what: string, path: string): void {
-  if (!isForShells(path)) return
+  if (!needsShellExpansion(path)) return
   throw new UsageError(`${what} ${JSON.stringify(path)} begins with unexpanded shell syntax; use the full path`)
 }

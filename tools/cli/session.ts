@@ -1,6 +1,7 @@
 /** The state of one command invocation: parsed global options, the HTTP client and the output format. */
-import { durationToMs } from '../../src/base/index.ts'
+
 import type { Command } from 'commander'
+import { durationToMs } from '../../src/base/index.ts'
 import { CliError, EXIT, UsageError } from './cli-error.ts'
 import { type Context, write } from './context.ts'
 import { HttpClient, type HttpClientOptions } from './http-client.ts'
@@ -159,7 +160,6 @@ export function outputFormat(flags: GlobalFlags, context: Context, pipeFormat: F
     FORMATS,
   )
 }
-
 
 const DURATION = /^([0-9]{1,9}(?:\.[0-9]{1,3})?)(ms|s|m|h)$/
 

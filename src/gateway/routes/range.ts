@@ -3,7 +3,7 @@
  */
 
 import type { Key } from '../../../shard-map/index.ts'
-import { type KeyRange, bytesToLatin1, LIMITS, latin1ToBytes, prefixEnd } from '../../base/index.ts'
+import { bytesToLatin1, type KeyRange, LIMITS, latin1ToBytes, prefixEnd } from '../../base/index.ts'
 import type { Consistency } from '../../protocol/index.ts'
 import { commonSpan, FlotillaError } from '../../protocol/index.ts'
 import type { CallOptions, ScanAnswer, ScanRequest } from '../../router/index.ts'
@@ -22,7 +22,6 @@ const JSON_TYPE = 'application/json'
 const LINES_TYPE = 'application/x-ndjson'
 /** Lines gathered before they are written: enough to make writes rare, little enough to keep memory small. */
 const STREAM_CHUNK_CHARS = 64 * 1024
-
 
 interface Listing {
   readonly range: KeyRange

@@ -31,7 +31,7 @@ export interface EventBusStats {
 }
 
 /** A queued event. It is formatted only on delivery. */
-interface Waiting {
+interface QueuedEvent {
   readonly record: EventRecord
   readonly level: LogLevel
   readonly store: string
@@ -39,9 +39,9 @@ interface Waiting {
   readonly wallMs: number
 }
 
-interface Outlet extends EventSubscription {
+interface Subscriber extends EventSubscription {
   rankMin: number
-  readonly queue: Waiting[]
+  readonly queue: QueuedEvent[]
   dropped: number
   isBusy: boolean
   /** The output's failure has been reported. It is not reported again until a write has succeeded. */
@@ -58,8 +58,8 @@ export class EventBus implements EventSink {
   readonly #store: string
   readonly #clock: Clock
   readonly #queueMax: number
-  readonly #beginning: string
-  #outlets: readonly Outlet[] = []
+  readonly #idPrefix: string
+  #outlets: readonly Subscriber[] = []
   #wanted: ReadonlySet<string> = new Set()
   #customRankMin = Number.POSITIVE_INFINITY
   #sequence = 0
@@ -72,7 +72,7 @@ export class EventBus implements EventSink {
     this.#store = options.store
     this.#clock = options.clock
     this.#queueMax = options.queueMax ?? QUEUE_MAX
-    this.#beginning = Math.floor(options.clock.wallMs()).toString(36) + nameMark(options.store)
+    this.#idPrefix = Math.floor(options.clock.wallMs()).toString(36) + nameMark(options.store)
     for (const subscription of options.outputs ?? []) this.add(subscription)
   }
 
@@ -87,7 +87,7 @@ export class EventBus implements EventSink {
    * const unsubscribe = bus.add({ output: consoleOutput(), level: 'warn' })
    */
   add(subscription: EventSubscription): () => void {
-    const outlet: Outlet = {
+    const outlet: Subscriber = {
       ...subscription,
       rankMin: LEVEL_RANK[subscription.level ?? 'info'],
       queue: [],
@@ -114,12 +114,12 @@ export class EventBus implements EventSink {
   }
 
   emit(record: EventRecord): void {
-    this.#take(record, this.#store)
+    this.#enqueue(record, this.#store)
   }
 
   /** Returns a sink for another store in the same process. */
   of(store: string): EventSink {
-    return { emit: (record) => this.#take(record, store), wants: (type) => this.wants(type) }
+    return { emit: (record) => this.#enqueue(record, store), wants: (type) => this.wants(type) }
   }
 
   /** Resolves when all events emitted so far have been delivered. */
@@ -135,22 +135,22 @@ export class EventBus implements EventSink {
   /** Flushes and closes the outputs, waiting for at most two seconds. */
   async close(): Promise<void> {
     const ended = this.flush().then(() => Promise.all(this.#outlets.map(({ output }) => output.close?.())))
-    const impatience = new Promise<void>((resolve) => {
+    const timeout = new Promise<void>((resolve) => {
       this.#clock.after(CLOSE_MS_MAX, resolve)
     })
-    await Promise.race([ended, impatience])
+    await Promise.race([ended, timeout])
     this.#outlets = []
     this.#recount()
   }
 
-  #take(record: EventRecord, store: string): void {
+  #enqueue(record: EventRecord, store: string): void {
     const definition = eventDefinition(record.type)
     const level = record.level ?? definition?.level
     if (level === undefined) return
     const rank = LEVEL_RANK[level]
     // The set reflects only default levels, so an event with its own level needs a separate check.
     if (!this.#wanted.has(record.type) && (definition?.level === level || rank < this.#customRankMin)) return
-    const waiting: Waiting = { record, level, store, sequence: ++this.#sequence, wallMs: this.#clock.wallMs() }
+    const waiting: QueuedEvent = { record, level, store, sequence: ++this.#sequence, wallMs: this.#clock.wallMs() }
     for (const outlet of this.#outlets) {
       const isMeant =
         outlet.types === undefined
@@ -182,10 +182,10 @@ export class EventBus implements EventSink {
   }
 
   /** Writes queued batches until the queue is empty or the output returns a promise. */
-  #pump(outlet: Outlet): void {
+  #pump(outlet: Subscriber): void {
     while (!outlet.isBusy && (outlet.queue.length > 0 || outlet.dropped > 0)) {
       const events = outlet.queue.splice(0, BATCH_MAX).map((waiting) => this.#complete(waiting))
-      if (outlet.dropped > 0 && outlet.queue.length === 0) events.push(this.#confession(outlet))
+      if (outlet.dropped > 0 && outlet.queue.length === 0) events.push(this.#droppedEvent(outlet))
       outlet.isBusy = true
       try {
         const written: unknown = outlet.output.write(events)
@@ -203,7 +203,7 @@ export class EventBus implements EventSink {
     if (!outlet.isBusy) for (const resolve of this.#whenIdle.splice(0)) resolve()
   }
 
-  #await(outlet: Outlet, written: PromiseLike<unknown>): void {
+  #await(outlet: Subscriber, written: PromiseLike<unknown>): void {
     Promise.resolve(written)
       .then(
         () => {
@@ -217,7 +217,7 @@ export class EventBus implements EventSink {
       })
   }
 
-  #failed(failing: Outlet, error: unknown): void {
+  #failed(failing: Subscriber, error: unknown): void {
     this.#failures++
     if (failing.isBroken) return
     failing.isBroken = true
@@ -226,7 +226,7 @@ export class EventBus implements EventSink {
       type: 'event_output_failed',
       data: { output: failing.output.name, error: error instanceof Error ? error.message : String(error) },
     }
-    const waiting: Waiting = {
+    const waiting: QueuedEvent = {
       record,
       level: EVENT_CATALOGUE.event_output_failed.level,
       store: this.#store,
@@ -234,13 +234,13 @@ export class EventBus implements EventSink {
       wallMs: this.#clock.wallMs(),
     }
     for (const outlet of this.#outlets) {
-      const isDeaf = outlet === failing || outlet.types !== undefined || LEVEL_RANK.warn < outlet.rankMin
-      if (!isDeaf && outlet.queue.length < this.#queueMax) outlet.queue.push(waiting)
+      const isExcluded = outlet === failing || outlet.types !== undefined || LEVEL_RANK.warn < outlet.rankMin
+      if (!isExcluded && outlet.queue.length < this.#queueMax) outlet.queue.push(waiting)
     }
     this.#schedule()
   }
 
-  #confession(outlet: Outlet): Event {
+  #droppedEvent(outlet: Subscriber): Event {
     const count = outlet.dropped
     outlet.dropped = 0
     return this.#complete({
@@ -252,10 +252,10 @@ export class EventBus implements EventSink {
     })
   }
 
-  #complete({ record, level, store, sequence, wallMs }: Waiting): Event {
+  #complete({ record, level, store, sequence, wallMs }: QueuedEvent): Event {
     const { type, group, term, index, peer, traceId, data = {} } = record
     return {
-      id: `${this.#beginning}-${sequence}`,
+      id: `${this.#idPrefix}-${sequence}`,
       ts: new Date(wallMs).toISOString(),
       level,
       type,

@@ -6,7 +6,7 @@
  */
 import { appendFile, mkdir, readdir, readFile, rm, stat, truncate } from 'node:fs/promises'
 import path from 'node:path'
-import { Beginning } from '../beginning.ts'
+import { SinceSearch } from '../since-search.ts'
 import type { Event, EventFilter, EventOutput } from './event.ts'
 import { passes } from './filter.ts'
 
@@ -112,14 +112,14 @@ export class EventHistory implements EventOutput {
   }
 
   #rememberedSince(sinceMs: number): number {
-    const beginning = new Beginning<number>(sinceMs, this.#wallMs())
+    const beginning = new SinceSearch<number>(sinceMs, this.#wallMs())
     this.#memory.some(({ ts }, place) => beginning.visit(place, Date.parse(ts)))
     return beginning.place ?? this.#memory.length
   }
 
   /** Returns the position of the first event since the given time, if any. Skips segments known to be older. */
   async #since(sinceMs: number): Promise<Place | undefined> {
-    const beginning = new Beginning<Place>(sinceMs, this.#wallMs())
+    const beginning = new SinceSearch<Place>(sinceMs, this.#wallMs())
     for (const segment of [...this.#segments]) {
       const knownMs = this.#latestMs.get(segment)
       if (knownMs !== undefined && knownMs < sinceMs) {

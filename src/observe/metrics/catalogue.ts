@@ -75,11 +75,7 @@ export const METRICS = {
   storage_disk_available_bytes: gauge('storage', 'Free space available to this process on the data disk', 'bytes'),
   storage_disk_reserve_bytes: gauge('storage', 'Free space below which writes that add data are rejected', 'bytes'),
   storage_damaged_groups: gauge('storage', 'Replicas stopped because their log or data is corrupt'),
-  storage_scrub_bytes_total: counter(
-    'storage',
-    'Bytes read by the scrubber',
-    'bytes',
-  ),
+  storage_scrub_bytes_total: counter('storage', 'Bytes read by the scrubber', 'bytes'),
   storage_scrub_findings_total: counter('storage', 'Corrupt regions found by the scrubber'),
   storage_scrub_tables: gauge('storage', 'Storage engine files tracked by the scrubber'),
   storage_scrub_tables_unseen: gauge('storage', 'Files not yet scrubbed since startup'),
@@ -91,7 +87,10 @@ export const METRICS = {
   transport_sent_bytes_total: counter('transport', 'Bytes of frames sent', 'bytes'),
   transport_received_bytes_total: counter('transport', 'Bytes of frames received', 'bytes'),
   transport_items_dropped_total: counter('transport', 'One-way items dropped for lack of credit or connection'),
-  transport_replies_dropped_total: counter('transport', 'Responses dropped because the requester was gone or the queue was full'),
+  transport_replies_dropped_total: counter(
+    'transport',
+    'Responses dropped because the requester was gone or the queue was full',
+  ),
   transport_replies_late_total: counter('transport', 'Responses received after their request had ended'),
   transport_malformed_frames_total: counter('transport', 'Malformed frames received'),
   transport_stale_frames_total: counter('transport', 'Duplicate or late frames received'),
@@ -107,7 +106,11 @@ export const METRICS = {
   placement_shards: gauge('placement', 'Shards in the local copy of the shard map'),
   placement_stores: gauges('placement', 'Stores in the local copy of the shard map, by state', 'none', ['state']),
   placement_driver_leads: gauge('placement', '1 on the store that acts as placement driver, else 0'),
-  placement_unanswered_seconds: gauge('placement', 'Seconds since the last heartbeat response from the placement driver', 'seconds'),
+  placement_unanswered_seconds: gauge(
+    'placement',
+    'Seconds since the last heartbeat response from the placement driver',
+    'seconds',
+  ),
 
   // Requests.
   flotilla_http_request_duration_seconds: histogram(

@@ -7,7 +7,7 @@ import { Gauge, type Registry } from 'prom-client'
 const MS_PER_SECOND = 1e3
 
 /** Timer delays since the last `reset`, in milliseconds. */
-export interface LateTimers {
+export interface LoopDelayStats {
   readonly min: number
   readonly max: number
   readonly mean: number
@@ -18,7 +18,7 @@ export interface LateTimers {
 }
 
 /** `registry` must already contain the default metrics. */
-export function replaceLoopLag(registry: Registry, delay: LateTimers): void {
+export function replaceLoopLag(registry: Registry, delay: LoopDelayStats): void {
   const readers: (() => void)[] = []
   const add = (figure: string, help: string, readMs: () => number, collect?: () => void): void => {
     const name = `nodejs_eventloop_lag_${figure}_seconds`

@@ -6,7 +6,7 @@
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import { Histogram, SECONDS_BOUNDS } from '../../base/index.ts'
 import { exposition, type HistogramSample, type MetricsReading } from './exposition.ts'
-import { type LateTimers, replaceLoopLag } from './loop-lag.ts'
+import { type LoopDelayStats, replaceLoopLag } from './loop-lag.ts'
 
 /** The metrics supplied by the caller. HTTP latency is recorded here. */
 export type PartReading = Omit<MetricsReading, 'flotilla_http_request_duration_seconds'>
@@ -27,7 +27,7 @@ const NEVER_MS = 2 ** 31 - 1
 /** A guard against label cardinality bugs. Normal use creates far fewer series. */
 const REQUEST_SERIES_MAX = 500
 
-export function createMetrics(read: () => Partial<PartReading>, delay: LateTimers): MetricsPage {
+export function createMetrics(read: () => Partial<PartReading>, delay: LoopDelayStats): MetricsPage {
   const registry = new Registry()
   collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: NEVER_MS })
   replaceLoopLag(registry, delay)

@@ -5,7 +5,7 @@
 import { RPC_KIND } from '../../base/index.ts'
 import { CALL_ERRORS, CALL_TYPES, type EndedCall, newEndedCall } from './call.ts'
 import { type Note, newNote } from './note.ts'
-import { type Lane, NOBODY, OpenCalls } from './open-calls.ts'
+import { type Lane, NO_SLOT, OpenCalls } from './open-calls.ts'
 
 const NO_ANSWER_AFTER_MS = 10_000
 const SNAPSHOT_NO_ANSWER_AFTER_MS = 600_000
@@ -69,15 +69,15 @@ export class Matcher {
     switch (note.kind) {
       case RPC_KIND.RequestVoteReply:
       case RPC_KIND.PreVoteReply:
-        if (lane.first !== NOBODY)
-          this.#answered(lane, lane.first, NOBODY, note.atMs, note.failed ? ERROR.refused : ERROR.none)
+        if (lane.first !== NO_SLOT)
+          this.#answered(lane, lane.first, NO_SLOT, note.atMs, note.failed ? ERROR.refused : ERROR.none)
         return
       case RPC_KIND.AppendEntriesReply:
-        if (note.failed) this.#named(lane, note, ERROR.rejected)
+        if (note.failed) this.#completeByIndex(lane, note, ERROR.rejected)
         else this.#acknowledged(lane, note)
         return
       case RPC_KIND.HeartbeatReply:
-        this.#named(lane, note, ERROR.none)
+        this.#completeByIndex(lane, note, ERROR.none)
         return
       default:
         this.#sent(lane, note)
@@ -98,8 +98,8 @@ export class Matcher {
 
   #expire(lane: Lane, nowMs: number): void {
     const calls = this.#calls
-    let before = NOBODY
-    for (let at = lane.first; at !== NOBODY; ) {
+    let before = NO_SLOT
+    for (let at = lane.first; at !== NO_SLOT; ) {
       const next = calls.after(at)
       const limitMs = calls.kind(at) === RPC_KIND.InstallSnapshot ? SNAPSHOT_NO_ANSWER_AFTER_MS : NO_ANSWER_AFTER_MS
       if (nowMs - calls.sentMs(at) > limitMs) this.#lost(lane, at, before)
@@ -117,7 +117,7 @@ export class Matcher {
     const number = peer * LANES + (LANE_OF[kind] as number)
     // Linear search suffices: a group has few peers, each with one or two lanes.
     for (const lane of lanes) if (lane.number === number) return lane
-    const lane: Lane = { number, first: NOBODY, last: NOBODY, length: 0 }
+    const lane: Lane = { number, first: NO_SLOT, last: NO_SLOT, length: 0 }
     lanes.push(lane)
     return lane
   }
@@ -125,45 +125,45 @@ export class Matcher {
   #sent(lane: Lane, note: Note): void {
     // TimeoutNow has no response.
     if (note.failed || note.kind === RPC_KIND.TimeoutNow) {
-      this.#tell(note, Number.NaN, note.failed ? ERROR.notSent : ERROR.none)
+      this.#emit(note, Number.NaN, note.failed ? ERROR.notSent : ERROR.none)
       return
     }
     this.#calls.push(lane, note)
-    if (lane.length > LANE_CALLS_MAX) this.#lost(lane, lane.first, NOBODY)
+    if (lane.length > LANE_CALLS_MAX) this.#lost(lane, lane.first, NO_SLOT)
   }
 
   /** A successful append response acknowledges all calls that end at or before its index. */
   #acknowledged(lane: Lane, { index, atMs }: Note): void {
-    while (lane.first !== NOBODY && this.#calls.index(lane.first) <= index)
-      this.#answered(lane, lane.first, NOBODY, atMs, ERROR.none)
+    while (lane.first !== NO_SLOT && this.#calls.index(lane.first) <= index)
+      this.#answered(lane, lane.first, NO_SLOT, atMs, ERROR.none)
   }
 
   /**
    * Completes the one call that a response identifies. A rejection carries the call's previous log index, and a
    * heartbeat response carries its read round. Earlier unanswered heartbeats are left to time out.
    */
-  #named(lane: Lane, { index, atMs }: Note, error: number): void {
+  #completeByIndex(lane: Lane, { index, atMs }: Note, error: number): void {
     const calls = this.#calls
-    let before = NOBODY
+    let before = NO_SLOT
     let at = lane.first
-    while (at !== NOBODY && calls.index(at) - calls.entries(at) !== index) {
+    while (at !== NO_SLOT && calls.index(at) - calls.entries(at) !== index) {
       before = at
       at = calls.after(at)
     }
-    if (at !== NOBODY) this.#answered(lane, at, before, atMs, error)
+    if (at !== NO_SLOT) this.#answered(lane, at, before, atMs, error)
   }
 
   #answered(lane: Lane, at: number, before: number, atMs: number, error: number): void {
     this.#calls.remove(lane, at, before, this.#request)
-    this.#tell(this.#request, Math.max(0, atMs - this.#request.atMs), error)
+    this.#emit(this.#request, Math.max(0, atMs - this.#request.atMs), error)
   }
 
   #lost(lane: Lane, at: number, before: number): void {
     this.#calls.remove(lane, at, before, this.#request)
-    this.#tell(this.#request, Number.NaN, ERROR.noAnswer)
+    this.#emit(this.#request, Number.NaN, ERROR.noAnswer)
   }
 
-  #tell({ kind, peer, group, term, entries, bytes, atMs }: Note, latencyMs: number, error: number): void {
+  #emit({ kind, peer, group, term, entries, bytes, atMs }: Note, latencyMs: number, error: number): void {
     const call = this.#call
     call.type = TYPE_OF[kind] as number
     call.heartbeat = kind === RPC_KIND.Heartbeat

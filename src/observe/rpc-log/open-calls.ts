@@ -10,7 +10,7 @@ export interface Lane {
   length: number
 }
 
-export const NOBODY = -1
+export const NO_SLOT = -1
 
 const FIELDS = 8
 const KIND = 0
@@ -27,7 +27,7 @@ export class OpenCalls {
   #fields = new Float64Array(CALLS * FIELDS)
   /** Links each slot to the next call in its lane, or to the next free slot. */
   #next = new Int32Array(CALLS)
-  #free = NOBODY
+  #free = NO_SLOT
   #used = 0
   #length = 0
 
@@ -58,7 +58,7 @@ export class OpenCalls {
 
   /** Appends a call to its lane. */
   push(lane: Lane, note: Note): void {
-    const at = this.#place()
+    const at = this.#allocateSlot()
     const fields = this.#fields
     const from = at * FIELDS
     fields[from + KIND] = note.kind
@@ -69,8 +69,8 @@ export class OpenCalls {
     fields[from + ENTRIES] = note.entries
     fields[from + BYTES] = note.bytes
     fields[from + SENT_MS] = note.atMs
-    this.#next[at] = NOBODY
-    if (lane.last === NOBODY) lane.first = at
+    this.#next[at] = NO_SLOT
+    if (lane.last === NO_SLOT) lane.first = at
     else this.#next[lane.last] = at
     lane.last = at
     lane.length++
@@ -90,7 +90,7 @@ export class OpenCalls {
     call.bytes = fields[from + BYTES] as number
     call.atMs = fields[from + SENT_MS] as number
     const next = this.#next[at] as number
-    if (before === NOBODY) lane.first = next
+    if (before === NO_SLOT) lane.first = next
     else this.#next[before] = next
     if (lane.last === at) lane.last = before
     lane.length--
@@ -99,9 +99,9 @@ export class OpenCalls {
     this.#free = at
   }
 
-  #place(): number {
+  #allocateSlot(): number {
     const free = this.#free
-    if (free !== NOBODY) {
+    if (free !== NO_SLOT) {
       this.#free = this.#next[free] as number
       return free
     }

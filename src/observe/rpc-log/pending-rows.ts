@@ -7,7 +7,7 @@ const ROWS_MIN = 256
 const ROWS_MAX = 65_536
 
 export class PendingRows {
-  #bytes = room(ROWS_MIN)
+  #bytes = allocateRows(ROWS_MIN)
   #view = viewOf(this.#bytes)
   #rows = 0
   #sequence: number
@@ -25,7 +25,7 @@ export class PendingRows {
   add(call: EndedCall, wallMs: number, from: number, to: number): boolean {
     if (this.#rows * ROW_BYTES === this.#bytes.length) {
       if (this.#rows >= ROWS_MAX) return false
-      const bytes = room(Math.min(ROWS_MAX, this.#rows * 2))
+      const bytes = allocateRows(Math.min(ROWS_MAX, this.#rows * 2))
       this.#bytes.copy(bytes)
       this.#use(bytes)
     }
@@ -37,7 +37,7 @@ export class PendingRows {
   take(): Buffer {
     const rows = this.#bytes.subarray(0, this.#rows * ROW_BYTES)
     // Expect the next batch to have a similar size.
-    this.#use(room(Math.max(ROWS_MIN, this.#rows)))
+    this.#use(allocateRows(Math.max(ROWS_MIN, this.#rows)))
     this.#rows = 0
     return rows
   }
@@ -49,7 +49,7 @@ export class PendingRows {
 }
 
 /** Uninitialised memory is safe, because every byte of a row is written. */
-function room(rows: number): Buffer {
+function allocateRows(rows: number): Buffer {
   return Buffer.allocUnsafeSlow(rows * ROW_BYTES)
 }
 

@@ -11,7 +11,7 @@ const ROWS = 16_384
 
 export class Recorder implements RpcRecorder {
   readonly #clock: Clock
-  readonly #hasten: () => void
+  readonly #requestDrain: () => void
   readonly #rows: number
   readonly #fields: Float64Array
   readonly #peers = new Map<string, number>()
@@ -21,13 +21,13 @@ export class Recorder implements RpcRecorder {
   /** The number of rows in the ring. The newest `#unstamped` rows have no timestamp yet. */
   #count = 0
   #unstamped = 0
-  #isHastened = false
+  #isDrainRequested = false
   dropped = 0
 
   /** `requestDrain` is called when the ring is half full, at most once per drain. `rows` must be a power of two. */
-  constructor(clock: Clock, hasten: () => void, rows: number = ROWS) {
+  constructor(clock: Clock, requestDrain: () => void, rows: number = ROWS) {
     this.#clock = clock
-    this.#hasten = hasten
+    this.#requestDrain = requestDrain
     this.#rows = rows
     this.#fields = new Float64Array(rows * FIELDS)
   }
@@ -76,13 +76,13 @@ export class Recorder implements RpcRecorder {
     const end = this.#first + this.#count
     for (let row = end - this.#unstamped; row < end; row++) this.#fields[(row & mask) * FIELDS + 8] = nowMs
     this.#unstamped = 0
-    if (this.#count * 2 < this.#rows || this.#isHastened) return
-    this.#isHastened = true
-    this.#hasten()
+    if (this.#count * 2 < this.#rows || this.#isDrainRequested) return
+    this.#isDrainRequested = true
+    this.#requestDrain()
   }
 
   /** Passes each timestamped row to `take`, oldest first, in a reused object. */
-  empty(take: (note: Note) => void): void {
+  drain(take: (note: Note) => void): void {
     const fields = this.#fields
     const note = this.#note
     for (; this.#count > this.#unstamped; this.#count--) {
@@ -99,7 +99,7 @@ export class Recorder implements RpcRecorder {
       this.#first = (this.#first + 1) & (this.#rows - 1)
       take(note)
     }
-    this.#isHastened = false
+    this.#isDrainRequested = false
   }
 
   #learn(peer: string): number {

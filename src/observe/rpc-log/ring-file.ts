@@ -12,7 +12,7 @@
  *     64             rows
  */
 import { type FileHandle, open, readFile, rename, writeFile } from 'node:fs/promises'
-import { Beginning } from '../beginning.ts'
+import { SinceSearch } from '../since-search.ts'
 import { ROW_BYTES, type Row, readRow, readTime } from './row.ts'
 
 const HEADER_BYTES = 64
@@ -20,7 +20,7 @@ const FORMAT = 2
 const BLOCK_ROWS = 2_048
 
 /** A file or a memory buffer. */
-interface DiskReserve {
+interface RingStorage {
   read(position: number, bytes: number): Promise<Buffer>
   write(position: number, bytes: Buffer): Promise<void>
   close(): Promise<void>
@@ -28,25 +28,25 @@ interface DiskReserve {
 
 export class RingFile {
   readonly capacity: number
-  readonly #room: DiskReserve
+  readonly #storage: RingStorage
   /** The sequence number of the next row. */
   #next: number
   /** The maximum timestamp in each block of `BLOCK_ROWS` rows, which lets a time search skip blocks. */
   readonly #latestMs = new Map<number, number>()
 
-  private constructor(room: DiskReserve, capacity: number, next: number) {
-    this.#room = room
+  private constructor(room: RingStorage, capacity: number, next: number) {
+    this.#storage = room
     this.capacity = capacity
     this.#next = next
   }
 
   /** Replaces a file with an unknown format. Rejects with a file system error. */
   static async open(path: string | undefined, capacity: number): Promise<RingFile> {
-    if (path === undefined) return new RingFile(memoryRoom(capacity * ROW_BYTES), capacity, 1)
+    if (path === undefined) return new RingFile(memoryStorage(capacity * ROW_BYTES), capacity, 1)
     const { rows, isCurrent } = await readAll(path, capacity)
     const last = rows.at(-1)
     if (!isCurrent) await rewrite(path, capacity, rows.slice(-capacity))
-    const ring = new RingFile(fileRoom(await open(path, 'r+')), capacity, (last?.row.sequence ?? 0) + 1)
+    const ring = new RingFile(fileStorage(await open(path, 'r+')), capacity, (last?.row.sequence ?? 0) + 1)
     for (const { row } of rows) ring.#noteTime(row.sequence, row.wallMs)
     return ring
   }
@@ -77,7 +77,7 @@ export class RingFile {
     while (from < rows.length) {
       const place = first % this.capacity
       const count = Math.min(this.capacity - place, (rows.length - from) / ROW_BYTES)
-      await this.#room.write(place * ROW_BYTES, rows.subarray(from, from + count * ROW_BYTES))
+      await this.#storage.write(place * ROW_BYTES, rows.subarray(from, from + count * ROW_BYTES))
       from += count * ROW_BYTES
       first += count
     }
@@ -97,7 +97,7 @@ export class RingFile {
 
   /** Returns the sequence number of the first row since `sinceMs`, if any. Times are in Unix milliseconds. */
   async since(sinceMs: number, nowMs: number): Promise<number | undefined> {
-    const beginning = new Beginning<number>(sinceMs, nowMs)
+    const beginning = new SinceSearch<number>(sinceMs, nowMs)
     const end = this.#next
     let first = this.#first
     while (first < end) {
@@ -131,7 +131,7 @@ export class RingFile {
 
   /** Reads the valid rows of a range that does not wrap around. */
   async #read(first: number, count: number): Promise<Row[]> {
-    const view = viewOf(await this.#room.read((first % this.capacity) * ROW_BYTES, count * ROW_BYTES))
+    const view = viewOf(await this.#storage.read((first % this.capacity) * ROW_BYTES, count * ROW_BYTES))
     const rows: Row[] = []
     for (let i = 0; i < count; i++) {
       const row = readRow(view, i * ROW_BYTES)
@@ -142,7 +142,7 @@ export class RingFile {
   }
 
   close(): Promise<void> {
-    return this.#room.close()
+    return this.#storage.close()
   }
 }
 
@@ -197,7 +197,7 @@ async function rewrite(path: string, capacity: number, rows: readonly FoundRow[]
   await rename(`${path}.new`, path)
 }
 
-function fileRoom(file: FileHandle): DiskReserve {
+function fileStorage(file: FileHandle): RingStorage {
   return {
     async read(position, length) {
       const buffer = Buffer.alloc(length)
@@ -211,7 +211,7 @@ function fileRoom(file: FileHandle): DiskReserve {
   }
 }
 
-function memoryRoom(bytes: number): DiskReserve {
+function memoryStorage(bytes: number): RingStorage {
   const memory = Buffer.alloc(bytes)
   return {
     read: async (position, length) => memory.subarray(position, position + length),

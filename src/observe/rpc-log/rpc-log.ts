@@ -5,7 +5,7 @@
  */
 import { mkdir } from 'node:fs/promises'
 import path from 'node:path'
-import { type Clock, type RpcRecorder, type Timer, untilBeat } from '../../base/index.ts'
+import { alignedDelayMs, type Clock, type RpcRecorder, type Timer } from '../../base/index.ts'
 import { CALL_ERRORS, CALL_TYPES, type Call, type CallFilter, type CallPosition, type EndedCall } from './call.ts'
 import { type CallStats, StatsBuilder } from './call-stats.ts'
 import { Matcher } from './matcher.ts'
@@ -26,7 +26,7 @@ export interface RpcLogOptions {
 }
 
 /** The buffer is also drained when it is half full, and before each query. */
-const EMPTY_EVERY_MS = 1_000
+const DRAIN_INTERVAL_MS = 1_000
 const HEARTBEAT_SHARE = 10
 const ROWS_MIN = 16
 /** Rows are ordered by completion, so a call that timed out can appear this long after its send time. */
@@ -63,7 +63,7 @@ export class RpcLog {
     this.#from = names.number(options.store)
     this.#calls = { ring: calls, pending: new PendingRows(calls.next) }
     this.#heartbeats = { ring: heartbeats, pending: new PendingRows(heartbeats.next) }
-    this.#recorder = new Recorder(clock, () => clock.soon(() => this.#empty()))
+    this.#recorder = new Recorder(clock, () => clock.soon(() => this.#drain()))
     this.#matcher = new Matcher((call) => this.#ended(call))
     this.#wallOffsetMs = clock.wallMs() - clock.nowMs()
     this.#arm()
@@ -112,7 +112,7 @@ export class RpcLog {
   /** Writes the completed calls and discards outstanding ones. */
   async close(): Promise<void> {
     if (this.#isClosed) return
-    this.#empty()
+    this.#drain()
     this.#isClosed = true
     this.#timer?.cancel()
     await this.#writing
@@ -124,7 +124,7 @@ export class RpcLog {
 
   /** Flushes the log and returns its end position. */
   async end(): Promise<CallPosition> {
-    this.#empty()
+    this.#drain()
     await this.#writing
     return { calls: this.#calls.ring.next - 1, heartbeats: this.#heartbeats.ring.next - 1 }
   }
@@ -180,17 +180,17 @@ export class RpcLog {
 
   #arm(): void {
     const { clock } = this.#options
-    this.#timer = clock.after(untilBeat(clock, EMPTY_EVERY_MS), () => {
+    this.#timer = clock.after(alignedDelayMs(clock, DRAIN_INTERVAL_MS), () => {
       this.#wallOffsetMs = clock.wallMs() - clock.nowMs()
       this.#matcher.expire(clock.nowMs())
-      this.#empty()
+      this.#drain()
       if (!this.#isClosed) this.#arm()
     })
   }
 
-  #empty(): void {
+  #drain(): void {
     if (this.#isClosed) return
-    this.#recorder.empty((note) => this.#matcher.take(note))
+    this.#recorder.drain((note) => this.#matcher.take(note))
     if (this.#isBusy || this.#hasFailed) return
     if (this.#calls.pending.isEmpty && this.#heartbeats.pending.isEmpty) return
     this.#isBusy = true

@@ -1,5 +1,5 @@
-import type { KeyRange } from '../../base/index.ts'
 import type { Key } from '../../../shard-map/index.ts'
+import type { KeyRange } from '../../base/index.ts'
 
 /** Ranges of keys, and what is left of one when others are taken away. An open end is beyond the highest key. */
 export type Range = KeyRange

@@ -6,7 +6,7 @@
  *   5     stores, each: 1 length of its id, 8 number of the view, id
  */
 import type { StoreId } from '../../../shard-map/index.ts'
-import { fnv1a, bytesToLatin1, LIMITS } from '../../base/index.ts'
+import { bytesToLatin1, fnv1a, LIMITS } from '../../base/index.ts'
 import { ByteReader, ByteWriter } from '../../machine/index.ts'
 
 /** One store's views of the shards that it led. */

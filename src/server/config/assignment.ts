@@ -1,7 +1,7 @@
 /** The common output of the file, environment and flag readers: unvalidated values with their source locations. */
 export type SourceKind = 'file' | 'env' | 'flag'
 
-export interface Place {
+export interface SourceLocation {
   /** The prefix for errors, such as `flotilla.yaml:3:11`, `FLOTILLA_RAFT__TICK_MS` or `--set raft.tickMs`. */
   readonly text: string
   /** One-based line number, for files. */
@@ -13,11 +13,11 @@ export interface Assignment {
   readonly name: string
   readonly value: unknown
   readonly source: SourceKind
-  readonly place: Place
+  readonly place: SourceLocation
   /** Locates a nested value, falling back to the location of the whole value. */
-  readonly placeOf: (path: readonly PropertyKey[]) => Place
+  readonly placeOf: (path: readonly PropertyKey[]) => SourceLocation
   /** Locates a key of the map at `path`. */
-  readonly placeOfKey: (path: readonly PropertyKey[], key: string) => Place
+  readonly placeOfKey: (path: readonly PropertyKey[], key: string) => SourceLocation
 }
 
 /** The assignments and syntax errors of one source. */
@@ -27,6 +27,6 @@ export interface Layer {
 }
 
 /** Returns text such as ` on line 3`, or an empty string for sources without lines. */
-export function onLine(place: Place): string {
+export function onLine(place: SourceLocation): string {
   return place.line === undefined ? '' : ` on line ${place.line}`
 }

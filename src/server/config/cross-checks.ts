@@ -13,7 +13,7 @@ export interface Finding {
 }
 
 /** Returns the conflicts that prevent startup. */
-export function contradictions(config: Config): Finding[] {
+export function conflicts(config: Config): Finding[] {
   return [
     ...clusterContradictions(config),
     ...transportContradictions(config),
@@ -27,7 +27,10 @@ function clusterContradictions({ cluster, raft }: Config): Finding[] {
   const { stores, replicas } = cluster.bootstrap
   const repeated = stores.find((store, index) => stores.indexOf(store) !== index)
   if (repeated !== undefined) {
-    findings.push({ name: 'cluster.bootstrap.stores', sentence: `must list each store once, but lists ${repeated} twice` })
+    findings.push({
+      name: 'cluster.bootstrap.stores',
+      sentence: `must list each store once, but lists ${repeated} twice`,
+    })
   }
   if (replicas > stores.length) {
     const sentence = `is ${replicas}, but must not exceed the number of cluster.bootstrap.stores (${stores.length})`
@@ -112,22 +115,22 @@ function gatewayContradictions({ gateway }: Config): Finding[] {
 }
 
 /** Returns the warnings that apply to any gateway. */
-export function gatewayAdvice({ gateway }: Config): Finding[] {
+export function gatewayWarnings({ gateway }: Config): Finding[] {
   if (isLoopbackHost(gateway.listen.host) || gateway.tokens.length === 0 || gateway.tls !== null) return []
   const sentence = 'are sent unencrypted; set gateway.tls, unless the network is encrypted or a proxy terminates TLS'
   return [{ name: 'gateway.tokens', sentence }]
 }
 
 /** Returns all warnings for a store, including those for its gateway. */
-export function advice(config: Config): Finding[] {
-  const findings = gatewayAdvice(config)
+export function storeWarnings(config: Config): Finding[] {
+  const findings = gatewayWarnings(config)
   const { gateway } = config
   if (['0.0.0.0', '::'].includes(gateway.listen.host)) {
     const sentence = `is ${gateway.listen.text}, which is advertised to other stores and clients; use a routable address of this machine`
     findings.push({ name: 'gateway.listen', sentence })
   }
   const { bootstrap } = config.cluster
-  findings.push(...embeddedAdvice(config.transport, bootstrap.stores.length))
+  findings.push(...embeddedWarnings(config.transport, bootstrap.stores.length))
   if (bootstrap.replicas % 2 === 0) {
     const sentence = `is ${bootstrap.replicas}; use an odd number, because one replica fewer tolerates as many failures`
     findings.push({ name: 'cluster.bootstrap.replicas', sentence })
@@ -140,7 +143,7 @@ export function advice(config: Config): Finding[] {
 }
 
 /** Returns the warnings about an embedded broker on a non-loopback address. */
-function embeddedAdvice(transport: Config['transport'], founders: number): Finding[] {
+function embeddedWarnings(transport: Config['transport'], founders: number): Finding[] {
   const { embedded, servers, user, token } = transport
   if (isLoopbackHost(brokerAddresses(transport)[0]?.host ?? '')) return []
   const first = withoutCredentials(servers[0] ?? '')

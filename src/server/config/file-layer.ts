@@ -4,7 +4,7 @@
  */
 import { isAlias, isMap, isNode, isScalar, LineCounter, type Node, parseDocument, type YAMLMap } from 'yaml'
 import { z } from 'zod'
-import type { Assignment, Layer, Place } from './assignment.ts'
+import type { Assignment, Layer, SourceLocation } from './assignment.ts'
 import { configSchema } from './schema.ts'
 import { unknownKey } from './unknown-key.ts'
 
@@ -15,7 +15,7 @@ export function readFileLayer(text: string, fileName: string): Layer {
   const lines = new LineCounter()
   // A lone CR is a line break (YAML 1.2 §5.4), but the parser does not support it.
   const document = parseDocument(text.replace(/\r(?!\n)/g, '\n'), { lineCounter: lines, prettyErrors: false })
-  const at = (offset: number): Place => {
+  const at = (offset: number): SourceLocation => {
     const { line, col } = lines.linePos(offset)
     return { text: `${fileName}:${line}:${col}`, line }
   }
@@ -63,9 +63,9 @@ class FileReader implements Layer {
   readonly assignments: Assignment[] = []
   readonly errors: string[] = []
   readonly #document: YamlDocument
-  readonly #at: (offset: number) => Place
+  readonly #at: (offset: number) => SourceLocation
 
-  constructor(document: YamlDocument, at: (offset: number) => Place) {
+  constructor(document: YamlDocument, at: (offset: number) => SourceLocation) {
     this.#document = document
     this.#at = at
   }
@@ -97,8 +97,9 @@ class FileReader implements Layer {
     const place = this.#placeOf(content ?? key)
     try {
       const value: unknown = content === null ? null : content.toJS(this.#document)
-      const placeOf = (path: readonly PropertyKey[]): Place => this.#placeOf(this.#descend(content, path) ?? key)
-      const placeOfKey = (path: readonly PropertyKey[], word: string): Place => {
+      const placeOf = (path: readonly PropertyKey[]): SourceLocation =>
+        this.#placeOf(this.#descend(content, path) ?? key)
+      const placeOfKey = (path: readonly PropertyKey[], word: string): SourceLocation => {
         const map = this.#descend(content, path)
         const pair = isMap(map) ? map.items.find((item) => isScalar(item.key) && item.key.value === word) : undefined
         return isNode(pair?.key) ? this.#placeOf(pair.key) : placeOf(path)
@@ -127,7 +128,7 @@ class FileReader implements Layer {
     return isAlias(node) ? (node.resolve(this.#document) ?? null) : node
   }
 
-  #placeOf(node: Node): Place {
+  #placeOf(node: Node): SourceLocation {
     return this.#at(node.range?.[0] ?? 0)
   }
 }

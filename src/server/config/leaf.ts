@@ -3,7 +3,7 @@
  * error messages, and its formatter.
  */
 import { z } from 'zod'
-import { isForShells } from '../../base/index.ts'
+import { needsShellExpansion } from '../../base/index.ts'
 import type { DiskAmount } from '../../storage/index.ts'
 import { isBrokerAddress, type Listen, parseListen } from './address.ts'
 import { formatBytes, formatDurationMs, formatPercent, parseBytes, parseDurationMs, parsePercent } from './units.ts'
@@ -153,7 +153,7 @@ export function writtenPath(): z.ZodType<string> {
   return z
     .string()
     .min(1)
-    .refine((text) => !isForShells(text), { params: { expected: `a path ${WRITTEN_OUT}` } })
+    .refine((text) => !needsShellExpansion(text), { params: { expected: `a path ${WRITTEN_OUT}` } })
 }
 
 /** A structured value, written as YAML in environment variables and flags. */

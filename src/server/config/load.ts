@@ -3,9 +3,9 @@
  * default. All errors are reported together, with locations and without secrets.
  */
 import type { z } from 'zod'
-import { readTextFile } from '../read-text-file.ts'
+import { readTextFile } from '../runtime/read-text-file.ts'
 import { type Assignment, type Layer, onLine } from './assignment.ts'
-import { advice, contradictions, type Finding, gatewayAdvice } from './cross-checks.ts'
+import { conflicts, type Finding, gatewayWarnings, storeWarnings } from './cross-checks.ts'
 import { dependentDefaults } from './dependent-defaults.ts'
 import { readFileLayer } from './file-layer.ts'
 import { type Config, configSchema } from './schema.ts'
@@ -43,7 +43,7 @@ export type LoadResult =
 
 export function loadConfig(options: LoadOptions): LoadResult {
   const merge = (layers: readonly Layer[]): LoadResult =>
-    mergeLayers(layers, options.isWithoutStore === true ? gatewayAdvice : advice)
+    mergeLayers(layers, options.isWithoutStore === true ? gatewayWarnings : storeWarnings)
   const { file, text } = options
   const others = [readEnvironmentLayer(options.env), readFlagLayer(options.flags ?? {})]
   if (text !== undefined) return merge([readFileLayer(text, file ?? 'the text'), ...others])
@@ -51,15 +51,15 @@ export function loadConfig(options: LoadOptions): LoadResult {
   const read = readTextFile(file)
   if (!read.ok) return { ok: false, errors: [`${file}${read.line === undefined ? '' : `:${read.line}`}: ${read.why}`] }
   const layer = readFileLayer(read.text, file)
-  if (!isSilent(layer)) return merge([layer, ...others])
+  if (!isEmptyLayer(layer)) return merge([layer, ...others])
   // The file may have been truncated by a full disk. A store would then start with a default id and directory.
-  const silence = `${file}: sets nothing: the file is empty or contains only comments`
-  if (options.needsSettings === true && others.every(isSilent)) return { ok: false, errors: [silence] }
+  const emptyFileMessage = `${file}: sets nothing: the file is empty or contains only comments`
+  if (options.needsSettings === true && others.every(isEmptyLayer)) return { ok: false, errors: [emptyFileMessage] }
   const merged = merge(others)
-  return merged.ok ? { ...merged, warnings: [silence, ...merged.warnings] } : merged
+  return merged.ok ? { ...merged, warnings: [emptyFileMessage, ...merged.warnings] } : merged
 }
 
-function isSilent({ assignments, errors }: Layer): boolean {
+function isEmptyLayer({ assignments, errors }: Layer): boolean {
   return assignments.length === 0 && errors.length === 0
 }
 
@@ -68,11 +68,11 @@ function mergeLayers(layers: readonly Layer[], adviceOn: (config: Config) => rea
   const errors = layers.flatMap((layer) => layer.errors)
   // Overridden values are validated too.
   const assignments = layers.flatMap((layer) => layer.assignments)
-  errors.push(...assignments.flatMap(complaintsOf))
+  errors.push(...assignments.flatMap(errorsOf))
   if (errors.length > 0) return { ok: false, errors }
   const effective = new Map(assignments.map((assignment) => [assignment.name, assignment]))
   const config = effectiveConfig(effective)
-  const wrong = contradictions(config)
+  const wrong = conflicts(config)
   if (wrong.length > 0) return { ok: false, errors: wrong.map((finding) => located(finding, effective)) }
   const sources = new Map(
     [...SETTINGS.keys()].map((name): [string, SettingSource] => [name, effective.get(name)?.source ?? 'default']),
@@ -89,16 +89,16 @@ function effectiveConfig(assignments: ReadonlyMap<string, Assignment>): Config {
   return configSchema.parse(tree)
 }
 
-function complaintsOf(assignment: Assignment): string[] {
+function errorsOf(assignment: Assignment): string[] {
   const setting = SETTINGS.get(assignment.name)
   if (setting === undefined) return []
   const parsed = setting.schema.safeParse(assignment.value)
   if (parsed.success) return []
   // A union reports one issue per branch, so remove duplicates.
-  return [...new Set(parsed.error.issues.flatMap((issue) => complaints(assignment, setting, issue)))]
+  return [...new Set(parsed.error.issues.flatMap((issue) => formatIssue(assignment, setting, issue)))]
 }
 
-function complaints(assignment: Assignment, setting: Setting, issue: z.core.$ZodIssue): string[] {
+function formatIssue(assignment: Assignment, setting: Setting, issue: z.core.$ZodIssue): string[] {
   if (issue.code === 'unrecognized_keys') {
     return issue.keys.map((key) =>
       unknownKey(assignment.placeOfKey(issue.path, key), setting.name, key, setting.leaf.keys ?? []),
@@ -107,7 +107,9 @@ function complaints(assignment: Assignment, setting: Setting, issue: z.core.$Zod
   const place = assignment.placeOf(issue.path)
   const name = [setting.name, ...issue.path.map(String)].join('.')
   const value = shownValue(setting, valueAt(assignment.value, issue.path))
-  return [`${place.text}: ${name}${onLine(place)} is ${value}; it must be ${expectedOf(issue) ?? setting.leaf.expected}`]
+  return [
+    `${place.text}: ${name}${onLine(place)} is ${value}; it must be ${expectedOf(issue) ?? setting.leaf.expected}`,
+  ]
 }
 
 /** Returns the more specific requirement of a nested value, if it has one. */

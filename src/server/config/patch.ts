@@ -3,7 +3,7 @@
  * the changes to propose to the placement group. It has no side effects.
  */
 import { z } from 'zod'
-import { contradictions } from './cross-checks.ts'
+import { conflicts } from './cross-checks.ts'
 import {
   type ClusterSettings,
   effectiveConfig,
@@ -15,7 +15,7 @@ import { parseSetting } from './parse-setting.ts'
 import { configSchema } from './schema.ts'
 import { SETTINGS, type Setting } from './settings.ts'
 import { shownValue } from './shown-value.ts'
-import { cureForUnknown } from './unknown-key.ts'
+import { hintForUnknown } from './unknown-key.ts'
 
 export type PatchPlan =
   | {
@@ -38,8 +38,8 @@ export function planPatch(started: StartedWith, cluster: ClusterSettings, patch:
   }
   const effective = effectiveConfig(started, next)
   // Ignore existing conflicts, because the patch may be a step towards resolving them.
-  const before = contradictions(effectiveConfig(started, cluster).config).map(({ name }) => name)
-  const wrong = contradictions(effective.config).filter(({ name }) => !before.includes(name))
+  const before = conflicts(effectiveConfig(started, cluster).config).map(({ name }) => name)
+  const wrong = conflicts(effective.config).filter(({ name }) => !before.includes(name))
   if (wrong.length > 0) return { ok: false, errors: wrong.map(({ name, sentence }) => `${name} ${sentence}`) }
   const changes = [...reader.changes]
   return { ok: true, changes, shown: shownSettings(effective, new Set(reader.changes.keys())) }
@@ -69,7 +69,7 @@ class PatchReader {
 
   #refuseUnknown(section: string, word: string, keys: readonly string[]): void {
     const name = section === '' ? word : `${section}.${word}`
-    const cure = SETTINGS.has(word) ? `use nested objects: ${nested(word)}` : cureForUnknown(section, word, keys)
+    const cure = SETTINGS.has(word) ? `use nested objects: ${nested(word)}` : hintForUnknown(section, word, keys)
     this.errors.push(`unknown setting ${JSON.stringify(name)}; ${cure}`)
   }
 

@@ -102,8 +102,13 @@ const cluster = z.strictObject({
     { default: 'dev' },
   ),
   bootstrap: z.strictObject({
-    stores: setting(identifiers(), 'ids of the initial members; must be identical on all stores', { default: ['s1', 's2', 's3'] }),
-    replicas: setting(whole(1, 9), 'replication factor, from 1 to 9. Defaults to 3, or the number of initial members if that is lower'),
+    stores: setting(identifiers(), 'ids of the initial members; must be identical on all stores', {
+      default: ['s1', 's2', 's3'],
+    }),
+    replicas: setting(
+      whole(1, 9),
+      'replication factor, from 1 to 9. Defaults to 3, or the number of initial members if that is lower',
+    ),
     shards: setting(whole(1, 65_536), 'initial shard count; shards split as they grow', {
       default: DEFAULTS.bootstrap.shards,
     }),
@@ -145,7 +150,10 @@ const transport = z.strictObject({
   nkey: setting(optionalText('the seed of an NKey'), 'NKey seed (`SU...`), as an alternative to a user name', {
     secret: 'value',
   }),
-  creds: setting(optionalPath('a .creds file'), 'path of a NATS `.creds` file, as an alternative to a user name; read on every connect'),
+  creds: setting(
+    optionalPath('a .creds file'),
+    'path of a NATS `.creds` file, as an alternative to a user name; read on every connect',
+  ),
   clusterKey: setting(
     optionalText('a string of at least 32 characters'),
     'HMAC key of at least 32 characters, shared by all stores and native clients. Unauthenticated frames are dropped. Costs a few microseconds per frame',
@@ -200,11 +208,9 @@ const raft = z.strictObject({
   tickMs: setting(whole(1, 10_000), 'the unit of `raft.electionTicks` and `raft.heartbeatTicks`, in milliseconds', {
     default: DEFAULTS.raft.tickMs,
   }),
-  electionTicks: setting(
-    whole(2, 1000),
-    'election timeout in ticks, randomised between one and two times this value',
-    { default: DEFAULTS.raft.electionTicks },
-  ),
+  electionTicks: setting(whole(2, 1000), 'election timeout in ticks, randomised between one and two times this value', {
+    default: DEFAULTS.raft.electionTicks,
+  }),
   heartbeatTicks: setting(whole(1, 999), 'heartbeat interval in ticks', {
     default: DEFAULTS.raft.heartbeatTicks,
   }),
@@ -213,7 +219,9 @@ const raft = z.strictObject({
     'run a pre-vote before each election, so that a replica that cannot win does not disrupt the group',
     { default: DEFAULTS.raft.preVote },
   ),
-  checkQuorum: setting(flag(), 'make a leader step down when it loses contact with its quorum', { default: DEFAULTS.raft.checkQuorum }),
+  checkQuorum: setting(flag(), 'make a leader step down when it loses contact with its quorum', {
+    default: DEFAULTS.raft.checkQuorum,
+  }),
   reads: setting(
     choice('lease', 'readIndex'),
     'how a leader confirms its leadership for a read: `lease` relies on store-liveness support from a quorum, and `readIndex` contacts a quorum each time',
@@ -222,9 +230,13 @@ const raft = z.strictObject({
   maxInflight: setting(whole(1, 65_536), 'maximum unacknowledged AppendEntries messages per follower', {
     default: DEFAULTS.raft.maxInflight,
   }),
-  maxMessageBytes: setting(size(KiB, LIMITS.messageBytesMax), 'maximum size of the entries in one AppendEntries message', {
-    default: DEFAULTS.raft.maxMessageBytes,
-  }),
+  maxMessageBytes: setting(
+    size(KiB, LIMITS.messageBytesMax),
+    'maximum size of the entries in one AppendEntries message',
+    {
+      default: DEFAULTS.raft.maxMessageBytes,
+    },
+  ),
   compactEntries: setting(
     whole(1, 100_000_000),
     'log entries retained for lagging followers; a follower that is further behind receives a snapshot',
@@ -311,14 +323,22 @@ const gateway = z.strictObject({
       default: LIMITS.valueBytesMax,
       dynamic: true,
     }),
-    inflight: setting(whole(1, 100_000), 'upper bound of the adaptive concurrency limit; excess requests receive `429`', {
-      default: DEFAULTS.gateway.inflightMax,
-      dynamic: true,
-    }),
-    inflightMin: setting(whole(1, 100_000), 'lower bound of the adaptive concurrency limit; this many concurrent requests are admitted at any latency', {
-      default: DEFAULTS.gateway.inflightMin,
-      dynamic: true,
-    }),
+    inflight: setting(
+      whole(1, 100_000),
+      'upper bound of the adaptive concurrency limit; excess requests receive `429`',
+      {
+        default: DEFAULTS.gateway.inflightMax,
+        dynamic: true,
+      },
+    ),
+    inflightMin: setting(
+      whole(1, 100_000),
+      'lower bound of the adaptive concurrency limit; this many concurrent requests are admitted at any latency',
+      {
+        default: DEFAULTS.gateway.inflightMin,
+        dynamic: true,
+      },
+    ),
     queueDelayMs: setting(
       whole(1, 60_000),
       'latency target of admission control. If even the fastest recent requests exceed it, the concurrency limit drops and excess requests receive `429`. Raise it for slow disks',
@@ -339,10 +359,14 @@ const observability = z.strictObject({
       'minimum level logged to standard error: `debug`, `info`, `warn` or `error`',
       { default: 'info', dynamic: true },
     ),
-    format: setting(choice('auto', 'json', 'pretty'), '`json`, `pretty`, or `auto` (pretty on a terminal, otherwise JSON)', {
-      default: 'auto',
-      dynamic: true,
-    }),
+    format: setting(
+      choice('auto', 'json', 'pretty'),
+      '`json`, `pretty`, or `auto` (pretty on a terminal, otherwise JSON)',
+      {
+        default: 'auto',
+        dynamic: true,
+      },
+    ),
   }),
   events: z.strictObject({
     level: setting(choice('debug', 'info', 'warn', 'error'), 'minimum level stored in the event history', {
@@ -356,10 +380,14 @@ const observability = z.strictObject({
       'latency threshold of the slow-request log; see [monitoring.md](../operations/monitoring.md#why-was-it-slow)',
       { default: DEFAULTS.slow.afterMs, dynamic: true },
     ),
-    keys: setting(flag(), 'include keys in the slow-request log, which is stored in the data directory and visible to administrators', {
-      default: false,
-      dynamic: true,
-    }),
+    keys: setting(
+      flag(),
+      'include keys in the slow-request log, which is stored in the data directory and visible to administrators',
+      {
+        default: false,
+        dynamic: true,
+      },
+    ),
   }),
   rpcLog: z.strictObject({
     enabled: setting(flag(), 'keep a log of the votes, appends and snapshots sent to other stores', {

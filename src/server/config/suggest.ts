@@ -3,7 +3,7 @@
 /** Returns the closest candidate by edit distance, or else by common leading words. */
 export function suggest(word: string, candidates: Iterable<string>): string | undefined {
   const known = [...candidates]
-  return similarSpelling(word, known) ?? sameBeginning(word, known)
+  return similarSpelling(word, known) ?? samePrefix(word, known)
 }
 
 /** Splits `raft.tickMs` into `['raft', 'tick', 'ms']`. */
@@ -19,7 +19,7 @@ export function wordsOf(name: string): readonly string[] {
  * Returns the candidate that shares the most leading words with `name`, such as `tickMs` for `tickMillis`. Returns
  * undefined on a tie, or if only the section matches, because a guess would mislead.
  */
-export function sameBeginning(name: string, candidates: readonly string[]): string | undefined {
+export function samePrefix(name: string, candidates: readonly string[]): string | undefined {
   const words = wordsOf(name)
   const sectionWords = wordsOf(name.slice(0, Math.max(0, name.lastIndexOf('.')))).length
   let best: string | undefined

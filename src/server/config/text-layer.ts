@@ -3,7 +3,7 @@
  * entries can be set individually, as in `FLOTILLA_STORE__LABELS__HOST` or `store.labels.host`.
  */
 import { parseDocument } from 'yaml'
-import type { Assignment, Layer, Place, SourceKind } from './assignment.ts'
+import type { Assignment, Layer, SourceKind, SourceLocation } from './assignment.ts'
 import { SETTINGS, type Setting, type Tree } from './settings.ts'
 import { suggest } from './suggest.ts'
 
@@ -59,7 +59,7 @@ class Collector implements Layer {
       this.errors.push(`${placeText}: is not UTF-8; encode it as UTF-8, or set it in a file`)
       return
     }
-    const place: Place = { text: placeText }
+    const place: SourceLocation = { text: placeText }
     const whole = SETTINGS.get(name)
     if (whole !== undefined) {
       this.#assign(name, readText(whole, text), place)
@@ -79,7 +79,7 @@ class Collector implements Layer {
     this.errors.push(`${placeText}: unknown setting ${name}; ${cure}`)
   }
 
-  #assign(name: string, value: unknown, place: Place): void {
+  #assign(name: string, value: unknown, place: SourceLocation): void {
     this.#assignments.set(name, {
       name,
       value,

@@ -1,5 +1,6 @@
 /** Parses and formats sizes, percentages and durations. Ambiguous input is rejected. */
 import { durationToMs } from '../../base/index.ts'
+
 const BYTE_UNITS: Readonly<Record<string, number>> = {
   b: 1,
   kb: 1000,
@@ -12,7 +13,6 @@ const BYTE_UNITS: Readonly<Record<string, number>> = {
   tib: 1024 ** 4,
 }
 const BINARY_UNITS = ['TiB', 'GiB', 'MiB', 'KiB'] as const
-
 
 /** Parses `64MiB`, `1.5GB` or a plain number. Returns undefined unless the result is a whole number of bytes. */
 export function parseBytes(value: unknown): number | undefined {

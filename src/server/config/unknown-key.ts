@@ -1,17 +1,17 @@
 /** Builds the error for an unknown configuration key, with a suggestion. */
 import { isDeepStrictEqual } from 'node:util'
-import { onLine, type Place } from './assignment.ts'
+import { onLine, type SourceLocation } from './assignment.ts'
 import { SETTINGS } from './settings.ts'
-import { sameBeginning, similarSpelling, wordsOf } from './suggest.ts'
+import { samePrefix, similarSpelling, wordsOf } from './suggest.ts'
 
 /** `section` is empty for the root. `keys` lists the section's valid keys. */
-export function unknownKey(place: Place, section: string, word: string, keys: readonly string[]): string {
+export function unknownKey(place: SourceLocation, section: string, word: string, keys: readonly string[]): string {
   const where = section === '' ? 'at the top level' : `in ${section}`
-  return `${place.text}: unknown key ${JSON.stringify(word)} ${where}${onLine(place)}; ${cureForUnknown(section, word, keys)}`
+  return `${place.text}: unknown key ${JSON.stringify(word)} ${where}${onLine(place)}; ${hintForUnknown(section, word, keys)}`
 }
 
 /** Suggests a key, or lists the valid ones. */
-export function cureForUnknown(section: string, word: string, keys: readonly string[]): string {
+export function hintForUnknown(section: string, word: string, keys: readonly string[]): string {
   // Also detect a valid key in the wrong section, and flattened names such as `logLevel` for `log.level`.
   const words = wordsOf(word)
   const elsewhere = [...SETTINGS.keys()].find(
@@ -23,7 +23,7 @@ export function cureForUnknown(section: string, word: string, keys: readonly str
   const near = similarSpelling(word, keys)
   // A match of several words is stronger evidence than similar spelling.
   const meant = words.length > 1 ? (elsewhere ?? near) : (near ?? elsewhere)
-  const guess = meant ?? sameBeginning(word, keys)
+  const guess = meant ?? samePrefix(word, keys)
   if (guess !== undefined) return `did you mean ${JSON.stringify(guess)}?`
   return `${section === '' ? 'the sections' : 'the valid keys'} are ${keys.join(', ')}`
 }

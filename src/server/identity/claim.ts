@@ -2,9 +2,9 @@ import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
 import { askStore, type Life, type Reply, type Request } from '../../protocol/index.ts'
 import type { Transport } from '../../transport/index.ts'
-import { judgeMap } from '../founding.ts'
-import { isGivenUp } from './lives.ts'
-import { IdentityRefusal, runsAlready, wasGivenUp } from './refusal.ts'
+import { checkRegistration } from './bootstrap.ts'
+import { alreadyRunningError, fencedError, IdentityError } from './identity-error.ts'
+import { isFenced } from './instance-registry.ts'
 
 /**
  * Checks at startup whether this process may use its store id. Sending under that id would cut off a running instance,
@@ -24,14 +24,14 @@ export interface ClaimOptions {
 
 export type ClaimVerdict =
   | { readonly kind: 'granted' }
-  | { readonly kind: 'refused'; readonly refusal: IdentityRefusal }
+  | { readonly kind: 'refused'; readonly refusal: IdentityError }
   /** The id is free, but the directory is a stale copy. `furthest` is the newest instance that peers remember. */
   | { readonly kind: 'set-back'; readonly furthest: Life }
 
 const GRANTED: ClaimVerdict = { kind: 'granted' }
 
 /** Time for a running instance to reconnect after a broker outage. Stores retry four times per second. */
-const RETURN_MS = 1_000
+const RECONNECT_GRACE_MS = 1_000
 const ATTEMPT_MS = 300
 const PAUSE_MS = 50
 /** If the broker cannot report whether an address is in use, it counts as free after this timeout. */
@@ -40,14 +40,14 @@ const SILENCE_MS = 600
  * The timeout for an address that is subscribed but unresponsive. A busy process responds much sooner, and a frozen or
  * powered-off machine whose broker connection lingers must not block its successor forever.
  */
-const SLEEPER_MS = 10_000
+const UNRESPONSIVE_HOLDER_MS = 10_000
 
 /** Waits for as long as no broker is available. Resolves to `granted` if the transport is closed meanwhile. */
 export async function claim(options: ClaimOptions): Promise<ClaimVerdict> {
   const { clock, asker, self, others } = options
   if (asker.state !== 'open') {
     while (asker.state === 'connecting' || asker.state === 'reconnecting') await pause(clock, PAUSE_MS)
-    await pause(clock, RETURN_MS)
+    await pause(clock, RECONNECT_GRACE_MS)
   }
   const holder = askHolder(options)
   const rest = others.filter((id) => id !== self.store).map((id) => askOther(options, id))
@@ -57,10 +57,10 @@ export async function claim(options: ClaimOptions): Promise<ClaimVerdict> {
   // Prefer reporting a running instance, which is the most useful error and arrives quickly.
   const early = await Promise.race([holder, refused.then(() => pause(clock, ATTEMPT_MS))])
   if (early?.kind === 'refused') return early
-  return await Promise.race([refused, Promise.all([holder, ...rest]).then(gravest)])
+  return await Promise.race([refused, Promise.all([holder, ...rest]).then(mostSevere)])
 }
 
-function gravest(verdicts: readonly ClaimVerdict[]): ClaimVerdict {
+function mostSevere(verdicts: readonly ClaimVerdict[]): ClaimVerdict {
   let worst = GRANTED
   for (const verdict of verdicts) {
     if (verdict.kind === 'refused') return verdict
@@ -72,29 +72,34 @@ function gravest(verdicts: readonly ClaimVerdict[]): ClaimVerdict {
 
 async function askHolder(options: ClaimOptions): Promise<ClaimVerdict> {
   const { self, cluster } = options
-  const replies = await question(options, self.store, SLEEPER_MS, [{ kind: 'identify', store: self.store }])
+  const replies = await queryStore(options, self.store, UNRESPONSIVE_HOLDER_MS, [
+    { kind: 'identify', store: self.store },
+  ])
   if (replies === undefined) return GRANTED
   // Any response, even an error or an unreadable one, proves that an instance is running.
   const [reply] = replies
-  return { kind: 'refused', refusal: runsAlready(self, cluster, reply?.kind === 'identity' ? reply.life : undefined) }
+  return {
+    kind: 'refused',
+    refusal: alreadyRunningError(self, cluster, reply?.kind === 'identity' ? reply.life : undefined),
+  }
 }
 
 /** Checks this directory against the generation and incarnation that a peer has recorded. */
 async function askOther(options: ClaimOptions, store: StoreId): Promise<ClaimVerdict> {
   const { self } = options
-  const replies = await question(options, store, SILENCE_MS, [
+  const replies = await queryStore(options, store, SILENCE_MS, [
     { kind: 'identify', store: self.store },
     { kind: 'map', since: 0 },
   ])
   if (replies === undefined) return GRANTED
   const [identity, map] = replies
   const life = identity?.kind === 'identity' ? identity.life : undefined
-  if (life?.incarnation === self.incarnation && isGivenUp(life))
-    return { kind: 'refused', refusal: wasGivenUp(self, life) }
+  if (life?.incarnation === self.incarnation && isFenced(life))
+    return { kind: 'refused', refusal: fencedError(self, life) }
   if (map?.kind === 'map' && map.map !== undefined) {
-    const verdict = judgeMap(map.map, self.store, self.incarnation)
+    const verdict = checkRegistration(map.map, self.store, self.incarnation)
     if (verdict.kind === 'refuse')
-      return { kind: 'refused', refusal: new IdentityRefusal('STORE_MISMATCH', verdict.reason) }
+      return { kind: 'refused', refusal: new IdentityError('STORE_MISMATCH', verdict.reason) }
   }
   // Generations are announced only once durable, so a peer that has seen this one or a higher one saw newer data.
   const isSetBack = life?.incarnation === self.incarnation && life.stamp >= self.stamp
@@ -105,10 +110,10 @@ async function askOther(options: ClaimOptions, store: StoreId): Promise<ClaimVer
  * Retries until a store has responded to all requests. Returns undefined if its address is unused, it stays
  * unresponsive for `timeoutMs`, or the transport closes. An unreadable response becomes an undefined element.
  */
-async function question(
+async function queryStore(
   { clock, asker }: ClaimOptions,
   store: StoreId,
-  patienceMs: number,
+  timeoutMs: number,
   requests: readonly Request[],
 ): Promise<readonly (Reply | undefined)[] | undefined> {
   for (let sinceMs = clock.nowMs(); ; await pause(clock, PAUSE_MS)) {
@@ -126,7 +131,7 @@ async function question(
       return replies.map((reply) => (typeof reply === 'string' ? undefined : reply))
     }
     const waitedMs = clock.nowMs() - sinceMs
-    if (asker.state === 'open' && waitedMs >= ((await looked) === true ? patienceMs : SILENCE_MS)) return undefined
+    if (asker.state === 'open' && waitedMs >= ((await looked) === true ? timeoutMs : SILENCE_MS)) return undefined
   }
 }
 

@@ -1,8 +1,8 @@
 import type { GivenUpStore } from '../../protocol/index.ts'
 import type { SmallRecord } from '../../storage/index.ts'
 import type { StoreOptions } from '../../store/index.ts'
-import { isGivenUp } from './lives.ts'
-import type { Presence } from './presence.ts'
+import type { IdentityGuard } from './identity-guard.ts'
+import { isFenced } from './instance-registry.ts'
 
 /**
  * A store's records of unsafe recoveries. Fenced stores are saved in the instance registry, and reports in a separate
@@ -13,12 +13,12 @@ const FORMAT = 1
 const REPORTS_MAX = 20
 
 export class RecoveryRecords implements NonNullable<StoreOptions['recovery']> {
-  readonly #presence: () => Presence | undefined
+  readonly #presence: () => IdentityGuard | undefined
   readonly #record: SmallRecord | undefined
   reports: readonly string[]
 
   /** `presence` returns undefined until the identity guard has been created. */
-  constructor(presence: () => Presence | undefined, record: SmallRecord | undefined) {
+  constructor(presence: () => IdentityGuard | undefined, record: SmallRecord | undefined) {
     this.#presence = presence
     this.#record = record
     this.reports = readReports(record?.read())
@@ -26,7 +26,7 @@ export class RecoveryRecords implements NonNullable<StoreOptions['recovery']> {
 
   get givenUp(): readonly string[] {
     const others = this.#presence()?.others ?? []
-    return others.filter(isGivenUp).map(({ incarnation }) => incarnation)
+    return others.filter(isFenced).map(({ incarnation }) => incarnation)
   }
 
   get known(): readonly GivenUpStore[] {
@@ -34,7 +34,7 @@ export class RecoveryRecords implements NonNullable<StoreOptions['recovery']> {
   }
 
   async giveUp(stores: readonly GivenUpStore[], atMs: number): Promise<void> {
-    await this.#presence()?.giveUp(stores, atMs)
+    await this.#presence()?.fence(stores, atMs)
   }
 
   async note(report: string): Promise<void> {

@@ -7,7 +7,7 @@
  */
 import { type FSWatcher, promises as fs, statSync, truncateSync, watch } from 'node:fs'
 import path from 'node:path'
-import { type Clock, untilBeat } from '../../base/index.ts'
+import { alignedDelayMs, type Clock } from '../../base/index.ts'
 import type { DamageNotes } from '../damage-notes.ts'
 import { DataStoreError, type KeyRange, type ScrubStats } from '../data-store.ts'
 import { engineError } from '../engine-error.ts'
@@ -171,7 +171,7 @@ export class TableKeeper implements EngineKeeper {
       this.#sort(tables)
       const table = this.#due(tables, turn++, hooks)
       if (table === undefined) {
-        await this.#rest(untilBeat(this.#options.clock, IDLE_MS))
+        await this.#rest(alignedDelayMs(this.#options.clock, IDLE_MS))
         continue
       }
       await this.#look(table, hooks).catch((error: unknown) => {

@@ -1,5 +1,5 @@
 import { isBootstrapped, locate, type Shard, type ShardMap, shardsById } from '../../../shard-map/index.ts'
-import { type Clock, type Timer, untilBeat } from '../../base/index.ts'
+import { alignedDelayMs, type Clock, type Timer } from '../../base/index.ts'
 import { askStore, type Reply } from '../../protocol/index.ts'
 import { hasAbsorbed, type Replica } from '../replica/replica.ts'
 import { isFullScanRound, type RecentlyActive } from '../turn/recently-active.ts'
@@ -41,7 +41,7 @@ export class GarbageCollection {
 
   start(): void {
     const { clock } = this.#options
-    this.#timer = clock.after(untilBeat(clock, INTERVAL_MS), () => {
+    this.#timer = clock.after(alignedDelayMs(clock, INTERVAL_MS), () => {
       this.sweep()
       this.#damaged.sweep()
       this.start()

@@ -27,7 +27,7 @@ export interface RecoveryParts {
 
 type Step<Kind extends RecoveryStep['kind']> = RecoveryStep & { readonly kind: Kind }
 
-const LOOK_MS = 10
+const POLL_MS = 10
 const DONE: Reply = { kind: 'done' }
 
 export class StoreRecovery {
@@ -59,14 +59,14 @@ export class StoreRecovery {
         })
         return
       case 'give-up':
-        this.#giveUp(call, step)
+        this.#fence(call, step)
         return
       case 'note':
         this.#answer(call, 0, this.#notes.note(step.report))
         return
       case 'settle': {
         const replica = this.#replica(call, step)
-        if (replica !== undefined) this.#settle(call, replica)
+        if (replica !== undefined) this.#forceCommit(call, replica)
         return
       }
       case 'yield': {
@@ -76,18 +76,18 @@ export class StoreRecovery {
       }
       case 'renew': {
         const replica = this.#replica(call, { shard: step.shard.id, replica: step.replica })
-        if (replica !== undefined) this.#renew(call, replica, step)
+        if (replica !== undefined) this.#forceConfiguration(call, replica, step)
         return
       }
       case 'found':
-        this.#found(call, step)
+        this.#recreateEmpty(call, step)
         return
       default:
         unreachable(step)
     }
   }
 
-  #giveUp(call: Call, { stores, atMs }: Step<'give-up'>): void {
+  #fence(call: Call, { stores, atMs }: Step<'give-up'>): void {
     if (stores.some(({ store }) => store === this.#store.id)) {
       answerError(call, invalidChange(0, `store ${this.#store.id} is running and cannot be declared lost`))
       return
@@ -100,7 +100,8 @@ export class StoreRecovery {
   #answer(call: Call, shard: number, work: Promise<unknown>): void {
     work.then(
       () => call.answer(DONE),
-      (error: unknown) => answerError(call, notReady(shard, `store ${this.#store.id} could not persist the recovery step: ${error}`)),
+      (error: unknown) =>
+        answerError(call, notReady(shard, `store ${this.#store.id} could not persist the recovery step: ${error}`)),
     )
   }
 
@@ -114,7 +115,7 @@ export class StoreRecovery {
     return undefined
   }
 
-  #settle(call: Call, replica: Replica): void {
+  #forceCommit(call: Call, replica: Replica): void {
     const { raft, group } = replica
     if (!replica.isInitialised) {
       answerError(call, notReady(group, `the replica of shard ${group} on store ${this.#store.id} has no state`))
@@ -124,7 +125,10 @@ export class StoreRecovery {
     // force-commit.
     const left = [...this.#store.replicas.values()].find(({ shard }) => shard.end === replica.shard.start)
     if (left !== undefined && left.group !== group && left.appliedIndex < left.raft.commitIndex) {
-      answerError(call, notReady(group, `shard ${left.group} on store ${this.#store.id} must apply its committed entries first`))
+      answerError(
+        call,
+        notReady(group, `shard ${left.group} on store ${this.#store.id} must apply its committed entries first`),
+      )
       return
     }
     // This includes entries that are still being written.
@@ -134,12 +138,13 @@ export class StoreRecovery {
   }
 
   /** Polls until the condition holds. At the deadline it responds with NOT_READY, and the coordinator retries. */
-  #when(call: Call, replica: Replica, isSo: () => boolean): void {
+  #when(call: Call, replica: Replica, condition: () => boolean): void {
     const { clock } = this.#store.options
-    if (isSo()) call.answer(DONE)
-    else if (clock.nowMs() < call.deadlineMs - LOOK_MS && !replica.isRetired)
-      clock.after(LOOK_MS, () => this.#when(call, replica, isSo))
-    else answerError(call, notReady(replica.group, `shard ${replica.group} has not caught up on store ${this.#store.id}`))
+    if (condition()) call.answer(DONE)
+    else if (clock.nowMs() < call.deadlineMs - POLL_MS && !replica.isRetired)
+      clock.after(POLL_MS, () => this.#when(call, replica, condition))
+    else
+      answerError(call, notReady(replica.group, `shard ${replica.group} has not caught up on store ${this.#store.id}`))
   }
 
   #yield(call: Call, replica: Replica, { to, term, lastIndex, lastTerm }: Step<'yield'>): void {
@@ -161,7 +166,7 @@ export class StoreRecovery {
     })
   }
 
-  #renew(call: Call, replica: Replica, step: Step<'renew'>): void {
+  #forceConfiguration(call: Call, replica: Replica, step: Step<'renew'>): void {
     const { raft, group } = replica
     const { term, votedFor, lastIndex, lastTerm } = raft.status()
     const isAsSeen = lastIndex === step.lastIndex && lastTerm === step.lastTerm && isSettled(replica)
@@ -204,7 +209,7 @@ export class StoreRecovery {
     }
   }
 
-  #found(call: Call, { shard, replica, machine }: Step<'found'>): void {
+  #recreateEmpty(call: Call, { shard, replica, machine }: Step<'found'>): void {
     const { table, creation } = this.#parts
     const present = this.#store.replicas.get(shard.id)
     if (present?.id === replica) {

@@ -1,5 +1,5 @@
 import type { StoreId } from '../../../shard-map/index.ts'
-import type { Clock, PassedTime, Random } from '../../base/index.ts'
+import type { Clock, Random, SuspendAwareClock } from '../../base/index.ts'
 import {
   decodeSupportItem,
   type Ended,
@@ -27,7 +27,7 @@ import { FORGOTTEN_MS, SUPPORT_MS, SupportTable } from './support-table.ts'
 export interface LivenessOptions {
   readonly storeId: StoreId
   readonly clock: Clock
-  readonly passed: PassedTime
+  readonly passed: SuspendAwareClock
   readonly random: Random
   readonly transport: Pick<Transport, 'send' | 'isAbsent' | 'isTaken' | 'joinFramesTo' | 'selector'>
   readonly replicas: ReadonlyMap<number, Replica>

@@ -1,11 +1,11 @@
 import type { StoreId } from '../../../shard-map/index.ts'
-import type { Clock, PassedTime, Random } from '../../base/index.ts'
+import type { Clock, Random, SuspendAwareClock } from '../../base/index.ts'
 import type { SupportAnswer, SupportAsk } from '../../protocol/index.ts'
 
 /**
  * Which stores support this one, and which ones it supports, each for how long. Support is a promise between two processes, renewed a few times a second: the one that gives it
  * counts on its own clock, from when it was asked; the one that has it counts on its own, from before it asked, and leaves room for clocks that run unequally. So it ends for the one
- * that relies on it before it ends for the one that gave it, whatever the network does. For the same reason a machine's sleep is time that has passed for the first (`PassedTime`),
+ * that relies on it before it ends for the one that gave it, whatever the network does. For the same reason a machine's sleep is time that has passed for the first (`SuspendAwareClock`),
  * and none for the second.
  *
  * A **series** is support without interruption. The supporting store begins a new one where it has withdrawn a promise that ran out, and when its process is new; what was agreed on under an older series
@@ -14,7 +14,7 @@ import type { SupportAnswer, SupportAsk } from '../../protocol/index.ts'
 
 /** How long a promise lasts. All stores have to know the same number: a process that has just started waits for the end of what it may have promised before. */
 export const SUPPORT_MS = 500
-/** For so much of it the other side relies on it: two clocks may run apart by 5 % each, and `PassedTime` overlooks short sleeps. */
+/** For so much of it the other side relies on it: two clocks may run apart by 5 % each, and `SuspendAwareClock` overlooks short sleeps. */
 const USABLE_MS = 0.85 * SUPPORT_MS
 /** What its forerunner promised has run out after this, also where that one's clock ran 5 % slow and this one runs as much fast. */
 export const FORGOTTEN_MS = SUPPORT_MS / 0.9
@@ -68,7 +68,7 @@ interface Asked {
 
 export class SupportTable {
   readonly #clock: Clock
-  readonly #passed: PassedTime
+  readonly #passed: SuspendAwareClock
   readonly #life: number
   #series: number
   #lastId = 0
@@ -78,7 +78,7 @@ export class SupportTable {
   readonly #pace = new Map<StoreId, number>()
   readonly #received = new Map<StoreId, Received>()
 
-  constructor(clock: Clock, passed: PassedTime, random: Random) {
+  constructor(clock: Clock, passed: SuspendAwareClock, random: Random) {
     this.#clock = clock
     this.#passed = passed
     this.#life = anyNumber(random)

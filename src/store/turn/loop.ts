@@ -5,9 +5,9 @@ import {
   type ClusterTime,
   type EventSink,
   type Logger,
-  PassedTime,
   present,
   type RpcRecorder,
+  SuspendAwareClock,
   shorten,
   silentTracer,
   type Timer,
@@ -125,7 +125,7 @@ export class Loop {
     const wake = (replica: Replica): void => this.wake(replica)
     const damaged = (replica: Replica, reason: string): void => this.#hooks.replicaDamaged(replica, reason)
     this.#fetcher = new Fetcher(options.data, crash)
-    const passed = new PassedTime(options.clock)
+    const passed = new SuspendAwareClock(options.clock)
     this.retention = new ChangeRetention(options.clock, options.watchHistoryBytes)
     this.polls = new ChangePolls({
       clock: options.clock,

@@ -1,4 +1,11 @@
-import { appended, type Clock, type ClusterTime, EMPTY_BYTES, extended, type PassedTime } from '../../base/index.ts'
+import {
+  appended,
+  type Clock,
+  type ClusterTime,
+  EMPTY_BYTES,
+  extended,
+  type SuspendAwareClock,
+} from '../../base/index.ts'
 import { decodeTransactionRecord, type KvRecord, type LockConflict, transactionRecordRow } from '../../machine/index.ts'
 import type { DecisionRequest, Found, Item, ListRequest, Request } from '../../protocol/index.ts'
 import type { DataKey, DataStore, ScanOptions, ScanPage } from '../../storage/index.ts'
@@ -23,7 +30,7 @@ import type { TracedWrites } from './traced-writes.ts'
 export class ReadServer {
   readonly #data: DataStore
   readonly #clock: Clock
-  readonly #passed: PassedTime
+  readonly #passed: SuspendAwareClock
   readonly #fetcher: Fetcher
   readonly #crash: (error: unknown) => void
   readonly #damaged: (replica: Replica, reason: string) => void
@@ -36,7 +43,7 @@ export class ReadServer {
   constructor(
     data: DataStore,
     clock: Clock,
-    passed: PassedTime,
+    passed: SuspendAwareClock,
     fetcher: Fetcher,
     damaged: (replica: Replica, reason: string) => void,
     crash: (error: unknown) => void,

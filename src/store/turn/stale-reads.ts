@@ -1,4 +1,4 @@
-import type { Clock, PassedTime, Timer } from '../../base/index.ts'
+import type { Clock, SuspendAwareClock, Timer } from '../../base/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
 import { closing, replicaReplaced } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -21,7 +21,7 @@ interface Waiting {
 
 export class StaleReads {
   readonly #clock: Clock
-  readonly #passed: PassedTime
+  readonly #passed: SuspendAwareClock
   readonly #serve: (replica: Replica, calls: readonly Call[]) => void
   readonly #wake: (replica: Replica) => void
   readonly #waiting = new Map<Replica, Waiting>()
@@ -29,7 +29,7 @@ export class StaleReads {
   /** `passed` is the clock by which staleness is measured. */
   constructor(
     clock: Clock,
-    passed: PassedTime,
+    passed: SuspendAwareClock,
     serve: (replica: Replica, calls: readonly Call[]) => void,
     wake: (replica: Replica) => void,
   ) {

@@ -1,11 +1,11 @@
-import { CLOCKS_APART_MAX, type Clock, type ClusterTime, PassedTime } from '../../base/index.ts'
+import { CLOCK_RATE_RATIO_MAX, type Clock, type ClusterTime, SuspendAwareClock } from '../../base/index.ts'
 import type { StoreTime } from '../../protocol/index.ts'
 
 /**
  * The cluster's time as one store knows it, from the placement driver's word in the last answer to a heartbeat: two bounds that move apart until the next one, because its own clock and the
  * driver's may run unequally. It was said after the heartbeat left and before the answer came, so each bound counts from the other end.
  *
- * A machine that slept saw no time pass. That leaves the lower bound too low, which is right for judging what is over. The upper one has to count the sleep (`PassedTime`); but a wall clock that
+ * A machine that slept saw no time pass. That leaves the lower bound too low, which is right for judging what is over. The upper one has to count the sleep (`SuspendAwareClock`); but a wall clock that
  * was set forward looks the same, and what begins by it would last for as long as that was. So after a long sleep nothing begins until the driver has said the time again.
  */
 
@@ -19,7 +19,7 @@ const SLEPT_MS_MAX = 5_000
 
 interface Word {
   readonly ms: number
-  /** On `PassedTime`. */
+  /** On `SuspendAwareClock`. */
   readonly askedMs: number
   readonly heardMs: number
   /** On the monotonic clock. */
@@ -30,13 +30,13 @@ interface Word {
 
 export class ClusterClock implements ClusterTime {
   readonly #clock: Clock
-  readonly #passed: PassedTime
+  readonly #passed: SuspendAwareClock
   #word: Word | undefined
   #usedMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#passed = new PassedTime(clock)
+    this.#passed = new SuspendAwareClock(clock)
   }
 
   low(): number | undefined {
@@ -57,11 +57,11 @@ export class ClusterClock implements ClusterTime {
   }
 
   #low({ ms, heardAtMs }: Word): number {
-    return Math.floor(ms + (this.#clock.nowMs() - heardAtMs) / CLOCKS_APART_MAX)
+    return Math.floor(ms + (this.#clock.nowMs() - heardAtMs) / CLOCK_RATE_RATIO_MAX)
   }
 
   #high({ ms, askedMs }: Word): number {
-    return Math.ceil(ms + (this.#passed.nowMs() - askedMs) * CLOCKS_APART_MAX)
+    return Math.ceil(ms + (this.#passed.nowMs() - askedMs) * CLOCK_RATE_RATIO_MAX)
   }
 
   /** When the driver is about to be asked: `heard` takes it together with the answer. */

@@ -3,13 +3,13 @@
  * in-memory store, the state is `ample`. `DiskReserve` acts on the state.
  */
 import {
+  alignedDelayMs,
   type Clock,
   type DiskFigures,
   type DiskState,
   type EventSink,
   isShortOfRoom,
   type Timer,
-  untilBeat,
 } from '../../base/index.ts'
 import {
   type DiskJudgement,
@@ -57,7 +57,7 @@ export class DiskMonitor {
     const { diskSpace, clock } = this.#options
     if (diskSpace === undefined) return
     const again = (): void => {
-      if (!this.#stopped) this.#timer = clock.after(untilBeat(clock, INTERVAL_MS), measure)
+      if (!this.#stopped) this.#timer = clock.after(alignedDelayMs(clock, INTERVAL_MS), measure)
     }
     const measure = (): void => {
       void diskSpace().then((space) => {

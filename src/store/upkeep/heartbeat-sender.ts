@@ -1,5 +1,5 @@
 import { isRegistered, PLACEMENT_SHARD, type StoreId } from '../../../shard-map/index.ts'
-import { type Timer, untilBeat } from '../../base/index.ts'
+import { alignedDelayMs, type Timer } from '../../base/index.ts'
 import { askStore, type Reply, type Request, type ShardFigures, type StoreHeartbeat } from '../../protocol/index.ts'
 import type { IdFence } from '../lifecycle/id-fence.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -145,7 +145,7 @@ export class HeartbeatSender {
       }
       const isKnown = isRegistered(this.#store.map.map, this.#store.options.info)
       const eager = reply?.kind !== 'store-heartbeat' || this.#full || this.#changed.size > 0 || !isKnown
-      this.#arm(this.#isHurried ? 0 : eager ? EAGER_INTERVAL_MS : untilBeat(clock, INTERVAL_MS))
+      this.#arm(this.#isHurried ? 0 : eager ? EAGER_INTERVAL_MS : alignedDelayMs(clock, INTERVAL_MS))
     }
     if (target === this.#store.id) {
       this.#store.request(request, REQUEST_TIMEOUT_MS, done)

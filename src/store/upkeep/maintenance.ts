@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { type Timer, untilBeat } from '../../base/index.ts'
+import { alignedDelayMs, type Timer } from '../../base/index.ts'
 import { DataStoreError, type RangeSize } from '../../storage/index.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { SamplingThreshold } from '../replica/load-meter.ts'
@@ -88,7 +88,7 @@ export class Maintenance {
     if (this.#stopped) return
     const { options, loop } = this.#store
     this.#isIdle = loop.active.size === 0 && options.data.overlayBytes === 0
-    const stepMs = this.#isIdle ? untilBeat(options.clock, IDLE_STEP_MS) : STEP_MS
+    const stepMs = this.#isIdle ? alignedDelayMs(options.clock, IDLE_STEP_MS) : STEP_MS
     this.#timer = options.clock.after(stepMs, () => this.#step())
   }
 

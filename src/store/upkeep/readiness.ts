@@ -6,7 +6,7 @@ import {
   type ShardMap,
   type StoreInfo,
 } from '../../../shard-map/index.ts'
-import { type Clock, type Timer, untilBeat } from '../../base/index.ts'
+import { alignedDelayMs, type Clock, type Timer } from '../../base/index.ts'
 import { encodeRequest } from '../../protocol/index.ts'
 import { UNKNOWN_GROUP } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
@@ -135,7 +135,7 @@ export class Readiness {
     if (this.#silentMs(nowMs) >= ASK_AFTER_MS && nowMs >= this.#askedMs + LOOK_MS) this.#askOthers(nowMs)
     if (!this.#isCaughtUp) this.#catchUp(nowMs)
     const eagerMs = Math.min(LOOK_MS, EAGER_LOOK_MS + this.#awaitedLately * AWAITED_LOOK_MS)
-    this.#timer = clock.after(this.#isCaughtUp ? untilBeat(clock, LOOK_MS) : eagerMs, () => this.#look())
+    this.#timer = clock.after(this.#isCaughtUp ? alignedDelayMs(clock, LOOK_MS) : eagerMs, () => this.#look())
   }
 
   #catchUp(nowMs: number): void {

@@ -5,7 +5,7 @@
  * opens a probe connection to every broker and compares them in rounds. Evidence is counted in rounds rather than in
  * time, and is always relative to another broker, so a stalled process or a dead store causes no move.
  */
-import { type Logger, type Timer, untilBeat } from '../../base/index.ts'
+import { alignedDelayMs, type Logger, type Timer } from '../../base/index.ts'
 import type { Wire } from '../wire.ts'
 import type { BrokerPort, NetworkMonitor, NetworkReport } from './broker-port.ts'
 import { Path, type PathOwner } from './path.ts'
@@ -123,7 +123,7 @@ export class BrokerSelector implements NetworkMonitor {
     this.#activity = port.activity()
     for (const path of [this.#main, ...this.#probes.values()]) path.send(withPing)
     // Aligned with the store's other timers, but never too soon for a response.
-    const beatMs = untilBeat(clock, IDLE_ROUND_MS)
+    const beatMs = alignedDelayMs(clock, IDLE_ROUND_MS)
     const idleMs = beatMs < IDLE_ROUND_MS / 2 ? beatMs + IDLE_ROUND_MS / 2 : beatMs
     this.#timer = clock.after(isSurveying ? ROUND_MS : idleMs, () => this.#tick())
   }

@@ -29,10 +29,7 @@ test('suggests the right section for a misplaced key', () => {
 
 test('lists the valid keys if there is no suggestion', () => {
   const [error = ''] = errorsOf({ text: 'placement: { merge: { zzzzzz: 1 } }' })
-  assert.match(
-    error,
-    /^flotilla\.yaml:1:\d+: unknown key "zzzzzz" in placement\.merge on line 1; .*bytes, afterSplit$/,
-  )
+  assert.match(error, /^flotilla\.yaml:1:\d+: unknown key "zzzzzz" in placement\.merge on line 1; .*bytes, afterSplit$/)
 })
 
 test('unknown keys in the environment and in flags', () => {
@@ -115,14 +112,8 @@ transport:
 })
 
 test('the file and its sections must be maps', () => {
-  assert.match(
-    errorsOf({ text: 'raft: 5' })[0] ?? '',
-    /^flotilla\.yaml:1:7: raft .*map.*tickMs,/,
-  )
-  assert.match(
-    errorsOf({ text: '- a\n- b' })[0] ?? '',
-    /^flotilla\.yaml:1:1: the file .*map.*cluster, store/,
-  )
+  assert.match(errorsOf({ text: 'raft: 5' })[0] ?? '', /^flotilla\.yaml:1:7: raft .*map.*tickMs,/)
+  assert.match(errorsOf({ text: '- a\n- b' })[0] ?? '', /^flotilla\.yaml:1:1: the file .*map.*cluster, store/)
 })
 
 test('text that is not YAML', () => {
@@ -167,10 +158,7 @@ test('rejects conflicting settings', () => {
       /replicas on line 1 is 3\b.*cluster\.bootstrap\.stores.*2/,
     ],
     ['cluster: { bootstrap: { stores: [a, b, a] } }', /stores on line 1 names a twice/],
-    [
-      'transport: { user: u, token: t }',
-      /transport\.token on line 1 .*transport\.user/,
-    ],
+    ['transport: { user: u, token: t }', /transport\.token on line 1 .*transport\.user/],
     ['transport: { password: p }', /transport\.password on line 1 .*transport\.user/],
     ['transport: { embedded: true, tls: {} }', /transport\.tls on line 1 .*embedded/],
     ['transport: { embedded: true, creds: f }', /transport\.creds on line 1 .*embedded/],

@@ -49,10 +49,7 @@ test('rejects invalid text with its line number', () => {
 
 test('rejects an environment variable that is not UTF-8', () => {
   const [error] = errorsOf({ env: { FLOTILLA_STORE__LABELS__HOST: 'Z\ufffdrich' } })
-  assert.equal(
-    error,
-    'FLOTILLA_STORE__LABELS__HOST: is not UTF-8; encode it as UTF-8, or set it in a file',
-  )
+  assert.equal(error, 'FLOTILLA_STORE__LABELS__HOST: is not UTF-8; encode it as UTF-8, or set it in a file')
 })
 
 test('an empty file is a warning, or an error if settings are required', () => {

@@ -23,11 +23,11 @@ export function addStart(parent: Command, registry: Registry): void {
     command: 'start',
     noun: 'store',
     async start({ config, sources }) {
-      const { IdentityRefusal, startNode } = await import('../../../src/server/index.ts')
+      const { IdentityError, startNode } = await import('../../../src/server/index.ts')
       try {
         return await startNode(config, sources)
       } catch (error) {
-        if (error instanceof IdentityRefusal && error.code === 'STORE_LOCKED') await reportDuplicateStore()
+        if (error instanceof IdentityError && error.code === 'STORE_LOCKED') await reportDuplicateStore()
         throw error
       }
     },

@@ -50,9 +50,9 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     id: 'one estimate of the time for both bounds',
     area: 'formats and time',
     file: STORE_CLOCK,
-    before: 'return Math.ceil(ms + (this.#passed.nowMs() - askedMs) * CLOCKS_APART_MAX)',
+    before: 'return Math.ceil(ms + (this.#passed.nowMs() - askedMs) * CLOCK_RATE_RATIO_MAX)',
     after:
-      'return Math.floor(ms + (this.#passed.nowMs() - Math.max(askedMs, this.#word?.heardMs ?? 0)) / CLOCKS_APART_MAX)',
+      'return Math.floor(ms + (this.#passed.nowMs() - Math.max(askedMs, this.#word?.heardMs ?? 0)) / CLOCK_RATE_RATIO_MAX)',
     breaks: 'what is to last does not end early',
   },
   {
@@ -67,7 +67,7 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     id: 'the time goes by the wall clock',
     area: 'formats and time',
     file: STORE_CLOCK,
-    before: 'ms + (this.#clock.nowMs() - heardAtMs) / CLOCKS_APART_MAX',
+    before: 'ms + (this.#clock.nowMs() - heardAtMs) / CLOCK_RATE_RATIO_MAX',
     after: 'ms * 0 + this.#clock.wallMs() + heardAtMs * 0',
     breaks: 'no wall clock decides when something is over',
   },

@@ -86,7 +86,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
   {
     id: 'count no time for a machine that sleeps',
     area: 'leases',
-    file: 'src/base/passed-time.ts',
+    file: 'src/base/suspend-aware-clock.ts',
     before: 'return nowMs + this.#sleptMs',
     after: 'return nowMs',
     breaks: 'support does not outlast the sleep of a machine',

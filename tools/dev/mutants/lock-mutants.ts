@@ -17,8 +17,8 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     id: 'trust the own clock to run as fast as that of the cluster',
     area: 'locks',
     file: HELD,
-    before: '(ttlSeconds * 1000) / CLOCKS_APART_MAX - pollMs',
-    after: 'ttlSeconds * 1000 + 0 * (pollMs + CLOCKS_APART_MAX)',
+    before: '(ttlSeconds * 1000) / CLOCK_RATE_RATIO_MAX - pollMs',
+    after: 'ttlSeconds * 1000 + 0 * (pollMs + CLOCK_RATE_RATIO_MAX)',
     breaks: 'a lease ends before another client can acquire the lock',
   },
   {

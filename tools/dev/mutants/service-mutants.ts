@@ -338,7 +338,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
   {
     id: 'let the process prevail that knows less',
     area: 'store',
-    file: 'src/server/identity/lives.ts',
+    file: 'src/server/identity/instance-registry.ts',
     before: 'return one.stamp > other.stamp ||',
     after: 'return one.stamp < other.stamp ||',
     breaks: 'of two processes with one store id, the one with the newer directory continues',
@@ -346,7 +346,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
   {
     id: 'go on beside a process that prevails',
     area: 'store',
-    file: 'src/server/identity/presence.ts',
+    file: 'src/server/identity/identity-guard.ts',
     before: 'if (isAhead(life, self)) {',
     after: 'if (isAhead(life, self) && life.session === self.session) {',
     breaks: 'at most one process uses a store id',

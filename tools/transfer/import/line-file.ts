@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { type FileHandle, open } from 'node:fs/promises'
 import { TextDecoder } from 'node:util'
-import { noUtf8, TEXT_HEAD_BYTES, type TextForm, textFormOf } from '../../../src/base/index.ts'
+import { TEXT_HEAD_BYTES, type TextForm, textFormOf, utf8Error } from '../../../src/base/index.ts'
 
 export interface Line {
   readonly text: string
@@ -109,7 +109,7 @@ async function* linesOfUtf8(chunks: AsyncIterable<Buffer>, offset: number, numbe
 }
 
 function utf8Text(bytes: Buffer, number: number): string {
-  if (!isUtf8(bytes)) throw new InvalidLineError(number, noUtf8(bytes).why, true)
+  if (!isUtf8(bytes)) throw new InvalidLineError(number, utf8Error(bytes).why, true)
   return bytes.toString('utf8')
 }
 

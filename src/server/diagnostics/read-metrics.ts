@@ -1,11 +1,11 @@
-import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
-import { busiest, type EventBus, type PartReading, type RpcLog, type Sample } from '../observe/index.ts'
-import type { Router } from '../router/index.ts'
-import type { Replica } from '../store/index.ts'
-import type { Transport } from '../transport/index.ts'
-import type { Feeds } from './feeds/index.ts'
-import type { Node } from './node.ts'
-import { COMMIT, VERSION } from './version.ts'
+import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
+import { busiest, type EventBus, type PartReading, type RpcLog, type Sample } from '../../observe/index.ts'
+import type { Router } from '../../router/index.ts'
+import type { Replica } from '../../store/index.ts'
+import type { Transport } from '../../transport/index.ts'
+import type { Feeds } from '../feeds/index.ts'
+import type { Node } from '../node.ts'
+import { COMMIT, VERSION } from '../version.ts'
 
 /** Collects the current metric values from a node's components. */
 export interface MeteredParts {

@@ -1,32 +1,32 @@
 /** Opens a store's slow-request log, event feeds and metric history, and registers their query handlers. */
-import type { EventsPort } from '../gateway/index.ts'
-import type { MetricsPage } from '../observe/index.ts'
-import type { Config } from './config/index.ts'
-import type { DynamicSettings } from './dynamic-settings.ts'
+import type { EventsPort } from '../../gateway/index.ts'
+import type { MetricsPage } from '../../observe/index.ts'
+import type { Config } from '../config/index.ts'
+import type { DynamicSettings } from '../dynamic-settings.ts'
+import type { Node } from '../node.ts'
+import type { ProcessServices } from '../runtime/process-services.ts'
+import { systemClock as clock } from '../system.ts'
 import { EventFeeds } from './event-feeds.ts'
-import { FigureReader } from './figure-reader.ts'
-import { KeptHistory } from './kept-history.ts'
-import type { Node } from './node.ts'
-import { ProcessWatch } from './process-watch.ts'
+import { HistoryRecorder } from './history-recorder.ts'
+import { MetricSampler } from './metric-sampler.ts'
+import { ProcessSampler } from './process-sampler.ts'
 import type { StoreReading } from './read-metrics.ts'
 import { SlowRequests } from './slow-requests.ts'
-import type { Surroundings } from './surroundings.ts'
-import { systemClock as clock } from './system.ts'
 
 /** The leader records timings from a quarter of the threshold, because it sees only part of the client's latency. */
 const PART_OF_SLOW = 4
 
-export async function remember(parts: {
+export async function openDiagnostics(parts: {
   readonly config: Config
-  readonly around: Surroundings
+  readonly services: ProcessServices
   readonly node: Node
   readonly settings: DynamicSettings
   readonly metrics: MetricsPage
   readonly read: () => StoreReading
   readonly history: EventsPort
 }): Promise<SlowRequests> {
-  const { config, around, node, settings, metrics, read, history } = parts
-  const { recollection, events } = around
+  const { config, services, node, settings, metrics, read, history } = parts
+  const { diagnostics, events } = services
   const dir = config.storage.engine === 'memory' ? undefined : config.store.dir
   const openSlow = (folder: string | undefined): Promise<SlowRequests> =>
     SlowRequests.open(config.store.id, folder, clock, node.router)
@@ -34,23 +34,23 @@ export async function remember(parts: {
     events.emit({ type: 'history_failed', data: { error: String(error) } })
     return openSlow(undefined)
   })
-  recollection.add('slow', slow.recall, () => slow.close())
+  diagnostics.add('slow', slow.recall, () => slow.close())
   settings.follow((now) => {
     slow.adjust(now)
     node.store.loop.slow.afterMs = now.observability.slow.after / PART_OF_SLOW
   })
   const feeds = new EventFeeds(history, clock)
-  recollection.add('events', feeds.recall, () => feeds.close())
-  const watch = new ProcessWatch(clock)
-  const reader = new FigureReader()
-  const kept = await KeptHistory.open({
+  diagnostics.add('events', feeds.recall, () => feeds.close())
+  const watch = new ProcessSampler(clock)
+  const reader = new MetricSampler()
+  const kept = await HistoryRecorder.open({
     dir,
     clock,
     bus: events,
     events,
     read: (passedMs) => ({ ...reader.read(read(), metrics.requests(), passedMs), ...watch.take() }),
   })
-  recollection.add('history', kept.recall, async () => {
+  diagnostics.add('history', kept.recall, async () => {
     watch.close()
     await kept.close()
   })

@@ -1,8 +1,8 @@
-import type { Clock, Logger } from '../base/index.ts'
-import { type Broker, BrokerListenError, startBroker } from '../broker/index.ts'
-import { findBrokerTrouble, parseBrokerAddress } from '../transport/index.ts'
-import { isLoopbackHost } from './config/address.ts'
-import { systemClock } from './system.ts'
+import type { Clock, Logger } from '../../base/index.ts'
+import { type Broker, BrokerListenError, startBroker } from '../../broker/index.ts'
+import { findBrokerTrouble, parseBrokerAddress } from '../../transport/index.ts'
+import { isLoopbackHost } from '../config/address.ts'
+import { systemClock } from '../system.ts'
 
 /**
  * Starts the embedded broker on the first server address, if `embedded` calls for it. With `auto`, it starts only if

@@ -5,8 +5,8 @@ import type { SmallRecord } from '../../storage/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
 import { type Admission, stampedSession, type Transport } from '../../transport/index.ts'
 import { claim } from './claim.ts'
-import { isAhead, isGivenUp, Lives } from './lives.ts'
-import { type IdentityRefusal, prevailedOver, setBackBecause, wasGivenUp, wasSetBack } from './refusal.ts'
+import { fencedError, type IdentityError, rollbackReason, rolledBackError, supersededError } from './identity-error.ts'
+import { InstanceRegistry, isAhead, isFenced } from './instance-registry.ts'
 import { readStamps, writeStamps } from './stamps.ts'
 
 /**
@@ -23,7 +23,7 @@ import { readStamps, writeStamps } from './stamps.ts'
  * `instance-registry.ts` defines which instance wins. Unless the store has no peers, each increment requires a peer's
  * announcement since the previous one, so that a frozen or isolated machine cannot overtake its successor.
  */
-export interface PresenceOptions {
+export interface IdentityGuardOptions {
   readonly id: StoreId
   readonly incarnation: string
   readonly cluster: string
@@ -42,49 +42,49 @@ export interface PresenceOptions {
   /** A counter that increases whenever the store persists votes or log entries. */
   readonly promises: () => number
   /** Called if another instance wins. This process must then send nothing more. */
-  readonly onDefeat: (reason: IdentityRefusal) => void
+  readonly onDefeat: (reason: IdentityError) => void
 }
 
-const WORD_INTERVAL_MS = 3_000
+const ANNOUNCE_INTERVAL_MS = 3_000
 /** The timeout for receiving this process's own announcement. */
 const ECHO_MS = 500
 /** Peers notified per interval, round-robin, so that some of them are likely to be up at the next start. */
-const TOLD_AT_ONCE = 8
+const PEERS_PER_INTERVAL = 8
 /** Peer generations are saved with each local increment, or after this interval. */
-const MEMORY_INTERVAL_MS = 30_000
+const SAVE_INTERVAL_MS = 30_000
 /** Rate limit for notices to a superseded instance, which keeps sending for a moment. */
-const RETELL_MS = 500
+const NOTICE_INTERVAL_MS = 500
 
-export class Presence {
-  readonly #options: PresenceOptions
-  readonly #lives: Lives
+export class IdentityGuard {
+  readonly #options: IdentityGuardOptions
+  readonly #registry: InstanceRegistry
   #session: number
-  #stamp: number
+  #generation: number
   #setBack: DirectoryRollback | undefined
   #timer: Timer | undefined
   #isOver = false
-  #defeat: IdentityRefusal | undefined
+  #defeat: IdentityError | undefined
   #promisesSeen = 0
-  #hasCompany = false
-  #nextToTell = 0
+  #hasPeerContact = false
+  #nextPeer = 0
   #changesWritten = 0
   /** Settles when the last queued write completes. */
   #writing: Promise<unknown> = Promise.resolve()
   #stampWritten = 0
   #writtenMs: number
   #onEcho: (() => void) | undefined
-  readonly #retoldMs = new Map<StoreId, number>()
+  readonly #notifiedMs = new Map<StoreId, number>()
 
-  constructor(options: PresenceOptions) {
+  constructor(options: IdentityGuardOptions) {
     const { record, random, clock } = options
     this.#options = options
-    this.#lives = new Lives(options.registeredAs)
+    this.#registry = new InstanceRegistry(options.registeredAs)
     const written = readStamps(record?.read())
-    for (const life of written?.stores ?? []) this.#lives.hear(life)
-    this.#changesWritten = this.#lives.changes
+    for (const life of written?.stores ?? []) this.#registry.record(life)
+    this.#changesWritten = this.#registry.changes
     this.#writtenMs = clock.nowMs()
-    this.#stamp = (written?.stamp ?? 0) + 1
-    this.#session = stampedSession(this.#stamp, random)
+    this.#generation = (written?.stamp ?? 0) + 1
+    this.#session = stampedSession(this.#generation, random)
     this.#setBack = written?.setBack
   }
 
@@ -101,26 +101,26 @@ export class Presence {
   /** This instance as announced to peers. */
   get self(): Life {
     const { id: store, incarnation, whereabouts, hasData } = this.#options
-    return { store, incarnation, session: this.session, stamp: this.#stamp, hasData: hasData(), whereabouts }
+    return { store, incarnation, session: this.session, stamp: this.#generation, hasData: hasData(), whereabouts }
   }
 
   /** Returns the known instance of a store id. */
   identify(store: StoreId): Life | undefined {
-    return store === this.#options.id ? this.self : this.#lives.of(store)
+    return store === this.#options.id ? this.self : this.#registry.of(store)
   }
 
   get others(): readonly Life[] {
-    return [...this.#lives.all()]
+    return [...this.#registry.all()]
   }
 
   /** Fences these incarnations. Resolves once that is durable, and rejects if the write fails. */
-  async giveUp(stores: readonly GivenUpStore[], atMs: number): Promise<void> {
-    const known = new Set(this.others.filter(isGivenUp).map(({ incarnation }) => incarnation))
+  async fence(stores: readonly GivenUpStore[], atMs: number): Promise<void> {
+    const known = new Set(this.others.filter(isFenced).map(({ incarnation }) => incarnation))
     // A store with an unknown incarnation cannot be recognised, and so cannot be fenced.
     for (const store of stores)
       if (store.incarnation !== '' && !known.has(store.incarnation))
-        this.#lives.giveUp(store, atMs, this.#options.random)
-    await this.#write(this.#stamp)
+        this.#registry.fence(store, atMs, this.#options.random)
+    await this.#write(this.#generation)
   }
 
   /** See `claim.ts`. Rejects with IdentityError. */
@@ -129,20 +129,20 @@ export class Presence {
     const verdict = await claim({ clock, asker, cluster, self: this.self, others: stores() })
     if (verdict.kind === 'refused') throw verdict.refusal
     if (verdict.kind === 'granted') return
-    this.#setBack = { reason: setBackBecause(whereabouts, verdict.furthest), upTo: undefined }
-    this.#stamp = verdict.furthest.stamp + 1
-    this.#session = stampedSession(this.#stamp, random)
+    this.#setBack = { reason: rollbackReason(whereabouts, verdict.furthest), upTo: undefined }
+    this.#generation = verdict.furthest.stamp + 1
+    this.#session = stampedSession(this.#generation, random)
   }
 
   /** Persists this instance's generation. Rejects if the write fails. */
   async begin(): Promise<void> {
-    await this.#write(this.#stamp)
+    await this.#write(this.#generation)
   }
 
   /** Saves the extent of a rollback in the background. A crash before that only causes extra replicas to be rebuilt. */
-  noteSetBack(setBack: DirectoryRollback): void {
+  recordRollback(setBack: DirectoryRollback): void {
     this.#setBack = setBack
-    void this.#write(this.#stamp).catch((error: unknown) => this.#complain(error))
+    void this.#write(this.#generation).catch((error: unknown) => this.#logWriteError(error))
   }
 
   /**
@@ -160,16 +160,16 @@ export class Presence {
     return new Promise<void>((resolve) => {
       this.#options.clock.after(ECHO_MS, resolve)
       this.#onEcho = resolve
-      this.#introduce()
+      this.#announce()
     })
   }
 
   watch(): void {
-    this.#timer = this.#options.clock.after(WORD_INTERVAL_MS, () => {
+    this.#timer = this.#options.clock.after(ANNOUNCE_INTERVAL_MS, () => {
       void this.#raise().then(() => {
         if (this.#isOver) return
-        this.#introduce()
-        this.#tellOthers()
+        this.#announce()
+        this.#announceToPeers()
         this.watch()
       })
     })
@@ -185,25 +185,25 @@ export class Presence {
   connected(): void {
     if (this.#timer === undefined) return
     void this.#raise().then(() => {
-      if (!this.#isOver) this.#introduce()
+      if (!this.#isOver) this.#announce()
     })
   }
 
   /** Decides whether to accept frames from a peer instance, and notifies it if it is superseded. */
   admit(store: StoreId, incarnation: string, session: number): Admission {
-    const admission = this.#lives.admit(store, incarnation, session)
-    if (admission === 'never') this.#tellOff(store)
+    const admission = this.#registry.admit(store, incarnation, session)
+    if (admission === 'never') this.#notifySuperseded(store)
     return admission
   }
 
-  heard(word: Uint8Array): void {
+  onAnnouncement(word: Uint8Array): void {
     const life = decodeWord(word)
     if (life === undefined || this.#isOver) return
     if (life.store === this.#options.id) {
       this.#heardOfSelf(life)
     } else {
-      this.#hasCompany = true
-      if (!this.#lives.hear(life)) this.#tellOff(life.store)
+      this.#hasPeerContact = true
+      if (!this.#registry.record(life)) this.#notifySuperseded(life.store)
     }
   }
 
@@ -212,39 +212,40 @@ export class Presence {
     const { self } = this
     if (isAhead(life, self)) {
       // The same session with a higher generation means that this machine was rolled back while running.
-      if (isGivenUp(life)) this.#defeat = wasGivenUp(self, life)
-      else this.#defeat = life.session === self.session ? wasSetBack(self) : prevailedOver(self, cluster, life)
+      if (isFenced(life)) this.#defeat = fencedError(self, life)
+      else this.#defeat = life.session === self.session ? rolledBackError(self) : supersededError(self, cluster, life)
       this.close()
       onDefeat(this.#defeat)
     } else if (life.session === self.session) {
       this.#onEcho?.()
     } else {
       // The other instance exits when it receives this announcement.
-      this.#introduce()
+      this.#announce()
     }
   }
 
-  #introduce(): void {
+  #announce(): void {
     this.#options.transport.say(this.#options.id, encodeWord(this.self))
   }
 
-  #tellOthers(): void {
+  #announceToPeers(): void {
     const { id, stores, transport } = this.#options
     const others = stores().filter((store) => store !== id)
     const word = encodeWord(this.self)
-    for (let i = 0; i < Math.min(TOLD_AT_ONCE, others.length); i++) {
-      const to = others[this.#nextToTell++ % others.length]
+    for (let i = 0; i < Math.min(PEERS_PER_INTERVAL, others.length); i++) {
+      const to = others[this.#nextPeer++ % others.length]
       if (to !== undefined) transport.say(to, word)
     }
   }
 
   /** Sends the legitimate instance's record to a superseded instance. */
-  #tellOff(store: StoreId): void {
+  #notifySuperseded(store: StoreId): void {
     const { clock, transport } = this.#options
-    const life = this.#lives.of(store)
+    const life = this.#registry.of(store)
     const nowMs = clock.nowMs()
-    if (life === undefined || nowMs < (this.#retoldMs.get(store) ?? Number.NEGATIVE_INFINITY) + RETELL_MS) return
-    this.#retoldMs.set(store, nowMs)
+    if (life === undefined || nowMs < (this.#notifiedMs.get(store) ?? Number.NEGATIVE_INFINITY) + NOTICE_INTERVAL_MS)
+      return
+    this.#notifiedMs.set(store, nowMs)
     transport.say(store, encodeWord(life))
   }
 
@@ -253,25 +254,25 @@ export class Presence {
     const { id, clock, stores, promises } = this.#options
     const isAlone = stores().every((store) => store === id)
     const promised = promises()
-    const mayRaise = promised !== this.#promisesSeen && (isAlone || this.#hasCompany)
-    const isForgetful =
-      this.#lives.changes !== this.#changesWritten && clock.nowMs() - this.#writtenMs >= MEMORY_INTERVAL_MS
-    if (!mayRaise && !isForgetful) return
-    const stamp = mayRaise ? this.#stamp + 1 : this.#stamp
+    const mayRaise = promised !== this.#promisesSeen && (isAlone || this.#hasPeerContact)
+    const isSaveDue =
+      this.#registry.changes !== this.#changesWritten && clock.nowMs() - this.#writtenMs >= SAVE_INTERVAL_MS
+    if (!mayRaise && !isSaveDue) return
+    const stamp = mayRaise ? this.#generation + 1 : this.#generation
     try {
       await this.#write(stamp)
     } catch (error) {
-      this.#complain(error)
+      this.#logWriteError(error)
       return
     }
-    this.#stamp = stamp
+    this.#generation = stamp
     if (!mayRaise) return
     this.#promisesSeen = promised
-    this.#hasCompany = false
+    this.#hasPeerContact = false
   }
 
   /** Not fatal: the previous record stays valid, and the log writer reports serious disk errors. */
-  #complain(error: unknown): void {
+  #logWriteError(error: unknown): void {
     this.#options.logger.log('warn', 'could not save the generation of the data directory', { error: String(error) })
   }
 
@@ -279,9 +280,9 @@ export class Presence {
   #write(stamp: number): Promise<void> {
     const write = async (): Promise<void> => {
       const { record, clock } = this.#options
-      const { changes } = this.#lives
+      const { changes } = this.#registry
       this.#stampWritten = Math.max(this.#stampWritten, stamp)
-      const stamps = { stamp: this.#stampWritten, stores: [...this.#lives.all()], setBack: this.#setBack }
+      const stamps = { stamp: this.#stampWritten, stores: [...this.#registry.all()], setBack: this.#setBack }
       await record?.write(writeStamps(stamps))
       this.#changesWritten = changes
       this.#writtenMs = clock.nowMs()

@@ -1,10 +1,10 @@
 /** Samples event loop delay, garbage collection, CPU and memory for the metric history. */
 import { PerformanceObserver, performance } from 'node:perf_hooks'
-import type { Clock } from '../base/index.ts'
-import type { Figures } from '../observe/index.ts'
+import type { Clock } from '../../base/index.ts'
+import type { Figures } from '../../observe/index.ts'
 import { LoopDelay } from './loop-delay.ts'
 
-export class ProcessWatch {
+export class ProcessSampler {
   readonly #delay: LoopDelay
   readonly #observer = new PerformanceObserver((list) => {
     for (const { duration } of list.getEntries()) {

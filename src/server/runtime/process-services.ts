@@ -1,37 +1,37 @@
-import type { Broker } from '../broker/index.ts'
-import { createLogger } from '../observe/index.ts'
+import type { Broker } from '../../broker/index.ts'
+import { createLogger } from '../../observe/index.ts'
+import type { Config } from '../config/index.ts'
+import { openProcessEvents, type ProcessEvents } from '../diagnostics/events.ts'
+import { logFormat } from '../diagnostics/log-format.ts'
+import { DiagnosticsRegistry } from '../diagnostics/registry.ts'
+import { SwitchedRpcLog } from '../diagnostics/rpc-log.ts'
+import { Tracing } from '../diagnostics/tracing.ts'
+import { systemClock, systemRandom } from '../system.ts'
+import { VERSION } from '../version.ts'
 import { hostBroker } from './broker-host.ts'
-import type { Config } from './config/index.ts'
-import { openProcessEvents, type ProcessEvents } from './events.ts'
-import { logFormat } from './log-format.ts'
-import { Recollection } from './recollection.ts'
-import { SwitchedRpcLog } from './rpc-log.ts'
 import { checkThreadPool, scheduleAsBatch } from './scheduling.ts'
-import { systemClock, systemRandom } from './system.ts'
-import { Tracing } from './tracing.ts'
-import { suitV8ToStore } from './v8-settings.ts'
-import { VERSION } from './version.ts'
+import { tuneV8 } from './v8-settings.ts'
 
 /** Process-wide services that start before the store and stop after it. */
-export interface Surroundings {
+export interface ProcessServices {
   readonly logger: ReturnType<typeof createLogger>
   readonly tracing: Tracing
   readonly processEvents: ProcessEvents
   readonly events: ProcessEvents['bus']
   readonly rpcLog: SwitchedRpcLog
-  readonly recollection: Recollection
+  readonly diagnostics: DiagnosticsRegistry
   /** The embedded broker, if this process runs one. */
   readonly broker: Broker | undefined
 }
 
-export async function openSurroundings(config: Config): Promise<Surroundings> {
+export async function openProcessServices(config: Config): Promise<ProcessServices> {
   const { store, transport, observability } = config
   const clock = systemClock
   const { level } = observability.log
   const format = logFormat(config)
   const logger = createLogger({ level, format, store: store.id })
   scheduleAsBatch(logger)
-  suitV8ToStore(clock)
+  tuneV8(clock)
   checkThreadPool(logger)
   const tracing = new Tracing(clock, systemRandom, logger)
   await tracing.configure(config)
@@ -48,14 +48,14 @@ export async function openSurroundings(config: Config): Promise<Surroundings> {
     processEvents,
     events,
     rpcLog: new SwitchedRpcLog(clock, events),
-    recollection: new Recollection(),
+    diagnostics: new DiagnosticsRegistry(),
     broker,
   }
 }
 
 /** Leaves the event bus open for the final shutdown events. */
-export async function closeSurroundings({ rpcLog, tracing, broker, recollection }: Surroundings): Promise<void> {
-  await recollection.close()
+export async function closeProcessServices({ rpcLog, tracing, broker, diagnostics }: ProcessServices): Promise<void> {
+  await diagnostics.close()
   await rpcLog.close()
   await tracing.close()
   await broker?.stop()

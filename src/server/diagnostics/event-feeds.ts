@@ -3,8 +3,8 @@
  * up to a limit, between its requests.
  */
 import { z } from 'zod'
-import type { Clock, LogLevel, Timer } from '../base/index.ts'
-import type { EventQuery, EventsPort, EventView, Recall } from '../gateway/index.ts'
+import type { Clock, LogLevel, Timer } from '../../base/index.ts'
+import type { EventQuery, EventsPort, EventView, Recall } from '../../gateway/index.ts'
 
 const filterSchema = z.object({
   types: z.array(z.string()).exactOptional(),

@@ -4,22 +4,22 @@
  * ms.
  */
 import { createHistogram, performance, type RecordableHistogram } from 'node:perf_hooks'
-import { type Clock, type Timer, untilBeat } from '../base/index.ts'
-import type { LateTimers } from '../observe/index.ts'
+import { alignedDelayMs, type Clock, type Timer } from '../../base/index.ts'
+import type { LoopDelayStats } from '../../observe/index.ts'
 
-const BUSY_LOOK_MS = 50
-const IDLE_LOOK_MS = 250
+const BUSY_SAMPLE_MS = 50
+const IDLE_SAMPLE_MS = 250
 /** The event loop utilisation above which the process counts as busy. */
 const BUSY = 0.1
 const NS_PER_MS = 1e6
 
-export class LoopDelay implements LateTimers {
+export class LoopDelay implements LoopDelayStats {
   readonly #clock: Clock
   readonly #histogram: RecordableHistogram = createHistogram()
   #utilization = performance.eventLoopUtilization()
   #isBusy = false
   /** Utilisation is measured over a full idle interval, so that a brief periodic task does not count as load. */
-  #judgedMs = Number.NEGATIVE_INFINITY
+  #measuredMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
 
   constructor(clock: Clock) {
@@ -59,17 +59,17 @@ export class LoopDelay implements LateTimers {
     return this.#histogram.count === 0 ? 0 : figure(this.#histogram) / NS_PER_MS
   }
 
-  #judge(nowMs: number): void {
+  #measureLoad(nowMs: number): void {
     const before = this.#utilization
     this.#utilization = performance.eventLoopUtilization()
     this.#isBusy = performance.eventLoopUtilization(this.#utilization, before).utilization > BUSY
-    this.#judgedMs = nowMs
+    this.#measuredMs = nowMs
   }
 
   #arm(): void {
     const nowMs = this.#clock.nowMs()
-    if (nowMs - this.#judgedMs >= IDLE_LOOK_MS) this.#judge(nowMs)
-    const delayMs = untilBeat(this.#clock, this.#isBusy ? BUSY_LOOK_MS : IDLE_LOOK_MS)
+    if (nowMs - this.#measuredMs >= IDLE_SAMPLE_MS) this.#measureLoad(nowMs)
+    const delayMs = alignedDelayMs(this.#clock, this.#isBusy ? BUSY_SAMPLE_MS : IDLE_SAMPLE_MS)
     const dueMs = nowMs + delayMs
     this.#timer = this.#clock.after(delayMs, () => {
       this.#histogram.record(Math.max(1, Math.round((this.#clock.nowMs() - dueMs) * NS_PER_MS)))

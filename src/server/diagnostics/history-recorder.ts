@@ -4,8 +4,8 @@
  */
 import path from 'node:path'
 import { z } from 'zod'
-import { type Clock, type EventSink, type EventType, FIGURE_NAMES, type Timer } from '../base/index.ts'
-import type { Recall } from '../gateway/index.ts'
+import { type Clock, type EventSink, type EventType, FIGURE_NAMES, type Timer } from '../../base/index.ts'
+import type { Recall } from '../../gateway/index.ts'
 import {
   type EventBus,
   EventHistory,
@@ -13,7 +13,7 @@ import {
   FIGURES_KEPT_MS,
   FigureHistory,
   type Figures,
-} from '../observe/index.ts'
+} from '../../observe/index.ts'
 
 const FOLDER = 'history'
 const MARKS_FOLDER = 'marks'
@@ -49,7 +49,7 @@ const querySchema = z.object({
   names: z.array(z.string()),
 })
 
-export interface KeptHistoryOptions {
+export interface HistoryRecorderOptions {
   /** If undefined, the history is kept in memory. */
   readonly dir: string | undefined
   readonly clock: Clock
@@ -59,8 +59,8 @@ export interface KeptHistoryOptions {
   readonly read: (passedMs: number) => Figures
 }
 
-export class KeptHistory {
-  readonly #options: KeptHistoryOptions
+export class HistoryRecorder {
+  readonly #options: HistoryRecorderOptions
   readonly #figures: FigureHistory
   readonly #marks: EventHistory
   readonly #unfollow: () => void
@@ -69,7 +69,7 @@ export class KeptHistory {
   #isBroken = false
   #writing: Promise<void> = Promise.resolve()
 
-  private constructor(options: KeptHistoryOptions, figures: FigureHistory, marks: EventHistory) {
+  private constructor(options: HistoryRecorderOptions, figures: FigureHistory, marks: EventHistory) {
     this.#options = options
     this.#figures = figures
     this.#marks = marks
@@ -80,15 +80,15 @@ export class KeptHistory {
   }
 
   /** If the directory is unusable, emits `history_failed` and falls back to memory. */
-  static async open(options: KeptHistoryOptions): Promise<KeptHistory> {
+  static async open(options: HistoryRecorderOptions): Promise<HistoryRecorder> {
     const { dir, clock, events } = options
     const wallMs = (): number => clock.wallMs()
-    const openIn = async (folder: string | undefined): Promise<KeptHistory> => {
+    const openIn = async (folder: string | undefined): Promise<HistoryRecorder> => {
       const directory = folder === undefined ? undefined : path.join(folder, MARKS_FOLDER)
       const figures = await FigureHistory.open(folder, wallMs())
       try {
         const marks = await EventHistory.open({ directory, wallMs, segmentsMax: MARK_SEGMENTS_MAX })
-        return new KeptHistory(options, figures, marks)
+        return new HistoryRecorder(options, figures, marks)
       } catch (error) {
         await figures.close()
         throw error

@@ -1,15 +1,15 @@
-import { PLACEMENT_SHARD, type ShardMap, type StoreId } from '../../shard-map/index.ts'
-import type { Clock } from '../base/index.ts'
-import { askStore, type Reply, type Request } from '../protocol/index.ts'
-import { INITIAL_INDEX, wrongDirectoryMessage } from '../store/index.ts'
-import type { Transport } from '../transport/index.ts'
+import { PLACEMENT_SHARD, type ShardMap, type StoreId } from '../../../shard-map/index.ts'
+import type { Clock } from '../../base/index.ts'
+import { askStore, type Reply, type Request } from '../../protocol/index.ts'
+import { INITIAL_INDEX, wrongDirectoryMessage } from '../../store/index.ts'
+import type { Transport } from '../../transport/index.ts'
 
 /**
  * Decides whether a store with an empty directory may bootstrap the cluster. A store that lost its data must not vote
  * as if it were new, because it could elect a leader that lacks acknowledged writes. Neither an empty directory nor a
  * timeout distinguishes the two cases, so it polls the other initial members until it has proof.
  */
-export type FoundingVerdict =
+export type BootstrapVerdict =
   /** Bootstrap: a majority of the initial members, including this one, has no cluster state. */
   | { readonly kind: 'found' }
   /** The cluster exists and has no conflicting record of this store, so it joins through the shard map. */
@@ -25,19 +25,19 @@ const PAUSE_MS_MAX = 500
  * Resolves when enough members have responded, and never resolves if the transport closes first. A second bootstrap is
  * impossible as long as only a minority of the initial members loses its data.
  */
-export function judgeFounding(options: {
+export function decideBootstrap(options: {
   readonly clock: Clock
   readonly transport: Transport
   readonly id: StoreId
   readonly incarnation: string
   /** The initial members of the placement group. */
   readonly founders: readonly StoreId[]
-}): Promise<FoundingVerdict> {
+}): Promise<BootstrapVerdict> {
   const { clock, transport, id, incarnation, founders } = options
   const newOnes = new Set<StoreId>([id])
   return new Promise((resolve) => {
     let isOver = false
-    const end = (verdict: FoundingVerdict): void => {
+    const end = (verdict: BootstrapVerdict): void => {
       isOver = true
       resolve(verdict)
     }
@@ -59,11 +59,11 @@ export function judgeFounding(options: {
           newOnes.delete(founder)
           later()
         } else if (map.map !== undefined) {
-          end(judgeMap(map.map, id, incarnation))
+          end(checkRegistration(map.map, id, incarnation))
         } else {
           // A member without a map is either new or has just restarted.
           request(founder, { kind: 'describe-replica', shard: PLACEMENT_SHARD }, (replica) => {
-            if (isNewFounder(replica)) newOnes.add(founder)
+            if (isNewMember(replica)) newOnes.add(founder)
             else newOnes.delete(founder)
             count()
             if (!isOver) later()
@@ -77,7 +77,7 @@ export function judgeFounding(options: {
 }
 
 /** A member is new if it has no placement replica, or a freshly bootstrapped one without entries. */
-function isNewFounder(reply: Reply | undefined): boolean {
+function isNewMember(reply: Reply | undefined): boolean {
   if (reply?.kind === 'error') return reply.error.code === 'SHARD_NOT_FOUND'
   if (reply?.kind !== 'describe-replica') return false
   const { replica } = reply
@@ -87,7 +87,7 @@ function isNewFounder(reply: Reply | undefined): boolean {
 }
 
 /** Checks a store's incarnation against its registration in the shard map. */
-export function judgeMap(map: ShardMap, id: StoreId, incarnation: string): FoundingVerdict {
+export function checkRegistration(map: ShardMap, id: StoreId, incarnation: string): BootstrapVerdict {
   const known = map.stores.find((store) => store.id === id)
   if (known === undefined || known.incarnation === '' || known.incarnation === incarnation) return { kind: 'join' }
   return { kind: 'refuse', reason: wrongDirectoryMessage(id) }

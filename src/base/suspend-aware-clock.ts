@@ -1,10 +1,10 @@
 import type { Clock } from './clock.ts'
 
 /** The maximum ratio between the clock rates of two machines, each of which may drift by 5%. */
-export const CLOCKS_APART_MAX = 1.05 / 0.95
+export const CLOCK_RATE_RATIO_MAX = 1.05 / 0.95
 
 /** Tolerance for rounding and wall-clock slewing. */
-const APART_MS = 20
+const SLEW_TOLERANCE_MS = 20
 
 /**
  * A monotonic clock that also counts system suspension, for leases and other upper bounds on time.
@@ -14,7 +14,7 @@ const APART_MS = 20
  * has the same effect, and safely ends leases early. A VM pause is not detected if the wall clock is not corrected on
  * resume.
  */
-export class PassedTime {
+export class SuspendAwareClock {
   readonly #clock: Clock
   #aheadMs: number
   #sleptMs = 0
@@ -28,7 +28,7 @@ export class PassedTime {
   nowMs(): number {
     const nowMs = this.#clock.nowMs()
     const aheadMs = this.#clock.wallMs() - nowMs
-    if (aheadMs - this.#aheadMs > APART_MS) this.#sleptMs += aheadMs - this.#aheadMs
+    if (aheadMs - this.#aheadMs > SLEW_TOLERANCE_MS) this.#sleptMs += aheadMs - this.#aheadMs
     // Reset the baseline on every call, so that gradual drift does not count as suspension.
     this.#aheadMs = aheadMs
     return nowMs + this.#sleptMs

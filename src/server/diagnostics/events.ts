@@ -1,7 +1,7 @@
 /** Creates event buses: one for embedding applications, and one with log output and history for server processes. */
 import path from 'node:path'
-import { EVENT_CATALOGUE, type LogLevel } from '../base/index.ts'
-import type { EventsPort } from '../gateway/index.ts'
+import { EVENT_CATALOGUE, type LogLevel } from '../../base/index.ts'
+import type { EventsPort } from '../../gateway/index.ts'
 import {
   consoleOutput,
   type Event,
@@ -12,8 +12,8 @@ import {
   jsonOutput,
   type LogFormat,
   passes,
-} from '../observe/index.ts'
-import { systemClock } from './system.ts'
+} from '../../observe/index.ts'
+import { systemClock } from '../system.ts'
 
 export interface CreateEventsOptions {
   /** The `store` field of the application's own events. Defaults to `app`. */

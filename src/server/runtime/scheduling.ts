@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import type { Logger } from '../base/index.ts'
+import type { Logger } from '../../base/index.ts'
 
 /**
  * Switches the process to SCHED_BATCH on Linux. It keeps its priority and CPU share but no longer preempts other
@@ -22,8 +22,5 @@ export function scheduleAsBatch(logger: Logger): void {
  */
 export function checkThreadPool(logger: Logger): void {
   if (process.env.UV_THREADPOOL_SIZE !== undefined) return
-  logger.log(
-    'warn',
-    "compactions may delay writes: set UV_THREADPOOL_SIZE=8 in the store's environment",
-  )
+  logger.log('warn', "compactions may delay writes: set UV_THREADPOOL_SIZE=8 in the store's environment")
 }

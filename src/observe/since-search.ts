@@ -3,7 +3,7 @@
  * their wall-clock timestamps need not be. The search scans from the oldest entry, and everything after the first match
  * is included regardless of its timestamp.
  */
-export class Beginning<Place> {
+export class SinceSearch<Place> {
   readonly #sinceMs: number
   readonly #nowMs: number
   #place: Place | undefined

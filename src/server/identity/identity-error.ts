@@ -3,8 +3,8 @@ import type { Life, Whereabouts } from '../../protocol/index.ts'
 /**
  * A fatal store identity conflict. Messages describe both processes, so that the operator can find the unexpected one.
  */
-export class IdentityRefusal extends Error {
-  override readonly name = 'IdentityRefusal'
+export class IdentityError extends Error {
+  override readonly name = 'IdentityError'
   /** STORE_LOCKED: another instance is running. STORE_MISMATCH: the directory is not the store's current data. */
   readonly code: 'STORE_LOCKED' | 'STORE_MISMATCH'
 
@@ -18,37 +18,37 @@ const ONE_ID_EACH =
   'Stop one of them, or use a different store.id. Clusters that share a broker must have different cluster.id values'
 
 /** `other` is undefined if the running instance did not identify itself. The 0.2.0 demo matches "runs already". */
-export function runsAlready(self: Life, cluster: string, other: Life | undefined): IdentityRefusal {
+export function alreadyRunningError(self: Life, cluster: string, other: Life | undefined): IdentityError {
   const who = other === undefined ? 'a process of an older release' : describe(other.whereabouts)
   const message = `store ${self.store} of cluster ${cluster} runs already: ${who}. This instance (${describe(self.whereabouts)}) is exiting without joining the cluster. ${ONE_ID_EACH}`
-  return new IdentityRefusal('STORE_LOCKED', message)
+  return new IdentityError('STORE_LOCKED', message)
 }
 
 /** Two running instances discovered each other, and this one lost. */
-export function prevailedOver(self: Life, cluster: string, other: Life): IdentityRefusal {
+export function supersededError(self: Life, cluster: string, other: Life): IdentityError {
   const message = `two processes ran as store ${self.store} of cluster ${cluster}. This one (${describe(self.whereabouts)}) is exiting, superseded by ${describe(other.whereabouts)}. ${ONE_ID_EACH}`
-  return new IdentityRefusal('STORE_LOCKED', message)
+  return new IdentityError('STORE_LOCKED', message)
 }
 
 /** Peers have seen a later generation of this same process. */
-export function wasSetBack(self: Life): IdentityRefusal {
+export function rolledBackError(self: Life): IdentityError {
   const message =
     `store ${self.store} was rolled back while running, for example by a VM snapshot restore (${describe(self.whereabouts)}). It may have lost votes and log entries, so it is shutting down. ` +
     'Restart it to rebuild its replicas from the other stores'
-  return new IdentityRefusal('STORE_MISMATCH', message)
+  return new IdentityError('STORE_MISMATCH', message)
 }
 
 /** An unsafe recovery excluded this store, and any writes that only its directory has. */
-export function wasGivenUp(self: Life, { whereabouts }: Life): IdentityRefusal {
+export function fencedError(self: Life, { whereabouts }: Life): IdentityError {
   const { host, directory } = self.whereabouts
   const message =
     `store ${self.store} was permanently fenced by a recovery at ${new Date(whereabouts.sinceMs).toISOString()}. ${directory} on ${host} is unchanged, but cannot rejoin the cluster. ` +
     'To search it for lost writes, see docs/operations/recovery.md. To reuse this machine, start with an empty directory and a new store.id'
-  return new IdentityRefusal('STORE_MISMATCH', message)
+  return new IdentityError('STORE_MISMATCH', message)
 }
 
 /** Explains why the directory's replicas must be rebuilt. `furthest` is the newest known instance. */
-export function setBackBecause({ host, directory }: Whereabouts, furthest: Life): string {
+export function rollbackReason({ host, directory }: Whereabouts, furthest: Life): string {
   return `${directory} on ${host} is an older copy of the data of store ${furthest.store}, which later ran as ${describe(furthest.whereabouts)}`
 }
 

@@ -1,7 +1,7 @@
 /** Polls readiness every second, and emits an event when it changes. */
-import { type Clock, type EventSink, type Timer, untilBeat } from '../base/index.ts'
+import { alignedDelayMs, type Clock, type EventSink, type Timer } from '../../base/index.ts'
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 
 export class ReadinessEvents {
   readonly #events: EventSink
@@ -14,20 +14,20 @@ export class ReadinessEvents {
     this.#events = events
     this.#clock = clock
     this.#notReady = notReady
-    this.#look()
+    this.#poll()
   }
 
   stop(): void {
     this.#timer?.cancel()
   }
 
-  #look(): void {
+  #poll(): void {
     const [reason] = this.#notReady()
     if (this.#isReady !== (reason === undefined)) {
       this.#isReady = reason === undefined
       if (reason === undefined) this.#events.emit({ type: 'node_ready' })
       else this.#events.emit({ type: 'node_not_ready', data: { reason } })
     }
-    this.#timer = this.#clock.after(untilBeat(this.#clock, LOOK_MS), () => this.#look())
+    this.#timer = this.#clock.after(alignedDelayMs(this.#clock, POLL_MS), () => this.#poll())
   }
 }

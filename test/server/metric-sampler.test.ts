@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Histogram, SECONDS_BOUNDS } from '../../src/base/index.ts'
 import type { HistogramSample, PartReading } from '../../src/observe/index.ts'
-import { FigureReader } from '../../src/server/figure-reader.ts'
+import { MetricSampler } from '../../src/server/diagnostics/metric-sampler.ts'
 
 function sample(labels: readonly string[]): HistogramSample {
   return { labels, histogram: new Histogram(SECONDS_BOUNDS) }
@@ -24,7 +24,7 @@ test('each sample covers the interval since the previous one', () => {
       get: (target, name) => (name in target ? target[name as keyof PartReading] : total),
     })
   }
-  const reader = new FigureReader()
+  const reader = new MetricSampler()
   total = 1_000
   for (let i = 0; i < 100; i++) get.histogram.observe(0.2)
   reader.read(reading(), requests, 10_000)

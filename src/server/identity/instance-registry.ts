@@ -17,13 +17,13 @@ import { type Admission, sessionStamp, stampedSession } from '../../transport/in
  * The generation recorded for a permanently fenced store. No directory reaches it, so the old data always loses.
  * Releases without fencing treat that data as rolled back, which also keeps it out of service.
  */
-const GIVEN_UP_STAMP = 2 ** 31
+const FENCED_GENERATION = 2 ** 31
 
-export function isGivenUp({ stamp }: Pick<Life, 'stamp'>): boolean {
-  return stamp >= GIVEN_UP_STAMP
+export function isFenced({ stamp }: Pick<Life, 'stamp'>): boolean {
+  return stamp >= FENCED_GENERATION
 }
 
-export class Lives {
+export class InstanceRegistry {
   readonly #known = new Map<StoreId, Life>()
   readonly #registeredAs: (store: StoreId) => string | undefined
   /** A change counter, which shows when the registry needs saving. */
@@ -45,7 +45,7 @@ export class Lives {
   }
 
   /** Records an announcement. Returns false if a known instance with the same id supersedes it. */
-  hear(life: Life): boolean {
+  record(life: Life): boolean {
     if (this.#isForeign(life.store, life.incarnation)) return true
     const known = this.of(life.store)
     if (known === undefined || known.incarnation !== life.incarnation || isAhead(life, known)) this.#keep(life)
@@ -54,10 +54,10 @@ export class Lives {
   }
 
   /** Permanently fences a store's incarnation. */
-  giveUp({ store, incarnation }: GivenUpStore, atMs: number, random: Random): void {
-    const session = stampedSession(GIVEN_UP_STAMP, random)
+  fence({ store, incarnation }: GivenUpStore, atMs: number, random: Random): void {
+    const session = stampedSession(FENCED_GENERATION, random)
     const whereabouts = { host: '', directory: '', pid: 0, sinceMs: atMs }
-    this.#keep({ store, incarnation, session, stamp: GIVEN_UP_STAMP, hasData: true, whereabouts })
+    this.#keep({ store, incarnation, session, stamp: FENCED_GENERATION, hasData: true, whereabouts })
   }
 
   /** Decides whether to accept frames from an instance under its store's address. */
@@ -67,7 +67,7 @@ export class Lives {
     if (this.#isForeign(store, incarnation)) return 'when-gone'
     const stamp = sessionStamp(session)
     const known = this.of(store)
-    if (known?.incarnation === incarnation && isGivenUp(known)) return 'never'
+    if (known?.incarnation === incarnation && isFenced(known)) return 'never'
     if (stamp === undefined) return 'now'
     if (known === undefined || known.incarnation !== incarnation) return 'now'
     if (known.session === session) return 'now'

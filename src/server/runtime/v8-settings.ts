@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import type { Clock } from '../base/index.ts'
+import type { Clock } from '../../base/index.ts'
 
 /**
  * Tunes V8 for dedicated server processes; embedding applications keep their own settings. These flags can be set at
@@ -13,7 +13,7 @@ import type { Clock } from '../base/index.ts'
 const ROOM_PERCENT = 200
 /** Larger heaps use V8's defaults: the headroom would be expensive, and their collections are rare anyway. */
 const ROOMY_BYTES_MAX = 256 * 1024 * 1024
-const LOOK_MS = 10_000
+const POLL_MS = 10_000
 /** With fewer cores, parallel scavenging takes CPU away from the main thread. */
 const HELPERS_FROM_PROCESSORS = 4
 /** A request passes through hundreds of small functions. Doubling the inlining budget saves about 5% of CPU time. */
@@ -38,15 +38,15 @@ function heapFlags(isRoomy: boolean): string[] {
   return CAN_STOP_REDUCER ? [growth, `--memory-reducer-gc-count=${isRoomy ? 0 : REDUCER_COLLECTIONS}`] : [growth]
 }
 
-export function suitV8ToStore(clock: Clock): void {
+export function tuneV8(clock: Clock): void {
   for (const flag of [...INLINING, NO_PRETENURING]) setFlagsFromString(flag)
   if (availableParallelism() < HELPERS_FROM_PROCESSORS) setFlagsFromString('--no-parallel-scavenge')
   let isRoomy = false
-  const look = (): void => {
+  const poll = (): void => {
     const wasRoomy = isRoomy
     isRoomy = getHeapStatistics().used_heap_size <= ROOMY_BYTES_MAX
     if (isRoomy !== wasRoomy) for (const flag of heapFlags(isRoomy)) setFlagsFromString(flag)
-    clock.after(LOOK_MS, look)
+    clock.after(POLL_MS, poll)
   }
-  look()
+  poll()
 }

@@ -4,11 +4,11 @@
  */
 import path from 'node:path'
 import { z } from 'zod'
-import type { Clock } from '../base/index.ts'
-import { type Recall, type SlowPort, type SlowRequest, withoutNothing } from '../gateway/index.ts'
-import { type Event, EventHistory } from '../observe/index.ts'
-import type { Router } from '../router/index.ts'
-import type { Config } from './config/index.ts'
+import type { Clock } from '../../base/index.ts'
+import { type Recall, type SlowPort, type SlowRequest, withoutNothing } from '../../gateway/index.ts'
+import { type Event, EventHistory } from '../../observe/index.ts'
+import type { Router } from '../../router/index.ts'
+import type { Config } from '../config/index.ts'
 
 const FOLDER = 'slow'
 /** Segments of 1 MiB, enough for tens of thousands of requests. */
@@ -32,11 +32,11 @@ export class SlowRequests implements SlowPort {
   readonly #clock: Clock
   readonly #router: Router
   readonly #history: EventHistory
-  readonly #beginning: string
+  readonly #idPrefix: string
   #count = 0
   #secondBeganMs = Number.NEGATIVE_INFINITY
   #keptInSecond = 0
-  #untold = 0
+  #dropped = 0
   #writing: Promise<void> = Promise.resolve()
 
   private constructor(store: string, clock: Clock, router: Router, history: EventHistory) {
@@ -44,7 +44,7 @@ export class SlowRequests implements SlowPort {
     this.#clock = clock
     this.#router = router
     this.#history = history
-    this.#beginning = Math.floor(clock.wallMs()).toString(36)
+    this.#idPrefix = Math.floor(clock.wallMs()).toString(36)
   }
 
   /** Keeps the log in memory if `dir` is undefined. Rejects with a file system error if it is unusable. */
@@ -67,14 +67,14 @@ export class SlowRequests implements SlowPort {
       this.#keptInSecond = 0
     }
     if (this.#keptInSecond >= KEPT_PER_SECOND_MAX) {
-      this.#untold++
+      this.#dropped++
       return
     }
     this.#keptInSecond++
-    const untold = this.#untold
-    this.#untold = 0
+    const untold = this.#dropped
+    this.#dropped = 0
     const ts = new Date(this.#clock.wallMs()).toISOString()
-    const id = `${this.#beginning}-${++this.#count}`
+    const id = `${this.#idPrefix}-${++this.#count}`
     // History writes must be serialised. Disk errors are ignored here, because the storage layer reports them.
     const told = this.#explained(request)
     this.#writing = this.#writing

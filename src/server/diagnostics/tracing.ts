@@ -7,10 +7,10 @@ import {
   silentTracer,
   type TraceContext,
   type Tracer,
-} from '../base/index.ts'
-import { openOtlpExporter, RequestTracer, type SpanExporter } from '../observe/index.ts'
-import type { Config } from './config/index.ts'
-import { VERSION } from './version.ts'
+} from '../../base/index.ts'
+import { openOtlpExporter, RequestTracer, type SpanExporter } from '../../observe/index.ts'
+import type { Config } from '../config/index.ts'
+import { VERSION } from '../version.ts'
 
 export class Tracing implements Tracer {
   readonly #clock: Clock

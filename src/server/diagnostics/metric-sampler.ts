@@ -1,6 +1,6 @@
 /** Converts cumulative counters and histograms into per-interval rates and quantiles for the metric history. */
-import { quantileOf, SECONDS_BOUNDS } from '../base/index.ts'
-import type { Figures, HistogramSample } from '../observe/index.ts'
+import { quantileOf, SECONDS_BOUNDS } from '../../base/index.ts'
+import type { Figures, HistogramSample } from '../../observe/index.ts'
 import type { StoreReading } from './read-metrics.ts'
 
 type Durations = { readonly p50: number | undefined; readonly p99: number | undefined }
@@ -10,7 +10,7 @@ const KEY_ROUTE = '/kv/{key}'
 const SERVER_ERROR = 500
 const TOO_MANY = 429
 
-export class FigureReader {
+export class MetricSampler {
   readonly #totals = new Map<string, number>()
   readonly #counts = new Map<string, Float64Array>()
   #passedSeconds = 1

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_MAP, planBootstrap, type ShardMap, type StoreInfo } from '../../shard-map/index.ts'
 import { decodeRequest, encodeReply, type Reply, type Request } from '../../src/protocol/index.ts'
-import { type FoundingVerdict, judgeFounding } from '../../src/server/founding.ts'
+import { type BootstrapVerdict, decideBootstrap } from '../../src/server/identity/bootstrap.ts'
 import type { RequestFailure, Transport } from '../../src/transport/index.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 
@@ -42,7 +42,7 @@ function mapKnowing(incarnation: string): ShardMap {
 }
 
 /** Returns the verdict for s1 after ten virtual seconds, or undefined if it is still waiting. */
-async function judge(peers: Readonly<Record<string, Peer>>): Promise<FoundingVerdict | undefined> {
+async function judge(peers: Readonly<Record<string, Peer>>): Promise<BootstrapVerdict | undefined> {
   const clock = new VirtualClock()
   const transport = {
     request(to: string, body: Uint8Array, timeoutMs: number, done: (answer: Uint8Array | RequestFailure) => void) {
@@ -54,9 +54,9 @@ async function judge(peers: Readonly<Record<string, Peer>>): Promise<FoundingVer
       )
     },
   } as unknown as Transport
-  let verdict: FoundingVerdict | undefined
+  let verdict: BootstrapVerdict | undefined
   const founders = ['s1', ...Object.keys(peers)]
-  judgeFounding({ clock, transport, id: 's1', incarnation: 'mine', founders }).then((judged) => {
+  decideBootstrap({ clock, transport, id: 's1', incarnation: 'mine', founders }).then((judged) => {
     verdict = judged
   })
   for (let step = 0; step < 1_000; step++) {

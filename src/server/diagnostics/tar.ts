@@ -13,7 +13,7 @@
  *
  * The content follows, padded to 512-byte blocks. Two zero blocks end the archive.
  */
-import { assert } from '../base/index.ts'
+import { assert } from '../../base/index.ts'
 
 const BLOCK_BYTES = 512
 const NAME_BYTES_MAX = 99

@@ -8,13 +8,13 @@ import path from 'node:path'
 import { promisify } from 'node:util'
 import v8 from 'node:v8'
 import { gzip } from 'node:zlib'
-import type { Shard } from '../../shard-map/index.ts'
-import type { Clock } from '../base/index.ts'
-import type { EventsPort, MetricsPage } from '../gateway/index.ts'
-import { type Config, formatConfig, redactConfig } from './config/index.ts'
-import type { Node } from './node.ts'
+import type { Shard } from '../../../shard-map/index.ts'
+import type { Clock } from '../../base/index.ts'
+import type { EventsPort, MetricsPage } from '../../gateway/index.ts'
+import { type Config, formatConfig, redactConfig } from '../config/index.ts'
+import type { Node } from '../node.ts'
+import { VERSION } from '../version.ts'
 import { type TarFile, writeTar } from './tar.ts'
-import { VERSION } from './version.ts'
 
 export interface BundleSources {
   /** A storeless gateway supplies only a router and its readiness. */
@@ -37,13 +37,13 @@ export async function makeBundle(sources: BundleSources): Promise<Buffer> {
   const folder = `flotilla-${config.store.id.replace(/[^A-Za-z0-9._-]/g, '_').slice(0, 40)}`
   const files: TarFile[] = []
   for (const [name, make] of parts(sources)) {
-    files.push({ name: `${folder}/${name}`, content: Buffer.from(await told(make)) })
+    files.push({ name: `${folder}/${name}`, content: Buffer.from(await contentOrError(make)) })
   }
   return promisify(gzip)(writeTar(files, wallMs))
 }
 
 /** Replaces a file's content with the error if collecting it fails. */
-async function told(make: () => Promise<string> | string): Promise<string> {
+async function contentOrError(make: () => Promise<string> | string): Promise<string> {
   try {
     return await make()
   } catch (error) {

@@ -1,8 +1,8 @@
 /** Tracing for embedded stores, configured once when they are opened. */
-import { type Clock, DEFAULTS, type Random, silentTracer, type Tracer } from '../base/index.ts'
-import { openOtlpExporter, RequestTracer } from '../observe/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
-import { VERSION } from './version.ts'
+import { type Clock, DEFAULTS, type Random, silentTracer, type Tracer } from '../../base/index.ts'
+import { openOtlpExporter, RequestTracer } from '../../observe/index.ts'
+import { FlotillaError } from '../../protocol/index.ts'
+import { VERSION } from '../version.ts'
 
 export interface TracingOptions {
   /** The URL of an OpenTelemetry collector, such as `http://127.0.0.1:4318`. `/v1/traces` is appended if missing. */

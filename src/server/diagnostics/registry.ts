@@ -1,0 +1,23 @@
+/**
+ * Dispatches diagnostics queries by name. Handlers register late, because the store starts before their data is open.
+ */
+import type { Recall } from '../../gateway/index.ts'
+import type { Recalled } from '../../protocol/index.ts'
+
+export class DiagnosticsRegistry {
+  readonly #handlers = new Map<Recalled, Recall>()
+  readonly #closers: (() => void | Promise<void>)[] = []
+
+  add(what: Recalled, handler: Recall, close?: () => void | Promise<void>): void {
+    this.#handlers.set(what, handler)
+    if (close !== undefined) this.#closers.push(close)
+  }
+
+  readonly recall: Recall = async (what, query) => this.#handlers.get(what)?.(what, query)
+
+  /** Completes pending requests and flushes all handlers. Idempotent. */
+  async close(): Promise<void> {
+    this.#handlers.clear()
+    await Promise.all(this.#closers.splice(0).map((close) => close()))
+  }
+}
