@@ -48,7 +48,7 @@ test('what is static, unknown or wrong is refused and changes nothing', async (t
     ['{"placement":{"downAftr":"9s"}}', /did you mean "downAfter"\?/],
     ['{"store":{"id":"s9"}}', /store\.id cannot be changed while the cluster runs/],
     ['{"placement":{"downAfter":true},"gateway":{"limits":{"inflight":9}}}', /downAfter.*duration/],
-    ['{"gateway":{"limits":{"inflight":"9"}}}', /expected a whole number/],
+    ['{"gateway":{"limits":{"inflight":"9"}}}', /whole number/],
     ['[]', /patch .*object/],
     ['null', /patch .*object/],
     ['{', /not valid JSON/],

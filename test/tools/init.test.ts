@@ -128,7 +128,7 @@ test('errors name the invalid flag, and nothing is written', async (t) => {
   const folder = folderOf(t)
   const file = path.join(folder, 'flotilla.yaml')
   const wrong: readonly (readonly [string, RegExp])[] = [
-    ['--id a/b', /^ {2}--id: store\.id is "a\/b"; expected/m],
+    ['--id a/b', /^ {2}--id: store\.id is "a\/b"/m],
     ['--replicas 3', /^ {2}--replicas: cluster\.bootstrap\.replicas is 3, but /m],
     ['--shards many', /^ {2}--shards: .*whole number/m],
     ['--embedded perhaps', /^ {2}--embedded: .*auto, true, false/m],

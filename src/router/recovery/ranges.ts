@@ -1,4 +1,3 @@
-import type { Key } from '../../../shard-map/index.ts'
 import type { KeyRange } from '../../base/index.ts'
 
 /** Ranges of keys, and what is left of one when others are taken away. An open end is beyond the highest key. */

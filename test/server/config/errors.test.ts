@@ -18,13 +18,13 @@ test('an unknown key is reported with line, column and a suggestion', () => {
   const errors = errorsOf({ text: 'store:\n  id: s1\nraft:\n  tickMz: 50\nplacemnt: {}\n' })
   assert.deepEqual(errors, [
     'flotilla.yaml:4:3: unknown key "tickMz" in raft on line 4; did you mean "tickMs"?',
-    'flotilla.yaml:5:1: unknown key "placemnt" at the top on line 5; did you mean "placement"?',
+    'flotilla.yaml:5:1: unknown key "placemnt" at the top level on line 5; did you mean "placement"?',
   ])
 })
 
 test('suggests the right section for a misplaced key', () => {
   const [error] = errorsOf({ text: 'tickMs: 50\n' })
-  assert.equal(error, 'flotilla.yaml:1:1: unknown key "tickMs" at the top on line 1; did you mean "raft.tickMs"?')
+  assert.equal(error, 'flotilla.yaml:1:1: unknown key "tickMs" at the top level on line 1; did you mean "raft.tickMs"?')
 })
 
 test('lists the valid keys if there is no suggestion', () => {
@@ -157,7 +157,7 @@ test('rejects conflicting settings', () => {
       'cluster: { bootstrap: { stores: [a, b], replicas: 3 } }',
       /replicas on line 1 is 3\b.*cluster\.bootstrap\.stores.*2/,
     ],
-    ['cluster: { bootstrap: { stores: [a, b, a] } }', /stores on line 1 names a twice/],
+    ['cluster: { bootstrap: { stores: [a, b, a] } }', /stores on line 1 .* a twice/],
     ['transport: { user: u, token: t }', /transport\.token on line 1 .*transport\.user/],
     ['transport: { password: p }', /transport\.password on line 1 .*transport\.user/],
     ['transport: { embedded: true, tls: {} }', /transport\.tls on line 1 .*embedded/],

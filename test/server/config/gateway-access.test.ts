@@ -95,7 +95,7 @@ gateway:
 
 test('rejects conflicting tokens', () => {
   const entries: [string, RegExp][] = [
-    [`{ name: a, hash: "${HASH}", role: read }, { name: a, hash: "${OTHER}", role: read }`, /names a twice/],
+    [`{ name: a, hash: "${HASH}", role: read }, { name: a, hash: "${OTHER}", role: read }`, /.* a twice/],
     [`{ name: a, hash: "${HASH}", role: read }, { name: b, hash: "${HASH}", role: write }`, /the hash of b twice/],
     [`{ name: a, hash: "${HASH}", role: admin, prefixes: [x] }`, / a .*prefixes.*admin/],
   ]

@@ -323,8 +323,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'speak under an id although somebody answers there',
     area: 'store',
     file: 'src/server/identity/claim.ts',
-    before: 'if (replies === undefined) return GRANTED\n  // Any answer is a sign of life',
-    after: 'if (replies?.length !== 0) return GRANTED\n  // Any answer is a sign of life',
+    before: 'if (replies === undefined) return GRANTED\n  // Any response',
+    after: 'if (replies?.length !== 0) return GRANTED\n  // Any response',
     breaks: 'at most one process uses a store id',
   },
   {
