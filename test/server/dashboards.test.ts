@@ -83,7 +83,7 @@ test('extracts metrics and labels from queries', () => {
 })
 
 test('a running store exports every metric and label that dashboards and alerts use', async (t) => {
-  const { base } = await startStore(t)
+  const { base } = await startStore(t, { feeds: '[{ name: orders, prefix: orders/, subject: changes }]' })
   await fetch(`${base}/kv/a`, { method: 'PUT', body: 'v' })
   let families = parseExposition(await (await fetch(`${base}/metrics`)).text())
   // GC metrics appear only after the first collection.

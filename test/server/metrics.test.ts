@@ -11,7 +11,7 @@ import { startStore } from './running-store.ts'
 const hasPromtool = spawnSync('promtool', ['--version']).error === undefined
 
 test('a running store exports every metric of the catalogue, and keeps its events', async (t) => {
-  const { base, dir } = await startStore(t)
+  const { base, dir } = await startStore(t, { feeds: '[{ name: orders, prefix: orders/, subject: changes }]' })
   for (let i = 0; i < 20; i++) await fetch(`${base}/kv/k${i}`, { method: 'PUT', body: 'v' })
   assert.equal(await (await fetch(`${base}/kv/k3`)).text(), 'v')
   const text = await (await fetch(`${base}/metrics`)).text()
