@@ -133,7 +133,7 @@ test('errors name the invalid flag, and nothing is written', async (t) => {
     ['--shards many', /^ {2}--shards: .*whole number/m],
     ['--embedded perhaps', /^ {2}--embedded: .*auto, true, false/m],
     ['--nats http://x', /^ {2}--nats: /m],
-    ['--listen 0.0.0.0:8080', /^ {2}--listen: .*expected tokens/m],
+    ['--listen 0.0.0.0:8080', /^ {2}--listen: .*gateway\.tokens/m],
     ['--token-hash secret', /^ {2}--token-hash: /m],
     ['--label host', /--label .*name=value.*"host"/],
     ['--set raft.tickMs', /--set .*key=value.*"raft\.tickMs"/],
