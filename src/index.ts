@@ -1,4 +1,4 @@
-/** What applications import from `flotilla`. */
+/** The public API of the `flotilla` package. */
 export type { CustomEvent, EventRecord, LogLevel } from './base/index.ts'
 export type {
   BatchOperation,

@@ -1,11 +1,11 @@
 /**
- * Puts messages that were cut into fragments together again. A stream is in order and its fragments are never interleaved, so each has at
- * most one assembly; the budget, which all streams of a transport share, bounds what they take together. No clock of its own.
+ * Reassembles fragmented messages. A stream is ordered and never interleaves fragments, so it has at most one assembly.
+ * A budget shared by all streams bounds the memory used.
  */
 import { LIMITS } from '../base/index.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 
-/** Bytes that assemblies of one transport hold together, and how many were given up. */
+/** The bytes held by all assemblies of a transport, and the number of dropped messages. */
 export class AssemblyBudget {
   bytes = 0
   dropped = 0
@@ -28,7 +28,7 @@ export class Assembly {
     return this.#body !== undefined
   }
 
-  /** Of the message under way or just completed. */
+  /** The kind of the current or just completed message. */
   get whole(): number {
     return this.#whole
   }
@@ -41,7 +41,7 @@ export class Assembly {
     return this.#timeoutMs
   }
 
-  /** Starts a message of `size` bytes. A message under way is given up: its end was lost. */
+  /** Starts a message of `size` bytes. An incomplete message is dropped, because its last fragment was lost. */
   begin(whole: number, id: number, timeoutMs: number, size: number, chunk: Uint8Array, nowMs: number): void {
     this.drop()
     const fits = size <= LIMITS.messageBytesMax && this.#budget.bytes + size <= TRANSPORT_LIMITS.assemblyBytesMax
@@ -59,10 +59,10 @@ export class Assembly {
     this.#touchedMs = nowMs
   }
 
-  /** Takes the next fragment; answers the whole body when it was the last. One that does not continue the message ends it. */
+  /** Adds a fragment and returns the body once it is complete. A fragment out of sequence drops the message. */
   add(whole: number, id: number, offset: number, chunk: Uint8Array, nowMs: number): Uint8Array | undefined {
     const body = this.#body
-    // Nothing is under way: the first fragment was lost, or the message was given up and counted already.
+    // The first fragment was lost, or the message was already dropped and counted.
     if (body === undefined) return undefined
     const continues = whole === this.#whole && id === this.#id && offset === this.#filled && chunk.length > 0
     if (!continues || offset + chunk.length > body.length) {
@@ -81,7 +81,7 @@ export class Assembly {
     return this.#body !== undefined && nowMs - this.#touchedMs > TRANSPORT_LIMITS.assemblyStaleMs
   }
 
-  /** Gives the message under way up. */
+  /** Drops the incomplete message. */
   drop(): void {
     if (this.#body === undefined) return
     this.#release(this.#body)

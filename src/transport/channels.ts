@@ -1,7 +1,7 @@
 /**
- * The four streams between two processes: the three lanes of the port, and one for requests with their answers, which therefore wait
- * neither behind Raft frames nor behind snapshots. Each stream has its own subject, order and credits; which of them share a connection is the
- * adapter's choice.
+ * The four streams between two processes: three lanes of one-way items, and one for requests and responses, so that
+ * these do not queue behind Raft traffic or snapshots. Each has its own subject, ordering and flow control. The adapter
+ * decides which streams share a connection.
  */
 import { unreachable } from '../base/index.ts'
 import type { Lane } from './transport.ts'
@@ -24,7 +24,7 @@ export function channelName(channel: Channel): ChannelName {
   return NAMES[channel] as ChannelName
 }
 
-/** The letter by which the channel goes in subjects. */
+/** The channel's token in subjects. */
 export function channelLetter(channel: Channel): string {
   return LETTERS[channel]
 }

@@ -1,6 +1,6 @@
 /**
- * Which of a process's channels share a connection to the broker. Adapters that have real or simulated connections open one wire per row. What stores say to keep each other's support
- * goes the way of what they support: a store that can be reached for the one and not for the other would go on to lead although nobody can write to it.
+ * The channels that share a broker connection; adapters open one wire per row. Liveness messages share the connection
+ * of Raft and requests. Otherwise a store could keep its support, and its leaderships, while no write can reach it.
  */
 import { BULK, CHANNELS, type Channel, CONTROL, RAFT, REQUEST } from './channels.ts'
 

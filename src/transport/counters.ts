@@ -1,4 +1,4 @@
-/** What a transport counts about itself; `TransportStats` is made of it. */
+/** The counters behind `TransportStats`. */
 export class Counters {
   framesSent = 0
   framesReceived = 0

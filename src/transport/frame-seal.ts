@@ -1,40 +1,40 @@
 /**
- * Proves that a frame comes from somebody who knows the cluster's key: the seal in front of it is an HMAC of the subject and the frame. A process that may publish on a
- * cluster's subjects without knowing the key is not believed, whatever he writes. It hides nothing, which is TLS's work, and it does not tell members
- * from one another: all of them know the key. Used by `SealedWire` and nobody else.
+ * Frame authentication with the cluster key. Each frame is prefixed with an HMAC of its subject and content, so frames
+ * from a publisher without the key are dropped. It does not encrypt (use TLS) and does not distinguish members, which
+ * share the key.
  *
- * A sealed frame is 0xc1, the version 1, 16 bytes of HMAC-SHA-256 (RFC 2104, truncated as its section 5 allows), the frame. No msgpack value
- * begins with 0xc1, so sealed and bare frames are never taken for one another.
+ * Format: 0xc1, version 1, 16 bytes of HMAC-SHA-256 (truncated as in RFC 2104, section 5), the frame. No msgpack value
+ * starts with 0xc1, so signed and unsigned frames cannot be confused.
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import { TransportError } from './transport-error.ts'
 
 export interface FrameKeys {
-  /** The key with which frames are sealed, and which is accepted; at least 32 characters. Without it frames leave bare. */
+  /** The key that signs and verifies frames; at least 32 characters. Without it, frames are unsigned. */
   readonly clusterKey?: string | undefined
-  /** What else is accepted while keys are exchanged: another key, or `none` for bare frames. */
+  /** Also accepted during key rotation: another key, or `none` for unsigned frames. */
   readonly clusterKeyAccepted?: string | undefined
 }
 
 const CLUSTER_KEY_CHARS_MIN = 32
-/** Accepted beside a key: frames without any. */
+/** The value of `clusterKeyAccepted` that admits unsigned frames. */
 const NO_KEY = 'none'
 
 const FIRST_BYTE = 0xc1
 const VERSION = 1
 const CODE_OFFSET = 2
 const CODE_BYTES = 16
-/** What a seal adds to a frame. */
+/** The size of the authentication prefix. */
 export const SEAL_BYTES = CODE_OFFSET + CODE_BYTES
 
-/** What is wrong with keys, in words that do not show them. */
+/** Describes an invalid key without revealing it. */
 export interface UnusableKey {
   readonly name: keyof FrameKeys
-  /** Goes on after the name. */
+  /** The rest of a sentence that starts with the setting's name. */
   readonly why: string
 }
 
-/** Undefined when they can be used. */
+/** Returns undefined if the keys are valid. */
 export function findUnusableKey({ clusterKey, clusterKeyAccepted }: FrameKeys): UnusableKey | undefined {
   const isShort = (key: string): boolean => key.length < CLUSTER_KEY_CHARS_MIN
   const wanted = `expected at least ${CLUSTER_KEY_CHARS_MIN} characters, as \`openssl rand -base64 32\` gives`
@@ -61,7 +61,7 @@ export class FrameSeal {
     this.#acceptsBare = own === undefined || accepted === NO_KEY
   }
 
-  /** Undefined where no key is configured. Throws TransportError `BAD_OPTIONS`. */
+  /** Returns undefined if no key is configured. Throws TransportError `BAD_OPTIONS`. */
   static of(keys: FrameKeys): FrameSeal | undefined {
     const unusable = findUnusableKey(keys)
     if (unusable !== undefined) throw new TransportError('BAD_OPTIONS', `transport.${unusable.name} ${unusable.why}`)
@@ -70,7 +70,7 @@ export class FrameSeal {
     return new FrameSeal(clusterKey, clusterKeyAccepted)
   }
 
-  /** The frame as it leaves. */
+  /** Returns the frame with its authentication prefix. */
   seal(subject: string, frame: Uint8Array): Uint8Array {
     if (this.#own === undefined) return frame
     const sealed = Buffer.allocUnsafe(SEAL_BYTES + frame.length)
@@ -81,7 +81,7 @@ export class FrameSeal {
     return sealed
   }
 
-  /** The frame within, as a view; undefined when it is not to be believed. */
+  /** Returns a view of the enclosed frame, or undefined if verification fails. */
   open(subject: string, bytes: Uint8Array): Uint8Array | undefined {
     if (bytes[0] !== FIRST_BYTE) return this.#acceptsBare ? bytes : undefined
     if (bytes.length < SEAL_BYTES || bytes[1] !== VERSION) return undefined
@@ -94,12 +94,12 @@ export class FrameSeal {
   }
 }
 
-/** People choose texts; the HMAC gets a key of its own kind, which is no text used elsewhere. */
+/** Derives the HMAC key with domain separation, because the configured text may be used elsewhere. */
 function secretOf(key: string): Buffer {
   return createHash('sha256').update('flotilla cluster key\0').update(key, 'utf8').digest()
 }
 
-/** The subject is part of it, so that a frame for one store or channel is none for another. */
+/** Covers the subject, so that a frame cannot be replayed to another store or channel. */
 function codeOf(secret: Buffer, subject: string, frame: Uint8Array): Buffer {
   return createHmac('sha256', secret).update(subject).update('\0').update(frame).digest()
 }

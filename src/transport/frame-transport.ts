@@ -1,8 +1,8 @@
 /**
- * The transport over any wires: what `Transport` promises, made of frames. Both adapters open one of these. This file keeps the life
- * cycle, the deadlines and the upkeep; what leaves is `Sender`, what arrives is `Receiver`.
+ * Implements `Transport` with frames over any `Wire`; both adapters use it. This class handles the lifecycle, deadlines
+ * and maintenance, and delegates to `Sender` and `Receiver`.
  *
- * Life: `connecting -> open <-> reconnecting -> closed`; open means that all its wires are.
+ * States: `connecting -> open <-> reconnecting -> closed`. The transport is open when all its wires are.
  */
 
 import { assert, type Clock, LIMITS, type Logger, type Random, silentLogger, type Timer } from '../base/index.ts'
@@ -25,27 +25,27 @@ import type { Lane, PeerAddress, RequestFailure, Transport, TransportHandlers, T
 import { TransportError } from './transport-error.ts'
 import type { Wire } from './wire.ts'
 
-/** What every adapter needs. */
+/** Options common to all adapters. */
 export interface TransportOptions extends FrameKeys {
-  /** Processes of different clusters never hear each other, even on one broker. */
+  /** Separates clusters that share a broker. */
   readonly clusterId: string
-  /** A store's id, or for a client a name that nobody else has, now or later. */
+  /** A store id, or a client name that is unique and never reused. */
   readonly address: PeerAddress
-  /** What peers are told of this process's data: a store's incarnation. Empty for clients. At most 64 printable ASCII characters. */
+  /** The store's incarnation, sent with every frame; empty for clients. At most 64 printable ASCII characters. */
   readonly incarnation: string
   readonly clock: Clock
-  /** Makes the session number, where none is given. */
+  /** Generates the session number if none is given. */
   readonly random: Random
-  /** By which peers tell this instance from others with the same address; see `session.ts`. */
+  /** Distinguishes this instance from others with the same address; see `session.ts`. */
   readonly session?: number
-  /** Judges instances of peers that are heard beside others. Absent: the later one is heard. */
+  /** Chooses between instances of a peer that share an address. By default the later one wins. */
   readonly admit?: Admit
   readonly logger?: Logger
-  /** The same as calling `start` with them. */
+  /** Equivalent to calling `start`. */
   readonly handlers?: TransportHandlers
 }
 
-/** Between two lines about frames of another version. */
+/** Minimum interval between warnings about rejected frames. */
 const STRANGE_NOTE_MS = 60_000
 
 /** Throws TransportError `BAD_ID`. */
@@ -53,13 +53,13 @@ export function checkTransportOptions(options: TransportOptions): void {
   checkId('cluster id', options.clusterId)
   checkId('address', options.address)
   if (/^[!-~]*$/.test(options.incarnation) && options.incarnation.length <= TRANSPORT_LIMITS.incarnationCharsMax) return
-  throw new TransportError('BAD_ID', 'an incarnation is at most 64 printable ASCII characters without blanks')
+  throw new TransportError('BAD_ID', 'an incarnation must be at most 64 printable ASCII characters without spaces')
 }
 
 export class FrameTransport implements Transport {
   readonly address: PeerAddress
   readonly #clusterId: string
-  /** Questions asked so far about who has an address. */
+  /** Counts `isTaken` calls, to give each a unique reply subject. */
   #notes = 0
   readonly #clock: Clock
   readonly #logger: Logger
@@ -83,10 +83,13 @@ export class FrameTransport implements Transport {
   #nextSilenceCheckMs = Number.POSITIVE_INFINITY
   /** When the connection for requests last opened. */
   #openedMs = 0
-  /** Requests that were refused; their askers are told after the call returned. */
+  /** Rejected requests, whose callbacks run after `request` has returned. */
   #refused: { readonly done: RequestDone; readonly why: RequestFailure }[] = []
 
-  /** `wires`: one per channel, in the order of CHANNELS. Throws TransportError `BAD_ID`, and `BAD_OPTIONS` for keys of no use. */
+  /**
+   * `wires` has one entry per channel, in the order of CHANNELS. Throws TransportError `BAD_ID`, or `BAD_OPTIONS` for
+   * an invalid key.
+   */
   constructor(options: TransportOptions, wires: readonly Wire[], brokers?: BrokerPort) {
     checkTransportOptions(options)
     const { clusterId, address, incarnation, clock, random } = options
@@ -119,7 +122,7 @@ export class FrameTransport implements Transport {
       const wire = this.#wire(channel)
       wire.subscribe(subjectOf(clusterId, channel, address), (bytes) => this.#receive(channel, bytes))
     }
-    // Others may have the same address; clients choose theirs so that nobody has.
+    // Only stores can share an address; client addresses are unique.
     if (options.session !== undefined) {
       this.#wire(CONTROL).subscribe(wordSubjectOf(clusterId, address), (word) => {
         if (this.#state !== 'closed') this.#receiver.handlers?.onWord?.(word)
@@ -140,7 +143,7 @@ export class FrameTransport implements Transport {
   }
 
   start(handlers: TransportHandlers): void {
-    assert(this.#receiver.handlers === undefined, 'a transport is started once')
+    assert(this.#receiver.handlers === undefined, 'a transport must be started only once')
     this.#receiver.handlers = handlers
   }
 
@@ -195,7 +198,7 @@ export class FrameTransport implements Transport {
   isAbsent(peer: PeerAddress): boolean {
     const known = this.#peers.find(peer)
     if (known === undefined || known.absence === 'none') return false
-    // A caller that hears that asks others, so that nothing would ever be sent there; and one that is back may have no reason to speak to us.
+    // Start probing. Callers avoid an absent peer, and it may have no reason to contact us when it returns.
     known.isWanted = true
     this.#hasten()
     return true
@@ -245,7 +248,7 @@ export class FrameTransport implements Transport {
     await Promise.all([this.selector, ...new Set(this.#wires)].map((part) => part?.close()))
   }
 
-  /** Tells everybody who may wait for an answer, or ask next. */
+  /** Sends a goodbye to every peer that may await a response or send another request. */
   #takeLeave(): void {
     if (!this.#sender.isOpen(REQUEST)) return
     for (const peer of [...this.#peers.all()]) {
@@ -266,22 +269,22 @@ export class FrameTransport implements Transport {
     else if (this.#receiver.assembling.size > 0) this.#hasten()
   }
 
-  /** Somebody of another release, or a stranger: worth a line now and then, never one for each frame. */
+  /** Logs a rate-limited warning about frames of an unknown version. */
   #noteStrangeVersion(version: number, nowMs: number): void {
     if (nowMs < this.#strangeNotedMs + STRANGE_NOTE_MS) return
     this.#strangeNotedMs = nowMs
-    const sentence = `frames of version ${version} arrive, and this release reads version ${FRAME_VERSION}: upgrade the older stores first`
+    const sentence = `received frames of version ${version}, but this release reads version ${FRAME_VERSION}: upgrade the older stores first`
     this.#logger.log('warn', sentence, { version })
   }
 
-  /** Who may publish here and does not know the key, or a member that was not given it. */
+  /** Counts a frame that failed authentication, and logs a rate-limited warning. */
   #noteForged(): void {
     this.#counters.malformedFrames++
     const nowMs = this.#clock.nowMs()
     if (nowMs < this.#forgedNotedMs + STRANGE_NOTE_MS) return
     this.#forgedNotedMs = nowMs
     const sentence =
-      'frames without the key of this cluster arrive and are dropped: a store or program lacks transport.clusterKey, or a stranger publishes here'
+      'dropping frames without the key of this cluster: a store or client lacks transport.clusterKey, or another application publishes on these subjects'
     this.#logger.log('warn', sentence)
   }
 
@@ -292,7 +295,7 @@ export class FrameTransport implements Transport {
     if (stream === undefined || !this.#sender.hasRoom(stream, body)) {
       this.#counters.repliesDropped++
       if (body.length > LIMITS.messageBytesMax)
-        this.#logger.log('error', 'answer too large', { to, bytes: body.length })
+        this.#logger.log('error', 'response too large', { to, bytes: body.length })
       return
     }
     stream.peer.owedAnswers--
@@ -353,7 +356,7 @@ export class FrameTransport implements Transport {
     this.#receiver.handlers?.onState(state)
   }
 
-  // Deadlines: one timer while requests are pending, none while none are
+  // Deadlines: a single timer, armed only while requests are pending
 
   #armDeadlines(dueMs: number, nowMs: number): void {
     if (this.#deadlineTimer !== undefined) {
@@ -363,7 +366,7 @@ export class FrameTransport implements Transport {
     this.#deadlineDueMs = dueMs
     this.#deadlineTimer = this.#clock.after(Math.max(1, Math.ceil(dueMs - nowMs)), () => {
       const isLate = this.#clock.nowMs() > dueMs + TRANSPORT_LIMITS.timerSlotMs
-      // Who wakes late first takes in what arrived meanwhile: the answers may be there.
+      // After a stall, read the sockets first: the responses may have arrived.
       if (isLate) this.#clock.soon(() => this.#endDue())
       else this.#endDue()
     })
@@ -374,7 +377,7 @@ export class FrameTransport implements Transport {
     const nowMs = this.#clock.nowMs()
     this.#pending.advance(nowMs)
     if (nowMs >= this.#nextSilenceCheckMs) {
-      // Who is told that nobody answers may ask others at once.
+      // Reset first, because a failed request's callback may send new requests.
       this.#nextSilenceCheckMs = Number.POSITIVE_INFINITY
       const restMs = this.#endSilent(nowMs)
       this.#nextSilenceCheckMs = Math.min(this.#nextSilenceCheckMs, nowMs + restMs)
@@ -384,9 +387,12 @@ export class FrameTransport implements Transport {
     else this.#armDeadlines(Math.min(this.#pending.nextDueMs(), this.#nextSilenceCheckMs), nowMs)
   }
 
-  /** Ends the requests to peers that give no sign of life, so that nobody waits out a long deadline for a process that died. Answers after how long to look again. */
+  /**
+   * Fails the requests to unresponsive peers, so that callers do not wait for a long deadline. Returns the delay until
+   * the next check.
+   */
   #endSilent(nowMs: number): number {
-    // Without a connection nobody can be heard; that is no sign of their death.
+    // Silence says nothing about peers while the local connection is down.
     if (!this.#sender.isOpen(REQUEST)) return TRANSPORT_LIMITS.silenceCheckMs
     let isCalm = true
     for (const [stream, { oldestMs, newestMs }] of this.#pending.waiting()) {
@@ -408,7 +414,7 @@ export class FrameTransport implements Transport {
     return isCalm ? TRANSPORT_LIMITS.calmCheckMs : TRANSPORT_LIMITS.silenceCheckMs
   }
 
-  // Upkeep: often while something waits for a peer, rarely otherwise
+  // Maintenance: frequent while waiting for a peer, otherwise rare
 
   #hasten(): void {
     if (!this.#upkeepIsSoon) this.#armUpkeep(true)
@@ -442,7 +448,7 @@ export class FrameTransport implements Transport {
     if (this.#peers.size > 0) this.#armUpkeep(isSoon)
   }
 
-  /** Asks the absent for a sign of life, so that their return is noticed though nobody sends them anything. Whether there are any. */
+  /** Probes absent peers to detect their return. Returns whether there are any. */
   #askForMissing(): boolean {
     let isMissing = false
     for (const peer of this.#peers.all()) {

@@ -1,37 +1,36 @@
 /**
- * The bytes of a frame, in one place: what `Outbox` queues is written here and what a wire delivers is read here. It knows nothing of
- * credits, peers or order.
+ * The frame codec.
  *
- * A frame is one msgpack array. It begins with a header of seven values:
+ * A frame is one msgpack array that starts with a header of seven values:
  *
- *   | index | value       | type | meaning                                                                        |
- *   |-------|-------------|------|--------------------------------------------------------------------------------|
- *   | 0     | version     | uint | 1; a reader refuses any other, and says which it met                             |
- *   | 1     | from        | str  | the sender's address: where answers go                                         |
- *   | 2     | incarnation | str  | what the sender says of its data                                               |
- *   | 3     | session     | uint | random, new with every transport instance                                      |
- *   | 4     | toSession   | uint | the receiver's session as the sender knows it; 0 when it does not              |
- *   | 5     | sent        | uint | bytes the sender has put on this stream, this frame's entries included         |
- *   | 6     | grant       | uint | what `sent` of the receiver's stream to the sender may grow to; 0 when unknown |
+ * | index | value       | type | meaning                                                          |
+ * |-------|-------------|------|------------------------------------------------------------------|
+ * | 0     | version     | uint | 1; the reader rejects and reports any other                      |
+ * | 1     | from        | str  | the sender's address, used for responses                         |
+ * | 2     | incarnation | str  | identifies the sender's data                                     |
+ * | 3     | session     | uint | identifies the sender's transport instance                       |
+ * | 4     | toSession   | uint | the receiver's session; 0 if unknown                             |
+ * | 5     | sent        | uint | cumulative bytes sent on this stream, including this frame       |
+ * | 6     | grant       | uint | upper bound for `sent` in the opposite direction; 0 if unknown   |
  *
- * Then come entries, each a kind and its values, without a separator:
+ * Entries follow without separators. Each is a kind and its values:
  *
- *   | kind | values                                   | meaning                                                                  |
- *   |------|------------------------------------------|--------------------------------------------------------------------------|
- *   | 0    | body                                     | a one-way item                                                           |
- *   | 1    | id, timeoutMs, body                      | a request                                                                |
- *   | 2    | id, body                                 | the answer to request `id` of `toSession`                                |
- *   | 3    | of, id, timeoutMs, size, body            | the first fragment of an entry of kind `of` whose body has `size` bytes  |
- *   | 4    | of, id, offset, body                     | the next fragment of the entry that is under way                         |
- *   | 5    |                                          | asks for a grant                                                         |
- *   | 6    | complete                                 | goodbye; 1 when each request of the receiver that came was answered      |
+ * | kind | values                        | meaning                                                         |
+ * |------|-------------------------------|-----------------------------------------------------------------|
+ * | 0    | body                          | one-way item                                                    |
+ * | 1    | id, timeoutMs, body           | request                                                         |
+ * | 2    | id, body                      | response to request `id` of `toSession`                         |
+ * | 3    | of, id, timeoutMs, size, body | first fragment of an entry of kind `of` with `size` bytes       |
+ * | 4    | of, id, offset, body          | next fragment                                                   |
+ * | 5    |                               | probe: requests a grant                                         |
+ * | 6    | complete                      | goodbye; 1 if every request from the receiver got a response    |
  *
- * One message of the broker carries one frame. To a store that has said that it reads them, it may also carry two, one behind the other: a frame of the Raft stream,
- * on whose subject it comes, and one of the request stream.
+ * A broker message carries one frame. If the peer has announced support, a message on the Raft subject may carry a Raft
+ * frame followed by a request frame.
  *
- * The id of a fragmented item counts the fragmented items of the stream, so that fragments of two never pass for one. Numbers are whole
- * and below 2^53, bodies are bin. Frames are written by the msgpack library; the reader is our own and knows just
- * this grammar: it takes no nested value, so garbage costs neither memory nor stack, and it makes no array on the way.
+ * Fragmented items are numbered per stream, so that fragments of two items are never joined. Numbers are integers below
+ * 2^53, and bodies are msgpack bin. The msgpack library writes frames. The reader accepts only this grammar: it rejects
+ * nested values, so malformed input costs neither memory nor stack, and it allocates no arrays.
  */
 import { Encoder } from '@msgpack/msgpack'
 import { EMPTY_BYTES, LIMITS } from '../base/index.ts'
@@ -47,24 +46,24 @@ export const FRAGMENT_FIRST = 3
 export const FRAGMENT_NEXT = 4
 export const PROBE = 5
 export const GOODBYE = 6
-/** What a whole message can be. */
+/** The kinds of unfragmented message. */
 export type MessageKind = typeof ITEM | typeof REQUEST_ENTRY | typeof REPLY
 
-/** Values of the header in a frame's array. */
+/** The number of header values. */
 export const HEADER_VALUES = 7
-/** An upper bound of what the header and the array take. */
+/** Upper bound on the encoded size of the array prefix and the header. */
 export const HEADER_BYTES = TRANSPORT_LIMITS.addressCharsMax + TRANSPORT_LIMITS.incarnationCharsMax + 64
-/** An upper bound of what an entry takes beside its body, and what it costs of credit, so that empty bodies cost something too. */
+/** Upper bound on an entry's overhead. It is charged as credit, so that empty bodies are flow-controlled too. */
 export const ENTRY_BYTES = 32
 
-/** How many values an entry has, its kind included; 0 for what is no kind. */
+/** The number of values in an entry, including its kind; 0 for an unknown kind. */
 export function entryValues(kind: number): number {
   return ENTRY_VALUES[kind] ?? 0
 }
 
 const ENTRY_VALUES: readonly number[] = [2, 4, 3, 6, 5, 1, 2]
 
-/** Turns the array of a frame into bytes. What it returns is good until it writes the next frame into the same memory. */
+/** Encodes frames into a reused buffer. A result is valid until the next call. */
 export class FrameWriter {
   readonly #encoder = new Encoder({ initialBufferSize: 16 * 1024 })
   readonly #joined = new Uint8Array(TRANSPORT_LIMITS.joinedBytesMax)
@@ -73,7 +72,7 @@ export class FrameWriter {
     return this.#encoder.encodeSharedRef(values)
   }
 
-  /** Two frames for one message, of at most `joinedBytesMax` together. */
+  /** Encodes two frames of at most `joinedBytesMax` in total as one message. */
   writeBoth(first: readonly unknown[], second: readonly unknown[]): Uint8Array {
     const head = this.write(first)
     this.#joined.set(head)
@@ -84,8 +83,8 @@ export class FrameWriter {
 }
 
 /**
- * Reads one frame after the other into the same arrays: entry `i` is `kinds[i]`, `ids[i]` and so on, for `i` below `count`. What they hold is void with
- * the next `readAt`; the bodies are views of the bytes that were read and stay good.
+ * Decodes frames into reused arrays: entry `i < count` is `kinds[i]`, `ids[i]` and so on. The next `readAt` overwrites
+ * them. Bodies are views of the input and remain valid.
  */
 export class FrameReader {
   from = ''
@@ -94,32 +93,35 @@ export class FrameReader {
   toSession = 0
   sent = 0
   grant = 0
-  /** Whether the sender asks for a grant. */
+  /** Whether the sender requests a grant. */
   probe = false
-  /** Whether the sender takes its leave, and then whether it owes no answer. */
+  /** Whether the sender is closing, and if so whether it responded to every request. */
   goodbye: 'none' | 'complete' | 'incomplete' = 'none'
-  /** What the entries cost their sender of credit. */
+  /** The credit consumed by the entries. */
   cost = 0
-  /** Of bytes that were refused because they begin like a frame of another version: that version, else 0. */
+  /** The version of a frame that was rejected for its version; otherwise 0. */
   otherVersion = 0
-  /** The entries of this frame. The arrays are as long as the longest frame had entries: to shorten and fill them anew for each frame costs more than to read it. */
+  /** The number of entries. The arrays are never truncated, because resizing costs more than decoding. */
   count = 0
   /** Kinds 0 to 4. */
   readonly kinds: number[] = []
-  /** Of fragments: the kind of the whole. */
+  /** For a fragment, the kind of the whole message. */
   readonly wholes: number[] = []
   readonly ids: number[] = []
   readonly timeouts: number[] = []
-  /** Of the first fragment the size of the whole, of others the offset. */
+  /** The total size for a first fragment, and the offset for later ones. */
   readonly places: number[] = []
   readonly bodies: Uint8Array[] = []
   readonly #reader = new MsgpackReader()
 
-  /** Reads the frame that begins at `from`. Answers where it ends; 0 when there is none, and then the fields are void. */
+  /**
+   * Decodes the frame at `from` and returns its end offset. Returns 0 for malformed input, leaving the fields
+   * undefined.
+   */
   readAt(bytes: Uint8Array, from: number): number {
     const before = this.count
     const isFrame = this.#read(bytes, from)
-    // Views of a longer frame before would keep its bytes in memory.
+    // Release views that would retain the buffer of an earlier, longer frame.
     for (let i = this.count; i < before; i++) this.bodies[i] = EMPTY_BYTES
     return isFrame ? this.#reader.position : 0
   }
@@ -194,13 +196,16 @@ export class FrameReader {
   }
 }
 
-/** One entry of a frame, for those who only look at frames. */
+/** A decoded entry, for traces and tests. */
 export interface FrameEntry {
   readonly kind: 'item' | 'request' | 'reply' | 'fragment'
   readonly body: Uint8Array
 }
 
-/** What a message of one or two frames carries, in order; undefined when the bytes are none. For traces: the hot path uses a `FrameReader` of its own. */
+/**
+ * Decodes a message of one or two frames; undefined if it is malformed. For traces only: the hot path reuses a
+ * `FrameReader`.
+ */
 export function readFrame(bytes: Uint8Array): FrameEntry[] | undefined {
   const reader = new FrameReader()
   const entries: FrameEntry[] = []

@@ -1,4 +1,4 @@
-/** How the processes of a cluster talk: the port and its adapters. Knows nothing of Raft, shards or HTTP. */
+/** Messaging between the processes of a cluster: the port and its adapters. Independent of Raft, shards and HTTP. */
 export type { ChannelName } from './channels.ts'
 export { CONNECTIONS } from './connections.ts'
 export { type FrameEntry, readFrame } from './frame.ts'

@@ -1,6 +1,6 @@
 /**
- * A transport that is not open yet, for parts that must be composed before it is known whether this process may speak under its address: it is `connecting`, takes
- * nothing and hears nothing. Once it is given the real one, it is that. Decides nothing.
+ * A placeholder for components that are constructed before the process has claimed its address. It stays in state
+ * `connecting` and rejects all traffic until it receives the real transport, then delegates to it.
  */
 import { assert } from '../base/index.ts'
 import type { Lane, PeerAddress, RequestFailure, Transport, TransportHandlers, TransportStats } from './transport.ts'
@@ -29,13 +29,13 @@ export class LateTransport implements Transport {
   #handlers: TransportHandlers | undefined
   #isClosed = false
 
-  /** `soon` calls back after the present turn. */
+  /** `soon` schedules a callback after the current event-loop turn. */
   constructor(address: PeerAddress, soon: (run: () => void) => void) {
     this.address = address
     this.#soon = soon
   }
 
-  /** From now on it is `real`. One that comes after the end is closed at once. */
+  /** Starts delegating to `real`, or closes it if this transport is already closed. */
   async become(real: Transport): Promise<void> {
     assert(this.#real === undefined && real.address === this.address, `${this.address} cannot become ${real.address}`)
     this.#real = real
@@ -52,7 +52,7 @@ export class LateTransport implements Transport {
   }
 
   start(handlers: TransportHandlers): void {
-    assert(this.#handlers === undefined, 'a transport is started once')
+    assert(this.#handlers === undefined, 'a transport must be started only once')
     this.#handlers = handlers
     this.#real?.start(handlers)
   }

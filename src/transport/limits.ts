@@ -1,58 +1,60 @@
-/**
- * The numbers of the transport that nobody outside it needs to know, each with its reason. What users can run into is in LIMITS of base.
- */
+/** Internal limits of the transport. User-visible limits are in `LIMITS`. */
 import { LIMITS } from '../base/index.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
 
 export const TRANSPORT_LIMITS = {
-  /** What a sender may have under way to a peer of which it has not heard yet. Two full frames, so that a first large message flows. */
+  /** Credit before the first grant. Two full frames let a large first message make progress. */
   initialCreditBytes: 2 * LIMITS.frameBytesMax,
-  /** What a receiver grants one peer and lane at most. With a round trip of 5 ms this is 800 MB/s, so it never limits a healthy pair. */
+  /** The largest window per peer and lane. It allows 800 MB/s at a round trip of 5 ms. */
   windowBytesMax: 4 * MiB,
-  /** Two full frames: with one, a sender that lacks little could wait for a grant that its receiver does not think due. */
+  /** Two full frames. With one, the sender could wait for a grant that the receiver does not yet consider due. */
   windowBytesMin: 2 * LIMITS.frameBytesMax,
   /**
-   * What the peers of one channel share; each gets `windowBytesMin` at least. A broker holds whatever is under way to a connection whose reader pauses, and cuts it off beyond its
-   * `max_pending`. Raft and requests have a connection together, and what was granted is never taken back, so that comes to 20 MiB, and 2 MiB for each other store and 1 MiB for
-   * each program that is connected over NATS: 60 MiB for 20 stores, which nats-server's default of 64 MiB holds. docs/operating.md says what more of them need.
+   * Shared by the peers of a channel, each of which gets at least `windowBytesMin`. The broker buffers in-flight data
+   * for a paused reader and disconnects it beyond `max_pending`. Raft and requests share a connection and grants are
+   * never revoked, so the worst case is 20 MiB, plus 2 MiB per other store and 1 MiB per NATS client. That is 60 MiB
+   * for 20 stores, within nats-server's default of 64 MiB. See docs/operations/network.md for larger clusters.
    */
   receiveBudgetBytes: 8 * MiB,
-  /** Bytes of all messages that are being put together from fragments. */
+  /** Total size of all messages being reassembled. */
   assemblyBytesMax: 64 * MiB,
-  /** A message whose next fragment did not come for this long never will. */
+  /** An incomplete message is dropped after this long without a fragment. */
   assemblyStaleMs: 10_000,
-  /** How long frames wait for a `flush` that was announced: a fraction of what a slow disk takes. */
+  /** The longest wait for an announced `flush`; a fraction of a slow disk's sync time. */
   holdMsMax: 1,
-  /** How often a sender without credit asks again: this long a lost grant costs. */
+  /** The probe interval of a sender without credit, and therefore the delay caused by a lost grant. */
   probeIntervalMs: 250,
-  /** How often peers that owe an answer are looked after; one that was silent since the last look is asked for a sign of life. */
+  /** How often peers with pending requests are checked. A peer that was silent for a whole interval is probed. */
   silenceCheckMs: 250,
-  /** As often while all that is owed are answers which take their time, as a watch's question does, to peers that gave their last sign of life. */
+  /** The check interval while only long polls are pending and all peers have responded to their probes. */
   calmCheckMs: 1_000,
-  /** From this age on a request is one that takes its time. */
+  /** The age at which a request counts as a long poll. */
   calmAfterMs: 2_000,
   /**
-   * A peer that owes an answer and was asked for a sign of life this often in vain is taken for gone: its requests end without an answer after
-   * some 1.5 s, or 2.3 s where all of them take their time, long before their deadlines. Well above pauses of a healthy process, well below what a caller would wait. Counted, not timed,
-   * so that a pause of our own process passes for one question at most.
+   * A peer is absent after this many unanswered probes. Its requests then fail after about 1.5 s (2.3 s if all are long
+   * polls): longer than a healthy process pauses, and well before their deadlines. Probes are counted instead of timed,
+   * so that a local pause counts as one at most.
    */
   unansweredProbesMax: 4,
-  /** Where two processes speak under one address, the one that was silent for this long has lost it. Frames are not under way for so long, and a living store speaks every second. */
+  /**
+   * When two instances share an address, one that is silent for this long loses it. Frames are not in flight for so
+   * long, and a live store sends every second.
+   */
   instanceSilentMs: 2_000,
-  /** A peer that was silent for this long is forgotten; longer than any request may wait for its answer. */
+  /** A peer is evicted after this much silence, which exceeds the longest request timeout. */
   peerSilentMsMax: LIMITS.requestTimeoutMsMax + 5_000,
-  /** How often silent peers are looked for. */
+  /** The interval between evictions. */
   sweepIntervalMs: 5_000,
-  /** Peers that are remembered; bounds what a stream of made-up senders can cost. */
+  /** Bounds the memory that frames with arbitrary sender addresses can consume. */
   peersMax: 65_536,
   addressCharsMax: 128,
   incarnationCharsMax: 64,
-  /** One slot of the timer wheel that ends requests. */
+  /** The resolution of request timeouts. */
   timerSlotMs: 16,
-  /** Frames leave in one message where they come to no more than this together: what is larger gains nothing, and would hold up requests. */
+  /** The largest total size of two frames in one message. Joining larger frames gains nothing and delays requests. */
   joinedBytesMax: 64 * KiB,
-  /** The least frame size that a broker may force on us. */
+  /** The smallest frame size used, regardless of the broker's payload limit. */
   frameBytesMin: 1024,
 } as const

@@ -1,21 +1,21 @@
 /**
- * Reads the few msgpack types that frames consist of, one value after the other, without building objects for what it skips over.
- * It is no general decoder: nested values, floats, maps, negative numbers and extensions are failures here, on purpose (see `frame.ts`).
- * A failure is remembered, not thrown: the reader looks at `failed` once per entry.
+ * A sequential reader for the msgpack types used in frames. It deliberately rejects nested values, floats, maps,
+ * negative numbers and extensions (see `frame.ts`). Errors set `failed` instead of throwing, and the caller checks it
+ * once per entry.
  */
 import { EMPTY_BYTES, joinWords } from '../base/index.ts'
 
-/** So many texts that were read last are known. */
+/** The size of the string cache. */
 const KNOWN_MAX = 8
 
 export class MsgpackReader {
-  /** Set by the first value that is not what was asked for; everything read after it is void. */
+  /** Set by the first unexpected value. All later results are invalid. */
   failed = false
   #bytes = EMPTY_BYTES
-  /** Of `#bytes`, whose getter is a call into the runtime. */
+  /** Caches `#bytes.buffer`, whose getter is a runtime call. */
   #memory = EMPTY_BYTES.buffer
   #position = 0
-  /** Nearly every frame begins with the texts of one before it, and those need not be made anew. */
+  /** Recent strings. Most frames repeat an earlier address and incarnation. */
   readonly #known: string[] = []
   #made = 0
 
@@ -26,7 +26,7 @@ export class MsgpackReader {
     this.#position = from
   }
 
-  /** Where the next value begins. */
+  /** The offset of the next value. */
   get position(): number {
     return this.#position
   }
@@ -35,7 +35,7 @@ export class MsgpackReader {
     return this.#position === this.#bytes.length
   }
 
-  /** The number of values of an array whose head comes next. A count that these bytes cannot hold is a failure. */
+  /** Reads an array header and returns the length. Fails if the remaining bytes cannot hold that many values. */
   array(): number {
     const head = this.#byte()
     let count = 0
@@ -47,7 +47,7 @@ export class MsgpackReader {
     return this.failed ? 0 : count
   }
 
-  /** A whole number from 0 to 2^53 - 1. */
+  /** Reads an integer from 0 to 2^53 - 1. */
   uint(): number {
     const head = this.#byte()
     if (head < 0x80) return head
@@ -70,7 +70,7 @@ export class MsgpackReader {
     }
   }
 
-  /** A view of the bytes of a bin. */
+  /** Reads a bin as a view of the input. */
   bin(): Uint8Array {
     const head = this.#byte()
     let length = 0
@@ -81,7 +81,7 @@ export class MsgpackReader {
     return this.#take(length)
   }
 
-  /** A str of printable ASCII; anything else is a failure, because our addresses and incarnations are nothing else. */
+  /** Reads a str, which must be printable ASCII like all addresses and incarnations. */
   text(charsMax: number): string {
     const head = this.#byte()
     let length = 0
@@ -97,7 +97,7 @@ export class MsgpackReader {
   }
 
   #isAt(start: number, text: string): boolean {
-    // From the end: what tells two of our texts apart stands there more often.
+    // Compare backwards, because addresses usually differ at the end.
     for (let i = text.length - 1; i >= 0; i--) if (text.charCodeAt(i) !== this.#bytes[start + i]) return false
     return true
   }
@@ -136,7 +136,7 @@ export class MsgpackReader {
     }
     const start = this.#bytes.byteOffset + this.#position
     this.#position += length
-    // A plain Uint8Array also where the wire hands us Buffers, so that every adapter delivers the same kind of bytes.
+    // Return a plain Uint8Array even for Buffer input, so that all adapters deliver the same type.
     return new Uint8Array(this.#memory, start, length)
   }
 }

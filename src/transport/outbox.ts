@@ -1,6 +1,6 @@
 /**
- * What waits to go to one peer on one channel: messages in order, already laid out as the arrays of frames, none larger than the broker
- * takes. A message too large for a frame is cut here. It knows nothing of credits, connections or time; `Stream` decides what leaves.
+ * The send queue for one peer and channel. Messages are stored in order as frame arrays within the broker's payload
+ * limit, and larger messages are fragmented. `Stream` applies flow control.
  */
 import { shorten } from '../base/index.ts'
 import type { Channel } from './channels.ts'
@@ -18,7 +18,7 @@ import {
   REQUEST_ENTRY,
 } from './frame.ts'
 
-/** One frame to be. Its header is completed when it leaves. */
+/** A queued frame. Its header is completed when it is sent. */
 export interface OutgoingFrame {
   /** Frames of an outbox are numbered from 1. */
   number: number
@@ -33,12 +33,12 @@ export interface OutboxIdentity {
   readonly session: number
 }
 
-/** Says of each queued message, its fragments included, whether it stays. */
+/** Returns whether to keep a queued message and its fragments. */
 export type KeepMessage = (kind: MessageKind, id: number) => boolean
 
 export class Outbox {
   readonly channel: Channel
-  /** A request ended while it was queued here; it must be filtered out before anything leaves. */
+  /** A queued request has already failed and must be removed before anything is sent. */
   hasEndedRequests = false
   readonly #identity: OutboxIdentity
   /** Full frames, oldest first. */
@@ -59,7 +59,7 @@ export class Outbox {
     return this.#queuedBytes
   }
 
-  /** The number of the youngest frame that left: a message whose frame number is larger is still here. */
+  /** The number of the last frame sent. Messages with a higher frame number are still queued. */
   get lastTaken(): number {
     return this.#lastTaken
   }
@@ -68,7 +68,7 @@ export class Outbox {
     return this.#sealed.length > 0
   }
 
-  /** Appends a message; answers the number of the frame without which it cannot be read. */
+  /** Appends a message and returns the number of its last frame. */
   append(kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array, frameBytesMax: number): number {
     const room = frameBytesMax - HEADER_BYTES - ENTRY_BYTES
     if (body.length > room) return this.#appendFragments(kind, id, timeoutMs, body, room)
@@ -79,7 +79,7 @@ export class Outbox {
     return frame.number
   }
 
-  /** The oldest frame, or undefined when nothing waits. */
+  /** The oldest frame, or undefined if the queue is empty. */
   oldest(): OutgoingFrame | undefined {
     return this.#sealed[0] ?? (this.#open.bytes > 0 ? this.#open : undefined)
   }
@@ -98,7 +98,7 @@ export class Outbox {
     this.#spare = frame
   }
 
-  /** Removes from all frames what `keep` refuses. */
+  /** Removes the messages that `keep` rejects. */
   filter(keep: KeepMessage): void {
     for (const frame of this.#sealed) this.#queuedBytes -= filterFrame(frame, keep)
     this.#queuedBytes -= filterFrame(this.#open, keep)
@@ -109,8 +109,7 @@ export class Outbox {
 
   #appendFragments(kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array, room: number): number {
     let number = 0
-    // Items have no id of their own, but fragments need one: with the end of one message and the beginning of the next lost, what remains
-    // would fit together.
+    // Fragmented items need an id. Without it, losing the end of one and the start of the next could join the remains.
     const messageId = kind === ITEM ? ++this.#cutItems : id
     for (let offset = 0; offset < body.length; offset += room) {
       const chunk = body.subarray(offset, offset + room)
@@ -122,7 +121,7 @@ export class Outbox {
     return number
   }
 
-  /** The frame that takes `bytes` more; they are counted at once. */
+  /** Reserves `bytes` in a frame with enough room and returns that frame. */
   #frameFor(bytes: number, frameBytesMax: number): OutgoingFrame {
     if (this.#open.bytes > 0 && HEADER_BYTES + this.#open.bytes + bytes > frameBytesMax) {
       this.#sealed.push(this.#open)
@@ -144,12 +143,12 @@ export class Outbox {
   }
 }
 
-/** The header of a frame from us; what depends on the stream is still 0. */
+/** A frame header whose per-stream fields are still 0. */
 export function frameHeader({ address, incarnation, session }: OutboxIdentity): unknown[] {
   return [FRAME_VERSION, address, incarnation, session, 0, 0, 0]
 }
 
-/** Removes from `frame` the messages that `keep` refuses; answers how many bytes of credit they would have cost. */
+/** Removes the messages that `keep` rejects and returns their cost in credit. */
 export function filterFrame(frame: OutgoingFrame, keep: KeepMessage): number {
   const { values } = frame
   const bytesBefore = frame.bytes

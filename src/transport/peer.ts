@@ -1,6 +1,6 @@
 /**
- * One process that this one talks with, by its address: which instance of it is known, and its streams. Created when something is first
- * sent to it or heard of it, forgotten when it was silent for long. Decides only which instance is heard where several speak.
+ * A remote address with its current instance and its streams. It is created on first contact and evicted after a long
+ * silence.
  */
 
 import { assert } from '../base/index.ts'
@@ -10,13 +10,13 @@ import { TRANSPORT_LIMITS } from './limits.ts'
 import { Outbox, type OutboxIdentity, type OutgoingFrame } from './outbox.ts'
 import { sessionStamp } from './session.ts'
 
-/** Instances of a peer that are remembered after it was started again: one that crashes in a loop has had as many within a minute at most. */
+/** The number of earlier instances to remember; enough for a minute of crash looping. */
 const FORMER_SESSIONS_MAX = 32
 
-/** Whether another instance takes the place of the one that is heard: at once, only when that one has gone, or never. */
+/** When another instance replaces the current one: immediately, after the current one is gone, or never. */
 export type Admission = 'now' | 'when-gone' | 'never'
 
-/** Where nobody knows better: the later one of two that can be compared, and any other that is new. */
+/** The default policy: the later instance wins, or the new one if the two cannot be ordered. */
 export function admitLater(present: number, session: number): Admission {
   return sessionStamp(present) === undefined || sessionStamp(session) === undefined || session > present
     ? 'now'
@@ -26,21 +26,21 @@ export function admitLater(present: number, session: number): Admission {
 export class Peer {
   readonly address: string
   #session = 0
-  /** When the present instance was first heard. */
+  /** When the first frame of the current instance arrived. */
   #begunMs = 0
   readonly #former: number[] = []
-  /** When a frame of it came last, or when it was first sent something. */
+  /** When the last frame arrived, or when the peer was created. */
   heardMs: number
-  /** Requests of it that were handed on and are not answered yet. */
+  /** Delivered requests from this peer that have no response yet. */
   owedAnswers = 0
-  /** Somebody here sent it a request, or would have: then it is worth learning when it is back. */
+  /** A local caller has used or checked this peer, so it is probed while absent. */
   isWanted = false
   /**
-   * `silent`: asked for a sign of life in vain. `left`: its present instance said goodbye. Both end when it is heard of again, the latter only
+   * `silent`: probes were unanswered; cleared when the peer responds. `left`: the instance sent a goodbye; cleared only
    * by another instance.
    */
   absence: 'none' | 'silent' | 'left' = 'none'
-  /** Its present instance reads two frames in one message. */
+  /** The current instance accepts two frames in one message. */
   readsJoined = false
   readonly #streams: (Stream | undefined)[] = CHANNELS.map(() => undefined)
 
@@ -49,12 +49,12 @@ export class Peer {
     this.heardMs = nowMs
   }
 
-  /** The instance that is heard; 0 when none was. */
+  /** The current instance; 0 before the first frame. */
   get session(): number {
     return this.#session
   }
 
-  /** Another instance is heard from now on. */
+  /** Makes `session` the current instance. */
   begin(session: number, nowMs: number): void {
     if (this.#session !== 0) this.#former.push(this.#session)
     if (this.#former.length > FORMER_SESSIONS_MAX) this.#former.shift()
@@ -64,14 +64,16 @@ export class Peer {
   }
 
   /**
-   * Whether a frame of `session`, which is not the present instance, makes it that. What comes of a former one was most likely under way for long, and may have
-   * come before. But one that goes on speaking after its successor has gone was cut off by a process that had no right to its address.
+   * Whether a frame from another `session` makes it the current instance. A frame from a former instance is usually
+   * delayed or duplicated. If that instance keeps sending after its successor is gone, however, the successor had no
+   * right to the address.
    */
   admits(session: number, admission: Admission, nowMs: number): boolean {
     if (admission === 'never') return false
     if (this.#session === 0) return true
     const isFormer = this.#former.includes(session)
-    // Of one with a stamp it is known that it is the later one; of others only that they are new, which is not enough where the present one has a stamp.
+    // An admitted session with a directory generation is known to be later. A random session is only known to be new,
+    // which is not enough to replace one with a generation.
     const isLater = sessionStamp(session) !== undefined || (!isFormer && sessionStamp(this.#session) === undefined)
     if (admission === 'now' && isLater) return true
     const isGone = this.absence === 'left' || nowMs - this.heardMs >= TRANSPORT_LIMITS.instanceSilentMs
@@ -86,19 +88,17 @@ export class Peer {
     this.#streams[stream.channel] = stream
   }
 
-  /** Those that exist. */
   streams(): Stream[] {
     return this.#streams.filter((stream) => stream !== undefined)
   }
 }
 
 /**
- * What this process and one peer have on one channel, both ways: the outbox with the credit to empty it, and how far the peer's stream
- * was received. Only this file moves the counters. It does not send: `FrameTransport` asks what may leave and tells what came.
+ * Both directions of one channel to one peer: the outbox, the send credit and the receive position.
  *
- * Credit. A sender counts the bytes it has put on a stream (`sent`), a receiver says how far that count may grow (`granted`). Both are
- * cumulative and every frame carries both, so a lost frame costs nothing that the next one does not bring back. A sender without credit
- * asks again from time to time; that answers the loss of the last grant, and of all that would have caused a new one.
+ * Flow control is credit-based. The sender counts the bytes it has sent (`sent`), and the receiver sets an upper bound
+ * (`granted`). Both counters are cumulative and included in every frame, so the next frame repairs a lost one. A sender
+ * without credit probes periodically, in case the last grant, or the frames that would have triggered it, were lost.
  */
 export class Stream {
   readonly peer: Peer
@@ -106,26 +106,28 @@ export class Stream {
   readonly outbox: Outbox
   readonly assembly: Assembly
   readonly subject: string
-  /** It is in the list of streams that the next flush looks at. */
+  /** Queued for the next flush. */
   isDirty = false
-  /** Something waits for credit, since `blockedSinceMs`. */
+  /** Waiting for credit since `blockedSinceMs`. */
   isBlocked = false
   blockedSinceMs = 0
-  /** The peer should hear how far it may send, soon. */
+  /** The next flush must send a grant. */
   isGrantDue = false
-  /** When a frame came on this stream last. */
+  /** When the last frame arrived on this stream. */
   heardMs = Number.NEGATIVE_INFINITY
-  /** How often the peer was asked for a sign of life since. */
+  /** Probes sent since then. */
   unansweredProbes = 0
-  /** Before this moment something that the peer had sent may have been lost on the way. */
+  /** Frames from the peer may have been lost before this time. */
   gapMs = Number.NEGATIVE_INFINITY
   #sent: number
   #granted: number
-  /** `sent` of the peer's youngest frame; undefined before the first of its session. */
+  /** `sent` of the peer's latest frame; undefined before the first frame of its session. */
   #received: number | undefined
   #grantTold = 0
 
-  /** `sentBefore`: at least what an earlier stream to the same address had reached, because the peer may remember that one. */
+  /**
+   * `sentBefore` must be at least the count of any evicted stream to this address, because the peer may remember it.
+   */
   constructor(
     peer: Peer,
     channel: Channel,
@@ -151,31 +153,31 @@ export class Stream {
     return this.#sent + frame.bytes <= this.#granted
   }
 
-  /** `frame` leaves: pays for it and answers what the header says. */
+  /** Consumes credit for `frame` and returns `sent` for its header. */
   pay(frame: OutgoingFrame): number {
     this.#sent += frame.bytes
     if (this.#sent > this.#granted) assert(false, `sent ${this.#sent} bytes of ${this.#granted} granted`)
     return this.#sent
   }
 
-  /** What the peer may send, for the next frame to it; 0 before anything came. */
+  /** Returns the grant for the next outgoing frame; 0 until a frame has arrived. */
   tellGrant(windowBytes: number): number {
     this.isGrantDue = false
     if (this.#received === undefined) return 0
-    // A grant that was given is never taken back: the peer may have used it.
+    // A grant is never reduced, because the peer may have used it.
     this.#grantTold = Math.max(this.#grantTold, this.#received + windowBytes)
     return this.#grantTold
   }
 
-  /** The peer grants. True when that ends a lack of credit. */
+  /** Applies a grant from the peer. Returns true if the stream was waiting for it. */
   takeGrant(grant: number): boolean {
     if (grant <= this.#granted) return false
-    // No honest receiver grants more than a window; the bound keeps a broken one from switching flow control off.
+    // Cap the grant at one window, so that a faulty receiver cannot disable flow control.
     this.#granted = Math.min(grant, this.#sent + TRANSPORT_LIMITS.windowBytesMax)
     return this.isBlocked
   }
 
-  /** A frame with entries of `cost` came. False when it came before, or a younger one did: then it is not to be delivered. */
+  /** Records a received frame. Returns false if it is a duplicate or out of order and must be dropped. */
   receive(sent: number, cost: number, windowBytes: number, nowMs: number): boolean {
     if (this.#received !== undefined && sent <= this.#received) return false
     if ((this.#received ?? 0) + cost !== sent) this.gapMs = nowMs
@@ -183,19 +185,19 @@ export class Stream {
     return true
   }
 
-  /** The peer asks for a grant and says what it has sent: what did not come yet never will. */
+  /** Handles a probe. Bytes below its `sent` that have not arrived are lost. */
   receiveProbe(sent: number, windowBytes: number, nowMs: number): void {
     this.noteGap(sent, nowMs)
     if (this.#received === undefined || sent > this.#received) this.#moveReceived(sent, windowBytes)
     this.isGrantDue = true
   }
 
-  /** The peer says what it has sent in all: if that is more than came, something was lost. */
+  /** Records a gap if the peer has sent more than has arrived. */
   noteGap(sent: number, nowMs: number): void {
     if (sent > (this.#received ?? 0)) this.gapMs = nowMs
   }
 
-  /** The peer is another process now: what it was sent is lost, and what it sends counts from elsewhere. */
+  /** Resets the counters for a new instance of the peer. */
   restart(): void {
     this.#granted = this.#sent + TRANSPORT_LIMITS.initialCreditBytes
     this.#received = undefined
@@ -205,13 +207,13 @@ export class Stream {
     this.assembly.drop()
   }
 
-  /** Nothing would be missed if this stream were forgotten. */
+  /** Whether the stream can be evicted without loss. */
   get isIdle(): boolean {
     return this.outbox.queuedBytes === 0 && !this.isDirty && !this.isBlocked && !this.assembly.isActive
   }
 
   #moveReceived(sent: number, windowBytes: number): void {
-    // Of a new session, grant as soon as possible: the peer knows only the initial credit.
+    // Grant immediately in a new session, where the peer has only the initial credit.
     const isNew = this.#received === undefined
     this.#received = sent
     if (isNew || sent + windowBytes - this.#grantTold >= windowBytes / 4) this.isGrantDue = true

@@ -1,7 +1,4 @@
-/**
- * The peers that a transport remembers, and what all of them share: the budget that bounds what they may have under way to us, the
- * subjects, and the counter from which a forgotten peer's streams go on. Sends nothing.
- */
+/** The peer table, with the receive and reassembly budgets that all peers share. */
 import { assert, type Clock } from '../base/index.ts'
 import { AssemblyBudget } from './assembly.ts'
 import { CHANNELS, type Channel } from './channels.ts'
@@ -17,7 +14,9 @@ export class Peers {
   readonly #peers = new Map<string, Peer>()
   /** Streams per channel; they share the channel's receive budget. */
   readonly #streamCounts: number[] = CHANNELS.map(() => 0)
-  /** No stream of a forgotten peer had sent more than this. New ones begin here, so their peer never sees a counter go back. */
+  /**
+   * The highest `sent` of any evicted stream. New streams start here, so that a peer never sees the counter decrease.
+   */
   #sentByForgotten = 0
 
   constructor(clusterId: string, identity: OutboxIdentity) {
@@ -37,7 +36,7 @@ export class Peers {
     return this.#peers.get(address)
   }
 
-  /** The stream to an address that our own side chose. An address that is none is the caller's mistake. */
+  /** Returns or creates an outgoing stream. The caller must pass a valid address. */
   streamTo(address: string, channel: Channel, clock: Clock): Stream {
     const peer = this.#peers.get(address)
     const stream = peer?.stream(channel)
@@ -46,7 +45,7 @@ export class Peers {
     return this.#addStream(peer ?? this.#add(address, clock.nowMs()), channel)
   }
 
-  /** The stream of a sender we were told of, or undefined when that cannot be one, or when there are too many. */
+  /** Returns or creates the stream of a received frame; undefined if the address is invalid or the table is full. */
   streamFrom(address: string, channel: Channel, nowMs: number): Stream | undefined {
     let peer = this.#peers.get(address)
     if (peer === undefined) {
@@ -56,13 +55,13 @@ export class Peers {
     return peer.stream(channel) ?? this.#addStream(peer, channel)
   }
 
-  /** What one peer may have under way to us on a channel. */
+  /** The receive window per peer on a channel. */
   windowBytes(channel: Channel): number {
     const share = Math.floor(TRANSPORT_LIMITS.receiveBudgetBytes / Math.max(1, this.#streamCounts[channel] as number))
     return Math.min(TRANSPORT_LIMITS.windowBytesMax, Math.max(TRANSPORT_LIMITS.windowBytesMin, share))
   }
 
-  /** Forgets those that are idle and were silent for long. */
+  /** Evicts idle peers after a long silence. */
   forgetSilent(nowMs: number): void {
     for (const peer of this.#peers.values()) {
       if (nowMs - peer.heardMs <= TRANSPORT_LIMITS.peerSilentMsMax) continue

@@ -1,7 +1,7 @@
 /**
- * The requests of this process that have no answer yet. A request's id is its place in a table and the generation of that place, so an
- * answer finds its request without a search, and a late or repeated one finds that the generation has passed. Ids mean something only
- * together with the transport's session. One timer wheel serves all deadlines; the timer itself is the owner's.
+ * Outgoing requests that await a response. An id encodes a table slot and its generation, so a lookup takes constant
+ * time and rejects late or duplicate responses. Ids are valid only within the transport's session. One timer wheel
+ * tracks all deadlines, and the owner runs the timer.
  */
 import { assert, LIMITS } from '../base/index.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
@@ -16,7 +16,7 @@ const PLACES = LIMITS.inflightRequestsMax
 class Place {
   generation = 1
   done: RequestDone | undefined
-  /** Where the request was queued and in which frame: tells whether it has left. */
+  /** The stream and frame number determine whether the request has been sent. */
   stream: Stream | undefined
   openedMs = 0
   frameNumber = 0
@@ -32,7 +32,7 @@ export class PendingRequests {
     return this.#wheel.size
   }
 
-  /** The id of a new request, or undefined when there are as many as may be. */
+  /** Returns the id of a new request, or undefined if the table is full. */
   open(nowMs: number, timeoutMs: number, done: RequestDone): number | undefined {
     const index = this.#free.pop() ?? this.#places.length
     if (index === PLACES) return undefined
@@ -44,7 +44,7 @@ export class PendingRequests {
     return place.generation * PLACES + index
   }
 
-  /** Notes where the request waits to leave. */
+  /** Records where the request is queued. */
   queued(id: number, stream: Stream, frameNumber: number): void {
     const place = this.#at(id % PLACES)
     place.stream = stream
@@ -56,7 +56,7 @@ export class PendingRequests {
     return place !== undefined && place.done !== undefined && place.generation === Math.floor(id / PLACES)
   }
 
-  /** Ends request `id`. False when it has ended before. */
+  /** Completes request `id`. Returns false if it has already completed. */
   settle(id: number, answer: Uint8Array | RequestFailure): boolean {
     if (!this.has(id)) return false
     const index = id % PLACES
@@ -65,17 +65,17 @@ export class PendingRequests {
     return true
   }
 
-  /** Ends all whose time has come. */
+  /** Fails the requests whose deadline has passed. */
   advance(nowMs: number): void {
     this.#wheel.advance(nowMs, this.#onDue)
   }
 
-  /** No request's time comes before this. */
+  /** A lower bound on the next deadline. */
   nextDueMs(): number {
     return this.#wheel.nextMs()
   }
 
-  /** The streams on which somebody waits for an answer, each with the times of its oldest and its newest request. */
+  /** Returns the streams with pending requests, with the start times of the oldest and newest. */
   waiting(): Map<Stream, { oldestMs: number; newestMs: number }> {
     const waits = new Map<Stream, { oldestMs: number; newestMs: number }>()
     for (const { done, stream, openedMs } of this.#places) {
@@ -88,7 +88,7 @@ export class PendingRequests {
     return waits
   }
 
-  /** Ends every request on a stream, as if its time had come. */
+  /** Fails every request on a stream as if it had timed out. */
   expireOn(stream: Stream): void {
     for (const [index, place] of this.#places.entries()) {
       if (place.done === undefined || place.stream !== stream) continue
@@ -97,7 +97,7 @@ export class PendingRequests {
     }
   }
 
-  /** The process that took the requests of a stream is gone: they end without an answer. Those that have not left may go to its successor. */
+  /** Fails the requests sent to an instance that is gone. Unsent requests remain queued for its successor. */
   expireSentOn(stream: Stream): void {
     for (const [index, place] of this.#places.entries()) {
       if (place.done === undefined || place.stream !== stream || stream.outbox.lastTaken < place.frameNumber) continue
@@ -111,8 +111,8 @@ export class PendingRequests {
   }
 
   /**
-   * The peer of a stream said goodbye: its requests end. Those that have not left and, where `isComplete`, those of which no answer can have been
-   * lost (they were sent after `gapMs`) certainly did nothing.
+   * Fails the requests to a peer that sent a goodbye. A request had no effect if it was never sent, or if the peer
+   * responded to everything it received (`isComplete`) and no response can have been lost (it started after `gapMs`).
    */
   endOn(stream: Stream, isComplete: boolean, gapMs: number): void {
     for (const [index, place] of this.#places.entries()) {
@@ -127,7 +127,7 @@ export class PendingRequests {
   #expire(index: number): void {
     const { stream, frameNumber } = this.#at(index)
     if (stream !== undefined && stream.outbox.lastTaken < frameNumber) {
-      // It must not leave after its asker was told that it did not.
+      // The request must never be sent after failing with `not-sent`.
       stream.outbox.hasEndedRequests = true
       this.#finish(index, 'not-sent')
     } else {
@@ -138,7 +138,7 @@ export class PendingRequests {
   #finish(index: number, answer: Uint8Array | RequestFailure): void {
     const place = this.#at(index)
     const { done } = place
-    if (done === undefined) assert(false, `request place ${index} ends twice`)
+    if (done === undefined) assert(false, `request slot ${index} completed twice`)
     place.done = undefined
     place.stream = undefined
     place.generation++
@@ -148,7 +148,7 @@ export class PendingRequests {
 
   #at(index: number): Place {
     const place = this.#places[index]
-    if (place === undefined) assert(false, `request place ${index} of ${this.#places.length}`)
+    if (place === undefined) assert(false, `request slot ${index} of ${this.#places.length}`)
     return place
   }
 }

@@ -1,7 +1,6 @@
-/** One request of a peer, until it is answered. It remembers which instance asked, so that no other ever gets the answer. */
+/** An incoming request. It records the sender's session, so that no other instance receives the response. */
 import type { IncomingRequest, PeerAddress } from './transport.ts'
 
-/** The side that sends answers. */
 export interface Answerer {
   answer(to: PeerAddress, session: number, id: number, body: Uint8Array): void
 }

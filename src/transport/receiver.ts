@@ -1,6 +1,6 @@
 /**
- * The receiving half of a transport: reads frames, tells the streams what they say, and hands what is new to the handlers, in order and at
- * most once. What is no frame is counted and forgotten. It sends nothing itself: it marks streams that owe the peer a word.
+ * The receiving half of a transport. It decodes frames, updates the streams and delivers messages in order, at most
+ * once. Malformed frames are counted and dropped. Streams that owe a grant are marked for the next flush.
  */
 import { type Clock, unreachable } from '../base/index.ts'
 import { type Channel, channelName, RAFT, REQUEST } from './channels.ts'
@@ -15,12 +15,12 @@ import { type Answerer, ReceivedRequest } from './received-request.ts'
 import type { Sender } from './sender.ts'
 import type { TransportHandlers } from './transport.ts'
 
-/** Judges an instance of a peer that is heard beside, or after, another one. */
+/** Decides whether an instance of a peer replaces the current one. */
 export type Admit = (address: string, incarnation: string, session: number) => Admission
 
 export class Receiver {
   handlers: TransportHandlers | undefined
-  /** Streams on which a message in fragments is under way. */
+  /** Streams with an incomplete fragmented message. */
   readonly assembling = new Set<Stream>()
   readonly #identity: OutboxIdentity
   readonly #clock: Clock
@@ -29,7 +29,7 @@ export class Receiver {
   readonly #sender: Sender
   readonly #counters: Counters
   readonly #answerer: Answerer
-  /** Told of frames of another version. */
+  /** Called for frames of an unknown version. */
   readonly #strange: (version: number, nowMs: number) => void
   readonly #admit: Admit | undefined
   readonly #reader = new FrameReader()
@@ -61,7 +61,7 @@ export class Receiver {
     if (end < bytes.length) this.#receiveFrame(REQUEST, bytes, end)
   }
 
-  /** Answers where the next frame of the message begins: at its end when there can be none. */
+  /** Returns the offset of the next frame, or the message length if there is none. */
   #receiveFrame(channel: Channel, bytes: Uint8Array, from: number): number {
     const nowMs = this.#clock.nowMs()
     const reader = this.#reader
@@ -79,7 +79,7 @@ export class Receiver {
     return end
   }
 
-  /** The reader has a frame of this stream. */
+  /** Processes the frame that the reader has just decoded. */
   #hear(stream: Stream, nowMs: number): void {
     const reader = this.#reader
     const { channel } = stream
@@ -96,7 +96,7 @@ export class Receiver {
     stream.heardMs = nowMs
     stream.unansweredProbes = 0
     if (peer.session !== session) this.#meet(stream, session, nowMs)
-    // What came the other ways does not say that requests get through.
+    // Traffic on other channels does not prove that requests get through.
     if (channel === REQUEST && peer.absence === 'silent') peer.absence = 'none'
     if (reader.toSession === this.#identity.session && stream.takeGrant(reader.grant)) this.#sender.touch(stream)
     const windowBytes = this.#peers.windowBytes(channel)
@@ -109,7 +109,7 @@ export class Receiver {
     if (goodbye !== 'none') this.#partFrom(stream, sent, goodbye === 'complete', nowMs)
   }
 
-  /** The peer ends in order: what was asked of it and is not answered by now never will be. */
+  /** Handles a goodbye: pending requests to this peer will get no response. */
   #partFrom(stream: Stream, sent: number, isComplete: boolean, nowMs: number): void {
     const { peer } = stream
     peer.absence = 'left'
@@ -122,7 +122,7 @@ export class Receiver {
     this.#pending.endOn(stream, isComplete, stream.gapMs)
   }
 
-  /** The peer is heard of for the first time, or it is another process than before. */
+  /** Handles the first frame of a new peer or instance. */
   #meet(stream: Stream, session: number, nowMs: number): void {
     const { peer } = stream
     const isAnother = peer.session !== 0
@@ -134,7 +134,7 @@ export class Receiver {
       each.restart()
       this.#pending.expireSentOn(each)
       this.assembling.delete(each)
-      // Answers are for the process that asked, and what Raft had to say it says anew to a restarted store.
+      // Responses belong to the old instance, and Raft retransmits to a restarted store.
       this.#sender.dropForLostPeer(each, true)
     }
   }
@@ -143,7 +143,7 @@ export class Receiver {
     const { count, kinds, wholes, ids, timeouts, places, bodies, from, incarnation } = this.#reader
     const items: Uint8Array[] = []
     const requests: ReceivedRequest[] = []
-    // Nothing is called back before the frame is read to its end: what a handler does must not meet a half-read frame.
+    // Collect everything before invoking callbacks, which could otherwise observe a partly processed frame.
     const replyIds: number[] = []
     const replyBodies: Uint8Array[] = []
     const takesReplies = this.#reader.toSession === this.#identity.session

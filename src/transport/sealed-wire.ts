@@ -1,11 +1,11 @@
 /**
- * A wire whose frames carry the cluster's key: seals what leaves and hands on only what is sealed. Put around the wires of an adapter by `FrameTransport`, where
- * a key is configured; nothing else knows of it.
+ * Wraps a wire to sign outgoing frames and verify incoming ones. `FrameTransport` uses it if a cluster key is
+ * configured.
  */
 import { type FrameSeal, SEAL_BYTES } from './frame-seal.ts'
 import type { Wire } from './wire.ts'
 
-/** In the same order; channels that share a wire share the sealed one too. `refused` is called for each frame that is not believed. */
+/** Preserves the order and the sharing of wires. `refused` is called for each frame that fails verification. */
 export function sealWires(wires: readonly Wire[], seal: FrameSeal, refused: () => void): Wire[] {
   const sealed = new Map<Wire, Wire>()
   for (const wire of wires) if (!sealed.has(wire)) sealed.set(wire, new SealedWire(wire, seal, refused))

@@ -1,6 +1,6 @@
 /**
- * The sending half of a transport: which streams have something to say this turn, what of it may leave, and how it leaves. One frame per
- * stream and turn, more only when it does not fit. What may be said to whom is decided above; this file loses nothing silently.
+ * The sending half of a transport. It batches messages into one frame per stream and turn, or more if they do not fit,
+ * and applies backpressure from flow control. Every dropped message is counted or reported to its caller.
  */
 import { type Clock, LIMITS, type Timer, unreachable } from '../base/index.ts'
 import { type Channel, RAFT, REQUEST } from './channels.ts'
@@ -57,7 +57,7 @@ export class Sender {
     return this.#wire(channel).isOpen
   }
 
-  /** Whether `body` can wait for its turn. */
+  /** Whether `body` fits the message and queue limits. */
   hasRoom(stream: Stream, body: Uint8Array): boolean {
     return (
       body.length <= LIMITS.messageBytesMax &&
@@ -65,19 +65,19 @@ export class Sender {
     )
   }
 
-  /** Queues a message; answers the number of the frame it leaves with. */
+  /** Queues a message and returns the number of its last frame. */
   append(stream: Stream, kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array): number {
     const { outbox } = stream
     const payloadBytesMax = this.#wire(stream.channel).payloadBytesMax
     const frameBytesMax = Math.max(TRANSPORT_LIMITS.frameBytesMin, Math.min(LIMITS.frameBytesMax, payloadBytesMax))
     const frameNumber = outbox.append(kind, id, timeoutMs, body, frameBytesMax)
     this.touch(stream)
-    // More than a frame's worth in one turn need not pile up until its end.
+    // Full frames need not wait for the end of the turn.
     if (outbox.hasFullFrames && !stream.isBlocked) this.#sendFullFrames(stream)
     return frameNumber
   }
 
-  /** Has `stream` looked at by the next flush. */
+  /** Includes `stream` in the next flush. */
   touch(stream: Stream): void {
     if (stream.isDirty) return
     stream.isDirty = true
@@ -110,29 +110,32 @@ export class Sender {
     }
   }
 
-  /** A frame without messages: it tells the peer its grant and how far we are, and asks for ours. */
+  /** Sends an empty frame that carries our counters and requests a grant. */
   probe(stream: Stream): void {
     this.#publish(stream, [...frameHeader(this.#identity), PROBE], stream.sent)
   }
 
-  /** The bytes of a frame that belongs to no stream and asks its receiver for a sign of life. */
+  /** Encodes a probe that belongs to no stream. */
   question(): Uint8Array {
     return Buffer.from(this.#writer.write([...frameHeader(this.#identity), PROBE]))
   }
 
-  /** A last frame: no more will come, and whether all that the peer asked was answered. Its `sent` lets the peer see whether answers were lost. */
+  /**
+   * Sends the final frame, which states whether every request got a response. Its `sent` lets the peer detect lost
+   * responses.
+   */
   sayGoodbye(stream: Stream): void {
     const isComplete = stream.peer.owedAnswers === 0 && stream.outbox.queuedBytes === 0
     this.#publish(stream, [...frameHeader(this.#identity), GOODBYE, isComplete ? 1 : 0], stream.sent)
   }
 
-  /** The connection of `stream` went: items and requests are not kept, answers wait for its return. */
+  /** After a disconnect, drops items and requests. Responses stay queued for the reconnect. */
   dropForLostConnection(stream: Stream): void {
     this.#drop(stream, true, false)
     if (stream.outbox.queuedBytes === 0) this.#unblock(stream)
   }
 
-  /** The process behind `stream` is gone or another one. Requests stay when it is another one, which may as well serve them. */
+  /** Drops the queue of a peer that is gone. With `keepRequests`, requests stay queued for its new instance. */
   dropForLostPeer(stream: Stream, keepRequests: boolean): void {
     this.#drop(stream, false, keepRequests)
     this.#unblock(stream)
@@ -146,7 +149,10 @@ export class Sender {
     for (const id of ended) this.#pending.settle(id, 'not-sent')
   }
 
-  /** Whether a message that cannot leave now stays; one that does not is counted, each queued fragment by itself. The ids of requests that end are added to `ended`. */
+  /**
+   * Whether to keep an unsendable message. Counts each dropped message or fragment, and adds failed request ids to
+   * `ended`.
+   */
   #keeps(kind: MessageKind, id: number, keepReplies: boolean, keepRequests: boolean, ended: number[]): boolean {
     switch (kind) {
       case ITEM:
@@ -168,7 +174,10 @@ export class Sender {
     this.blocked.delete(stream)
   }
 
-  /** Where both Raft and the requests have one frame for the peer, one message carries them: each costs three processes more than its bytes do. */
+  /**
+   * Joins a Raft frame and a request frame into one message. The per-message cost in the sender, broker and receiver
+   * exceeds the cost of the bytes.
+   */
   #sendJoined(stream: Stream): void {
     const { channel, peer } = stream
     if (channel !== RAFT && channel !== REQUEST) return
@@ -192,7 +201,7 @@ export class Sender {
     requests.outbox.recycle(second)
   }
 
-  /** What waits on the stream, if that is one frame and may leave. */
+  /** Returns the queued frame if it is the only one and has credit. */
   #onlyFrame(stream: Stream): OutgoingFrame | undefined {
     const { outbox } = stream
     if (!this.isOpen(stream.channel) || outbox.hasFullFrames) return undefined
@@ -237,7 +246,7 @@ export class Sender {
     stream.outbox.recycle(frame)
   }
 
-  /** The connection closed just now, or the broker takes less than it said: what was in the frame has not left. */
+  /** Handles a failed publish: the connection just closed, or the broker's payload limit shrank. */
   #lose(frame: OutgoingFrame): void {
     const ended: number[] = []
     filterFrame(frame, (kind, id) => this.#keeps(kind, id, false, false, ended))
@@ -258,7 +267,7 @@ export class Sender {
     return this.#leave(stream, this.#writer.write(values))
   }
 
-  /** Completes the header of a frame that leaves now. */
+  /** Fills in the per-stream header fields. */
   #head(stream: Stream, values: unknown[], sent: number): void {
     values[4] = stream.peer.session
     values[5] = sent

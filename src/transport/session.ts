@@ -1,18 +1,20 @@
 /**
- * The numbers by which processes under one address are told apart. Every frame carries its sender's.
+ * Session numbers distinguish instances that share an address. Every frame carries the sender's.
  *
- *   0                                  nobody
- *   1 to 2^52                          drawn by chance: clients, and stores of releases that had no stamps
- *   2^52 + stamp * 2^20 + chance       stores: `stamp` is that of their data directory when the process began, and only grows
+ * | value                          | meaning                                                        |
+ * |--------------------------------|----------------------------------------------------------------|
+ * | 0                              | none                                                           |
+ * | 1 to 2^52                      | random: clients, and stores of releases without generations    |
+ * | 2^52 + stamp * 2^20 + random   | stores; `stamp` is the directory generation at process start   |
  *
- * So a process that knows two numbers of one store knows which process came later, however its frames arrive. The chance tells apart two processes that began with copies
- * of one directory.
+ * The generation only increases, so a receiver can order two instances regardless of arrival order. The random part
+ * distinguishes instances started from copies of one directory.
  */
 import { assert, type Random } from '../base/index.ts'
 
 const STAMPED_FROM = 2 ** 52
 const CHANCE = 2 ** 20
-/** One more every few seconds is enough for centuries. */
+/** Lasts for centuries at one increment every few seconds. */
 export const STAMP_MAX = 2 ** 32 - 1
 
 export function chanceSession(random: Random): number {
@@ -20,11 +22,11 @@ export function chanceSession(random: Random): number {
 }
 
 export function stampedSession(stamp: number, random: Random): number {
-  assert(stamp >= 0 && stamp <= STAMP_MAX, `${stamp} is no stamp`)
+  assert(stamp >= 0 && stamp <= STAMP_MAX, `invalid directory generation ${stamp}`)
   return STAMPED_FROM + stamp * CHANCE + 1 + random.below(CHANCE - 1)
 }
 
-/** Undefined for one that was drawn by chance. */
+/** Returns the directory generation, or undefined for a random session. */
 export function sessionStamp(session: number): number | undefined {
   return session > STAMPED_FROM ? Math.floor((session - STAMPED_FROM) / CHANCE) : undefined
 }

@@ -1,6 +1,7 @@
 /**
- * Subjects: `flotilla.<clusterId>.<lane letter>.<address>`, one per listener and channel; `w` is for words, which belong to no stream, and `n` for notes of the broker. Ids become tokens of NATS subjects, so they
- * must not contain what has a meaning there. Operators grant permissions on `flotilla.<clusterId>.>`.
+ * Subjects have the form `flotilla.<clusterId>.<channel letter>.<address>`. The letter `w` is for broadcasts to an
+ * address, and `n` for no-responders replies. Ids must be valid NATS subject tokens. Operators grant permissions on
+ * `flotilla.<clusterId>.>`.
  */
 import { type Channel, channelLetter } from './channels.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
@@ -27,12 +28,12 @@ export function subjectOf(clusterId: string, channel: Channel, address: string):
   return `flotilla.${clusterId}.${channelLetter(channel)}.${address}`
 }
 
-/** Where `Transport.say` reaches all processes that have an address. */
+/** The subject on which `Transport.say` reaches all instances with an address. */
 export function wordSubjectOf(clusterId: string, address: string): string {
   return `flotilla.${clusterId}.w.${address}`
 }
 
-/** Where the broker tells a process that nobody listens to what it said. One for each question: several may be under way. */
+/** The reply subject for a no-responders status. It is unique per query, because queries can overlap. */
 export function noteSubjectOf(clusterId: string, address: string, question: number): string {
   return `flotilla.${clusterId}.n.${address}.${question}`
 }

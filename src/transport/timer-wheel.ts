@@ -1,7 +1,7 @@
 /**
- * Deadlines of many requests with one timer: a ring of slots, each a doubly linked list through flat arrays, so that arming and
- * disarming cost a few stores and no allocation. It knows neither clock nor requests: its owner says what time it is and gets the
- * indices that are due. Deadlines are rounded up to whole slots, so nothing is due early.
+ * A hashed timer wheel. Each slot is a doubly linked list in flat arrays, so arming and disarming allocate nothing. The
+ * owner supplies the time and receives the expired indices. Deadlines are rounded up to a slot, so no timer fires
+ * early.
  */
 import { assert } from '../base/index.ts'
 
@@ -15,11 +15,11 @@ export class TimerWheel {
   readonly #previous: Int32Array
   /** The tick at which an index is due, or NONE when it is not armed. */
   readonly #deadlines: Float64Array
-  /** Everything due at this tick or before was handed out. */
+  /** All timers up to this tick have fired. */
   #tick = 0
   #size = 0
 
-  /** `capacity`: indices are 0 to capacity - 1. `spanMs`: what most deadlines stay within; later ones only cost a little more. */
+  /** Indices range from 0 to `capacity - 1`. Delays longer than `spanMs` work but cost slightly more. */
   constructor(capacity: number, slotMs: number, spanMs: number) {
     this.#slotMs = slotMs
     this.#heads = new Int32Array(Math.ceil(spanMs / slotMs) + 2).fill(NONE)
@@ -32,7 +32,7 @@ export class TimerWheel {
     return this.#size
   }
 
-  /** Hands `index` out once `nowMs + delayMs` has come. */
+  /** Schedules `index` for `nowMs + delayMs`. */
   arm(index: number, nowMs: number, delayMs: number): void {
     if (this.#deadlines[index] !== NONE) assert(false, `timer ${index} is armed already`)
     if (this.#size === 0) this.#tick = Math.floor(nowMs / this.#slotMs)
@@ -60,7 +60,9 @@ export class TimerWheel {
     this.#size--
   }
 
-  /** When the next one may be due: never too late, and too early only where a deadline lies further ahead than the wheel is long. Infinite when none is armed. */
+  /**
+   * The next deadline, or Infinity if none is armed. It is never late, and early only for a delay longer than the span.
+   */
   nextMs(): number {
     if (this.#size === 0) return Number.POSITIVE_INFINITY
     let tick = this.#tick + 1
@@ -68,10 +70,10 @@ export class TimerWheel {
     return tick * this.#slotMs
   }
 
-  /** Disarms and hands out all that is due. `due` may arm and disarm. */
+  /** Disarms each expired timer and calls `due`, which may arm and disarm timers. */
   advance(nowMs: number, due: (index: number) => void): void {
     const target = Math.floor(nowMs / this.#slotMs)
-    // After a long pause one round meets every slot; more rounds would only meet them again.
+    // After a long pause, one revolution visits every slot.
     let tick = Math.max(this.#tick, target - this.#heads.length)
     this.#tick = Math.max(this.#tick, target)
     while (tick < target && this.#size > 0) {
@@ -84,7 +86,7 @@ export class TimerWheel {
     }
   }
 
-  /** Looked for anew each time, because the list may be another one after `due`. */
+  /** Searches from the head each time, because `due` may change the list. */
   #firstDue(slot: number, target: number): number {
     let index = this.#heads[slot] as number
     while (index !== NONE && (this.#deadlines[index] as number) > target) index = this.#next[index] as number

@@ -1,18 +1,18 @@
-/** What keeps a transport from being opened or a cluster from being found, with the cure in its message. Never carries secrets. */
+/** A failure to open a transport or discover a cluster. The message includes a hint and never contains secrets. */
 export type TransportErrorCode =
   /** A cluster id or an address that cannot be part of a subject. */
   | 'BAD_ID'
-  /** The broker does not accept our credentials. */
+  /** The broker rejected the credentials. */
   | 'AUTH_FAILED'
-  /** Options that contradict themselves, such as a seed that is none or a file that cannot be read. */
+  /** Invalid options, such as a malformed seed or an unreadable file. */
   | 'BAD_OPTIONS'
-  /** The broker and we do not agree on encryption. */
+  /** TLS negotiation failed. */
   | 'TLS_FAILED'
-  /** Nothing answers at the addresses of the broker. */
+  /** No broker is reachable. */
   | 'NO_BROKER'
-  /** A broker is there, but no store. */
+  /** The broker is reachable, but no store responded. */
   | 'NO_CLUSTER'
-  /** Stores of more than one cluster are there, and none was named. */
+  /** Several clusters responded, and no cluster id was given. */
   | 'SEVERAL_CLUSTERS'
 
 export class TransportError extends Error {

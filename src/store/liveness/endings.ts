@@ -1,18 +1,19 @@
 /**
- * What this store has yet to tell others: that a leader here has stepped down, or a member here has gone. Their support of one another says nothing of that, so it is kept until
- * the other store has answered a question that carried it. A store that is silent for long is not told any more, but it may come back with its promises intact, because it was
- * paused or suspended: then it is told again, before this store renews its support.
+ * Pending de-fortification notices: a local leader stepped down, or a local member was removed. Store-level support
+ * does not convey these changes, so each notice is resent until the peer responds to a support request that carried it.
+ * Resending stops for an unreachable peer. That peer may only be paused and still rely on the fortification, so
+ * resending resumes before this store renews its support.
  */
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Ended } from '../../protocol/index.ts'
 
-/** After so long without a word from a store, it is told only when it asks again. */
+/** After this long without contact, notices are sent only when the peer requests support again. */
 const REPEATED_MS = 10_000
 
 interface Unheard {
-  /** The latest of each replica, so that there are no more than replicas while a store is down. */
+  /** The latest notice per replica, which bounds the map while a peer is down. */
   readonly ended: Map<string, Ended>
-  /** From this question on, each has said all of it. */
+  /** The first request that carried all current notices. */
   firstId: number | undefined
   untilMs: number
 }
@@ -27,13 +28,13 @@ export class Endings {
     this.#unheard.set(store, { ended: all, firstId: undefined, untilMs: nowMs + REPEATED_MS })
   }
 
-  /** This store is about to renew its support of the other one. */
+  /** Resumes resending, because this store is about to renew its support of the peer. */
   renewing(store: StoreId, nowMs: number): void {
     const unheard = this.#unheard.get(store)
     if (unheard !== undefined) unheard.untilMs = nowMs + REPEATED_MS
   }
 
-  /** The stores that are told something now. */
+  /** Returns the stores that must receive notices now. */
   due(nowMs: number): StoreId[] {
     const due: StoreId[] = []
     for (const [store, unheard] of this.#unheard) {
@@ -43,7 +44,7 @@ export class Endings {
     return due
   }
 
-  /** What question `id` says to a store that is due. */
+  /** Returns the notices for request `id` to carry. */
   tell(store: StoreId, id: number): readonly Ended[] {
     const unheard = this.#unheard.get(store)
     if (unheard === undefined) return []

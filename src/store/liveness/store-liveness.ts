@@ -15,14 +15,17 @@ import { Endings } from './endings.ts'
 import { FORGOTTEN_MS, SUPPORT_MS, SupportTable } from './support-table.ts'
 
 /**
- * Watches stores instead of groups. A leader that has won its members over (`watch`, `watching`) sends them no heartbeats: they support it for as long as their store supports its
- * store, and that costs two stores the same few messages a second however many groups they share. A group where nothing happens costs nothing then, not even time
- * (`rests`), and a leader that a quorum supports answers reads without asking anybody (`leasedReadIndex`).
+ * Store liveness and leader fortification, which replace per-group heartbeats. A fortified follower supports its leader
+ * for as long as its store supports the leader's store. This costs each pair of stores a few messages per second,
+ * regardless of the number of groups. An idle fortified group quiesces and gets no ticks, and a leader with a
+ * supporting quorum serves lease reads (`leasedReadIndex`). On the wire, `watch` requests fortification, `watching`
+ * confirms it, `series` is the support epoch and `ended` lists de-fortification notices.
  *
- * When support ends, the store that gave it wakes the replicas that it concerns, and they elect. A leader that steps down, and a member that goes, say so (`ended`): their store
- * lives on, so nobody would notice. What is to be said is repeated until it is answered (`endings.ts`).
+ * When support expires, the supporting store wakes the affected replicas, which hold elections. A leader that steps
+ * down and a member that is removed must send a notice, because their store remains live. Notices are resent until
+ * acknowledged.
  *
- * Called by the loop: in each tick, and with what arrives in the lane `control`.
+ * The store loop calls this class on each tick and for each message on the `control` lane.
  */
 export interface LivenessOptions {
   readonly storeId: StoreId
@@ -33,12 +36,12 @@ export interface LivenessOptions {
   readonly replicas: ReadonlyMap<number, Replica>
   readonly electionMs: number
   readonly tickMs: number
-  /** Whether leaders may answer reads because they are supported. */
+  /** Whether lease reads are enabled. */
   readonly isLeasing: boolean
   readonly wake: (replica: Replica) => void
-  /** What this replica stored does not fit what its leader knows of it. */
+  /** Stops a replica whose stored state contradicts what it has acknowledged to its leader. */
   readonly contain: (replica: Replica, error: unknown) => void
-  /** Whether the log has been writing for so long that the disk may stand still: such a store must not go on to lead. */
+  /** Whether a log write has stalled. Such a store stops requesting support, so that it loses its leaderships. */
   readonly isStuck: () => boolean
 }
 
@@ -49,15 +52,15 @@ const ASK_EVERY_MS = 200
  * never changes, so its safety does not depend on what other stores measure or which release they run.
  */
 const DISTANT_RTT_MS = 20
-/** An answer waits for the next question when that is soon. */
+/** A response is piggybacked on the next request if that is due within this time. */
 const ANSWER_WAITS_MS = ASK_EVERY_MS / 2
-/** There may be thousands of groups to look at, and a new one has heartbeats until then. */
+/** Minimum interval between scans of all groups for peers. A new group uses heartbeats until the next scan. */
 const PEERS_LAST_MS = 1_000
-/** While no group comes, goes or changes its members. */
+/** The scan interval while groups and memberships are unchanged. */
 const SAME_PEERS_LAST_MS = 100_000
-/** Groups in one message: some 60 KB. */
+/** Groups per message, about 60 KB. */
 const GROUPS_MAX = 2_000
-/** Between the campaigns of two members of a group: an election is over by then. */
+/** Staggers the campaigns of a group's members by the duration of an election. */
 const TICKS_PER_RANK = 2
 const NOBODY: readonly ReplicaId[] = []
 const FRAMES: SupportItem = { kind: 'frames', inOneMessage: 2 }
@@ -68,20 +71,20 @@ export class StoreLiveness {
   readonly #answers = new Map<StoreId, SupportAnswer>()
   readonly #endings = new Endings()
   readonly #watches = new Map<StoreId, WatchedGroup[]>()
-  /** Replicas that may have promised something to somebody that nobody knows, and until when, by group. */
+  /** By group, the time until which a promise made by an earlier replica or process may still be in force. */
   readonly #bound = new Map<number, number>()
-  /** Stores of which the broker knew no process, and that have been silent since. */
+  /** Stores that had no subscriber at the broker and have been silent since. */
   readonly #gone = new Set<StoreId>()
   #restartedUntilMs = Number.NEGATIVE_INFINITY
   #askedMs = Number.NEGATIVE_INFINITY
-  /** When it last looked for support that has run out. */
+  /** The time of the last check for expired support. */
   #lookedMs = Number.POSITIVE_INFINITY
-  /** Something has ended since the last question: the next tick says so, whenever the last one was. */
+  /** A new de-fortification notice is pending, so the next tick sends a request regardless of the interval. */
   #hasNews = false
   /** Stores that share a group with this one. */
   #peers: ReadonlySet<StoreId> = new Set()
   #peersMs = Number.NEGATIVE_INFINITY
-  /** When they were found, by the number of groups. */
+  /** The number of groups at the last scan for peers. */
   #groups = 0
   #askEveryMs = ASK_EVERY_MS
   #havePeersChanged = false
@@ -92,14 +95,16 @@ export class StoreLiveness {
     this.#table = new SupportTable(options.clock, options.passed, options.random)
   }
 
-  // ---- replicas come and go ------------------------------------------------------------------------------------------
+  // Replica lifecycle
 
-  /** This store had another process before, which may have promised support to anybody. */
+  /** Records a restart. The previous process may have promised support to any store. */
   restarted(): void {
     this.#restartedUntilMs = this.#options.clock.nowMs() + FORGOTTEN_MS
   }
 
-  /** Whether a replica of this group that is made now may have promised support in a former life. Then it keeps still for a moment. */
+  /**
+   * Whether a new replica of this group may be bound by an earlier promise. If so, it must not vote or campaign yet.
+   */
   mayHavePledged(group: number): boolean {
     const untilMs = Math.max(this.#bound.get(group) ?? Number.NEGATIVE_INFINITY, this.#restartedUntilMs)
     if (this.#options.clock.nowMs() >= untilMs) return false
@@ -111,17 +116,17 @@ export class StoreLiveness {
     this.#havePeersChanged = true
   }
 
-  /** A replica has left the store: nobody must rely on it, and one that takes its place keeps its promises. */
+  /** Handles the removal of a replica: peers must stop relying on it, and a successor must honour its promises. */
   gone(replica: Replica): void {
     const { raft, group } = replica
     if (raft.isFortifying) this.#bound.set(group, this.#options.clock.nowMs() + FORGOTTEN_MS)
     if (raft.isFortifying && replica.pledge !== undefined)
       this.#say(replica.pledge.store, { group, replica: replica.id, term: replica.pledge.term })
-    // The core may know already that it leads no more, and the loop not yet.
+    // The Raft core may have changed role before the loop has observed it.
     if (replica.isLeader || raft.isLeader) this.leadershipLost(replica, raft.term)
   }
 
-  /** This replica has ceased to lead in `term`, or in an earlier one. */
+  /** Notifies followers that this replica no longer leads in `term` or any earlier term. */
   leadershipLost(replica: Replica, term: number): void {
     replica.supporters.clear()
     for (const { store } of replica.shard.replicas)
@@ -133,15 +138,15 @@ export class StoreLiveness {
     this.#hasNews = true
   }
 
-  // ---- time ----------------------------------------------------------------------------------------------------------
+  // Ticks
 
-  /** For how long a tick would find nothing to do: until the next question is due, or support ends. */
+  /** Returns the time until a tick is needed: the next request is due, or support expires. */
   restMs(nowMs: number): number {
     if (this.#hasNews || this.#bound.size > 0) return 0
     return Math.max(0, Math.min(this.#askedMs + this.#askEveryMs - nowMs, this.#table.restMs()))
   }
 
-  /** Before the replicas of the store are ticked. */
+  /** Runs before the replicas are ticked. */
   tick(nowMs: number): void {
     for (const store of this.#table.takeOverdue()) void this.#lookFor(store)
     this.#expire()
@@ -150,7 +155,7 @@ export class StoreLiveness {
     if ((this.#hasNews || nowMs - this.#askedMs >= this.#askEveryMs) && !this.#options.isStuck()) this.#ask(nowMs)
   }
 
-  /** A store that has died deserves no patience, and the broker can tell it from one that is late. */
+  /** Asks the broker whether the store is still connected. A dead store gets no grace period, unlike a slow one. */
   async #lookFor(store: StoreId): Promise<void> {
     this.#options.transport.selector?.suspect()
     if ((await this.#options.transport.isTaken(store)) === false && this.#table.gone(store)) this.#gone.add(store)
@@ -159,22 +164,23 @@ export class StoreLiveness {
   #expire(): void {
     const { clock, tickMs } = this.#options
     const nowMs = clock.nowMs()
-    // Even a store that rests has a tick for each of its questions.
+    // Even a quiescent store ticks once per request, so a longer gap means that this process stalled.
     if (nowMs - this.#lookedMs > ASK_EVERY_MS + 2 * tickMs) this.#table.stoodStill()
     this.#lookedMs = nowMs
     for (const store of this.#table.takeExpired())
       this.#release(({ pledge }) => pledge?.store === store, this.#gone.has(store) ? 0 : this.#table.patienceMs(store))
   }
 
-  /** Another member asks this replica for its vote, before the core hears of it. */
+  /** Runs before the Raft core receives a vote request from `member`. */
   askedToVote(replica: Replica, member: ReplicaId): void {
-    // That member does not follow this leader any more, and heartbeats will find out why.
+    // The member no longer follows this leader, so resume its heartbeats.
     this.unwatch(replica, member)
-    // Support for a dead store ends everywhere at about the same time. Waiting for the next tick would make the first candidate ask in vain.
+    // Support for a dead store expires on all stores at about the same time. Check now, or the first candidate would be
+    // rejected until the next tick.
     if (replica.pledge !== undefined) this.#expire()
   }
 
-  /** What former lives may have promised has run out. */
+  /** Releases groups whose inherited promises have expired. */
   #forget(nowMs: number): void {
     if (this.#bound.size === 0) return
     const free = new Set<number>()
@@ -196,7 +202,7 @@ export class StoreLiveness {
 
   #releaseOne(replica: Replica, laterTicks: number): void {
     replica.pledge = undefined
-    // What it promised in a former life ends by time alone.
+    // An inherited promise ends only by expiry.
     if (this.#bound.has(replica.group)) return
     replica.raft.defortify(this.#delayTicks(replica) + laterTicks)
     this.#options.wake(replica)
@@ -204,11 +210,11 @@ export class StoreLiveness {
 
   #delayTicks({ rank }: Replica): number {
     const { electionMs, tickMs } = this.#options
-    // Who wants more patience than a promise lasts gets it here.
+    // Add the part of the election timeout that exceeds the support duration.
     return Math.max(0, Math.ceil((electionMs - SUPPORT_MS) / tickMs)) + 1 + rank * TICKS_PER_RANK
   }
 
-  /** A store gives its support for the first time, or again. */
+  /** Wakes the leaders with a member on a store that has started or resumed its support. */
   #returned(store: StoreId): void {
     const { replicas, wake } = this.#options
     for (const replica of replicas.values())
@@ -222,7 +228,7 @@ export class StoreLiveness {
     }
   }
 
-  // ---- support between stores ----------------------------------------------------------------------------------------
+  // Support between stores
 
   /** When another store last answered a request for support. */
   get answeredMs(): number {
@@ -244,7 +250,7 @@ export class StoreLiveness {
       if (this.#isDistant(peer)) this.#askEveryMs = ASK_EVERY_MS / 2
       const ended = told.includes(peer) ? this.#endings.tell(peer, ask.id) : []
       this.#send(peer, { kind: 'exchange', ask, answer: this.#answers.get(peer), ended })
-      // Again each time, because its process may be another one.
+      // Sent every time, because the peer may have restarted.
       this.#send(peer, FRAMES)
       this.#answers.delete(peer)
     }
@@ -269,7 +275,7 @@ export class StoreLiveness {
     this.#options.transport.send(to, 'control', encodeSupportItem(item))
   }
 
-  /** Something else has come from this store. */
+  /** Records other traffic from this store. */
   heard(store: StoreId): void {
     this.#gone.delete(store)
     this.#table.heard(store)
@@ -283,7 +289,7 @@ export class StoreLiveness {
     else if (item?.kind === 'frames') {
       if (item.inOneMessage > 1) this.#options.transport.joinFramesTo(from)
     } else if (item?.kind === 'exchange') {
-      // Before the support of its store is renewed.
+      // Apply notices before renewing support.
       for (const ended of item.ended) this.#ended(from, ended)
       if (item.answer !== undefined) this.#answered(from, item.answer)
       if (item.ask === undefined) return
@@ -291,7 +297,7 @@ export class StoreLiveness {
       const answer = this.#table.give(from, item.ask)
       if (answer === undefined) return
       this.#answers.set(from, answer)
-      // It travels with our own question when that is due anyway, or will be soon.
+      // Piggyback the response on our own request if that is due soon.
       if (nowMs - this.#askedMs >= ANSWER_WAITS_MS && !this.#options.isStuck()) this.#ask(nowMs)
       else if (this.#isDistant(from) && !this.#options.isStuck())
         this.#send(from, { kind: 'exchange', ask: undefined, answer, ended: [] })
@@ -315,18 +321,18 @@ export class StoreLiveness {
     if (pledge?.store === from && pledge.leader === other && pledge.term <= term) this.#releaseOne(replica, 0)
   }
 
-  /** A member has given up its support of this leader, or seems to have: it is sent heartbeats again. */
+  /** Resumes heartbeats to a member that may no longer fortify this leader. */
   unwatch(replica: Replica, member: ReplicaId): void {
     if (!replica.supporters.delete(member)) return
     replica.raft.setFortifiedBy(member, false)
     this.#options.wake(replica)
   }
 
-  // ---- groups --------------------------------------------------------------------------------------------------------
+  // Fortification
 
   /**
-   * Whether this replica can do without ticks from now on. A leader's members are asked to watch where they do not yet, or do not know what is committed; `watch`: it is time for
-   * that, as it would be for heartbeats.
+   * Whether this replica can quiesce. If `watch` is set (a heartbeat is due), a leader queues fortification requests
+   * for members that are not fortified or lack the commit index.
    */
   rests(replica: Replica, watch: boolean): boolean {
     const { raft, shard } = replica
@@ -352,14 +358,14 @@ export class StoreLiveness {
     return isWatched && raft.canQuiesce(away)
   }
 
-  /** Groups do not wait for a store that is gone: its return wakes them, as a message of its replicas does. */
+  /** An unreachable store does not prevent quiescence. Its return, or a message from its replicas, wakes the groups. */
   #isAway(store: StoreId): boolean {
     return (
       this.#table.seriesOf(store) === undefined && (this.#gone.has(store) || this.#options.transport.isAbsent(store))
     )
   }
 
-  /** After the replicas were ticked: what `rests` found to be asked leaves, together for each store. */
+  /** Sends the fortification requests queued during this tick, batched per store. */
   flush(): void {
     for (const [store, groups] of this.#watches) {
       for (let i = 0; i < groups.length; i += GROUPS_MAX)
@@ -391,7 +397,7 @@ export class StoreLiveness {
   }
 
   #watching(from: StoreId, series: number, groups: readonly WatchedGroup[]): void {
-    // Of a series that has ended, or whose first answer is still to come: it is asked again.
+    // The support epoch has ended or is not yet known here. The request will be repeated.
     if (this.#table.seriesOf(from) !== series) return
     for (const { group, leader, member, term, index } of groups) {
       const replica = this.#options.replicas.get(group)
@@ -402,9 +408,9 @@ export class StoreLiveness {
     }
   }
 
-  // ---- reads ---------------------------------------------------------------------------------------------------------
+  // Lease reads
 
-  /** What a read that has arrived by now must wait for, where a quorum supports this leader at this moment; undefined where a round has to find that out. */
+  /** Returns the read index if a quorum supports this leader now, or undefined if a ReadIndex round is required. */
   leasedReadIndex(replica: Replica): number | undefined {
     return this.#options.isLeasing ? this.#supportedReadIndex(replica) : undefined
   }

@@ -3,60 +3,75 @@ import type { Clock, Random, SuspendAwareClock } from '../../base/index.ts'
 import type { SupportAnswer, SupportAsk } from '../../protocol/index.ts'
 
 /**
- * Which stores support this one, and which ones it supports, each for how long. Support is a promise between two processes, renewed a few times a second: the one that gives it
- * counts on its own clock, from when it was asked; the one that has it counts on its own, from before it asked, and leaves room for clocks that run unequally. So it ends for the one
- * that relies on it before it ends for the one that gave it, whatever the network does. For the same reason a machine's sleep is time that has passed for the first (`SuspendAwareClock`),
- * and none for the second.
+ * The support that this store gives and receives. Support is a timed promise between two processes, renewed several
+ * times per second. The supporter measures it from receipt of the request. The requester measures it from before it
+ * sent the request and subtracts a margin for clock drift. Support therefore expires at the requester first, regardless
+ * of network delay. For the same reason, a machine suspension counts as elapsed time for the requester (`PassedTime`)
+ * but not for the supporter.
  *
- * A **series** is support without interruption. The supporting store begins a new one where it has withdrawn a promise that ran out, and when its process is new; what was agreed on under an older series
- * holds no more.
+ * A support epoch (`series`) is one uninterrupted period of support. The supporter starts a new one after expiry or a
+ * restart, which invalidates fortifications of the earlier epoch.
  */
 
-/** How long a promise lasts. All stores have to know the same number: a process that has just started waits for the end of what it may have promised before. */
+/**
+ * The duration of a promise. It must be the same on all stores, because a restarted process waits out the promises of
+ * its predecessor.
+ */
 export const SUPPORT_MS = 500
-/** For so much of it the other side relies on it: two clocks may run apart by 5 % each, and `SuspendAwareClock` overlooks short sleeps. */
+/**
+ * The part of a promise that the requester relies on. The margin covers 5% drift of each clock and short suspensions
+ * that `PassedTime` misses.
+ */
 const USABLE_MS = 0.85 * SUPPORT_MS
-/** What its forerunner promised has run out after this, also where that one's clock ran 5 % slow and this one runs as much fast. */
+/** The time after which a predecessor's promises have expired, even if its clock ran 5% slow and ours runs 5% fast. */
 export const FORGOTTEN_MS = SUPPORT_MS / 0.9
-/** So long after it was asked for, a store that still talks is supported at most. It must be over before that store takes up heartbeats again. */
+/**
+ * Other traffic extends support to at most this long after the request. It must expire before the requester resumes
+ * heartbeats.
+ */
 const STRETCHED_MS = 700
-/** Silence for which heartbeats are taken up again. It is no matter of safety, so a late answer or two do not count. */
+/**
+ * Heartbeats resume after this long without a response. Safety does not depend on it, so it tolerates a few late
+ * responses.
+ */
 const LAPSED_MS = 2 * SUPPORT_MS
 const ASKS_KEPT = 16
-/** Questions that come at most so far apart are in time. */
+/** The longest interval between requests that counts as punctual. */
 const CALM_PACE_MS = 260
-/** Of a store that has hardly asked yet. */
+/** The interval assumed for a store with no history. */
 const UNKNOWN_PACE_MS = 360
-/** A slow moment is half forgotten after half a minute of questions. */
+/** Decay per request; the half-life is about 30 seconds. */
 const FADING = 0.995
 const PATIENCE_MS_MAX = 1_000
-/** A slower one earns no more patience, and would only be remembered for longer. */
+/** A longer interval earns no more grace and would only take longer to decay. */
 const PACE_MS_MAX = CALM_PACE_MS + PATIENCE_MS_MAX / 2
-/** Without a question for so long, it is worth finding out whether the store's process has ended. */
+/** After this long without a request, ask the broker whether the store's process is gone. */
 const OVERDUE_MS = 320
 
 interface Given {
   readonly life: number
   readonly series: number
   askedMs: number
-  /** What the store was promised, and may rely on. */
+  /** The end of the promise that the requester may rely on. */
   promisedMs: number
   /** Invariant: never before `promisedMs`. */
   untilMs: number
-  /** Since its last question: `overdue` once it was named so, `gone` when the broker knows no process of that store. */
+  /**
+   * State since the last request: `overdue` once reported as late, `gone` if the store has no subscriber at the broker.
+   */
   silence: 'none' | 'overdue' | 'gone'
-  /** Another process of that store asks, so this one is gone, or will be. */
+  /** Another instance of the store is requesting support, so this instance has stopped or will stop. */
   isReplaced: boolean
-  /** Since its last question it was given more time, because this store stood still. */
+  /** Support was extended since the last request, because the local process stalled. */
   isExcused: boolean
 }
 
 interface Received {
   series: number
-  /** The ask that was answered last. */
+  /** The id of the latest request that got a response. */
   id: number
   askedMs: number
-  /** When heartbeats are taken up again. */
+  /** When heartbeats resume. */
   lapsesMs: number
   isExcused: boolean
 }
@@ -74,7 +89,7 @@ export class SupportTable {
   #lastId = 0
   #asks: Asked[] = []
   readonly #given = new Map<StoreId, Given>()
-  /** By store, the longest time between two of its questions lately, in milliseconds. */
+  /** By store, a decaying maximum of the interval between its requests, in milliseconds. */
   readonly #pace = new Map<StoreId, number>()
   readonly #received = new Map<StoreId, Received>()
 
@@ -85,9 +100,9 @@ export class SupportTable {
     this.#series = anyNumber(random)
   }
 
-  // ---- what this store is given --------------------------------------------------------------------------------------
+  // Support received
 
-  /** One question for all who are asked now. */
+  /** Creates one request, to be sent to all peers. */
   ask(): SupportAsk {
     const id = ++this.#lastId
     this.#asks.push({ id, ms: this.#passed.nowMs() })
@@ -95,7 +110,7 @@ export class SupportTable {
     return { life: this.#life, id, forMs: SUPPORT_MS }
   }
 
-  /** False when that is no news. */
+  /** Records a response. Returns false if it is stale or a duplicate. */
   answered(store: StoreId, { life, id, series }: SupportAnswer): boolean {
     const asked = this.#asks.find((each) => each.id === id)
     const known = this.#received.get(store)
@@ -104,30 +119,30 @@ export class SupportTable {
     return true
   }
 
-  /** The series under which a store supports this one, as far as is known. Good for saving messages, not for reads. */
+  /** The last known epoch of a store's support. Sufficient for suppressing heartbeats, but not for lease reads. */
   seriesOf(store: StoreId): number | undefined {
     return this.#received.get(store)?.series
   }
 
-  /** Whether a store's promise of this series certainly holds now. */
+  /** Whether a store's support in this epoch is guaranteed to be in force now. */
   isSupportedBy(store: StoreId, series: number): boolean {
     const received = this.#received.get(store)
     if (received === undefined || received.series !== series) return false
     return this.#passed.nowMs() - received.askedMs < USABLE_MS
   }
 
-  /** Forgets, and names, the stores that have given no answer for long. */
+  /** Removes and returns the stores whose responses have lapsed. */
   takeLapsed(): StoreId[] {
     const nowMs = this.#passed.nowMs()
     return takeFrom(this.#received, ({ lapsesMs }) => nowMs >= lapsesMs)
   }
 
-  // ---- what it gives -------------------------------------------------------------------------------------------------
+  // Support given
 
-  /** Somebody asks for support. Undefined while another process of that store may still rely on it. */
+  /** Grants or renews support. Returns undefined while another instance of that store may still rely on it. */
   give(store: StoreId, { life, id, forMs }: SupportAsk): SupportAnswer | undefined {
     const nowMs = this.#clock.nowMs()
-    // A release that wants more than this one can remember gets nothing.
+    // Reject a longer promise, which this release could not honour across a restart.
     if (forMs > SUPPORT_MS) return undefined
     const untilMs = nowMs + forMs
     const given = this.#given.get(store)
@@ -157,7 +172,10 @@ export class SupportTable {
     return { life, id, series: given?.series ?? this.#series }
   }
 
-  /** Something else came from a store: it lives. Support lasts longer then, which never hurts, but not for ever: a store whose disk stands still talks and does not ask. */
+  /**
+   * Extends support on any traffic from a store, which is always safe. The extension is bounded, because a store with a
+   * stalled disk keeps sending but stops requesting support.
+   */
   heard(store: StoreId): void {
     const given = this.#given.get(store)
     if (given === undefined || given.isReplaced || given.silence === 'gone') return
@@ -166,8 +184,9 @@ export class SupportTable {
   }
 
   /**
-   * This store stood still, so the silence of the others may be its own: what they sent is still to be read, or their machine stood still with it. Each gets time to be
-   * heard, but only once until it is, so that a store which is always late still finds out who is gone. Leases are not touched.
+   * Handles a stall of the local process. Peers may only appear silent: their messages are unread, or they share the
+   * stalled machine. Each peer gets one extension until it is heard again, so that a store that stalls repeatedly still
+   * detects failures. Leases are not extended.
    */
   stoodStill(): void {
     const untilMs = this.#clock.nowMs() + SUPPORT_MS
@@ -183,7 +202,7 @@ export class SupportTable {
     }
   }
 
-  /** Names the stores whose next question is late, once for each question. */
+  /** Returns the stores whose next request is late, once per request. */
   takeOverdue(): StoreId[] {
     const nowMs = this.#clock.nowMs()
     const overdue: StoreId[] = []
@@ -196,8 +215,9 @@ export class SupportTable {
   }
 
   /**
-   * The broker knows no process of a store that was overdue. Support ends with the promise then, and no sooner: the process may live and have lost only its connection.
-   * False when the store has asked again meanwhile, or its support has ended.
+   * Records that an overdue store has no subscriber at the broker. Support then ends with the promise, but no earlier,
+   * because the process may only have lost its connection. Returns false if the store has since sent a request or its
+   * support has ended.
    */
   gone(store: StoreId): boolean {
     const given = this.#given.get(store)
@@ -208,20 +228,20 @@ export class SupportTable {
   }
 
   /**
-   * For how much longer than its support lasts a silent store deserves patience: where everything is slow, as on a machine with too much to do, it may only be late. An election would
-   * make that worse.
+   * The grace period before an election after a store's support expires. A store with a history of late requests may
+   * only be overloaded, and elections would add to its load.
    */
   patienceMs(store: StoreId): number {
     const lateMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) - CALM_PACE_MS
     return Math.min(PATIENCE_MS_MAX, Math.max(0, 2 * lateMs))
   }
 
-  /** The series under which a store is supported now. */
+  /** The current epoch of the support given to a store. */
   givenTo(store: StoreId): number | undefined {
     return this.#given.get(store)?.series
   }
 
-  /** Milliseconds until `takeOverdue`, `takeExpired` or `takeLapsed` may name somebody; none where they would now. */
+  /** Milliseconds until `takeOverdue`, `takeExpired` or `takeLapsed` can return a store; 0 if one would now. */
   restMs(): number {
     let restMs = Number.POSITIVE_INFINITY
     const nowMs = this.#clock.nowMs()
@@ -232,7 +252,7 @@ export class SupportTable {
     return Math.max(0, restMs)
   }
 
-  /** Withdraws, and names, what has run out. */
+  /** Withdraws expired support and returns the affected stores. */
   takeExpired(): StoreId[] {
     const nowMs = this.#clock.nowMs()
     return takeFrom(this.#given, ({ untilMs }) => nowMs >= untilMs)
@@ -246,7 +266,7 @@ function takeFrom<T>(table: Map<StoreId, T>, isOver: (value: T) => boolean): Sto
   return over
 }
 
-/** Of 48 bits: no two processes have the same. */
+/** 48 random bits, enough to be unique across processes. */
 function anyNumber(random: Random): number {
   return 1 + random.below(2 ** 24) * 2 ** 24 + random.below(2 ** 24)
 }

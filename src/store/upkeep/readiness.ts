@@ -13,9 +13,9 @@ import type { Transport } from '../../transport/index.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /**
- * Whether this store can serve what it is asked for. The rule for people is in docs/operating.md, "Ready and healthy". A shard without a leader cannot be served
- * through any store, so it takes none out of service; only a store that has just started waits for leaders, for a while,
- * so that a new cluster is ready when it serves and a rolling restart goes on when the last store has caught up.
+ * The readiness check; see docs/operations/monitoring.md. A leaderless shard is unavailable through every store, so it
+ * does not make a store unready. Only a starting store waits for leaders, for a limited time. A new cluster is
+ * therefore ready once it can serve, and a rolling restart proceeds once the restarted store has caught up.
  */
 export interface ReadinessOptions {
   readonly storeId: string
@@ -25,53 +25,56 @@ export interface ReadinessOptions {
   readonly state: () => string
   readonly map: () => ShardMap
   readonly replicas: ReadonlyMap<number, Replica>
-  /** The stores that the placement driver's group began on. */
+  /** The initial members of the placement group. */
   readonly founders: readonly string[]
-  /** Groups whose replica here does not run, and why. */
+  /** The reason for each group whose local replica is stopped by corruption or data loss. */
   readonly damaged: ReadonlyMap<number, string>
   readonly mergedInto: (shard: number) => number | undefined
-  /** Lets the replica ask its leader what is committed; `Freshness` has the answer. */
+  /** Makes the replica request the commit index from its leader. The result appears in `Freshness`. */
   readonly refresh: (replica: Replica) => void
   /** When another store last answered a request for support. */
   readonly supportedMs: () => number
-  /** Whether a leader that is heard by no quorum steps down. */
+  /** Whether a leader steps down when it loses contact with a quorum. */
   readonly checkQuorum: boolean
 }
 
 const LOOK_MS = 1_000
-/** While replicas catch up after the start: people or a rolling restart wait for it. */
+/** The check interval during catch-up after a start, when an operator or a rolling restart is waiting. */
 const EAGER_LOOK_MS = 50
-/** For each of them that is still awaited, because each costs a look. */
+/** Added to that interval per pending replica, to bound the cost of checking. */
 const AWAITED_LOOK_MS = 0.1
 /** Longer than a broker switch, and short enough for clients to leave an isolated store within five seconds. */
 const SILENCE_MS_MAX = 3_000
-/** After so much silence others are asked whether they hear this store; its heartbeats are answered every second. */
+/** Peers are probed after this much silence. Store heartbeats normally get a response every second. */
 const ASK_AFTER_MS = 1_250
 const ASKED_AT_ONCE = 3
 const ANSWER_TIMEOUT_MS = 2_000
-/** A connection that moves to another server of the broker is back sooner. */
+/** Longer than a reconnect to another broker takes. */
 const DISCONNECTED_MS_MAX = 2_000
-/** Elections take a second or two, also of many groups at once on a busy machine. A shard without a leader for longer waits for other stores than this one. */
+/**
+ * Elections take one or two seconds, even for many groups on a busy machine. A shard that is leaderless for longer
+ * depends on other stores.
+ */
 const LEADERLESS_MS_MAX = 30_000
 const NAMED_MAX = 10
-/** No shard has this id: the shortest answer there is. */
+/** No shard has this id, so the probe gets the smallest possible response. */
 const NO_SHARD = 0
 
 export class Readiness {
   readonly #options: ReadinessOptions
   #timer: Timer | undefined
-  /** When another store last answered a heartbeat or a question. */
+  /** When another store last responded to a heartbeat or a probe. */
   #heardMs: number
   #disconnectedSinceMs: number | undefined
   #askedMs = Number.NEGATIVE_INFINITY
   #nextAsked = 0
-  /** Every replica has caught up once since the start, as far as its shard had a leader. */
+  /** Every replica whose shard had a leader has caught up once since the start. */
   #isCaughtUp = false
   #awaitedLately = 0
-  /** The map has known this store since the start. */
+  /** The shard map has listed this store at some time since the start. */
   #isRegistered = false
   readonly #caughtUp = new Set<number>()
-  /** Since when shards without a leader have been waited for. */
+  /** When the wait for leaderless shards began. */
   #patientSinceMs: number
 
   constructor(options: ReadinessOptions) {
@@ -88,12 +91,12 @@ export class Readiness {
     this.#timer?.cancel()
   }
 
-  /** Another store has answered something, and be it with a refusal. */
+  /** Records any response from another store, including an error. */
   heard(): void {
     this.#heardMs = this.#options.clock.nowMs()
   }
 
-  /** Why this store cannot serve, in sentences; empty when it can. */
+  /** Returns the reasons why this store is not ready; empty if it is ready. */
   reasons(): string[] {
     const { state, damaged, map } = this.#options
     const reasons: string[] = []
@@ -108,21 +111,21 @@ export class Readiness {
     return reasons
   }
 
-  /** Until then the cluster does not count on this store, whatever that can serve. */
+  /** The cluster does not use a store until it is registered. */
   #hasJoined(): boolean {
     const { info, map } = this.#options
     this.#isRegistered ||= isRegistered(map(), info)
     return this.#isRegistered
   }
 
-  /** What a person can do where no other store has a copy of the shard. */
+  /** Returns a hint for the operator if no other store has a replica of the shard. */
   #cureWithoutPeers(group: number): string {
     const { storeId, map, founders } = this.#options
     const { placement, shards } = map()
     const shard = placement?.id === group ? placement : shards.find(({ id }) => id === group)
     const holders = shard?.replicas.map(({ store }) => store) ?? founders
     if (holders.some((store) => store !== storeId)) return ''
-    // Without a map nobody here knows who has joined since the cluster was founded.
+    // Without a shard map, stores that joined after bootstrap are unknown.
     const who = shard === undefined ? 'unless other stores have joined, none' : 'no other store'
     return `; ${who} has a copy: export what can still be read, keep the data directory, and import that, or an older export, into a new one`
   }
@@ -153,13 +156,15 @@ export class Readiness {
       else refresh(replica)
     }
     const isPatient = nowMs - this.#patientSinceMs < LEADERLESS_MS_MAX
-    // A replica that does not exist yet is called by its leader, if there is one.
+    // A missing replica is created when its leader, if any, contacts this store.
     this.#isCaughtUp = awaited.every(
       ({ id }) => this.#caughtUp.has(id) || (!isPatient && replicas.get(id)?.leaderStore === undefined),
     )
   }
 
-  /** Shards that are to have a replica here which has not caught up since the start. Learners are not needed by anybody. */
+  /**
+   * Shards whose local replica has not caught up since the start. Learners are not needed for a quorum and are ignored.
+   */
   #awaited(): readonly Shard[] {
     const { storeId, map, damaged, mergedInto } = this.#options
     const { placement, shards } = map()
@@ -180,11 +185,14 @@ export class Readiness {
       if (replica === undefined) return `${nameOf(id)} has no replica here yet`
       return `${nameOf(id)} ${replica.leaderStore === undefined ? 'has no leader yet' : 'has not caught up here yet'}`
     })
-    if (awaited.length > NAMED_MAX) reasons.push(`and so for ${awaited.length - NAMED_MAX} more shards`)
+    if (awaited.length > NAMED_MAX) reasons.push(`${awaited.length - NAMED_MAX} more shards are not ready`)
     return reasons
   }
 
-  /** No store hears this one, and it leads no group that it can serve alone. It cannot tell whether the others go on without it or are down. */
+  /**
+   * Returns a reason if no store responds and this store leads no group that it can serve. Isolation cannot be
+   * distinguished from the failure of all other stores.
+   */
   #whyCutOff(nowMs: number): string | undefined {
     const { transport } = this.#options
     if (this.#others().length === 0 || this.#leads()) return undefined
@@ -196,7 +204,10 @@ export class Readiness {
     return `no other store has answered for ${Math.round(silentMs / 1000)} s`
   }
 
-  /** Only answers count. That this store leads proves nothing about the last seconds: a leader that is cut off takes them to step down. */
+  /**
+   * Only responses count. Leadership does not prove recent contact, because an isolated leader takes seconds to step
+   * down.
+   */
   #silentMs(nowMs: number): number {
     return nowMs - Math.max(this.#heardMs, this.#options.supportedMs())
   }
@@ -230,6 +241,6 @@ export class Readiness {
 }
 
 function nameOf(group: number): string {
-  if (group === UNKNOWN_GROUP) return 'whatever else was here'
+  if (group === UNKNOWN_GROUP) return 'data of an unknown group'
   return group === PLACEMENT_SHARD ? 'the placement group' : `shard ${group}`
 }

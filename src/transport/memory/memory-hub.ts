@@ -1,12 +1,12 @@
 /**
- * A broker inside one process: it carries frames between the transports of one cluster, or of many. Everything it does goes through the
- * injected clock and random source, so a simulator that owns them replays a run exactly. Like a real connection it keeps order per
- * sender and subject, also where frames are delayed; what it may lose, repeat or hold back is asked of `faults`.
+ * An in-process broker for the transports of one or more clusters. It uses only the injected clock and random source,
+ * so runs are reproducible. Like a real connection, it preserves order per sender and subject, even for delayed frames.
+ * `faults` configures loss, duplication and delay.
  */
 import { assert, type Clock, type Random } from '../../base/index.ts'
 import type { ChannelName } from '../channels.ts'
 
-/** One frame on its way. */
+/** A frame in flight. */
 export interface MemoryFrame {
   readonly from: string
   readonly to: string
@@ -15,23 +15,22 @@ export interface MemoryFrame {
 }
 
 export interface MemoryFaults {
-  /** Frames of a thousand that are lost. */
+  /** Frames lost per thousand. */
   readonly lostPerMille?: number
-  /** Frames of a thousand that arrive twice. */
+  /** Frames duplicated per thousand. */
   readonly repeatedPerMille?: number
   readonly delayMsMin?: number
   readonly delayMsMax?: number
 }
 
 /**
- * Decides about one frame: how many milliseconds from now each copy of it arrives. An empty list loses it; undefined leaves it to
- * `faults`.
+ * Returns the delay in milliseconds of each copy of a frame. An empty list drops the frame; undefined applies `faults`.
  */
 export type MemoryPolicy = (frame: MemoryFrame) => readonly number[] | undefined
 
 export interface MemoryHubOptions {
   readonly clock: Clock
-  /** Needed for faults that happen by chance. */
+  /** Required for random faults. */
   readonly random?: Random
 }
 
@@ -40,21 +39,21 @@ export type Deliver = (bytes: Uint8Array) => void
 interface MemoryDelivery {
   readonly link: Link
   readonly bytes: Uint8Array
-  /** Of the broker that took it: a restarted one knows nothing of it. */
+  /** The hub's restart count at publication. A restart drops frames in flight. */
   readonly run: number
 }
 
-/** The way of one sender's frames to one subject. */
+/** The path from one sender to one subject. */
 interface Link {
   readonly from: string
   readonly to: string
   readonly channel: ChannelName
   readonly subject: string
-  /** Frames under way with a delay, in order of arrival. */
+  /** Delayed frames, in delivery order. */
   readonly delayed: { readonly dueMs: number; readonly delivery: MemoryDelivery }[]
 }
 
-/** What the hub tells a connection. */
+/** A connection that is notified when the hub stops or starts. */
 export interface HubMember {
   onHubChange(): void
 }
@@ -77,19 +76,18 @@ export class MemoryHub {
     this.#random = options.random
   }
 
-  /** Whether the "broker" runs. */
   get isUp(): boolean {
     return this.#isUp
   }
 
-  /** Takes the broker away: every transport loses its connection, frames under way are lost. */
+  /** Simulates a broker outage: all transports disconnect, and frames in flight are lost. */
   stop(): void {
     this.#isUp = false
     this.#run++
     for (const member of this.#members) member.onHubChange()
   }
 
-  /** Brings the broker back; transports find it a turn later. */
+  /** Ends the outage. Transports reconnect in the next turn. */
   start(): void {
     this.#isUp = true
     this.clock.soon(() => {
@@ -97,7 +95,7 @@ export class MemoryHub {
     })
   }
 
-  /** Loses all frames from one address to another until `mend` or `heal`; the other direction goes on. */
+  /** Drops all frames in one direction until `mend` or `heal`. */
   cut(from: string, to: string): void {
     this.#cuts.add(cutKey(from, to))
   }
@@ -116,12 +114,12 @@ export class MemoryHub {
     }
   }
 
-  /** Ends all cuts. */
+  /** Removes all cuts. */
   heal(): void {
     this.#cuts.clear()
   }
 
-  // For MemoryWire
+  // Used by MemoryWire
 
   join(member: HubMember): void {
     this.#members.add(member)
@@ -159,7 +157,7 @@ export class MemoryHub {
   }
 
   #below(bound: number): number {
-    assert(this.#random !== undefined, 'a hub with faults by chance needs a random source')
+    assert(this.#random !== undefined, 'random faults require a random source')
     return this.#random.below(bound)
   }
 
@@ -171,7 +169,7 @@ export class MemoryHub {
       if (this.#ready.length === 1) this.clock.soon(this.#drain)
       return
     }
-    // Never before what left earlier: a connection does not reorder.
+    // A connection never reorders frames.
     const dueMs = Math.max(last?.dueMs ?? 0, this.clock.nowMs() + delayMs)
     link.delayed.push({ dueMs, delivery })
     if (last === undefined) this.#awaitDelayed(link)
@@ -183,7 +181,7 @@ export class MemoryHub {
     this.clock.after(Math.max(0, first.dueMs - this.clock.nowMs()), () => {
       const nowMs = this.clock.nowMs()
       for (let next = link.delayed[0]; next !== undefined && next.dueMs <= nowMs; next = link.delayed[0]) {
-        // Delivered before it is removed, so that what it causes lines up behind it.
+        // Remove it after delivery, so that frames sent by the handler queue behind it.
         this.#deliver(next.delivery)
         link.delayed.shift()
       }
@@ -198,7 +196,7 @@ export class MemoryHub {
   }
 
   #deliver({ link, bytes, run }: MemoryDelivery): void {
-    // Asked again on arrival: a broker that went away, or a cut, takes what was under way.
+    // An outage or a cut also drops frames in flight.
     if (!this.#isUp || run !== this.#run || this.#cuts.has(cutKey(link.from, link.to))) return
     this.#subscribers.get(link.subject)?.(bytes)
   }

@@ -1,4 +1,4 @@
-/** Opens a transport over a hub in this process: for the simulator, for tests, and for a cluster that lives in one process. */
+/** Opens a transport on an in-process hub, for the simulator, tests and single-process clusters. */
 import { CHANNELS } from '../channels.ts'
 import { checkTransportOptions, FrameTransport, type TransportOptions } from '../frame-transport.ts'
 import type { Transport } from '../transport.ts'
@@ -6,8 +6,8 @@ import type { MemoryHub } from './memory-hub.ts'
 import { MemoryWire } from './memory-wire.ts'
 
 /**
- * Open at once while the hub runs. Throws TransportError `BAD_ID`. Two transports with one cluster id and address are the caller's
- * mistake; close the first, as a crash would, before the second opens.
+ * The transport opens immediately if the hub is up. Throws TransportError `BAD_ID`. Any earlier transport with the same
+ * cluster id and address must be closed first.
  */
 export function openMemoryTransport(hub: MemoryHub, options: TransportOptions): Transport {
   checkTransportOptions(options)

@@ -1,16 +1,16 @@
 /**
- * How people write where a NATS server is: `nats://host:port`, with `user:password@` or `token@` in front of the host where they like, and `tls://` for a
- * server that is never to be spoken with unencrypted. The one reader of such texts; what it does not understand it names.
+ * Parses NATS server URLs: `nats://host:port`, optionally with `user:password@` or `token@`. The scheme `tls://`
+ * requires encryption.
  */
 import { isIPv6 } from 'node:net'
 
 export interface BrokerAddress {
-  /** A name, or an IP address without brackets. Certificates are judged by it. */
+  /** A host name, or an IP address without brackets. The server certificate must match it. */
   readonly host: string
   readonly port: number
-  /** `tls://`: without encryption nothing is said, and no credentials are shown. */
+  /** The scheme is `tls://`: neither data nor credentials are sent unencrypted. */
   readonly isEncrypted: boolean
-  /** What stood before the host: one text is a token. */
+  /** Credentials from the URL. A value without a colon is a token. */
   readonly user?: string
   readonly password?: string
   readonly token?: string
@@ -22,7 +22,7 @@ const SCHEMES = ['nats', 'tls']
 const BRACKETED = /^\[([^[\]]+)\](?::([0-9]{1,5}))?$/
 const PLAIN = /^([\p{L}\p{N}](?:[\p{L}\p{N}._-]*[\p{L}\p{N}.])?)(?::([0-9]{1,5}))?$/u
 
-/** The parts of an address, or what is wrong with it: the end of a sentence that names it. */
+/** Returns the address, or an error as the rest of a sentence that starts with the address. */
 export function parseBrokerAddress(text: string): BrokerAddress | string {
   const [, scheme, rest = ''] = /^(?:([^:/@\s]+):\/\/)?(.*)$/s.exec(text.trim()) ?? []
   if (scheme !== undefined && !SCHEMES.includes(scheme.toLowerCase())) {
@@ -35,7 +35,7 @@ export function parseBrokerAddress(text: string): BrokerAddress | string {
   return { ...place, isEncrypted, ...(at < 0 ? {} : parseCredentials(rest.slice(0, at))) }
 }
 
-/** `host:port` as people read it. */
+/** Formats `host:port`, with brackets for IPv6. */
 export function hostPort({ host, port }: Pick<BrokerAddress, 'host' | 'port'>): string {
   return `${isIPv6(host) ? `[${host}]` : host}:${port}`
 }
@@ -59,7 +59,7 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {
-    // A lone "%" is no escape: then the text means itself.
+    // Text with an invalid percent escape is taken literally.
     return text
   }
 }

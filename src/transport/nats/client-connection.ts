@@ -1,8 +1,7 @@
 /**
- * Lets the `nats` client speak over a connection that we opened (`open-socket.ts`). The client takes its connections from a factory, which its releases for Node, Deno and browsers
- * each bring along; this one hands out ours. The factory is one for all users of the package in this process, so what it makes
- * does for others exactly what they had: only our options carry a socket. This file and `client-socket.ts` alone know these inner parts of the package, which is why `package.json`
- * takes only patches of it.
+ * Runs the `nats` client on a socket from `open-socket.ts`, by installing a transport factory. The factory is global to
+ * the process, so it behaves like the default one unless the options carry a socket. Only this file and
+ * `client-socket.ts` use internals of the package, and they are why `package.json` allows only its patch releases.
  */
 import type { Authenticator, NatsConnection } from 'nats'
 import { NatsConnectionImpl, setTransportFactory } from 'nats/lib/src/nats-base-client.js'
@@ -11,11 +10,11 @@ import { assert } from '../../base/index.ts'
 import { ClientSocket, type SocketOptions } from './client-socket.ts'
 import type { OpenSocket } from './open-socket.ts'
 
-/** What the client would dial if it did not take our socket: nobody. */
+/** A placeholder address that the client never dials. */
 const NOBODY = '127.0.0.1:0'
 
 export interface ClientOptions {
-  /** For people who look at the server's list of connections. */
+  /** Shown in the server's connection list. */
   readonly name: string
   readonly authenticator: Authenticator | undefined
   readonly pingIntervalMs: number
@@ -25,11 +24,11 @@ export interface ClientOptions {
 
 export interface Client {
   readonly connection: NatsConnection
-  /** Carries messages past the client. */
+  /** Sends and receives messages without going through the client. */
   readonly socket: ClientSocket
 }
 
-/** Presents us to the server. Resolves once it has let us in; then the connection lasts until either side ends it, and is not renewed. */
+/** Authenticates with the server. The resulting connection does not reconnect. */
 export async function connectClient(opened: OpenSocket, options: ClientOptions): Promise<Client> {
   const { authenticator } = options
   const ours: SocketOptions = {
@@ -48,7 +47,7 @@ export async function connectClient(opened: OpenSocket, options: ClientOptions):
   try {
     const connection = await NatsConnectionImpl.connect(ours)
     const { transport, parser } = (connection as NatsConnectionImpl).protocol
-    assert(transport instanceof ClientSocket, 'the client speaks over a socket that is not ours')
+    assert(transport instanceof ClientSocket, 'the NATS client must use the supplied socket')
     transport.bypassClient(parser)
     return { connection, socket: transport }
   } catch (error) {

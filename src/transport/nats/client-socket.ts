@@ -1,7 +1,8 @@
 /**
- * What the `nats` client speaks over: a socket that we opened. The client reads it through an asynchronous generator, makes some ten objects for each message, and waits for
- * a promise behind each write; between stores that costs more than the messages do. So once the server has let us in, a message that came whole goes from the socket
- * straight to its subscriber, and ours go straight to the socket. All else stays the client's: its parser gets what is not a whole message for one of our subscribers.
+ * The socket under the `nats` client, with a fast path for messages. The client reads through an async generator,
+ * allocates about ten objects per message and awaits each write, which costs more than processing the message. After
+ * authentication, complete messages therefore go directly from the socket to their subscriber, and publishes go
+ * directly to the socket. The client's parser handles everything else.
  */
 import { NodeTransport } from 'nats/lib/src/node_transport.js'
 import type { OpenSocket } from './open-socket.ts'
@@ -9,7 +10,7 @@ import type { OpenSocket } from './open-socket.ts'
 type ClientOptions = Parameters<NodeTransport['connect']>[1]
 type ClientServer = Parameters<NodeTransport['connect']>[0]
 
-/** The client's reader of the protocol, as far as we know it. */
+/** The part of the client's protocol parser that is used here. */
 export interface ClientParser {
   readonly state: number
   parse(bytes: Uint8Array): void
@@ -19,11 +20,11 @@ export interface SocketOptions extends ClientOptions {
   readonly opened?: OpenSocket
 }
 
-/** The parser's `state` where it expects a new line of the protocol. */
+/** The parser's `state` at the start of a protocol line. */
 const BEFORE_LINE = 0
-/** Messages that leave together are written into one page; a larger one gets its own. */
+/** The size of the write buffer. A larger message gets a buffer of its own. */
 const PAGE_BYTES = 64 * 1024
-/** Beside the subject and the payload. */
+/** The overhead of a PUB command. */
 const COMMAND_BYTES = 32
 /** `MSG s 1 0` and its line break. */
 const LINE_BYTES_MIN = 11
@@ -33,19 +34,19 @@ const SPACE = 0x20
 const CR = 0x0d
 const LF = 0x0a
 const ZERO = 0x30
-/** Its `then` is a microtask without the async resource that `queueMicrotask` makes. */
+/** Schedules a microtask without the async resource that `queueMicrotask` allocates. */
 const SETTLED = Promise.resolve()
 
 export class ClientSocket extends NodeTransport {
   #isOurs = false
-  /** What the client's reader has not asked for yet. */
+  /** Data that the client has not read yet. */
   readonly #unread: Uint8Array[] = []
-  /** Set while the client's reader waits; then it has read all that came. */
+  /** Set while the client has read everything and waits for more. */
   #resumeReader: ((result: IteratorResult<Uint8Array>) => void) | undefined
   #parser: ClientParser | undefined
   readonly #subscribers = new Map<number, (bytes: Uint8Array) => void>()
   #page = Buffer.alloc(0)
-  /** What of the page has not left. */
+  /** The unsent range of the buffer. */
   #start = 0
   #end = 0
   readonly #flushLater = (): void => this.#flush()
@@ -70,13 +71,15 @@ export class ClientSocket extends NodeTransport {
     return reader
   }
 
-  /** For a connection on which nothing comes any more. The client's own way waits until all is written, which may be never. */
+  /**
+   * Destroys the socket. The default implementation waits for pending writes, which never finish on a dead connection.
+   */
   override disconnect(): void {
     if (this.#isOurs) this.socket?.destroy()
     else super.disconnect()
   }
 
-  /** What the client itself has to say. */
+  /** Sends the client's own protocol commands. */
   override send(bytes: Uint8Array): void {
     if (!this.#isOurs) {
       super.send(bytes)
@@ -86,17 +89,17 @@ export class ClientSocket extends NodeTransport {
     if (!this.done) this.socket.write(bytes)
   }
 
-  /** The server has let us in: from now on messages need not go through the client. */
+  /** Enables the fast path after authentication. */
   bypassClient(parser: ClientParser): void {
     this.#parser = parser
   }
 
-  /** `subscription` is the client's number for it. */
+  /** `subscription` is the client's subscription id. */
   subscribe(subscription: number, deliver: (bytes: Uint8Array) => void): void {
     this.#subscribers.set(subscription, deliver)
   }
 
-  /** Leaves with all others of this turn. False when the connection has ended. */
+  /** Buffers a message until the end of the turn. Returns false if the connection is closed. */
   publish(subject: string, payload: Uint8Array): boolean {
     if (this.done || this.socket.destroyed) return false
     const needed = subject.length * 3 + COMMAND_BYTES + payload.length
@@ -127,7 +130,7 @@ export class ClientSocket extends NodeTransport {
     const bytes = this.#page.subarray(this.#start, this.#end)
     this.#start = this.#end
     if (!this.done) this.socket.write(bytes)
-    // The system has taken everything, so the page is free again: a new one would cost a page fault for every 4 KiB.
+    // Reuse the buffer if the kernel has accepted all of it. A new one costs a page fault per 4 KiB.
     if (this.done || this.socket.writableLength > 0) return
     this.#start = 0
     this.#end = 0
@@ -159,15 +162,15 @@ export class ClientSocket extends NodeTransport {
     try {
       parser.parse(read === 0 ? bytes : bytes.subarray(read))
     } catch (error) {
-      // What comes is not the protocol, and nothing behind it can be understood.
+      // The stream cannot be resynchronised after a protocol error.
       this.socket.destroy(error as Error)
     }
   }
 
-  /** Delivers the whole messages that `bytes` begins with, as far as they are for our subscribers. Answers how many bytes they took. */
+  /** Delivers the leading complete messages that belong to fast-path subscribers. Returns the bytes consumed. */
   #deliverWhole(bytes: Buffer): number {
     let read = 0
-    // MSG <subject> <subscription> <size>, a line break, the payload, and another one.
+    // MSG <subject> <subscription> <size> CRLF <payload> CRLF
     while (bytes.length - read > LINE_BYTES_MIN && bytes.readUInt32BE(read) === MSG_WORD) {
       let at = read + 4
       while (at < bytes.length && bytes[at] !== SPACE) at++
@@ -176,7 +179,7 @@ export class ClientSocket extends NodeTransport {
       if (bytes[at] !== SPACE) return read
       let size = 0
       for (at++; isDigit(bytes[at]); at++) size = size * 10 + (bytes[at] as number) - ZERO
-      // Where an answer is wanted there is one word more.
+      // A message with a reply subject has an extra field.
       if (bytes[at] !== CR) return read
       const payload = at + 2
       const end = payload + size
@@ -190,7 +193,7 @@ export class ClientSocket extends NodeTransport {
   }
 }
 
-/** Writes UTF-8 and returns where it ends. A few ASCII characters are copied faster here than by a call into the runtime. */
+/** Writes UTF-8 and returns the end offset. For short ASCII strings, this loop is faster than a runtime call. */
 function writeText(page: Buffer, at: number, text: string): number {
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i)

@@ -1,10 +1,10 @@
-/** What is in the way of a connection, told to people once for all connections of a store, and again only when it has lasted. Called by wires. */
+/** Logs connection problems, deduplicated across the connections of a process. */
 import type { Clock, Logger } from '../../base/index.ts'
 import type { TransportError } from '../transport-error.ts'
 
-/** The same complaint is not repeated before this. */
+/** Minimum interval between identical messages. */
 export const COMPLAINT_INTERVAL_MS = 30_000
-/** Complaints are few, because reasons are; this bounds them all the same. */
+/** Bounds the deduplication table. */
 const REMEMBERED_MAX = 100
 
 export class Complaints {
@@ -13,7 +13,7 @@ export class Complaints {
   readonly #servers: string
   readonly #toldMs = new Map<string, number>()
 
-  /** `servers` is for people. */
+  /** `servers` is included in each log record. */
   constructor(clock: Clock, logger: Logger, servers: string) {
     this.#clock = clock
     this.#logger = logger

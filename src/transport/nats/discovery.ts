@@ -1,11 +1,11 @@
 /**
- * How somebody who knows only a broker finds a cluster: a question to all that listen, answered by every store. No part of the transport
- * proper: it needs no address and keeps no connection. Both messages are msgpack arrays on subjects too short to be those of a stream.
+ * Cluster discovery from a broker address: a broadcast that every store responds to. It needs no transport address and
+ * keeps no connection. Both messages are msgpack arrays, on subjects too short to collide with those of streams.
  *
- *   | subject                  | values                     | meaning                                                       |
- *   |--------------------------|----------------------------|---------------------------------------------------------------|
- *   | `flotilla.hello`         | 1, answer token, clusterId | who is there? An empty clusterId asks every cluster.          |
- *   | `flotilla.hello.<token>` | 1, clusterId, address      | a store of that cluster                                       |
+ * | subject                  | values                    | meaning                                            |
+ * |--------------------------|---------------------------|----------------------------------------------------|
+ * | `flotilla.hello`         | 1, reply token, clusterId | request; an empty clusterId matches every cluster  |
+ * | `flotilla.hello.<token>` | 1, clusterId, address     | response from one store                            |
  */
 import { encode } from '@msgpack/msgpack'
 import { nuid } from 'nats'
@@ -22,31 +22,31 @@ import { NatsWire } from './nats-wire.ts'
 const VERSION = 1
 const HELLO = 'flotilla.hello'
 const WAIT_MS_DEFAULT = 3_000
-/** For a broker that is just starting. Where nobody listens for so long, nobody is waited for. */
+/** How long refused connections are retried, to allow for a broker that is starting. */
 const BROKER_WAIT_MS = 500
-/** After the first answer: stores answer at once, so this is only for those that are busy. */
+/** How long to wait for busy stores after the first response. */
 const GATHER_MS = 150
-/** A store may start between two questions. */
+/** The request is repeated, because a store may be starting. */
 const ASK_AGAIN_MS = 250
 
 export interface DiscoveryOptions extends NatsServerOptions {
   readonly clock: Clock
-  /** Which cluster, where several share a broker. */
+  /** Selects a cluster if several share the broker. */
   readonly clusterId?: string
-  /** How long to look for a broker and a cluster, in milliseconds. */
+  /** The overall timeout, in milliseconds. */
   readonly waitMsMax?: number
   readonly logger?: Logger
 }
 
 export interface DiscoveredCluster {
   readonly clusterId: string
-  /** Stores that answered, in order; at least one, not necessarily all. */
+  /** The stores that responded, sorted: at least one, but not necessarily all. */
   readonly stores: readonly PeerAddress[]
 }
 
 /**
- * Finds a cluster and some of its stores. Rejects with TransportError: `NO_BROKER`, `NO_CLUSTER` when no store answers, and
- * `SEVERAL_CLUSTERS` when stores of more than one do and `clusterId` does not choose; and as `openNatsTransport` does.
+ * Finds a cluster and some of its stores. Rejects with the errors of `openNatsTransport`, or with TransportError
+ * `NO_BROKER`, `NO_CLUSTER` (no store responds) or `SEVERAL_CLUSTERS` (`clusterId` is required).
  */
 export async function discoverCluster(options: DiscoveryOptions): Promise<DiscoveredCluster> {
   const { clock, logger = silentLogger, clusterId = '' } = options
@@ -73,13 +73,15 @@ function noBroker(servers: string, why: string): TransportError {
   return new TransportError('NO_BROKER', `no NATS server answers at ${servers}: ${why}`)
 }
 
-/** Why no NATS server lets us in now, as a sentence; undefined where one does. Rejects with TransportError `BAD_OPTIONS`. */
+/**
+ * Returns why no NATS server accepts a connection, or undefined if one does. Rejects with TransportError `BAD_OPTIONS`.
+ */
 export async function findBrokerTrouble(
   options: NatsServerOptions & { readonly clock: Clock },
 ): Promise<string | undefined> {
   const { clock } = options
   const servers = shownServers(options.servers)
-  const connection = await toConnectionOptions(options, 'flotilla look')
+  const connection = await toConnectionOptions(options, 'flotilla check')
   return await new Promise((resolve) => {
     const onVain = (why: string): void => end(noBroker(servers, why))
     const wire = new NatsWire({ connection, servers, clock, logger: silentLogger, onVain })
@@ -91,7 +93,7 @@ export async function findBrokerTrouble(
   })
 }
 
-/** Answers for one store, as long as `wire` lives. */
+/** Responds to discovery requests for one store until `wire` closes. */
 export function answerDiscovery(wire: Wire, clusterId: string, address: PeerAddress): void {
   const answer = encode([VERSION, clusterId, address])
   wire.subscribe(HELLO, (bytes) => {
@@ -128,7 +130,7 @@ async function ask(
     })
   const outcome = await Promise.race([wire.connect(), pause(waitMsMax)])
   if (outcome instanceof TransportError) throw outcome
-  if (!wire.isOpen) throw noBroker(servers, 'it does not answer in time; start one, or correct the address')
+  if (!wire.isOpen) throw noBroker(servers, 'the connection timed out; start a NATS server, or correct the address')
   while (found.size === 0 && clock.nowMs() < endMs) {
     wire.publish(`${HELLO}`, encode([VERSION, token, clusterId]))
     const answered = new Promise<void>((resolve) => {
@@ -164,7 +166,7 @@ function choose(
   return { clusterId: name, stores: [...stores].sort() }
 }
 
-/** The two texts of a message, or undefined when it is none. */
+/** Returns the two strings of a message, or undefined if it is malformed. */
 function readMessage(bytes: Uint8Array): readonly [string, string] | undefined {
   const reader = new MsgpackReader()
   reader.open(bytes)

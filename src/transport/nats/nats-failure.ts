@@ -1,8 +1,8 @@
-/** What kept us from a connection, in words for the person who configures Flotilla, and what to do about it. Never quotes secrets. */
+/** Translates connection errors into messages with a hint for the operator. Never includes secrets. */
 import { ErrorCode, NatsError } from 'nats'
 import { TransportError } from '../transport-error.ts'
 
-/** A TransportError when only a change of configuration helps, else a sentence. */
+/** Returns a TransportError if the configuration must change, and a message for a transient failure. */
 export function explainNatsError(error: unknown): TransportError | string {
   if (error instanceof TransportError) return error
   if (error instanceof NatsError) return explainCode(error)
@@ -11,16 +11,16 @@ export function explainNatsError(error: unknown): TransportError | string {
   return isTlsError(code) ? tlsFailed(error.message) : (SYSTEM_ERRORS[code] ?? error.message)
 }
 
-/** What the system says when a connection cannot be made or ends. */
+/** Messages for socket errors. */
 const SYSTEM_ERRORS: Readonly<Record<string, string>> = {
-  ECONNREFUSED: 'nothing listens there; start a NATS server, or correct the address',
-  ENOTFOUND: 'there is no machine of that name; correct the address',
-  EAI_AGAIN: 'the name service does not answer',
-  EHOSTUNREACH: 'that machine cannot be reached',
-  ENETUNREACH: 'that network cannot be reached',
-  ETIMEDOUT: 'it does not answer in time',
-  ECONNRESET: 'it cut the connection',
-  EPIPE: 'it cut the connection',
+  ECONNREFUSED: 'connection refused; start a NATS server, or correct the address',
+  ENOTFOUND: 'host not found; correct the address',
+  EAI_AGAIN: 'the DNS lookup failed',
+  EHOSTUNREACH: 'the host is unreachable',
+  ENETUNREACH: 'the network is unreachable',
+  ETIMEDOUT: 'the connection timed out',
+  ECONNRESET: 'the server reset the connection',
+  EPIPE: 'the server reset the connection',
 }
 
 function explainCode(error: NatsError): TransportError | string {
@@ -36,14 +36,14 @@ function explainCode(error: NatsError): TransportError | string {
         `the broker refuses our credentials (${error.code}): set transport.user and transport.password, transport.token, ` +
           'transport.nkey or transport.creds to what it expects',
       )
-    // The client's word for an end without a reason: the connection itself is made before the client has it.
+    // The socket is already connected when the client gets it, so this code means a close without an error.
     case ErrorCode.ConnectionRefused:
-      return 'it ended the connection'
+      return 'the server closed the connection'
     case ErrorCode.ConnectionTimeout:
     case ErrorCode.Timeout:
-      return 'it does not answer in time'
+      return 'the connection timed out'
     case ErrorCode.MaxPayloadExceeded:
-      return 'the broker’s max_payload became smaller than our frames; it takes effect with the next connection'
+      return 'the broker’s max_payload was reduced below the frame size; the next connection uses the new limit'
     case ErrorCode.PermissionsViolation:
       return `${error.message}: allow publish and subscribe on flotilla.>`
     default:
@@ -51,12 +51,15 @@ function explainCode(error: NatsError): TransportError | string {
   }
 }
 
-/** A server that asks for certificates lets nobody know before the handshake is over whether it likes ours: it just ends the connection, with `reason` or without. */
+/**
+ * A server rejects a client certificate only after the handshake, by closing the connection, sometimes without a
+ * reason.
+ */
 export function certificateTurnedDown(hasCertificate: boolean, reason: string): TransportError {
   const what = hasCertificate
-    ? 'the broker does not accept our certificate'
-    : 'the broker wants a certificate of ours, and there is none'
-  const cure = 'set transport.tls.certFile and keyFile to one that its authority has signed'
+    ? 'the broker rejected the client certificate'
+    : 'the broker requires a client certificate'
+  const cure = 'set transport.tls.certFile and keyFile to a certificate signed by a CA that the broker trusts'
   return new TransportError('TLS_FAILED', `no encrypted connection to the broker: ${what} (${reason}); ${cure}`)
 }
 

@@ -1,6 +1,4 @@
-/**
- * From our options to what a wire needs to connect, secrets included. Nothing here is logged; what may be shown of servers is `shownServers`.
- */
+/** Converts transport options into connection options. These contain secrets; log only `shownServers`. */
 import { readFile } from 'node:fs/promises'
 import {
   type Authenticator,
@@ -15,7 +13,7 @@ import { type BrokerAddress, hostPort, parseBrokerAddress } from './broker-addre
 import type { NatsTls } from './open-socket.ts'
 import type { BrokerServer } from './server-list.ts'
 
-/** How to present oneself to the broker. At most one of user, token, nkey and creds. */
+/** Broker credentials: at most one of user, token, nkey and creds. */
 export interface NatsCredentials {
   readonly user?: string
   readonly password?: string
@@ -27,10 +25,13 @@ export interface NatsCredentials {
 }
 
 export interface NatsServerOptions {
-  /** `nats://host:port`, or `tls://host:port` where nothing may be said unencrypted; one with `user:password@` or `token@` serves as credentials where none are given. */
+  /**
+   * `nats://host:port`, or `tls://host:port` to require encryption. Credentials in a URL apply if `credentials` is
+   * empty.
+   */
   readonly servers: readonly string[]
   readonly credentials?: NatsCredentials
-  /** As the `nats` client takes it: `{}` insists on encryption, null refuses it. */
+  /** As in the `nats` client: `{}` requires TLS, and null disables it. */
   readonly tls?: NatsTls | null
 }
 
@@ -38,35 +39,35 @@ export interface BrokerConnectionOptions {
   readonly name: string
   readonly servers: readonly BrokerServer[]
   readonly tls: NatsTls | null | undefined
-  /** Spreads many processes over the servers, and their attempts over time. */
+  /** Randomises the order of servers and adds jitter to retries. */
   readonly random: Random | undefined
-  /** For one connection: credentials in files are renewed by their owners. Rejects with TransportError `BAD_OPTIONS`. */
+  /** Called per connection, because credential files may be rotated. Rejects with TransportError `BAD_OPTIONS`. */
   readonly readAuthenticator: () => Promise<Authenticator | undefined>
 }
 
-/** `name` is for people who look at the broker's connections. Rejects with TransportError `BAD_OPTIONS`. */
+/** `name` appears in the broker's connection list. Rejects with TransportError `BAD_OPTIONS`. */
 export async function toConnectionOptions(
   options: NatsServerOptions & { readonly random?: Random },
   name: string,
 ): Promise<BrokerConnectionOptions> {
   const { tls, random } = options
-  if (options.servers.length === 0) throw new TransportError('BAD_OPTIONS', 'transport.servers is empty: name a broker')
+  if (options.servers.length === 0) throw new TransportError('BAD_OPTIONS', 'transport.servers is empty: it must list at least one broker')
   const servers = options.servers.map(readServer)
   if (tls === null && servers.some((server) => server.isEncrypted)) {
     throw new TransportError(
       'BAD_OPTIONS',
-      'transport.tls: null refuses encryption, and a tls:// address insists on it',
+      'transport.tls: null disables encryption, but a tls:// address requires it',
     )
   }
   const { credentials: given = {} } = options
   const credentials = Object.keys(given).length > 0 ? given : credentialsOf(servers.find(hasCredentials))
   const readAuthenticator = (): Promise<Authenticator | undefined> => toAuthenticator(credentials)
-  // What cannot work is said before anything is connected.
+  // Validate the credentials before connecting.
   await readAuthenticator()
   return { name, servers, tls, random, readAuthenticator }
 }
 
-/** The servers as they may be shown to people. */
+/** Formats the servers without credentials. */
 export function shownServers(servers: readonly string[]): string {
   return servers.map((server) => hostPort(readServer(server))).join(', ')
 }
@@ -115,12 +116,12 @@ function bytesOf(text: string): Uint8Array {
   return new TextEncoder().encode(text.trim())
 }
 
-/** Signs something, so that a broken secret is found before a broker asks for it, with words that do not show it. */
+/** Validates a secret by signing a nonce before any broker asks for it. */
 function tried(complaint: string, authenticator: Authenticator): Authenticator {
   try {
     authenticator('nonce')
   } catch {
-    // Whatever the client says may quote the secret.
+    // The client's error may contain the secret.
     throw new TransportError('BAD_OPTIONS', complaint)
   }
   return authenticator

@@ -1,6 +1,5 @@
 /**
- * One connection to one NATS server, from the first packet until the server has let us in: our part (`open-socket.ts`), then the client's. Bounded in time, and a caller that gives it up leaves
- * nothing behind. It knows nothing of what is said over it.
+ * One attempt to connect to and authenticate with a NATS server. It has a timeout and releases its socket when aborted.
  */
 import { NatsError } from 'nats'
 import type { Clock } from '../../base/index.ts'
@@ -13,17 +12,17 @@ import type { BrokerServer } from './server-list.ts'
 export interface NatsSession {
   readonly client: Client
   readonly server: BrokerServer
-  /** Whether the other servers that this one names may be tried. */
+  /** Whether the servers that this one advertises can be trusted. */
   readonly mayIntroduce: boolean
 }
 
-/** How long one attempt may take, from the name to the server's consent. */
+/** Covers the DNS lookup, the handshake and authentication. */
 const CONNECT_TIMEOUT_MS = 5_000
-/** A broker that does not answer two of these is taken for gone. */
+/** The connection is closed after two unanswered pings. */
 const PING_INTERVAL_MS = 5_000
 const PINGS_OUT_MAX = 2
 
-/** Rejects with whatever `explainNatsError` explains. */
+/** Rejects with an error for `explainNatsError`. */
 export async function openSession(
   server: BrokerServer,
   options: BrokerConnectionOptions,
@@ -31,10 +30,10 @@ export async function openSession(
   signal: AbortSignal,
 ): Promise<NatsSession> {
   const deadline = new AbortController()
-  const timer = clock.after(CONNECT_TIMEOUT_MS, () => deadline.abort(new Error('it does not answer in time')))
+  const timer = clock.after(CONNECT_TIMEOUT_MS, () => deadline.abort(new Error('the connection timed out')))
   const until = AbortSignal.any([signal, deadline.signal])
   try {
-    // First, because nothing that waits may come between the greeting and the client that reads on.
+    // Read credentials first: nothing may be awaited between receiving INFO and attaching the client.
     const authenticator = await options.readAuthenticator()
     const opened = await openSocket(server, options.tls, options.random, until)
     const giveUp = (): void => {
@@ -60,11 +59,11 @@ export async function openSession(
   }
 }
 
-/** In TLS 1.3 a server turns a client's certificate down after the handshake, when the client begins to speak. */
+/** In TLS 1.3, the server rejects a client certificate after the handshake, when the client first writes. */
 function explainEnd(error: unknown, { isEncrypted, info }: OpenSocket, { tls }: BrokerConnectionOptions): unknown {
   const isAnswer = error instanceof NatsError && error.code !== 'CONNECTION_REFUSED'
   if (!isEncrypted || info.tls_verify !== true || isAnswer) return error
   const hasCertificate = tls?.cert !== undefined || tls?.certFile !== undefined
   const { reason } = (error ?? {}) as { readonly reason?: unknown }
-  return certificateTurnedDown(hasCertificate, typeof reason === 'string' ? reason : 'it ended the connection')
+  return certificateTurnedDown(hasCertificate, typeof reason === 'string' ? reason : 'the server closed the connection')
 }

@@ -1,7 +1,6 @@
 /**
- * One connection to a NATS broker that is always wanted: found among the servers, opened, and found again when it ends. What is said over it is the `nats` client's work; this file
- * tells people why there is no connection, and keeps two of the client's habits from us: it throws on a closed connection, and an exception in a callback would silently end its
- * reader.
+ * A NATS connection that reconnects until it is closed and logs why it is down. It hides two behaviours of the `nats`
+ * client: throwing on a closed connection, and silently stopping its reader when a callback throws.
  */
 import { ErrorCode, Events, type NatsConnection, NatsError, type Status } from 'nats'
 import { type Clock, LIMITS, type Logger } from '../../base/index.ts'
@@ -16,20 +15,20 @@ import { type NatsSession, openSession } from './nats-session.ts'
 import { searchInTurn } from './search-in-turn.ts'
 import { type BrokerServer, ServerList } from './server-list.ts'
 
-/** Between two attempts to reach one server: short, because every store waits for it; with jitter, because all of them do. */
+/** The retry delay per server: short to limit outages, with jitter because all stores retry together. */
 const RETRY_MS = 200
 const RETRY_JITTER_MS = 200
-/** A server that is there lets us in long before; then the next is tried beside it. */
+/** The delay before the next server is tried in parallel. A healthy server responds much sooner. */
 const PATIENCE_MS = 250
 /** Servers in random order are raced this far apart, so a distant one loses against a near one. */
 const RACE_MS = 25
 /** The head start of a selected server. It covers a TLS handshake at the longest supported round trip. */
 const WANTED_MS = 1_000
-/** What a closing connection gets to send its last bytes. */
+/** The time allowed for the final flush. */
 const CLOSE_GRACE_MS = 500
-/** The broker's word that nobody listens comes in a round trip. */
+/** The wait for a no-responders status, which takes one round trip. */
 const NOBODY_MS = 500
-/** A subscription that was refused is tried again: permissions change without a reconnect. */
+/** A denied subscription is retried, because permissions can change without a reconnect. */
 const RESUBSCRIBE_MS = 5_000
 
 const AFTER_LOSS =
@@ -37,13 +36,13 @@ const AFTER_LOSS =
 
 export interface NatsWireOptions {
   readonly connection: BrokerConnectionOptions
-  /** For people. */
+  /** The server list for log records. */
   readonly servers: string
   readonly clock: Clock
   readonly logger: Logger
-  /** Where several wires lead to the same servers: what is told of one needs no telling of the others. */
+  /** Shared by wires to the same servers, to avoid duplicate log records. */
   readonly complaints?: Complaints
-  /** Told each time that no server would have us, and why. */
+  /** Called with the reason each time all servers have failed. */
   readonly onVain?: (why: string) => void
   /** Receives the subject of each denied publish, which is then not logged. */
   readonly onDenied?: (subject: string) => void
@@ -59,7 +58,7 @@ export class NatsWire implements Wire {
   readonly #subscriptions = new Map<string, (bytes: Uint8Array) => void>()
   readonly #complaints: Complaints
   readonly #servers: ServerList
-  /** Ends the search for a server, and every attempt that is under way. */
+  /** Aborts all connection attempts. */
   readonly #closing = new AbortController()
   readonly #flushes = new Set<(isFlushed: boolean) => void>()
   #client: Client | undefined
@@ -71,7 +70,7 @@ export class NatsWire implements Wire {
   #payloadBytesMax: number = LIMITS.frameBytesMax
   #onChange: (() => void) | undefined
   #onFirst: ((outcome: TransportError | undefined) => void) | undefined
-  /** Open while we look for a broker: the timers of `Clock` alone would let a process end that has nothing else to do yet. */
+  /** Keeps the event loop alive while connecting, because `Clock` timers do not. */
   #reasonToLive: InstanceType<typeof MessagePort> | undefined
 
   constructor(options: NatsWireOptions) {
@@ -83,8 +82,8 @@ export class NatsWire implements Wire {
   }
 
   /**
-   * Begins to connect. Resolves with undefined once it is connected for the first time, or with the reason when the broker turns us away
-   * so that only a change of configuration helps; it goes on trying all the same until it is closed. Stays pending while there is no broker.
+   * Starts connecting. Resolves with undefined after the first connect, or with the error if the configuration is
+   * rejected; retries continue until `close`. Stays pending while no broker is reachable.
    */
   connect(): Promise<TransportError | undefined> {
     return new Promise((resolve) => {
@@ -133,18 +132,18 @@ export class NatsWire implements Wire {
     if (!this.#isOpen || client === undefined) return false
     if (bytes.length <= this.#payloadBytesMax) return client.socket.publish(subject, bytes)
     try {
-      // The client keeps what it is given until it writes.
+      // Copy, because the client retains the buffer until it writes.
       client.connection.publish(subject, Buffer.from(bytes))
       return true
     } catch (error) {
-      // The client throws on a connection that is closing and on a payload beyond what the broker now takes. Both mean: not sent.
+      // The client throws if the connection is closing or the payload exceeds the broker's limit. Nothing was sent.
       if (!(error instanceof NatsError)) throw error
       this.#complain('warn', `a frame of ${bytes.length} bytes could not be sent`, explainNatsError(error))
       return false
     }
   }
 
-  /** Whether the broker has all that was published over the connection that there is now. */
+  /** Resolves with whether the broker has received everything published on the current connection. */
   async flush(): Promise<boolean> {
     const client = this.#client
     if (!this.#isOpen || client === undefined) return false
@@ -163,7 +162,7 @@ export class NatsWire implements Wire {
   }
 
   async reaches(subject: string, bytes: Uint8Array, note: string): Promise<boolean | undefined> {
-    // A broker that knows headers says at once when nobody listens, and nothing when somebody does.
+    // A broker with header support reports no responders immediately, so a timeout means that there is a subscriber.
     const connection = this.#client?.connection
     if (!this.#isOpen || connection?.info?.headers !== true) return undefined
     try {
@@ -210,12 +209,12 @@ export class NatsWire implements Wire {
       if (session === undefined) continue
       const sinceMs = this.#clock.nowMs()
       await this.#use(session)
-      // Who is let in and thrown out again must not ask without a pause.
+      // Back off if the server closed the connection right after accepting it.
       if (this.#wanted === undefined && this.#clock.nowMs() - sinceMs < RETRY_MS) await this.#pause()
     }
   }
 
-  /** Until a server lets us in, or we are closed. */
+  /** Resolves when a server accepts the connection or the search is aborted. */
   async #search(): Promise<NatsSession | undefined> {
     const { connection, only } = this.#options
     const wanted = this.#wanted
@@ -247,7 +246,7 @@ export class NatsWire implements Wire {
     else this.#options.onVain?.(why)
   }
 
-  /** Until it ends. */
+  /** Resolves when the connection closes. */
   async #use({ client, server, mayIntroduce }: NatsSession): Promise<void> {
     const { connection } = client
     this.#client = client
@@ -258,11 +257,11 @@ export class NatsWire implements Wire {
     for (const subject of this.#subscriptions.keys()) this.#subscribeOn(client, subject)
     void this.#followStatus(connection, mayIntroduce)
     this.#learnFrom(connection, mayIntroduce)
-    // Once the broker has answered this, our subscriptions are in force.
+    // The subscriptions are active once this flush completes.
     connection.flush().then(
       () => this.#onFlushed(connection, server),
       () => {
-        // The connection ended, which is told below.
+        // The closed connection is reported below.
       },
     )
     const error = await connection.closed()
@@ -275,14 +274,14 @@ export class NatsWire implements Wire {
     this.#complain('warn', 'lost the connection to the broker', why instanceof TransportError ? why : AFTER_LOSS)
   }
 
-  /** Never rejects: the client's status ends with the connection. */
+  /** Never rejects: the status iterator ends with the connection. */
   async #followStatus(connection: NatsConnection, mayIntroduce: boolean): Promise<void> {
     for await (const status of connection.status()) {
       if (connection !== this.#client?.connection) continue
       const { onDenied } = this.#options
       if (onDenied !== undefined && status.permissionContext?.operation === 'publish')
         onDenied(status.permissionContext.subject)
-      else if (status.type === Events.Error) this.#complain('error', 'the broker complains', explainStatus(status))
+      else if (status.type === Events.Error) this.#complain('error', 'the broker reported an error', explainStatus(status))
       // Servers joined or left, or the limits have changed.
       if (status.type === Events.Update) this.#learnFrom(connection, mayIntroduce)
     }
@@ -349,7 +348,7 @@ export class NatsWire implements Wire {
       try {
         deliver(bytes)
       } catch (error) {
-        // Where the client calls, it swallows what is thrown, but a failed assertion has to end the process.
+        // The client swallows exceptions from callbacks, but a failed assertion must terminate the process.
         queueMicrotask(() => {
           throw error
         })
@@ -378,7 +377,7 @@ export class NatsWire implements Wire {
         timer.cancel()
         resolve()
       }
-      // A connection that breaks now has nothing more to send either.
+      // A failed flush also means that nothing more can be sent.
       connection.flush().then(settle, settle)
     })
   }
@@ -388,12 +387,12 @@ export class NatsWire implements Wire {
   }
 }
 
-/** What to tell of a search in vain: what is in the way at each server. A TransportError when one of them would have us with another configuration. */
+/** Combines the failures of all servers. Returns a TransportError if any is a configuration error. */
 function explainAll(servers: readonly BrokerServer[], failures: readonly unknown[]): TransportError | string {
   const reasons = failures.map(explainNatsError)
   const [first = ''] = reasons
   if (reasons.every((reason) => String(reason) === String(first))) return first
-  // In an order that does not depend on whose turn it was, so that it is told once for several connections.
+  // Sort, so that the messages of several connections are identical and logged once.
   const each = servers.map((server, place) => `${hostPort(server)}: ${messageOf(reasons[place])}`).sort()
   const lasting = reasons.find((reason) => reason instanceof TransportError)
   return lasting === undefined ? each.join('; ') : new TransportError(lasting.code, each.join('; '))

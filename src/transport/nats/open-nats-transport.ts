@@ -14,21 +14,18 @@ import { NatsWire } from './nats-wire.ts'
 import type { BrokerServer } from './server-list.ts'
 
 export interface NatsTransportOptions extends TransportOptions, NatsServerOptions {
-  /**
-   * A store has a connection for liveness, one for bulk data, and one for Raft and requests, whose frames of a turn then share a write.
-   * A client has one for everything.
-   */
+  /** Selects the connections; see `CONNECTIONS`. */
   readonly role: 'store' | 'client'
-  /** How long to wait for the broker before going on without it, in milliseconds. */
+  /** How long to wait for the first connection, in milliseconds. */
   readonly startWaitMsMax?: number
 }
 
 const START_WAIT_MS_DEFAULT = 2_000
 
 /**
- * Resolves once connected, or after `startWaitMsMax` without a broker: then the state is `connecting` and it goes on trying for ever, so a
- * store can start before its broker. Rejects with TransportError: `BAD_ID`, `BAD_OPTIONS`, or `AUTH_FAILED` and `TLS_FAILED` when the
- * broker turns us away in that time (later it only says so in the log).
+ * Resolves once connected, or after `startWaitMsMax` in state `connecting`, so that a store can start before its
+ * broker. Rejects with TransportError `BAD_ID` or `BAD_OPTIONS`, or with `AUTH_FAILED` or `TLS_FAILED` if the broker
+ * rejects the connection within that time. Later rejections are only logged.
  */
 export async function openNatsTransport(options: NatsTransportOptions): Promise<Transport> {
   checkTransportOptions(options)

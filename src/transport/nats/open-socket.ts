@@ -1,7 +1,7 @@
 /**
- * Opens a connection to one NATS server as far as its greeting, encrypted where that is wanted: the part that we do ourselves and not the `nats` client. The client judges
- * the certificate of an IP address as if it were that of `localhost`, and forgets the socket of a server that accepts connections and says nothing. Here the certificate has to name
- * the address that was dialled, and a caller that gives up takes the socket along. Sends nothing but the handshake.
+ * Connects to a NATS server, reads its INFO line and negotiates TLS. The `nats` client is not used for this: it
+ * verifies the certificate of an IP address against `localhost`, and leaks the socket if the server never sends INFO.
+ * Here the certificate must match the dialled address, and an abort closes the socket.
  */
 import { lookup as lookupHost } from 'node:dns'
 import { readFile } from 'node:fs/promises'
@@ -17,25 +17,28 @@ export type NatsTls = TlsOptions & { readonly rejectUnauthorized?: boolean }
 export interface OpenSocket {
   readonly socket: Socket
   readonly isEncrypted: boolean
-  /** What the server said first, for the code that speaks with it next. */
+  /** The server's first bytes, to be replayed to the client. */
   readonly greeting: Uint8Array
   readonly info: Partial<ServerInfo>
-  /** Whether somebody on the way can have changed what it says of other servers, and have a certificate for them that we would accept. */
+  /** Whether INFO could have been altered in transit to advertise a server with a publicly trusted certificate. */
   readonly isGreetingDoubtful: boolean
 }
 
 const READ_BUFFER = Buffer.allocUnsafeSlow(64 * 1024)
-/** `INFO` lines are some hundred bytes, more where a cluster names its members. */
+/** An INFO line has a few hundred bytes, or more if it lists cluster members. */
 const GREETING_BYTES_MAX = 64 * 1024
 
-/** `tls`: null refuses encryption, undefined takes it where it is offered. Rejects with TransportError `TLS_FAILED`, or with what the system says; after an abort with its reason. */
+/**
+ * `tls: null` disables TLS; undefined uses it if offered. Rejects with TransportError `TLS_FAILED`, a system error or
+ * the abort reason.
+ */
 export async function openSocket(
   server: BrokerServer,
   tls: NatsTls | null | undefined,
   random: Random | undefined,
   signal: AbortSignal,
 ): Promise<OpenSocket> {
-  // Certificates are renewed by their owners, so their files are read each time.
+  // Read the files for each connection, because certificates may be rotated.
   const options = await readTlsOptions(tls ?? {})
   signal.throwIfAborted()
   const sockets = [connectPlain(server, random)]
@@ -58,7 +61,7 @@ export async function openSocket(
     if (!wantsEncryption(server, tls, info)) {
       return { socket: plain, isEncrypted: false, greeting: bytes, info, isGreetingDoubtful: false }
     }
-    // What came behind the greeting was said by nobody we know.
+    // Discard unauthenticated bytes that followed the INFO line.
     const isGreetingDoubtful = options.ca === undefined
     return { socket: await encrypt(plain), isEncrypted: true, greeting: line, info, isGreetingDoubtful }
   } catch (error) {
@@ -70,8 +73,8 @@ export async function openSocket(
 }
 
 /**
- * Node takes 64 KiB of memory for each read and gives most of it back at once, which costs the allocator more than a copy. Here all reads share one
- * buffer, and what came is copied out of it.
+ * All reads share one buffer and copy their data out. By default, Node allocates and then shrinks 64 KiB per read,
+ * which costs more than the copy.
  */
 function connectPlain({ host, port }: BrokerServer, random: Random | undefined): Socket {
   const onread = {
@@ -87,7 +90,7 @@ function connectPlain({ host, port }: BrokerServer, random: Random | undefined):
   return socket
 }
 
-/** By what a certificate is judged. Names are also told to the server, which may have several certificates; addresses may not be. */
+/** The name to verify the certificate against. SNI permits host names but not IP addresses. */
 function nameOf({ host }: BrokerServer): ConnectionOptions {
   return { host, rejectUnauthorized: true, ...(isIP(host) === 0 ? { servername: host.replace(/\.$/, '') } : {}) }
 }
@@ -96,10 +99,10 @@ function wantsEncryption(server: BrokerServer, tls: NatsTls | null | undefined, 
   const isOffered = info.tls_required === true || info.tls_available === true
   if (!isOffered && (server.isEncrypted || (tls !== undefined && tls !== null))) {
     const who = server.isEncrypted ? 'tls://' : 'transport.tls'
-    throw new TransportError('TLS_FAILED', `the broker offers no encryption, and ${who} insists on it`)
+    throw new TransportError('TLS_FAILED', `the broker does not offer TLS, but ${who} requires it`)
   }
   if (info.tls_required === true && tls === null) {
-    throw new TransportError('TLS_FAILED', 'the broker insists on encryption, and transport.tls: null refuses it')
+    throw new TransportError('TLS_FAILED', 'the broker requires TLS, but transport.tls: null disables it')
   }
   return isOffered && tls !== null
 }
@@ -126,7 +129,7 @@ async function readPem(name: string, file: string | undefined): Promise<string |
   })
 }
 
-/** Names are asked of the system, as everybody else does. Of several addresses any will do, so that not everybody takes the first. */
+/** Uses the system resolver and rotates the addresses randomly, to spread connections. */
 function lookupIn(random: Random | undefined): typeof lookupHost | undefined {
   if (random === undefined) return undefined
   const lookup = (
@@ -143,7 +146,7 @@ function lookupIn(random: Random | undefined): typeof lookupHost | undefined {
 
 interface Greeting {
   readonly bytes: Uint8Array
-  /** The first line of them. */
+  /** The INFO line alone. */
   readonly line: Uint8Array
   readonly info: Partial<ServerInfo>
 }
@@ -156,10 +159,10 @@ function readGreeting(socket: Socket): Promise<Greeting> {
       bytes = Buffer.concat([bytes, chunk])
       const end = bytes.indexOf('\r\n')
       if (end < 0 && bytes.length < GREETING_BYTES_MAX) return
-      // Nothing may arrive before somebody listens again.
+      // Pause until the next listener is attached.
       socket.pause()
       const info = end < 0 ? undefined : readInfo(bytes.toString('utf8', 0, end))
-      if (info === undefined) fail(new Error('what answers there is no NATS server'))
+      if (info === undefined) fail(new Error('the endpoint is not a NATS server'))
       else done({ bytes, line: bytes.subarray(0, end + 2), info })
     }
     socket.on('data', onData)
@@ -172,20 +175,20 @@ function readInfo(line: string): Partial<ServerInfo> | undefined {
     const info: unknown = JSON.parse(/^INFO\s+(.*)$/i.exec(line)?.[1] ?? '')
     return typeof info === 'object' && info !== null ? info : undefined
   } catch {
-    // Another kind of server.
+    // Not a NATS server.
     return undefined
   }
 }
 
-/** What `begin` waits for, unless `socket` fails or ends first. */
+/** Resolves with the result of `begin`, or rejects if `socket` fails or closes first. */
 function during<T>(
   socket: Socket,
   begin: (done: (value: T) => void, fail: (error: Error) => void) => void,
 ): Promise<T> {
   return new Promise<T>((resolve, reject) => {
-    // It stays: an error that nobody listens to would end the process.
+    // Never removed, because an unhandled error event would terminate the process.
     socket.on('error', reject)
-    socket.once('close', () => reject(new Error('it ends the connection without a word')))
+    socket.once('close', () => reject(new Error('the server closed the connection during the handshake')))
     begin(resolve, reject)
   })
 }

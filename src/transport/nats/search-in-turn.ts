@@ -1,40 +1,43 @@
 /**
- * Asks several in turn, again and again, until one says yes. Nobody is waited for: who has not answered after a moment goes on being asked while the next ones are, and who refused
- * is asked again after a pause. So one that swallows every packet delays nobody, neither the others nor the return of one that was down. Knows nothing of what is asked.
+ * Staggered, repeated attempts on several candidates until one succeeds. A slow attempt continues while the next
+ * starts, and a failed candidate is retried after a delay. A candidate that drops packets therefore never blocks the
+ * others.
  */
 import type { Clock, Timer } from '../../base/index.ts'
 
 export interface SearchOptions<Result> {
   readonly clock: Clock
-  /** After which the next one is asked beside the last. */
+  /** The delay before the next attempt starts in parallel. */
   readonly patienceMs: number
-  /** After which one that failed is asked again. */
+  /** The delay before a failed candidate is retried. */
   readonly retryMs: () => number
-  /** Called each time that all have failed since it was called last, with what each failed with, in their order. */
+  /** Called with the failures, in candidate order, whenever every candidate has failed since the last call. */
   readonly onVain: (failures: readonly unknown[]) => void
-  /** Ends the search. */
   readonly signal: AbortSignal
-  /** Takes what came too late. */
+  /** Releases a result that arrives after the search has ended. */
   readonly discard: (result: Result) => void
 }
 
-/** One that is asked; at most once at a time. */
+/** A candidate, which has at most one attempt in progress. */
 interface Asked<Candidate> {
   readonly candidate: Candidate
   running: AbortController | undefined
   dueMs: number
-  /** Why it failed last; undefined once that was told. */
+  /** The last failure, until it is reported. */
   failure: { readonly why: unknown } | undefined
 }
 
-/** Resolves with the first result, or with undefined when the search was ended. An attempt has to end soon after its signal says so. Never rejects. */
+/**
+ * Resolves with the first result, or undefined if aborted. Never rejects. An attempt must end promptly when its signal
+ * aborts.
+ */
 export function searchInTurn<Candidate, Result>(
   candidates: readonly Candidate[],
   attempt: (candidate: Candidate, signal: AbortSignal) => Promise<Result>,
   { clock, patienceMs, retryMs, onVain, signal, discard }: SearchOptions<Result>,
 ): Promise<Result | undefined> {
   return new Promise((resolve) => {
-    /** In the order in which they are asked next. */
+    /** Ordered by next attempt. */
     const queue = candidates.map((candidate): Asked<Candidate> => {
       return { candidate, running: undefined, dueMs: Number.NEGATIVE_INFINITY, failure: undefined }
     })

@@ -1,26 +1,22 @@
-/**
- * Which NATS servers may be tried, and in which order: those that were configured, then those that servers of their cluster have told of. Knows no
- * connection; a wire asks it when it needs one and tells it where it got one.
- */
+/** The NATS servers to try, in order: the configured ones, then those advertised by their cluster. */
 import type { Random } from '../../base/index.ts'
 import { type BrokerAddress, hostPort, parseBrokerAddress } from './broker-address.ts'
 
-/** Where to connect to, and whether encryption may be left out. */
 export type BrokerServer = Pick<BrokerAddress, 'host' | 'port' | 'isEncrypted'>
 
-/** A cluster of NATS that names more is odd; who names thousands must not cost us anything. */
+/** Bounds the number of advertised servers, above the size of any usual NATS cluster. */
 const TOLD_MAX = 32
 
 export class ServerList {
   #configured: readonly BrokerServer[]
   #told: readonly BrokerServer[] = []
 
-  /** `random` spreads many processes over the servers; without it they are tried as they were written. */
+  /** With `random`, the order is shuffled to spread processes over the servers. */
   constructor(configured: readonly BrokerServer[], random?: Random) {
     this.#configured = random === undefined ? configured : shuffled(configured, random)
   }
 
-  /** All of them, once each, the configured ones first. */
+  /** Returns all servers without duplicates. */
   inTurn(first?: BrokerServer): BrokerServer[] {
     const unique = new Map<string, BrokerServer>()
     for (const server of [...(first === undefined ? [] : [first]), ...this.#configured, ...this.#told]) {
@@ -30,15 +26,15 @@ export class ServerList {
     return [...unique.values()]
   }
 
-  /** Somebody was connected to `server`, or refused by it: the next search begins behind it. */
+  /** Rotates the list, so that the next search starts after `server`. */
   passOn(server: BrokerServer): void {
     const place = this.#configured.findIndex((each) => hostPort(each) === hostPort(server))
     this.#configured = [...this.#configured.slice(place + 1), ...this.#configured.slice(0, place + 1)]
   }
 
-  /** What a server says of its cluster: `host:port`. It replaces what was said before. */
+  /** Replaces the advertised servers, given as `host:port`. */
   learn(addresses: readonly string[]): void {
-    // One that may only be spoken with encrypted speaks for a cluster of that kind.
+    // If a configured server requires TLS, so do the advertised ones.
     const isEncrypted = this.#configured.some((server) => server.isEncrypted)
     this.#told = addresses.slice(0, TOLD_MAX).flatMap((text) => {
       const address = parseBrokerAddress(text)

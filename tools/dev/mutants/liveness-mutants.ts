@@ -1,4 +1,4 @@
-/** Bugs planted in how stores support one another, and in what leaders do because of it. See `mutant.ts`. */
+/** Mutants of store liveness, leader fortification and lease reads. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
 export const LIVENESS_MUTANTS: readonly Mutant[] = [
@@ -16,7 +16,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/step.ts',
     before: 'if (!core.isFortifying || !isInLease(core, message)) handleVoteRequest(core, message)',
     after: 'handleVoteRequest(core, message)',
-    breaks: 'a promise holds in whatever term the replica is',
+    breaks: 'fortification applies regardless of the term of a vote request',
   },
   {
     id: 'let a later term end a promise',
@@ -24,7 +24,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/roles.ts',
     before: 'if (leader !== NO_REPLICA && term > core.fortifiedTerm)',
     after: 'if (term > core.fortifiedTerm)',
-    breaks: 'only a later leader proves that the one before it is gone',
+    breaks: 'only a later leader proves that the fortified leader is gone',
   },
   {
     id: 'rely on support after an election was handed over',
@@ -32,7 +32,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/fortification.ts',
     before: "core.role !== 'leader' || core.hasSentTimeoutNow ||",
     after: "core.role !== 'leader' ||",
-    breaks: 'an election that was handed over is won in spite of promises (Thesis §6.4.1)',
+    breaks: 'a leadership transfer overrides fortification (Thesis §6.4.1)',
   },
   {
     id: 'read before the term has a commit',
@@ -48,7 +48,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/fortification.ts',
     before: 'isQuorumOf(voters, counts) && isQuorumOf(votersOutgoing, counts)',
     after: 'voters.some(counts)',
-    breaks: 'two leaders have no quorum in common',
+    breaks: 'the quorums of two leaders always intersect',
   },
   {
     id: 'rely on support for longer than it is given',
@@ -56,7 +56,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     file: 'src/store/liveness/support-table.ts',
     before: '- received.askedMs < USABLE_MS',
     after: '- received.askedMs < SUPPORT_MS * 3',
-    breaks: 'support ends first for the one that relies on it',
+    breaks: 'support expires at the requester first',
   },
   {
     id: 'end a promise because the broker knows no such store',
@@ -64,16 +64,16 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     file: 'src/store/liveness/support-table.ts',
     before: 'given.untilMs = given.promisedMs',
     after: 'given.untilMs = 0',
-    breaks: 'a store without a connection may live, and answer reads by its lease',
+    breaks: 'a disconnected store may still serve lease reads',
   },
   {
-    // No simulation can notice it: a store also forgets its watchers when a series ends.
+    // The simulator cannot detect this, because a store also drops its supporters when a support epoch ends.
     id: 'rely on support through an interruption',
     area: 'liveness',
     file: 'src/store/liveness/support-table.ts',
     before: 'received === undefined || received.series !== series',
     after: 'received === undefined',
-    breaks: 'what was agreed on before an interruption holds no more',
+    breaks: 'fortification from an earlier support epoch is invalid',
   },
   {
     id: 'go on with a series after an interruption',
@@ -81,7 +81,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     file: 'src/store/liveness/support-table.ts',
     before: 'series: ++this.#series,',
     after: 'series: this.#series,',
-    breaks: 'a leader finds out that its followers were free meanwhile',
+    breaks: 'a leader detects that its followers were released in between',
   },
   {
     id: 'count no time for a machine that sleeps',
@@ -89,7 +89,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     file: 'src/base/suspend-aware-clock.ts',
     before: 'return nowMs + this.#sleptMs',
     after: 'return nowMs',
-    breaks: 'support does not outlast the sleep of a machine',
+    breaks: 'received support expires during a machine suspension',
   },
   {
     id: 'forget promises with the process',
