@@ -1,6 +1,6 @@
 /**
- * The house rules as a test: the layout of the program, the purity of its core, and what its documents promise to name. Each rule is first
- * shown a repository that breaks it, because a check that cannot fail proves nothing.
+ * Repository rules that Biome, tsc and knip cannot check: layering, purity of the core and consistency of the
+ * documents. Each rule is first run on a repository that violates it, to prove that it can fail.
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -18,9 +18,9 @@ type Rule = (repository: Repository) => string[]
 interface House {
   readonly rule: Rule
   readonly says: string
-  /** Repositories of a file or two that break the rule, each on its own. */
+  /** Minimal repositories that each violate the rule. */
   readonly broken: readonly Readonly<Record<string, string>>[]
-  /** What comes close and is allowed. */
+  /** Similar repositories that do not. */
   readonly fine?: Readonly<Record<string, string>>
 }
 
@@ -184,14 +184,14 @@ describe('the house rules can fail', () => {
     })
   }
 
-  it('look at a repository that was really read', () => {
+  it('run on a non-empty repository', () => {
     assert.ok(repository.sources.length > 300, `${repository.sources.length} sources`)
     for (const name of ['src/raft/core.ts', 'shard-map/key.ts', 'README.md', 'package.json']) {
       assert.ok(repository.texts.has(name), name)
     }
   })
 
-  it('tell code from comments, strings, templates and regular expressions', () => {
+  it('distinguish code from comments, strings, templates and regular expressions', () => {
     // biome-ignore lint/suspicious/noTemplateCurlyInString: it is the source of a template
     const source = "a /* b */ 'c' `d ${e + `f${g}`} h` / i // j\nk = /l'/ + \"m\"\n"
     assert.equal(blankText(source).code.replaceAll(/\s+/g, ' '), 'a e + g / i k = + ')

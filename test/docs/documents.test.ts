@@ -1,6 +1,6 @@
 /**
- * The documents do what they say: their programs are run and must print what their comments promise, their configurations are loaded, and the curl and
- * flotilla commands of the tour are run word for word against a cluster (only addresses are replaced). Needs the build.
+ * Checks the manual against the build. Example programs must print the output in their comments, configurations must
+ * load, and the tour's commands run against a cluster with only the addresses replaced.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -32,7 +32,7 @@ const DOCUMENTS = [
 ].filter((name) => name.endsWith('.md'))
 const textOf = (name: string): string => readFileSync(path.join(ROOT, name), 'utf8')
 const PROGRAM = path.join(ROOT, 'dist/tools/flotilla.js')
-/** What programs of the documents use beside Flotilla. */
+/** Third-party packages that the examples import. */
 const BESIDE = ['classic-level', 'keyv', 'unstorage']
 const STORES = ['s1', 's2', 's3']
 const READY_MS_MAX = 60_000
@@ -46,7 +46,7 @@ let addresses: Readonly<Record<string, string>> = {}
 /** Three stores in this process, over a broker: what `npm start` runs, on free ports. */
 before(async () => {
   assert.ok(existsSync(PROGRAM), 'the build is missing: npm run build')
-  // A project of its own, whatever lies in the directories above.
+  // Make it a separate project, independent of parent directories.
   writeFileSync(path.join(directory, 'package.json'), '{ "private": true, "type": "module" }')
   mkdirSync(path.join(directory, 'node_modules'))
   symlinkSync(ROOT, path.join(directory, 'node_modules', 'flotilla'))
@@ -91,22 +91,22 @@ function withAddresses(text: string): string {
   return Object.entries(addresses).reduce((result, [ours, theirs]) => result.replaceAll(ours, theirs), text)
 }
 
-/** Lines of the tour's shell blocks that begin with one program. */
+/** Returns the tour's shell commands for one program. */
 function commandsOf(program: string): string[] {
   return codeBlocks(textOf('docs/guides/tour.md'), 'sh')
     .flatMap((block) => block.split('\n'))
     .filter((line) => line.startsWith(`${program} `))
 }
 
-describe('the programs of the documents', () => {
+describe('example programs', () => {
   const scripts = DOCUMENTS.flatMap((name) => ['js', 'ts'].flatMap((language) => codeBlocks(textOf(name), language)))
   const programs = scripts.filter((script) => script.startsWith('// '))
 
-  it('are there', () => assert.ok(programs.length >= 6, `${programs.length} programs`))
+  it('are found', () => assert.ok(programs.length >= 6, `${programs.length} programs`))
 
   for (const script of programs) {
     const name = /^\/\/ (\S+\.(?:mjs|ts))$/m.exec(script)?.[1] ?? 'unnamed'
-    it(`${name} prints what it promises`, async () => {
+    it(`${name} prints the documented output`, async () => {
       const file = path.join(directory, name)
       writeFileSync(file, withAddresses(script))
       const loader = name.endsWith('.ts') ? ['--import', import.meta.resolve('tsx')] : []
@@ -119,10 +119,10 @@ describe('the programs of the documents', () => {
   }
 })
 
-describe('the configurations of the documents', () => {
+describe('example configurations', () => {
   for (const name of DOCUMENTS) {
     for (const [index, text] of codeBlocks(textOf(name), 'yaml').entries()) {
-      it(`number ${index + 1} of ${name} loads without a warning`, () => {
+      it(`configuration ${index + 1} of ${name} loads without a warning`, () => {
         const file = path.join(directory, `${path.basename(name)}-${index}.yaml`)
         writeFileSync(file, text)
         const loaded = loadConfig({ file, env: {} })
@@ -133,8 +133,8 @@ describe('the configurations of the documents', () => {
   }
 })
 
-describe('the commands of the tour', () => {
-  it('over HTTP are answered as it says', async (context) => {
+describe('the tour', () => {
+  it('curl commands return the documented responses', async (context) => {
     const hasCurl = await run('curl', ['--version']).then(
       () => true,
       () => false,
@@ -154,7 +154,7 @@ describe('the commands of the tour', () => {
     }
   })
 
-  it('of the command line succeed', async () => {
+  it('CLI commands succeed', async () => {
     const env = { ...process.env, FLOTILLA_ENDPOINT: withAddresses('http://127.0.0.1:8080') }
     const commands = commandsOf('flotilla').filter((command) => !command.includes('/etc/'))
     assert.ok(commands.length >= 6, `${commands.length} commands`)

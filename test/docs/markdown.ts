@@ -1,4 +1,4 @@
-/** Takes out of a document what can be tried: its code blocks, by language, and what its programs say that they print. */
+/** Extracts code blocks and their expected output from Markdown. */
 
 /** The contents of the fenced blocks of one language, in order. */
 export function codeBlocks(markdown: string, language: string): string[] {
@@ -7,7 +7,7 @@ export function codeBlocks(markdown: string, language: string): string[] {
   )
 }
 
-/** What a script says that it prints: the comments behind its `console.log` calls, each `//` a line. */
+/** The expected output of a script: one line per `//` comment after a `console.log` call. */
 export function promisedOutput(script: string): string[] {
   return [...script.matchAll(/console\.log\(.*\)[ \t]+\/\/ (.*)$/gm)].flatMap(([, comment = '']) =>
     comment.split(' // '),

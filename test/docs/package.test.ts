@@ -1,6 +1,6 @@
 /**
- * The package as programs get it: what `npm pack` would put into it, in a project beside which nothing else is installed. Its types compile whatever a program's own settings say, with
- * the compilers of today; nothing in it points to what is not. Needs the build.
+ * Tests the output of `npm pack` in an otherwise empty project: the types compile under common compiler settings, and
+ * no file refers to a missing one. Requires the build.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -19,19 +19,21 @@ const run = promisify(execFile)
 const { resolve } = createRequire(import.meta.url)
 const PACK = ['pack', '--dry-run', '--json', '--ignore-scripts', '--offline']
 
-/** The second is what most programs have: a copy of TypeScript 5.9 without a command that would take the place of ours. */
+/**
+ * The second is TypeScript 5.9, which most applications use, packaged without a `tsc` command that would shadow ours.
+ */
 const COMPILERS = {
   'TypeScript 7': path.join(path.dirname(resolve('typescript/package.json')), 'bin/tsc'),
   'TypeScript 5.9': fileURLToPath(import.meta.resolve('@tsd/typescript/typescript/lib/tsc.js')),
 }
-/** What a program may know of the world around it. */
+/** The ambient types that an application may have. */
 const WORLDS = {
   'neither Node nor browsers': { lib: ['es2022'], types: [] },
   browsers: { lib: ['es2022', 'dom'], types: [] },
   Node: { lib: ['es2023'], types: ['node'], typeRoots: [path.join(ROOT, 'node_modules/@types')] },
 }
 
-/** Every name that `flotilla` has ever offered, and uses that strict settings look at closely. */
+/** Uses every released export of `flotilla`, in ways that exercise strict settings. */
 const PROGRAM = `
 import {
   connect, consoleOutput, createCluster, createEvents, FlotillaError, fileOutput, jsonOutput, openStore,
@@ -68,7 +70,7 @@ await using cluster: Cluster = await createCluster({ stores: 3 })
 await cluster.stopStore('s1').catch((error: unknown) => error instanceof FlotillaError && error.code)
 export const result: SimulationResult = await simulate({ seed: 1 })
 `
-/** Types of abstract-level are among these, and they need those of Node. */
+/** These include the types of abstract-level, which require Node's types. */
 const LEVEL_PROGRAM = `
 import type { AbstractLevel } from 'abstract-level'
 import { connect } from 'flotilla'
@@ -84,7 +86,7 @@ export const born: number | undefined = (await db.get('ada'))?.born
 for await (const [key, { born }] of db.iterator({ gte: 'a', limit: 5 })) key.at(born)
 export const inDirectory: Pick<AbstractLevel<Uint8Array>, 'get' | 'put' | 'clear' | 'status'> = new FlotillaLevel('./data')
 `
-/** A signal is one where the program knows what that is. */
+/** Signals have the type `AbortSignal` if the application declares it. */
 const SIGNAL = "await db.get('key', { signal: new AbortController().signal })\n"
 
 const project = mkdtempSync(path.join(tmpdir(), 'flotilla-package-'))
@@ -108,18 +110,18 @@ const textOf = (file: string): string => readFileSync(path.join(installed, file)
 describe('the types of the package compile in a strict program', () => {
   for (const [compiler, program] of Object.entries(COMPILERS)) {
     for (const [world, settings] of Object.entries(WORLDS)) {
-      it(`with ${compiler}, where it knows ${world}`, async () => {
+      it(`with ${compiler} and ambient types for ${world}`, async () => {
         const text = world.startsWith('neither') ? PROGRAM : PROGRAM + SIGNAL
         assert.equal(await complaintsOf(program, text, settings, `${compiler} ${world}`), '')
       })
     }
-    it(`with ${compiler}, those of flotilla/level where it knows Node`, async () => {
+    it(`with ${compiler}, flotilla/level and ambient types for Node`, async () => {
       assert.equal(await complaintsOf(program, LEVEL_PROGRAM, WORLDS.Node, `${compiler} level`), '')
     })
   }
 })
 
-/** What a compiler says of a program in a directory of its own. */
+/** Compiles a program in its own directory and returns the diagnostics. */
 async function complaintsOf(compiler: string, text: string, settings: object, name: string): Promise<string> {
   const directory = path.join(project, name)
   mkdirSync(directory)
@@ -141,18 +143,18 @@ async function complaintsOf(compiler: string, text: string, settings: object, na
   )
 }
 
-describe('nothing in the package points to what is not in it', () => {
-  it('no link of its documents', () => {
+describe('the package has no dangling references', () => {
+  it('in document links', () => {
     const documents = files.filter((file) => file.endsWith('.md'))
     assert.ok(documents.includes('README.md') && documents.length > 10, documents.join(', '))
-    // Sources that the architecture mentions are in the repository; what can be clicked must be here.
+    // Mentions may refer to source files in the repository, but link targets must be packaged.
     const texts = Object.fromEntries(
       files.map((file) => [file, file.endsWith('.md') ? textOf(file).replaceAll('`', '') : '']),
     )
     assert.deepEqual(brokenLinks(repositoryOf(texts)), [])
   })
 
-  it('no module and no source map', () => {
+  it('in modules or source maps', () => {
     const modules = files.filter((file) => /\.(?:js|d\.ts)$/.test(file))
     const imported = modules.flatMap((file) =>
       [...textOf(file).matchAll(/^(?:import|export)\b.*?'(\.[^']+)';?$|\bimport\('(\.[^']+)'\)/gm)].map(

@@ -1,11 +1,11 @@
-/** What a store has yet to tell another one of leaders and members that have ended is kept until that one has heard it. */
+/** De-fortification notices are kept until the peer acknowledges them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Endings } from '../../src/store/liveness/endings.ts'
 
 const ENDED = { group: 2, replica: 5, term: 3 }
 
-test('only the answer to a question that has said all of it ends the repetition', () => {
+test('only a response to a request that carried all notices stops the resending', () => {
   const endings = new Endings()
   endings.add('s2', ENDED, 0)
   assert.deepEqual(endings.tell('s2', 7), [ENDED])
@@ -19,12 +19,12 @@ test('only the answer to a question that has said all of it ends the repetition'
   assert.deepEqual(endings.due(200), [])
 })
 
-test('a store that was silent for long is told again when it asks, the latest of each replica', () => {
+test('a store that returns after a long silence receives the latest notice per replica', () => {
   const endings = new Endings()
   for (const term of [3, 5, 4]) endings.add('s2', { ...ENDED, term }, 0)
   endings.tell('s2', 7)
   assert.deepEqual(endings.due(60_000), [])
-  // Of a question that said nothing.
+  // That request carried no notices.
   endings.answered('s2', 300)
   endings.renewing('s2', 60_000)
   assert.deepEqual(endings.due(60_000), ['s2'])

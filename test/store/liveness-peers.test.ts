@@ -1,4 +1,7 @@
-/** Which stores a store asks for support: those it shares a group with. It keeps that list, because finding it means a look at every group. */
+/**
+ * A store requests support from the stores that share a group with it. The list is cached, because computing it scans
+ * all groups.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom, SuspendAwareClock } from '../../src/base/index.ts'
@@ -51,7 +54,7 @@ function world() {
       liveness.tick(clock.nowMs())
     }
   }
-  /** Those that get the next question. */
+  /** Returns the recipients of the next support request. */
   const peers = (): string[] => {
     asked.clear()
     pass(2 * TICK_MS)
@@ -62,7 +65,7 @@ function world() {
   return { liveness, replicas, place, pass, peers, looks: () => looks }
 }
 
-test('within a second after a member has moved its new store is asked for support, and the old one no more', () => {
+test('support requests follow a moved member within a second', () => {
   const { liveness, place, pass, peers } = world()
   place(2, ['s1', 's2', 's4'])
   liveness.membershipChanged()
@@ -70,7 +73,7 @@ test('within a second after a member has moved its new store is asked for suppor
   assert.deepEqual(peers(), ['s2', 's4'])
 })
 
-test('within a second after the last common group has gone a store is asked no more', () => {
+test('support requests stop within a second after the last shared group is removed', () => {
   const { liveness, replicas, place, pass, peers } = world()
   place(3, ['s1', 's3', 's4'])
   liveness.membershipChanged()
@@ -81,7 +84,7 @@ test('within a second after the last common group has gone a store is asked no m
   assert.deepEqual(peers(), ['s3', 's4'])
 })
 
-test('groups are not looked at while nothing changes, and once a second while members change all the time', () => {
+test('groups are not scanned while unchanged, and once a second during constant changes', () => {
   const { liveness, pass, looks } = world()
   pass(60_000)
   assert.equal(looks(), 1)
@@ -96,7 +99,7 @@ test('groups are not looked at while nothing changes, and once a second while me
   assert.equal(looks(), settled)
 })
 
-test('a change of members that nobody has reported is found within 100 s', () => {
+test('an unreported membership change is detected within 100 s', () => {
   const { place, pass, peers } = world()
   place(2, ['s1', 's2', 's4'])
   pass(100_000)

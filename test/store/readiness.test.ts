@@ -1,4 +1,6 @@
-/** What makes a store unready, and what does not: the rule of docs/operating.md, on whole clusters, and by a virtual clock where it is about time. */
+/**
+ * The readiness rules of docs/operations/monitoring.md, tested on clusters and on a single store with a virtual clock.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_MAP, PLACEMENT_SHARD, type ShardMap } from '../../shard-map/index.ts'
@@ -20,7 +22,7 @@ function ready(cluster: TestCluster): Promise<unknown> {
   return poll('everybody is ready', WAIT_MS, () => reasons(cluster).length === 0)
 }
 
-/** Asks every store again and again; answers what was said at any time. */
+/** Polls every store and returns all reasons reported. */
 async function watch(cluster: TestCluster, until: Promise<unknown>): Promise<string[]> {
   const said = new Set<string>()
   let isOver = false
@@ -50,7 +52,7 @@ async function apart(test: (cluster: TestCluster, shard: number) => Promise<void
   })
 }
 
-test('a shard without a quorum makes no store unready, also one that has a replica of it', async () => {
+test('a shard without a quorum makes no store unready, including its members', async () => {
   await apart(async (cluster, shard) => {
     cluster.crash('s4')
     cluster.crash('s5')
@@ -64,7 +66,7 @@ test('a shard without a quorum makes no store unready, also one that has a repli
   })
 })
 
-test('a placement driver without a quorum makes no store unready that others answer', async () => {
+test('a placement group without a quorum does not make a connected store unready', async () => {
   await apart(async (cluster) => {
     cluster.crash('s1')
     cluster.crash('s2')
@@ -78,7 +80,7 @@ test('a placement driver without a quorum makes no store unready that others ans
   })
 })
 
-test('leaders that are handed over make no store unready', async () => {
+test('leader transfers make no store unready', async () => {
   await TestCluster.with({ shards: 3, placement: { schedulers: [] } }, async (cluster) => {
     await ready(cluster)
     const shards = cluster.store('s1').map.map.shards.map(({ id }) => id)
@@ -95,7 +97,7 @@ test('leaders that are handed over make no store unready', async () => {
   })
 })
 
-test('a merge that the map does not show yet keeps no store from being ready', async () => {
+test('a merge that is not yet in the shard map does not delay readiness', async () => {
   await TestCluster.with({}, async (cluster) => {
     const [only] = cluster.store('s1').map.map.shards
     assert(only !== undefined)
@@ -111,7 +113,7 @@ test('a merge that the map does not show yet keeps no store from being ready', a
   })
 })
 
-test('a store that is heard by none, but hears all others, is not ready', async () => {
+test('a store that can receive but not send is not ready', async () => {
   await TestCluster.with({}, async (cluster) => {
     const leader = cluster.store('s1').replicas.get(PLACEMENT_SHARD)?.leaderStore
     const cut = ['s1', 's2', 's3'].find((id) => id !== leader) ?? 's1'
@@ -133,7 +135,7 @@ test('a store that is heard by none, but hears all others, is not ready', async 
   })
 })
 
-test('a store that starts is ready once all its replicas have what was committed by then, and not before', async () => {
+test('a restarted store becomes ready only after all its replicas have caught up', async () => {
   await TestCluster.with({ shards: 3 }, async (cluster) => {
     await ready(cluster)
     const shards = cluster.store('s1').map.map.shards.map(({ id }) => id)
@@ -159,7 +161,7 @@ test('a store that starts is ready once all its replicas have what was committed
   })
 })
 
-test('a store that stops, or lost a replica to damage, is not ready', async () => {
+test('a store that is stopping or has a corrupt replica is not ready', async () => {
   await TestCluster.with({}, async (cluster) => {
     await ready(cluster)
     const store = cluster.store('s2')
@@ -175,7 +177,7 @@ test('a store that stops, or lost a replica to damage, is not ready', async () =
 
 const FOLLOWS = { leaderStore: 's2' as string | undefined, isLeader: false, asOfMs: 1 }
 
-/** A store of three that holds one replica; nobody but the test answers it. */
+/** One of three stores, with one replica. The test simulates its peers. */
 function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLLOWS> = {}) {
   const clock = virtualClock()
   const support = { answeredMs: Number.NEGATIVE_INFINITY }
@@ -214,7 +216,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
     ...given,
   })
   readiness.start()
-  /** Time passes, in which others answer or do not. */
+  /** Advances time, with or without responses from peers. */
   const pass = (seconds: number, isHeard: boolean): string[] => {
     for (let step = 0; step < seconds * 20; step++) {
       if (isHeard) readiness.heard()
@@ -227,7 +229,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
 
 const NEVER = Number.NEGATIVE_INFINITY
 
-test('after a start a shard without a leader is waited for, but not for ever, and only while others answer', () => {
+test('a starting store waits for a leaderless shard for a limited time, counted while peers respond', () => {
   const { replica, pass } = alone({}, { leaderStore: undefined, asOfMs: NEVER })
   assert.deepEqual(pass(25, true), ['shard 7 has no leader yet'])
   assert.deepEqual(pass(60, false), ['no other store has answered for 60 s', 'shard 7 has no leader yet'])
@@ -237,7 +239,7 @@ test('after a start a shard without a leader is waited for, but not for ever, an
   assert.deepEqual(pass(1, true), [], 'being ready does not end because a shard comes back')
 })
 
-test('after a start a shard that has a leader is waited for until this store has caught up', () => {
+test('a starting store waits without limit to catch up with an existing leader', () => {
   const { replica, pass } = alone({}, { asOfMs: NEVER })
   assert.deepEqual(pass(300, true), ['shard 7 has not caught up here yet'])
   replica.asOfMs = 1
@@ -249,13 +251,13 @@ test('after a start a shard that has a leader is waited for until this store has
   assert.deepEqual(passWithout(20, true), ['shard 7 has no replica here yet'])
   assert.deepEqual(passWithout(20, true), [], 'a leader would have called it by now')
   assert.match(alone({ map: () => EMPTY_MAP }).pass(300, true)[0] ?? '', /^no shard map yet/)
-  // The map knows a store of this name whose data is gone.
+  // The map lists an earlier incarnation of this store.
   assert.deepEqual(alone({ info: { id: 's1', incarnation: 'new' } }).pass(300, true), [
     'the placement driver has not registered this store yet',
   ])
 })
 
-test('without the broker a store is not ready, unless it leads all the same; a moment is nothing', () => {
+test('a lasting broker outage makes a store unready unless it still leads', () => {
   const { replica, transport, pass } = alone()
   assert.deepEqual(pass(1, true), [])
   transport.state = 'reconnecting'
@@ -268,7 +270,7 @@ test('without the broker a store is not ready, unless it leads all the same; a m
   assert.deepEqual(pass(1, true), [])
 })
 
-test('the silence of a leader that is cut off counts from the last answer, not from when it steps down', () => {
+test('an isolated leader measures silence from the last response, not from stepping down', () => {
   const { replica, pass, clock, support, asked } = alone({}, { isLeader: true })
   for (let second = 0; second < 10; second++) {
     pass(1, false)

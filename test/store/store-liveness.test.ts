@@ -1,4 +1,4 @@
-/** Stores that watch one another instead of their groups: idle groups cost nothing, leaders answer reads alone, and nobody is supported for longer than is right. */
+/** Store liveness on clusters: quiescence, lease reads and the expiry of support. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
@@ -7,7 +7,7 @@ import type { Store } from '../../src/store/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
 
-/** Nothing is ticked any more, but for the placement driver's group, which hears from all stores. */
+/** Waits until all groups are quiescent, except the placement group, which receives store heartbeats. */
 async function untilAllRest(cluster: TestCluster): Promise<void> {
   await poll('all groups rest', WAIT_MS, () =>
     cluster
@@ -22,7 +22,7 @@ function messages(stores: readonly Store[]): number {
   return stores.reduce((sum, { loop }) => sum + loop.stats.messagesSent, 0)
 }
 
-test('groups where nothing happens send nothing, and know all that is committed', async () => {
+test('idle groups send nothing, and all members know the commit index', async () => {
   await TestCluster.with({ shards: 8, placement: { schedulers: [] } }, async (cluster) => {
     for (let i = 0; i < 50; i++) await cluster.client.put(String.fromCharCode(33 + i * 4), 'value')
     await untilAllRest(cluster)
@@ -37,7 +37,7 @@ test('groups where nothing happens send nothing, and know all that is committed'
   })
 })
 
-test('a group rests again after one of its members has moved to a store that shared nothing with the others', async () => {
+test('a group quiesces again after a member moves to a store that shared no group with the others', async () => {
   await TestCluster.with({ stores: 4, shards: 1, placement: { schedulers: [] } }, async (cluster) => {
     await untilAllRest(cluster)
     const [shard] = cluster.store('s1').map.map.shards
@@ -46,7 +46,7 @@ test('a group rests again after one of its members has moved to a store that sha
     const leader = await cluster.leaderStore(shard.id)
     const follower = shard.replicas.find(({ store }) => store !== leader)
     assert(empty !== undefined && follower !== undefined)
-    // Stores look for their peers once more a second after their replicas were made, which would find the new one too.
+    // Wait out the peer scan that follows replica creation, which would also find the new store.
     await new Promise((resolve) => setTimeout(resolve, 1_500))
     await cluster.move(shard.id, follower.store, empty.id)
     await poll('the new member supports its leader', WAIT_MS, () => empty.replicas.get(shard.id)?.raft.isFortifying)
@@ -54,7 +54,7 @@ test('a group rests again after one of its members has moved to a store that sha
   })
 })
 
-test('a leader that is supported answers reads without a message', async () => {
+test('a supported leader serves reads without sending messages', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: [] } }, async (cluster) => {
     await cluster.client.put('key', 'value')
     await untilAllRest(cluster)
@@ -78,7 +78,7 @@ test('a leader that is supported answers reads without a message', async () => {
   })
 })
 
-test('the groups of a store that dies elect other leaders, and its own replicas keep still when it is back', async () => {
+test('the groups of a crashed store elect new leaders, and its replicas honour earlier promises after a restart', async () => {
   await TestCluster.with({ shards: 6, placement: { schedulers: [] } }, async (cluster) => {
     await untilAllRest(cluster)
     const dead = 's2'
@@ -92,13 +92,13 @@ test('the groups of a store that dies elect other leaders, and its own replicas 
       shards.every((shard) => ['s1', 's3'].some((store) => cluster.replica(store, shard)?.isLeader)),
     )
     await cluster.start(dead)
-    // Nobody knows any more what they promised.
+    // The restart has lost the record of their promises.
     for (const { raft } of cluster.store(dead).replicas.values()) assert.equal(raft.isFortifying, true)
     await untilAllRest(cluster)
   })
 })
 
-test('groups rest while a store is dead, although nobody has a request for it, and one member of each is first to replace it', async () => {
+test('groups quiesce while a store is dead, without requests to it, and each has one preferred candidate', async () => {
   await TestCluster.with({ shards: 6, placement: { schedulers: [] } }, async (cluster) => {
     await untilAllRest(cluster)
     const driver = await cluster.leaderStore(PLACEMENT_SHARD)
@@ -115,7 +115,7 @@ test('groups rest while a store is dead, although nobody has a request for it, a
   })
 })
 
-test('a leader that steps down on a store that lives is replaced: it frees those who promised it support', async () => {
+test('a leader that steps down on a live store releases its followers and is replaced', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: [] } }, async (cluster) => {
     await untilAllRest(cluster)
     const [shard] = cluster.store('s1').map.map.shards
@@ -124,7 +124,7 @@ test('a leader that steps down on a store that lives is replaced: it frees those
     const leader = cluster.replica(from, shard.id)
     const member = shard.replicas.find(({ store }) => store !== from)
     assert(leader !== undefined && member !== undefined)
-    // An answer of a member that has come into a later term.
+    // A response from a member in a later term.
     const { id: to, raft } = leader
     const term = raft.term + 1
     cluster.store(from).loop.receive(leader, { type: 'HeartbeatReply', from: member.id, to, term, readId: 0 })
@@ -132,7 +132,7 @@ test('a leader that steps down on a store that lives is replaced: it frees those
   })
 })
 
-test('a member whose election failed after a hand-over is not left alone by a leader that rests', async () => {
+test('a quiescent leader wakes for a member whose election failed after a transfer', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: [] } }, async (cluster) => {
     await untilAllRest(cluster)
     const [shard] = cluster.store('s1').map.map.shards
@@ -154,7 +154,7 @@ test('a member whose election failed after a hand-over is not left alone by a le
   })
 })
 
-test('a store whose disk stands still loses its leaders, and answers what waits there in time', async () => {
+test('a store with a stalled disk loses its leaderships and fails pending requests in time', async () => {
   await TestCluster.with({ shards: 9, placement: { schedulers: [] } }, async (cluster) => {
     await untilAllRest(cluster)
     const store = cluster.store('s1')
@@ -181,7 +181,7 @@ test('a store whose disk stands still loses its leaders, and answers what waits 
   })
 })
 
-test('the only member of a group leads as soon as its store is back, having promised nobody anything', async () => {
+test('the sole member of a group leads immediately after a restart', async () => {
   await TestCluster.with({ stores: 1, shards: 2, placement: { schedulers: [] } }, async (cluster) => {
     await cluster.client.put('key', 'value')
     await cluster.stop('s1')

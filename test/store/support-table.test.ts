@@ -1,10 +1,10 @@
-/** How long stores support one another: it always ends first for the one that relies on it. */
+/** Support always expires at the requester before it expires at the supporter. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Clock, SeededRandom, SuspendAwareClock } from '../../src/base/index.ts'
 import { SUPPORT_MS, SupportTable } from '../../src/store/liveness/support-table.ts'
 
-/** A store's clocks, moved by hand. */
+/** A store's manually advanced clocks. */
 class Hands implements Pick<Clock, 'nowMs' | 'wallMs'> {
   monotonicMs = 1_000
   wall = 1_700_000_000_000
@@ -24,7 +24,7 @@ class Hands implements Pick<Clock, 'nowMs' | 'wallMs'> {
   }
 }
 
-/** `one` asks `other`, whose answer arrives after `delayMs`; the series that it then relies on. */
+/** `one` requests support from `other`, whose response takes `delayMs`. Returns the support epoch. */
 function renew(one: Hands, other: Hands, delayMs = 0): number | undefined {
   const ask = one.table.ask()
   const answer = other.table.give('one', ask)
@@ -34,19 +34,19 @@ function renew(one: Hands, other: Hands, delayMs = 0): number | undefined {
   return answer?.series
 }
 
-test('support counts from before it was asked for, on a clock that may run 5 % slow', () => {
+test('support is measured from before the request and tolerates 5% clock drift', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
   const series = renew(one, other, 100) as number
   assert.equal(one.table.isSupportedBy('other', series), true)
   assert.equal(one.table.isSupportedBy('other', series + 1), false, 'agreed on under another series')
-  // In real time: one's clock has gone 5 % too slowly, the other one's as much too fast.
+  // The requester's clock ran 5% slow and the supporter's 5% fast.
   one.pass((SUPPORT_MS / 1.05) * 0.95 - 100)
   other.pass(SUPPORT_MS - 100)
   assert.equal(one.table.isSupportedBy('other', series), false)
   assert.deepEqual(other.table.takeExpired(), ['one'])
 })
 
-test('a store that rests is woken for what has run out, given or received, and for nothing else', () => {
+test('a quiescent store wakes only when given or received support expires', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
   renew(one, other)
   let [given, received] = [0, 0]
@@ -63,7 +63,7 @@ test('a store that rests is woken for what has run out, given or received, and f
   assert.deepEqual([given, received], [1, 1])
 })
 
-test('renewed in time it is one series, and after an interruption another', () => {
+test('timely renewal keeps the support epoch, and an interruption starts a new one', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
   const series = renew(one, other)
   for (let i = 0; i < 5; i++) {
@@ -77,7 +77,7 @@ test('renewed in time it is one series, and after an interruption another', () =
   assert.notEqual(renew(one, other), series)
 })
 
-test('a machine that slept finds its support gone, and keeps what it promised', () => {
+test('after a suspension, received support has expired and given support has not', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
   const series = renew(one, other) as number
   renew(other, one)
@@ -86,7 +86,7 @@ test('a machine that slept finds its support gone, and keeps what it promised', 
   assert.deepEqual(one.table.takeExpired(), [])
 })
 
-test('a wall clock that is set back makes nothing last longer', () => {
+test('setting the wall clock back does not extend support', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
   const series = renew(one, other) as number
   one.wall -= 3_600_000
@@ -95,11 +95,11 @@ test('a wall clock that is set back makes nothing last longer', () => {
   assert.equal(one.table.isSupportedBy('other', series), false)
 })
 
-test('a new process of a store gets support when that of the old one has run out', () => {
+test('a new instance gets support only after that of the old instance has expired', () => {
   const [old, next, other] = [new Hands(1), new Hands(3), new Hands(2)]
   const series = renew(old, other)
   assert.equal(renew(next, other), undefined)
-  // What it says otherwise does not count for the old one.
+  // Traffic from the new instance must not extend the old one's support.
   other.pass(SUPPORT_MS - 1)
   other.table.heard('one')
   other.pass(1)
@@ -107,7 +107,7 @@ test('a new process of a store gets support when that of the old one has run out
   assert.notEqual(renew(next, other), series)
 })
 
-test('whoever talks is supported a little longer, but not for ever without asking', () => {
+test('other traffic extends support by a bounded time', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
   renew(one, other)
   let heardMs = 0
@@ -119,7 +119,7 @@ test('whoever talks is supported a little longer, but not for ever without askin
   assert.equal(heardMs, 700)
 })
 
-test('an answer to a question of another process, or to one that is long forgotten, counts for nothing', () => {
+test('responses to another instance or to an evicted request are ignored', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
   const answer = other.table.give('one', one.table.ask())
   assert(answer !== undefined)
@@ -129,7 +129,7 @@ test('an answer to a question of another process, or to one that is long forgott
   assert.equal(one.table.seriesOf('other'), undefined)
 })
 
-test('a store that was slow lately gets more patience, one in time gets none', () => {
+test('a recently slow store gets a grace period, and a punctual one does not', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
   renew(one, other)
   for (let i = 0; i < 200; i++) {
@@ -147,7 +147,7 @@ test('a store that was slow lately gets more patience, one in time gets none', (
   assert.equal(other.table.patienceMs('one'), 0)
 })
 
-/** `one` has asked, talked for 200 ms more, and been silent until its next question is overdue. */
+/** `one` requests support, sends traffic for 200 ms, then stays silent until it is overdue. */
 function overdue(): readonly [Hands, Hands] {
   const [one, other] = [new Hands(1), new Hands(2)]
   renew(one, other)
@@ -159,7 +159,7 @@ function overdue(): readonly [Hands, Hands] {
   return [one, other]
 }
 
-test('a store that the broker does not know is supported for as long as it was promised, and no longer', () => {
+test('a store with no subscriber at the broker is supported exactly as long as promised', () => {
   const [, other] = overdue()
   assert.equal(other.table.gone('one'), true)
   other.table.heard('one')
@@ -169,7 +169,7 @@ test('a store that the broker does not know is supported for as long as it was p
   assert.deepEqual(other.table.takeExpired(), ['one'])
 })
 
-test('what the broker said of a store counts for nothing once that has asked again', () => {
+test('a new request overrides the broker’s report that the store is gone', () => {
   const [one, other] = overdue()
   renew(one, other)
   other.pass(200)
@@ -179,7 +179,7 @@ test('what the broker said of a store counts for nothing once that has asked aga
   assert.deepEqual(other.table.takeExpired(), [])
 })
 
-test('a store that stood still gives the others time to be heard, once, and has no lease by that', () => {
+test('a stalled store extends its peers once, without extending its own lease', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
   const series = renew(one, other) as number
   const standStill = (): readonly string[] => {
@@ -196,7 +196,7 @@ test('a store that stood still gives the others time to be heard, once, and has 
   assert.deepEqual(standStill(), ['one', 'other'], 'neither was heard in between')
 })
 
-test('a store that the broker does not know gains nothing where its supporter stood still', () => {
+test('a stall of the supporter does not extend a store that is gone', () => {
   for (const isKnownBefore of [true, false]) {
     const [, other] = overdue()
     if (isKnownBefore) other.table.gone('one')

@@ -1,22 +1,22 @@
 /**
- * Takes comments and texts out of a source, so that rules about words look at code only. A scanner of the few lexical rules that matter for
- * that, not a parser: it knows comments, quotes, templates with their nested code, and regular expressions where an expression may begin.
+ * Blanks comments and literals, so that rules can match code only. The scanner recognises comments, strings, templates
+ * with nested code, and regular expressions in expression position.
  */
 
 export interface Blanked {
-  /** Comments, strings, templates and regular expressions are spaces; every line keeps its number. */
+  /** Comments, strings, templates and regular expressions are replaced with spaces. Line numbers are preserved. */
   readonly code: string
-  /** Only comments, templates and regular expressions are spaces. */
+  /** The same, but strings are kept. */
   readonly withStrings: string
 }
 
-/** What may stand before a regular expression; after anything else a slash divides. */
+/** Tokens that can precede a regular expression. After any other, a slash is division. */
 const BEFORE_EXPRESSION = /(?:^|[=(,:;!&|?{}[+\-*%<>~^]|\b(?:return|typeof|case|in|of|void|yield|await|else|do))\s*$/
 
 export function blankText(text: string): Blanked {
   const code = [...text.replaceAll(/[^\n]/gu, (unit) => ' '.repeat(unit.length))]
   const withStrings = code.slice()
-  /** How deep in braces each `${` of an unfinished template began. */
+  /** The brace depth at which each open template substitution started. */
   const templates: number[] = []
   let depth = 0
   let at = 0
@@ -68,7 +68,7 @@ export function blankText(text: string): Blanked {
   return { code: code.join(''), withStrings: withStrings.join('') }
 }
 
-/** Enough for the longest keyword before an expression and the blanks behind it. */
+/** Enough lookbehind for the longest keyword and the following spaces. */
 const RECENT_CHARS = 24
 
 function endOf(text: string, what: string, from: number, length: number): number {

@@ -1,4 +1,4 @@
-/** Files that import each other, types included, and folders of a part that must stand in an order: who reads one file should not have to read all. */
+/** Rules against import cycles, including type imports, and for the layering of folders within a component. */
 import { type Repository, resolveImport } from './repository.ts'
 
 /** Each folder of the store may import those before it. */
@@ -26,7 +26,7 @@ export function storeFolders({ sources }: Repository): string[] {
   })
 }
 
-/** Undefined outside of the store; the store itself stands above its folders. */
+/** Undefined outside `src/store`. Its top-level files rank above its folders. */
 function placeOf(path: string): number | undefined {
   const match = STORE_FILE.exec(path)
   if (match === null) return undefined

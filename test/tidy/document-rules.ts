@@ -1,11 +1,11 @@
 /**
- * Rules about what the repository says of itself: the package manifest names files that exist, docs/architecture.md names every folder, README.md
- * the commands of a newcomer, the reference pages every command and every setting, and links lead somewhere. A document that is checked cannot fall behind without somebody noticing.
+ * Consistency rules for documents: the package manifest and links refer to existing files, the README shows the basic
+ * commands, and the reference covers every command and setting.
  */
 import path from 'node:path'
 import type { Repository } from './repository.ts'
 
-/** Where the compiled file of the manifest comes from. */
+/** Maps a compiled file in the manifest to its source. */
 export function manifestTargets({ texts }: Repository): string[] {
   const manifest = JSON.parse(texts.get('package.json') ?? '{}') as {
     exports?: unknown
@@ -30,7 +30,7 @@ function stringsIn(value: unknown): string[] {
   return typeof value === 'object' && value !== null ? Object.values(value).flatMap(stringsIn) : []
 }
 
-/** Files, and headings in them, that a document points to. */
+/** Checks the files and headings that a document refers to. */
 export function brokenLinks({ texts }: Repository): string[] {
   return [...texts].flatMap(([name, text]) => {
     if (!name.endsWith('.md')) return []
@@ -51,7 +51,7 @@ export function brokenLinks({ texts }: Repository): string[] {
   })
 }
 
-/** As GitHub names them in links. */
+/** Heading anchors as GitHub generates them. */
 function headingsOf(document: string): ReadonlySet<string> {
   const headings = [...document.matchAll(/^#+ (.+)$/gm)].map(([, title = '']) =>
     title

@@ -1,24 +1,22 @@
-/**
- * Who may import whom, as data, and the rules that hold the sources to it. The layout of the program is this table: arrows point down, and
- * an arrow that is not here is a mistake. Text, documents and the package manifest have files of their own beside this one.
- */
+/** The dependency table of the components, and the rules that enforce it. An import that is not listed is an error. */
 import { folderOf, type Repository, resolveImport, type SourceFile } from './repository.ts'
 
 interface Arrows {
-  /** May be used when the program runs. */
+  /** Allowed runtime imports. */
   readonly uses: readonly string[]
-  /** Only types of these: nothing of them is loaded. */
+  /** Allowed type-only imports. */
   readonly types?: readonly string[]
 }
 
 /**
- * Where the table differs from the first drawing of the layout:
- * - `protocol`, `router` and `client` know `machine`: the commands and results of the key-value machine are what travels, and a second
- *   vocabulary beside them would have to be translated per operation on the hot path. `machine` is pure and lies below all three.
- * - `router` does not open transports: it is handed one, so it needs only the type. The same holds for `placement`, `store` and `askStore` in `protocol`.
- * - `gateway` spells key bounds as `shard-map` does, so it uses its pure text functions; it knows nothing of `machine`, `transport` or `store`.
- * - `tools` speaks HTTP to a store and needs `server` only to start one, `storage` to make its directory, `gateway` to
- *   describe its routes in the reference pages, and `router` to compare the positions of watches, whose tokens it spells; `bench` is a client that also measures single parts (`bench/micro`).
+ * Less obvious dependencies:
+ * - `protocol`, `router` and `client` import `machine`, because its commands and results are the wire types. Separate
+ *   types would need a conversion per operation. `machine` is pure.
+ * - `router`, `placement`, `store` and `protocol` are given a transport, so they import only its type.
+ * - `gateway` uses the key formatting of `shard-map`. It does not import `machine`, `transport` or `store`.
+ * - `tools` uses HTTP. It imports `server` to start a store, `storage` to create its directory, `gateway` to generate
+ *   the route reference, and `router` to compare resume tokens.
+ * - `bench` is a client, except for the microbenchmarks in `bench/micro`.
  */
 export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   'shard-map': { uses: [] },
@@ -37,7 +35,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   client: { uses: ['base', 'protocol', 'http'], types: ['shard-map', 'machine', 'router'] },
   gateway: { uses: ['base', 'shard-map', 'protocol'], types: ['router'] },
   observe: { uses: ['base'] },
-  /** Runs in browsers, so it has nothing below it; of the gateway it knows the types of its documents. */
+  /** Runs in browsers and imports only the gateway's response types. */
   console: { uses: [], types: ['gateway'] },
   server: {
     uses: [
@@ -58,16 +56,16 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'observe',
     ],
   },
-  /** One more caller of the client, for programs written for `abstract-level`; nothing imports it. */
+  /** The `abstract-level` adapter. No other component imports it. */
   level: { uses: ['base', 'protocol', 'server'], types: ['client'] },
-  /** Helpers over any client, for programs; nothing imports them. */
+  /** Application helpers built on `Client`. No other component imports them. */
   recipes: { uses: ['protocol', 'client'] },
-  /** The checkers need only the ground floor; the simulator beside them is one more composition root, and reads the records that machines write. */
+  /** The checkers need only `base`. The simulator is a composition root and also decodes state machine records. */
   testing: {
     uses: ['base', 'shard-map', 'machine', 'storage', 'protocol', 'transport', 'store', 'router', 'server'],
     types: ['raft'],
   },
-  /** `src/index.ts`, what applications import. */
+  /** The public entry point, `src/index.ts`. */
   src: { uses: ['server', 'client', 'protocol', 'observe'], types: ['base'] },
   tools: {
     uses: [
@@ -88,21 +86,21 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   bench: { uses: ['src', 'base', 'storage', 'broker', 'transport', 'observe'], types: ['raft'] },
 }
 
-/** Each npm package has the folders that may know it, and a reason where there are several. */
+/** The components that may import each npm package. */
 export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
-  nats: ['transport', 'bench', 'tools'], // bench: JetStream is one of the systems it compares with; tools: and one that keys move in from
+  nats: ['transport', 'bench', 'tools'], // bench: the JetStream comparison; tools: migration from JetStream
   ioredis: ['tools'],
-  '@msgpack/msgpack': ['machine', 'transport', 'gateway'], // machine: documents, which protocol borrows; frames; request bodies in MessagePack
+  '@msgpack/msgpack': ['machine', 'transport', 'gateway'], // machine and protocol: documents; transport: frames; gateway: request bodies
   'classic-level': ['storage', 'tools'], // tools: the migration ledger
-  'abstract-level': ['storage', 'level'], // storage: LevelDB below; level: the same interface above
+  'abstract-level': ['storage', 'level'], // storage: the LevelDB engine; level: the adapter
   piscina: ['storage'],
   'eventsource-parser': ['http'],
   hono: ['gateway'],
   zod: ['server', 'gateway'], // the schema of the configuration; the schemas of the OpenAPI document
-  yaml: ['server', 'tools'], // reading configuration; writing that of the demo's stores
+  yaml: ['server', 'tools'], // reading the configuration; writing the demo's
   'prom-client': ['observe'],
   pino: ['observe'],
-  '@opentelemetry/exporter-trace-otlp-http': ['observe'], // loaded when traces are wanted, as the two below
+  '@opentelemetry/exporter-trace-otlp-http': ['observe'], // loaded only if tracing is enabled, like the next two
   '@opentelemetry/resources': ['observe'],
   '@opentelemetry/sdk-trace': ['observe'],
   commander: ['tools', 'bench'], // the two command lines
@@ -111,7 +109,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   '@tsd/typescript': ['tools'],
 }
 
-/** Everybody's proof may look inside what it proves, and measures as well as tests. */
+/** Tests and benchmarks may import internals. */
 function isProof(file: SourceFile): boolean {
   return folderOf(file.path) === 'test'
 }
@@ -164,10 +162,10 @@ function packageOf(specifier: string): string {
 }
 
 const COMMAND_LINE = 'tools/program.ts'
-/** What all commands need. */
+/** The modules that every command loads. */
 const LIGHT_FOLDERS = new Set(['tools', 'base', 'protocol', 'http', 'http-node', 'shard-map', 'gateway/documents'])
 
-/** `flotilla get` must not wait until everything that a store is made of was read and compiled. */
+/** Client commands such as `flotilla get` must not load the server, to keep start-up fast. */
 export function heavyCommandLine({ sources }: Repository): string[] {
   const byPath = new Map(sources.map((source) => [source.path, source]))
   const isLight = (path: string): boolean =>

@@ -1,7 +1,4 @@
-/**
- * The repository as the house rules see it: paths and texts, and of each source file what is code in it. Read from disk for the real check,
- * or made of literals to show that a rule can fail. It judges nothing.
- */
+/** The input of the repository rules: paths, texts and imports, read from disk or built from literals. */
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { blankText } from './blank-text.ts'
@@ -17,15 +14,15 @@ export interface SourceFile {
 
 export interface Import {
   readonly specifier: string
-  /** `import type`: nothing of it is left when the program runs. */
+  /** `import type`, which is erased at compile time. */
   readonly isType: boolean
-  /** Loaded when the code comes there, not with the file. */
+  /** A dynamic import. */
   readonly isLate: boolean
 }
 
 export interface Repository {
   readonly sources: readonly SourceFile[]
-  /** Every text file by its path, sources among them. */
+  /** All text files, including sources, by path. */
   readonly texts: ReadonlyMap<string, string>
 }
 
@@ -66,12 +63,15 @@ function sourceFile(name: string, text: string): SourceFile {
   return { path: name, text, code, imports: importsOf(withStrings, code) }
 }
 
-/** Static imports and exports begin a line; the formatter sees to that. Others are `import('...')`, `require('...')` and `import '...'`. */
+/**
+ * The formatter puts static imports and exports at the start of a line. Also matches `import('...')`, `require('...')`
+ * and `import '...'`.
+ */
 const STATIC = /^(?:import|export)\s+(?:(type)\s+(?!from\b))?[^'";]*?\bfrom\s+['"]([^'"]+)['"]/gm
 const DYNAMIC = /\b(?:import|require)\(\s*['"]([^'"]+)['"]|^import\s+['"]([^'"]+)['"]/gm
 
 function importsOf(withStrings: string, code: string): Import[] {
-  // A match inside of a string is somebody's text about an import.
+  // Ignore matches inside strings.
   const isCode = (match: RegExpExecArray): boolean => code[match.index] === withStrings[match.index]
   const fromStatic = [...withStrings.matchAll(STATIC)].filter(isCode)
   const fromDynamic = [...withStrings.matchAll(DYNAMIC)].filter(isCode)
@@ -85,13 +85,13 @@ function importsOf(withStrings: string, code: string): Import[] {
   ]
 }
 
-/** The folder that the import table speaks of: `raft` for `src/raft/log.ts`, `src` for `src/index.ts`, else the root's own folders. */
+/** The component of a file: `raft` for `src/raft/log.ts`, `src` for `src/index.ts`, otherwise its top-level folder. */
 export function folderOf(name: string): string {
   const [first = '', second = '', third] = name.split('/')
   return first !== 'src' ? first : third === undefined ? 'src' : second
 }
 
-/** The file that a relative specifier in `from` means. */
+/** Resolves a relative specifier in `from`. */
 export function resolveImport(from: string, specifier: string): string {
   return path.posix.normalize(path.posix.join(path.posix.dirname(from), specifier))
 }

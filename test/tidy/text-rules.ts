@@ -1,15 +1,12 @@
-/**
- * Rules about words: what pure code never says, what nobody says, how a file begins and how long it may be. They look at single source
- * files and know nothing of what imports what.
- */
+/** Rules on the text of individual files, such as APIs that are forbidden in pure code. */
 import type { Repository } from './repository.ts'
 
 interface WordRule {
   readonly word: RegExp
   readonly why: string
-  /** Path prefixes that the rule speaks of. */
+  /** Path prefixes that the rule applies to. */
   readonly within: readonly string[]
-  /** Path prefixes that may, each with its reason. */
+  /** Exempt path prefixes, each with its reason. */
   readonly except?: Readonly<Record<string, string>>
 }
 
@@ -17,7 +14,7 @@ const PURE = ['shard-map/', 'src/raft/', 'src/machine/', 'src/testing/check/']
 const LIBRARY = ['src/', 'shard-map/']
 const ALL = ['src/', 'shard-map/', 'tools/', 'bench/', 'test/']
 
-/** About code: comments and strings are not looked at. */
+/** Rules for code, excluding comments and strings. */
 const CODE_RULES: readonly WordRule[] = [
   { word: /\b(?:async|await|Promise)\b/, why: 'the core is synchronous', within: PURE },
   {
@@ -46,13 +43,13 @@ const CODE_RULES: readonly WordRule[] = [
   { word: /^\s*(?:private|protected|public)\s+(?!constructor)\w/m, why: 'private members begin with #', within: ALL },
 ]
 
-/** About everything that is written, comments and documents too. */
+/** Rules for all text, including comments and documents. */
 const TEXT_RULES: readonly { readonly word: RegExp; readonly why: string }[] = [
   { word: /\b(?:TODO|FIXME|XXX|HACK)\b/, why: 'work that is not done is not in the code' },
   { word: /(?:\/home\/|\/root\/|\/Users\/|\/work\/|\b[A-Z]:\\\\)/, why: 'a path of somebody’s machine' },
 ]
 
-/** The rules themselves, whose business is to name these words, and what is not ours. */
+/** Exempt: the rules themselves and third-party files. */
 const ABOUT_WORDS = ['test/tidy', 'package-lock.json', 'LICENSE']
 
 export function forbiddenWords({ sources }: Repository): string[] {
@@ -65,7 +62,7 @@ export function forbiddenWords({ sources }: Repository): string[] {
   )
 }
 
-/** An exception that nothing needs any more would let the next mistake through. */
+/** An unused exemption would hide a future violation. */
 export function staleExceptions({ sources }: Repository): string[] {
   return CODE_RULES.flatMap((rule) =>
     Object.keys(rule.except ?? {}).flatMap((prefix) =>

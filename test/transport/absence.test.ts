@@ -1,4 +1,4 @@
-/** Who counts as absent, and what becomes of the requests to them: silence, one deaf direction, our own pauses, goodbyes. Virtual time. */
+/** Peer failure detection on virtual time: silence, one-way loss, local pauses and goodbyes. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { askNow, world } from './memory-world.ts'
@@ -7,7 +7,7 @@ import { assertSameBytes, echo, number32, pattern, Recorder } from './support.ts
 const LONG_MS = 30_000
 
 describe('absent peers', () => {
-  it('one that died is absent within two seconds, and present again once it is heard of, though nobody sends it anything', () => {
+  it('a dead peer is absent within two seconds, and its return is detected without application traffic', () => {
     const { clock, hub, open } = world()
     const a = open('a')
     open('b', echo())
@@ -26,7 +26,7 @@ describe('absent peers', () => {
     assert.equal(a.isAbsent('b'), false)
   })
 
-  it('who waits for an answer that takes its time wakes up now and then, and notices soon when nobody is left who could give it', () => {
+  it('a long poll causes few wake-ups and still detects a dead peer quickly', () => {
     const { clock, hub, open } = world()
     const a = open('a')
     open('b', new Recorder())
@@ -35,7 +35,7 @@ describe('absent peers', () => {
     const firedBefore = clock.fired
     clock.advance(10_000)
     const woke = clock.fired - firedBefore
-    // Deliveries of the hub are timers, too.
+    // The hub's deliveries also count as timers.
     assert.ok(woke <= 60, `it woke ${woke} times in 10 s`)
     hub.partition(['a'], ['b'])
     clock.advance(1_000)
@@ -44,7 +44,7 @@ describe('absent peers', () => {
     assert.equal(asked.end, 'no-answer')
   })
 
-  it('a request has its own patience beside one that waits for long', () => {
+  it('a new request is checked at the fast interval while a long poll is pending', () => {
     const { clock, hub, open } = world()
     const a = open('a')
     open('b', new Recorder())
@@ -61,7 +61,7 @@ describe('absent peers', () => {
     assert.deepEqual([next.end, long.end], ['no-answer', 'no-answer'])
   })
 
-  it('one that is heard but does not hear counts as absent', () => {
+  it('a peer that can send but not receive is absent', () => {
     const { clock, hub, open } = world()
     const a = open('a', new Recorder())
     const b = open('b', echo())
@@ -78,7 +78,7 @@ describe('absent peers', () => {
     assert.equal(a.isAbsent('b'), false)
   })
 
-  it('one that left and is back is noticed by whoever wants to know, though neither ever asked the other for anything', () => {
+  it('isAbsent detects the return of a peer without any request', () => {
     const { clock, open } = world()
     const a = open('a', new Recorder())
     const b = open('b')
@@ -94,7 +94,7 @@ describe('absent peers', () => {
     assert.equal(a.isAbsent('b'), false)
   })
 
-  it('a pause of our own process makes nobody absent', () => {
+  it('a local pause makes no peer absent', () => {
     const { clock, open } = world()
     const a = open('a')
     const atB = new Recorder()
@@ -112,7 +112,7 @@ describe('absent peers', () => {
     assertSameBytes(asked.end, pattern(2), 'answer')
   })
 
-  it('without a broker nothing is said of anybody', () => {
+  it('a broker outage makes no peer absent', () => {
     const { clock, hub, open } = world()
     const a = open('a')
     open('b', new Recorder())
@@ -129,7 +129,7 @@ describe('absent peers', () => {
 })
 
 describe('goodbyes', () => {
-  it('what was sent too late to be taken certainly had no effect', () => {
+  it('a request that arrived after the peer closed fails with not-sent', () => {
     const { clock, hub, open } = world()
     hub.faults = { delayMsMin: 20 }
     const a = open('a')
@@ -146,7 +146,7 @@ describe('goodbyes', () => {
     assert.equal(late.end, 'not-sent')
   })
 
-  it('what was taken and not answered is not known to have had none', () => {
+  it('a received request without a response has an unknown outcome', () => {
     const { clock, open } = world()
     const a = open('a')
     const atB = new Recorder()
@@ -158,7 +158,7 @@ describe('goodbyes', () => {
     assert.equal(taken.end, 'no-answer')
   })
 
-  it('a lost answer is not mistaken for a request that was never taken', () => {
+  it('a lost response is not reported as not-sent', () => {
     for (const lost of ['last', 'middle'] as const) {
       const { clock, hub, open } = world()
       const a = open('a')
@@ -188,7 +188,7 @@ describe('goodbyes', () => {
     }
   })
 
-  it('late frames of the instance that left do not bring it back, its successor does', () => {
+  it('a peer that left returns with a new instance, but not with late frames of the old one', () => {
     const { clock, hub, open } = world()
     const a = open('a', new Recorder())
     const b = open('b', echo())
@@ -207,7 +207,7 @@ describe('goodbyes', () => {
     assert.equal(a.isAbsent('b'), false)
   })
 
-  it('a goodbye of somebody who was never asked costs nothing later', () => {
+  it('a goodbye from an unused peer causes no probing', () => {
     const { clock, open } = world()
     const b = open('b', echo())
     const client = open('client-1')

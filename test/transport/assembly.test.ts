@@ -1,4 +1,4 @@
-/** Messages that were cut into fragments: they arrive whole or not at all, and what was kept of them is given back. */
+/** Fragmented messages are delivered whole or dropped, and their memory is released. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Assembly, AssemblyBudget } from '../../src/transport/assembly.ts'
@@ -10,7 +10,7 @@ const ID = 9
 
 type Fragment = readonly [offset: number, end: number, id?: number, kind?: number]
 
-/** What becomes of these fragments of the body, of which the first begins the message. */
+/** Feeds these fragments to an assembly, starting a message with the first. */
 function assemble(...fragments: readonly Fragment[]) {
   const budget = new AssemblyBudget()
   const assembly = new Assembly(budget)
@@ -23,7 +23,7 @@ function assemble(...fragments: readonly Fragment[]) {
   return { wholes, budget, assembly }
 }
 
-test('fragments in order make the message, and nothing of it stays', () => {
+test('ordered fragments produce the message and release the budget', () => {
   for (const cuts of [[6], [1, 2, 3], [4, 8], [11]]) {
     const bounds = [0, ...cuts, BODY.length]
     const { wholes, budget } = assemble(...cuts.map((_, i): Fragment => [bounds[i] ?? 0, bounds[i + 1] ?? 0]), [
@@ -75,14 +75,14 @@ const BROKEN: Readonly<Record<string, readonly Fragment[]>> = {
 }
 
 for (const [what, fragments] of Object.entries(BROKEN)) {
-  test(`${what}: no message, and nothing of it stays`, () => {
+  test(`${what}: the message is dropped and the budget released`, () => {
     const { wholes, budget, assembly } = assemble(...fragments)
     assert.deepEqual(wholes, [])
     assert.deepEqual([assembly.isActive, budget.bytes, budget.dropped], [false, 0, 1])
   })
 }
 
-test('a message that would be too much is not begun, and room that was given back is room again', () => {
+test('a message over the budget is rejected, and released budget is reusable', () => {
   const budget = new AssemblyBudget()
   const big = TRANSPORT_LIMITS.assemblyBytesMax / 4
   const assemblies = Array.from({ length: 5 }, () => new Assembly(budget))

@@ -1,4 +1,4 @@
-/** Whose certificate is believed: that of a server which names the address that was dialled, as a real nats-server shows it. */
+/** Host name verification against a real nats-server. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { openNatsTransport, TransportError } from '../../src/transport/index.ts'
@@ -35,7 +35,7 @@ async function serverWith(t: TestContext, certificate: CertificateFiles): Promis
 const isRefused = (error: unknown): boolean =>
   error instanceof TransportError && error.code === 'TLS_FAILED' && /altnames/.test(error.message)
 
-test('a certificate has to name the address that was dialled', { skip }, async (t) => {
+test('the certificate must match the dialled address', { skip }, async (t) => {
   keepAlive(t)
   const authority = new Authority(t)
   const { caFile } = authority
@@ -47,7 +47,7 @@ test('a certificate has to name the address that was dialled', { skip }, async (
   for (const [names, believedAt, refusedAt] of cases) {
     const { port } = await serverWith(t, authority.sign('server', ...names))
     for (const host of believedAt) {
-      // Encrypted because it is offered, because the address says so, because the options say so.
+      // TLS is enabled by the server's offer, the URL scheme, or the options.
       for (const scheme of ['nats', 'tls']) {
         const transport = await openNatsTransport(natsOptions(`${scheme}://${host}:${port}`, { tls: { caFile } }))
         assert.equal(transport.state, 'open', `${names} at ${host}`)
@@ -63,7 +63,7 @@ test('a certificate has to name the address that was dialled', { skip }, async (
   }
 })
 
-test('of several servers the one with the right certificate is taken', { skip }, async (t) => {
+test('the server with a matching certificate is chosen among several', { skip }, async (t) => {
   keepAlive(t)
   const authority = new Authority(t)
   const wrong = await serverWith(t, authority.sign('wrong', 'IP:127.0.0.2', 'DNS:localhost'))
@@ -83,7 +83,7 @@ test('of several servers the one with the right certificate is taken', { skip },
   }
 })
 
-test('a server that others gossip is judged by the address they gave', { skip }, async (t) => {
+test('an advertised server is verified against the advertised address', { skip }, async (t) => {
   keepAlive(t)
   const authority = new Authority(t)
   const tls = { caFile: authority.caFile }

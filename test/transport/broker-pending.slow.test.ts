@@ -1,4 +1,7 @@
-/** What a broker may have to hold for a store that does not read for a while stays below its `max_pending`, so that a pause does not end in a lost connection. */
+/**
+ * Flow control keeps the broker's buffer for a paused store below `max_pending`, so that a pause does not cause a
+ * disconnect.
+ */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -16,7 +19,7 @@ const MiB = 1024 * 1024
 /** The default of nats-server. */
 const PENDING_BYTES_DEFAULT = 64 * MiB
 
-/** What peers that come one after the other may have under way at the end. */
+/** The total credit granted to peers that connect one after another. */
 function grantedBytes(channel: Channel, peerCount: number): number {
   const peers = new Peers('c', { address: 'a', incarnation: '', session: 1 })
   let bytes = 0
@@ -29,7 +32,7 @@ function grantedBytes(channel: Channel, peerCount: number): number {
   return bytes
 }
 
-test('credits of all stores and programs fit what the documents ask of a broker', () => {
+test('the total credit fits the documented max_pending', () => {
   const neededBytes = (stores: number, programs: number): number =>
     grantedBytes(RAFT, stores) + grantedBytes(REQUEST, stores + programs)
   for (const [stores, programs] of [
@@ -50,15 +53,15 @@ test('credits of all stores and programs fit what the documents ask of a broker'
 const skip = findNatsServer() === undefined ? NATS_SERVER_ABSENT : false
 if (skip !== false) console.log(skip)
 
-test('a store that pauses while twenty others send all they may keeps its connection', { skip }, async (t) => {
+test('a paused store keeps its connection while twenty peers use all their credit', { skip }, async (t) => {
   const alive = setInterval(() => {}, 1_000)
   let close = async (): Promise<unknown> => undefined
-  // The clock's timers let a process end while it waits for the last of them.
+  // Clock timers do not keep the process alive.
   t.after(async () => {
     await close()
     clearInterval(alive)
   })
-  // The pause may be long where the machine is busy; what is tested is the amount.
+  // Only the size limit is under test, and the pause may be long on a busy machine.
   const server = await startNatsServer({ config: ['write_deadline: "120s"'] })
   assert.ok(server !== undefined)
   t.after(() => server.stop())
@@ -92,7 +95,7 @@ test('a store that pauses while twenty others send all they may keeps its connec
       }
     }
   }
-  // Everybody learns how much it may send.
+  // Let every peer receive its grant.
   sendToAll(1)
   await until('all are answered', () => answers === others.length)
   paused.kill('SIGSTOP')

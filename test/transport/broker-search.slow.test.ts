@@ -1,4 +1,4 @@
-/** How a broker is found among addresses at which nobody answers, or somebody who says nothing, and left when it stops answering. */
+/** Connecting when some brokers are down or silent, and disconnecting from one that stops responding. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { type TestContext, test } from 'node:test'
@@ -22,10 +22,10 @@ const realServer = { skip: findNatsServer() === undefined ? NATS_SERVER_ABSENT :
 if (realServer.skip !== false) console.log(NATS_SERVER_ABSENT)
 
 const STEP_MS = 10
-/** Far less than the five seconds after which an address is given up. */
+/** Well below the connect timeout of five seconds. */
 const SHORT_MS = 1_000
 
-/** A wire whose time passes only as the test lets it, over real connections. */
+/** A wire with real sockets and a virtual clock. */
 async function wireTo(t: TestContext, ...servers: readonly string[]) {
   const alive = setInterval(() => {}, 1_000)
   const clock = new VirtualClock()
@@ -36,14 +36,14 @@ async function wireTo(t: TestContext, ...servers: readonly string[]) {
     void wire.close().then(() => {
       isClosed = true
     })
-    // Its last words to a broker that has gone by now are waited for, and nobody else lets time pass.
+    // Advance the clock, so that the final flush to a stopped broker can time out.
     await until('it is closed', () => {
       clock.advance(STEP_MS)
       return isClosed
     })
     clearInterval(alive)
   })
-  /** Lets time pass until `holds`, at most `budgetMs` of it, however long the real world takes for what happens meanwhile. */
+  /** Advances virtual time by at most `budgetMs` until `holds`, waiting for real I/O in between. */
   const passUntil = async (holds: () => boolean, budgetMs = Number.POSITIVE_INFINITY): Promise<void> => {
     const endMs = clock.nowMs() + budgetMs
     const step = (): boolean => {
@@ -55,7 +55,7 @@ async function wireTo(t: TestContext, ...servers: readonly string[]) {
   return { wire, passUntil }
 }
 
-test('a broker that accepts and says nothing is given up with its connection, again and again', async (t) => {
+test('each connection to a silent broker times out and is closed', async (t) => {
   const silent = await MockBroker.start(t)
   const { wire, passUntil } = await wireTo(t, silent.address)
   void wire.connect()
@@ -64,14 +64,14 @@ test('a broker that accepts and says nothing is given up with its connection, ag
     mostOpen = Math.max(mostOpen, silent.open.size)
     return silent.accepted === 6
   })
-  // The end of one may be noticed after the next has come.
+  // The server may observe a close after the next connect.
   assert.ok(mostOpen <= 2, `${mostOpen} connections at once`)
   await wire.close()
   await until('nothing is left', () => silent.open.size === 0)
   assert.equal(silent.heard, '')
 })
 
-test('a program that gave up on a silent broker ends', async (t) => {
+test('a program exits after failing to connect to a silent broker', async (t) => {
   const silent = await MockBroker.start(t)
   const program = `
     import { connect } from './src/index.ts'
@@ -83,10 +83,10 @@ test('a program that gave up on a silent broker ends', async (t) => {
     output += text.toString()
   })
   await until('it ends', () => child.exitCode !== null)
-  assert.match(output, /^UNAVAILABLE no NATS server answers at .*: it does not answer in time/)
+  assert.match(output, /^UNAVAILABLE no NATS server answers at .*: the connection timed out/)
 })
 
-test('an address at which nobody answers does not keep us from the next, nor from one that comes back', async (t) => {
+test('an unresponsive address delays neither the next server nor a restarted one', async (t) => {
   const silent = await MockBroker.start(t)
   const first = await startBroker({ host: '127.0.0.1', port: 0 })
   const { wire, passUntil } = await wireTo(t, silent.address, `127.0.0.1:${first.port}`)
@@ -99,7 +99,7 @@ test('an address at which nobody answers does not keep us from the next, nor fro
   await passUntil(() => wire.isOpen, SHORT_MS)
 })
 
-test('a server that only its cluster believes in does not delay the return of ours', realServer, async (t) => {
+test('an unreachable advertised server does not delay reconnecting to the configured one', realServer, async (t) => {
   const silent = await MockBroker.start(t)
   const [first] = (await startNatsCluster(t, [{}, { advertised: silent.address }])) as [NatsServer]
   const { wire, passUntil } = await wireTo(t, `127.0.0.1:${first.port}`)
@@ -112,7 +112,7 @@ test('a server that only its cluster believes in does not delay the return of ou
   await until('the other one is let go', () => silent.open.size === 0)
 })
 
-test('with the only server that we know gone, one of its cluster takes over', realServer, async (t) => {
+test('an advertised server replaces the only configured one', realServer, async (t) => {
   const [first, second] = (await startNatsCluster(t, [{}, {}])) as [NatsServer, NatsServer]
   const { wire, passUntil } = await wireTo(t, `127.0.0.1:${first.port}`)
   void wire.connect()
@@ -123,10 +123,10 @@ test('with the only server that we know gone, one of its cluster takes over', re
   assert.ok(second.pid !== undefined)
 })
 
-test('a broker that stops in the middle of much is left', async (t) => {
+test('a broker that stalls under load is disconnected', async (t) => {
   const stopped = await MockBroker.start(t, (socket) => {
     socket.write(greeting())
-    // It lets us in, answers nothing more and reads nothing.
+    // It accepts the login, then neither reads nor responds.
     socket.once('data', () => socket.write('PONG\r\n', () => socket.pause()))
   })
   const { signal } = new AbortController()
@@ -141,7 +141,7 @@ test('a broker that stops in the middle of much is left', async (t) => {
   await until('it is given up', () => isClosed)
 })
 
-test('tls:// says nothing to a broker without encryption', async (t) => {
+test('tls:// sends nothing to a broker without TLS', async (t) => {
   const plain = await MockBroker.start(t, (socket) => socket.write(greeting()))
   const opening = openNatsTransport(natsOptions(`tls://user:hush@${plain.address}`))
   await assert.rejects(
@@ -153,7 +153,7 @@ test('tls:// says nothing to a broker without encryption', async (t) => {
   assert.equal(plain.heard, '')
 })
 
-test('what answers and is no NATS server is named so', async (t) => {
+test('an endpoint that is not a NATS server is reported as such', async (t) => {
   const other = await MockBroker.start(t, (socket) => socket.write('220 mail.example ESMTP\r\n'))
   const { wire, passUntil } = await wireTo(t, other.address)
   void wire.connect()
@@ -162,7 +162,7 @@ test('what answers and is no NATS server is named so', async (t) => {
   assert.equal(other.heard, '')
 })
 
-test('a program that uses the same NATS client goes on undisturbed', async (t) => {
+test('other users of the NATS client in the process are unaffected', async (t) => {
   const broker = await startBroker({ host: '127.0.0.1', port: 0 })
   const options = { servers: `127.0.0.1:${broker.port}`, reconnectTimeWait: 20, maxReconnectAttempts: -1 }
   const own = await connectNats(options)

@@ -1,4 +1,4 @@
-/** Messages that go past the `nats` client, over a socket whose bytes come in pieces of any size and with other words of the protocol in between. */
+/** The socket's fast path, with arbitrary chunk boundaries and interleaved protocol commands. */
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
@@ -10,7 +10,7 @@ import { greeting, MockBroker } from '../support/mock-broker.ts'
 import { realClock } from './clocks.ts'
 import { until } from './support.ts'
 
-/** A server that lets everybody in and answers pings; the latest connection to it is the last of `sockets`. */
+/** A server that accepts any login and responds to pings. `sockets` lists its connections in order. */
 async function startServer(t: TestContext): Promise<{ readonly server: MockBroker; readonly sockets: Socket[] }> {
   const sockets: Socket[] = []
   const server = await MockBroker.start(t, (socket) => {
@@ -27,7 +27,7 @@ async function startServer(t: TestContext): Promise<{ readonly server: MockBroke
 async function openWire(t: TestContext, { address }: MockBroker): Promise<NatsWire> {
   const connection = await toConnectionOptions({ servers: [address] }, 'test')
   const wire = new NatsWire({ connection, servers: address, clock: realClock, logger: silentLogger })
-  // The clock's timers alone do not keep a process.
+  // Clock timers do not keep the process alive.
   const alive = setInterval(() => {}, 1_000)
   t.after(async () => {
     await wire.close()
@@ -37,9 +37,9 @@ async function openWire(t: TestContext, { address }: MockBroker): Promise<NatsWi
 }
 
 const MESSAGE = fc.record({
-  /** Some of them look like a message themselves. */
+  /** Some payloads resemble protocol lines. */
   payload: fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.constant(Buffer.from('MSG a 1 2\r\nno\r\n'))),
-  /** How the line before it is written; servers may use any of these. */
+  /** Valid spellings of the MSG line. */
   line: fc.constantFrom(
     'MSG a 1 #',
     'MSG a.b 1 #',
@@ -48,13 +48,13 @@ const MESSAGE = fc.record({
     'MSG a 1 answers.here #',
     'MSG a  1 #',
   ),
-  /** What the server says before that. */
+  /** Commands that precede the MSG line. */
   before: fc.constantFrom('', '', 'PING\r\n', '+OK\r\n', 'MSG other 99 3\r\nabc\r\n'),
 })
 
 type Message = typeof MESSAGE extends fc.Arbitrary<infer T> ? T : never
 
-test('messages come whole, once and in order, however the stream is cut', async (t) => {
+test('messages arrive whole, once and in order for any chunking', async (t) => {
   const { server, sockets } = await startServer(t)
   const wire = await openWire(t, server)
   let received: string[] = []
@@ -92,7 +92,7 @@ test('messages come whole, once and in order, however the stream is cut', async 
   await fc.assert(property, { numRuns: 200 })
 })
 
-test('after what is not the protocol a new connection is made, and messages come again', async (t) => {
+test('the wire reconnects after a protocol error', async (t) => {
   const { server, sockets } = await startServer(t)
   const wire = await openWire(t, server)
   const received: string[] = []

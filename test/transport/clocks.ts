@@ -1,4 +1,4 @@
-/** Clocks and random sources for the transport's tests: the real ones, and virtual ones with which a run repeats exactly. */
+/** Real and deterministic clocks and random sources for the transport tests. */
 import type { Clock, Random, Timer } from '../../src/base/index.ts'
 
 export const realClock: Clock = {
@@ -15,7 +15,7 @@ export const realClock: Clock = {
 
 export const testRandom: Random = { below: (bound) => Math.floor(Math.random() * bound) }
 
-/** Time that moves only when told; what is due runs in order of time, then of arrival. */
+/** A manually advanced clock. Timers fire by deadline, then by creation order. */
 export class VirtualClock implements Clock {
   #nowMs = 0
   #soon: (() => void)[] = []
@@ -45,7 +45,7 @@ export class VirtualClock implements Clock {
     this.#soon.push(run)
   }
 
-  /** Runs all that is due soon, and what that causes, without moving time. */
+  /** Drains the `soon` queue without advancing time. */
   settle(): void {
     while (this.#soon.length > 0) {
       const batch = this.#soon
@@ -54,7 +54,7 @@ export class VirtualClock implements Clock {
     }
   }
 
-  /** Moves time on in the steps that the timers ask for. */
+  /** Advances time from timer to timer. */
   advance(byMs: number): void {
     const untilMs = this.#nowMs + byMs
     this.settle()
@@ -73,7 +73,7 @@ export class VirtualClock implements Clock {
     this.#nowMs = untilMs
   }
 
-  /** As a process that did not run for a while: everything that became due fires late, at the same moment. */
+  /** Simulates a process pause: all expired timers fire late, at the same time. */
   pause(forMs: number): void {
     this.#nowMs += forMs
   }

@@ -1,4 +1,7 @@
-/** The conformance rules about what goes wrong: no credit, no broker, restarts, garbage, closing, wrong names. */
+/**
+ * Conformance tests for failures: exhausted credit, broker outages, restarts, malformed frames, closing and invalid
+ * ids.
+ */
 import assert from 'node:assert/strict'
 import { LIMITS, SeededRandom } from '../../src/base/index.ts'
 import { type RequestFailure, TransportError } from '../../src/transport/index.ts'
@@ -8,7 +11,7 @@ import { ask, assertSameBytes, echo, number32, pattern, Recorder, readNumber32, 
 const FRAME = LIMITS.frameBytesMax
 
 export function failureRules(suite: Suite): void {
-  suite.test('a restarted process with the same address never gets an answer of its predecessor', async () => {
+  suite.test('a restarted process never receives responses meant for its predecessor', async () => {
     const b = new Recorder()
     const first = await suite.open('a')
     const server = await suite.open('b', b)
@@ -25,7 +28,7 @@ export function failureRules(suite: Suite): void {
     assert.equal(server.stats().repliesDropped, 1)
   })
 
-  suite.test('credits run out, the queue bounds what waits, and everything flows once the peer is there', async () => {
+  suite.test('the queue is bounded without credit, and drains once the peer appears', async () => {
     const a = await suite.open('a')
     const size = 100_000
     let accepted = 0
@@ -41,7 +44,7 @@ export function failureRules(suite: Suite): void {
     await suite.open('c', echo())
     assertSameBytes(await ask(a, 'c', pattern(5)), pattern(5), 'answer of another peer')
     await suite.open('b', b)
-    // What left on the initial credit before anybody listened is lost; all that waited comes, in order.
+    // Frames sent on the initial credit are lost. All queued ones arrive in order.
     await until('the last item', () => b.items.length > 0 && b.items.at(-1)?.lane === 'raft' && isItem(b, accepted - 1))
     const first = accepted - b.items.length
     assert.ok(first >= 0 && first <= 12, `${first} items lost`)
@@ -57,7 +60,7 @@ export function failureRules(suite: Suite): void {
   })
 
   suite.test(
-    'requests fail when their queue is full, and at their deadline as not sent while they wait for credit',
+    'requests fail on a full queue, and with not-sent if they time out waiting for credit',
     async () => {
       const a = await suite.open('a')
       const body = pattern(400_000)
@@ -68,7 +71,7 @@ export function failureRules(suite: Suite): void {
       assert.ok(count('no-answer') >= 1, 'some left on the initial credit')
       assert.ok(count('not-sent') >= 90, `${count('not-sent')} not sent`)
       assert.equal(count('no-answer') + count('not-sent'), 100)
-      // What was called "not sent" must not arrive later.
+      // A request that failed with `not-sent` must never arrive.
       const b = echo()
       await suite.open('nobody', b)
       assertSameBytes(await ask(a, 'nobody', pattern(7)), pattern(7), 'afterwards')
@@ -77,7 +80,7 @@ export function failureRules(suite: Suite): void {
   )
 
   suite.test(
-    'a broker that goes and comes back: no exception, no second answer, traffic resumes by itself',
+    'traffic resumes after a broker outage without exceptions or duplicate responses',
     async () => {
       const b = echo()
       const states = new Recorder()
@@ -105,7 +108,7 @@ export function failureRules(suite: Suite): void {
           await until('traffic', () => answered() > before + 50)
           await suite.fixture.stopBroker()
           await until('both noticed', () => a.state === 'reconnecting' && server.state === 'reconnecting')
-          // Each connection notices for itself; then nothing is taken that cannot leave.
+          // Once each connection has detected the outage, nothing more is queued.
           await until('items are refused', () => !a.send('b', 'raft', number32(asked)))
           let end: Uint8Array | RequestFailure = 'no-answer'
           while (end !== 'not-sent') end = await ask(a, 'b', pattern(4), 500)
@@ -129,11 +132,11 @@ export function failureRules(suite: Suite): void {
     },
   )
 
-  suite.test('garbage is counted and does no harm', async () => {
+  suite.test('malformed frames are counted and ignored', async () => {
     const b = echo()
     const a = await suite.open('a')
     const server = await suite.open('b', b)
-    // Nobody needs answers of the one whose frames are altered: such a frame may well say that its sender has begun anew.
+    // Use a separate sender, because an altered frame can look like a restart.
     const stranger = await suite.open('stranger')
     const wire = await suite.fixture.openWire()
     const random = new SeededRandom(7)
@@ -159,7 +162,7 @@ export function failureRules(suite: Suite): void {
     await wire.close()
   })
 
-  suite.test('closing ends what is pending, refuses what comes, and leaves the peer alone', async () => {
+  suite.test('close fails pending and new requests without affecting the peer', async () => {
     const states = new Recorder()
     const b = echo()
     const a = await suite.open('a', states)
@@ -181,7 +184,7 @@ export function failureRules(suite: Suite): void {
     assertSameBytes(await ask(again, 'b', pattern(2)), pattern(2), 'a successor')
   })
 
-  suite.test('an answer after the transport closed goes nowhere', async () => {
+  suite.test('a response after close is discarded', async () => {
     const b = new Recorder()
     const a = await suite.open('a')
     const server = await suite.open('b', b)
@@ -192,7 +195,7 @@ export function failureRules(suite: Suite): void {
     assert.equal(await answer, 'no-answer')
   })
 
-  suite.test('a goodbye ends at once what the leaver did not answer, and what comes after', async () => {
+  suite.test('a goodbye immediately fails pending and later requests to that peer', async () => {
     const b = new Recorder()
     const a = await suite.open('a')
     const server = await suite.open('b', b)
@@ -213,7 +216,7 @@ export function failureRules(suite: Suite): void {
     assertSameBytes(await ask(a, 'b', pattern(4)), pattern(4), 'answer of the successor')
   })
 
-  suite.test('clusters do not hear each other', async () => {
+  suite.test('clusters on one broker are isolated', async () => {
     const b = echo()
     await suite.open('b', b)
     suite.clusterId = `${suite.clusterId}-other`
@@ -222,7 +225,7 @@ export function failureRules(suite: Suite): void {
     assert.equal(b.requests.length, 0)
   })
 
-  suite.test('ids that cannot be part of a subject are refused with a cure', async () => {
+  suite.test('ids that are not valid subject tokens are rejected with a hint', async () => {
     for (const bad of ['', 'a.b', 'a b', '*', '>', 'a\n', 'ä', 'x'.repeat(200)]) {
       await assert.rejects(
         suite.fixture.open({ clusterId: suite.clusterId, address: bad }),
@@ -237,7 +240,7 @@ export function failureRules(suite: Suite): void {
   })
 }
 
-/** Changes, cuts or extends a true frame. */
+/** Alters, truncates or extends a valid frame. */
 function mutate(model: Uint8Array, below: (bound: number) => number): Uint8Array {
   const bytes = model.slice(0, below(4) === 0 ? below(model.length) : model.length)
   for (let n = below(4); n >= 0 && bytes.length > 0; n--) bytes[below(bytes.length)] = below(256)

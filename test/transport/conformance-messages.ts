@@ -1,4 +1,4 @@
-/** The conformance rules about messages that nothing goes wrong with: order, batching, sizes, requests, limits. */
+/** Conformance tests without faults: ordering, batching, sizes, requests and limits. */
 import assert from 'node:assert/strict'
 import { LIMITS } from '../../src/base/index.ts'
 import { readFrame } from '../../src/transport/frame.ts'
@@ -8,11 +8,11 @@ import type { Suite } from './suite.ts'
 import { ask, assertSameBytes, echo, number32, pattern, Recorder, readNumber32, until } from './support.ts'
 
 const FRAME = LIMITS.frameBytesMax
-/** How a frame begins that carries the cluster's key. */
+/** The first byte of a signed frame. */
 const SEALED = 0xc1
 
 export function messageRules(suite: Suite): void {
-  suite.test('whether somebody has an address is known, however many are asked about at once', async () => {
+  suite.test('isTaken is correct for many concurrent queries', async () => {
     const a = await suite.open('a')
     const b = await suite.open('b')
     const asked = ['nobody', 'b', 'a', 'no-one', 'b', 'none']
@@ -23,7 +23,7 @@ export function messageRules(suite: Suite): void {
     for (let isTaken = true; isTaken; ) isTaken = (await a.isTaken('b')) ?? true
   })
 
-  suite.test('a word reaches whoever has an address, also oneself, and belongs to no stream', async () => {
+  suite.test('say reaches every instance with the address, including the sender, outside any stream', async () => {
     const [atA, atB] = [new Recorder(), new Recorder()]
     const a = await suite.open('a', atA, { session: 2 ** 52 + 5 })
     await suite.open('b', atB, { session: 2 ** 52 + 7 })
@@ -72,7 +72,7 @@ export function messageRules(suite: Suite): void {
     assert.deepEqual(b.batches, [2, 2, 2])
   })
 
-  suite.test('requests and answers of a turn share a frame', async () => {
+  suite.test('requests and responses of a turn share a frame', async () => {
     const a = await suite.open('a')
     const b = await suite.open('b', echo())
     const answers = await Promise.all(Array.from({ length: 100 }, (_, i) => ask(a, 'b', number32(i))))
@@ -82,11 +82,11 @@ export function messageRules(suite: Suite): void {
     assert.equal(a.stats().requestsPending, 0)
   })
 
-  suite.test('what Raft says and what is asked of a peer that reads two frames at once is one message', async () => {
+  suite.test('Raft and request frames share a message if the peer supports it', async () => {
     const atB = echo()
     const a = await suite.open('a')
     await suite.open('b', atB)
-    // Of one who listens in, in the place of a peer.
+    // A raw subscriber stands in for the peer.
     const spy = await suite.fixture.openWire()
     const seen: { r: string[]; q: string[] } = { r: [], q: [] }
     for (const channel of ['r', 'q'] as const)
@@ -98,7 +98,7 @@ export function messageRules(suite: Suite): void {
             .join() ?? 'end',
         )
       })
-    // Everything before this has arrived then.
+    // All earlier messages have arrived once this one has.
     const heardAll = async (): Promise<void> => {
       await until('the spy listens', () => {
         for (const channel of ['r', 'q'] as const)
@@ -140,7 +140,7 @@ export function messageRules(suite: Suite): void {
     assert.deepEqual([atB.requests.length, a.stats().malformedFrames], [50, 0])
   })
 
-  suite.test('a request tells who asks and how long they wait', async () => {
+  suite.test('a request carries its sender and timeout', async () => {
     const b = echo()
     const client = await suite.open('client-7', undefined, { role: 'client', incarnation: '' })
     const store = await suite.open('a', undefined, { incarnation: 'data-of-a' })
@@ -156,7 +156,7 @@ export function messageRules(suite: Suite): void {
     )
   })
 
-  suite.test('a turn larger than a frame leaves as several, none too large, in order', async () => {
+  suite.test('a large turn is split into ordered frames within the size limit', async () => {
     const b = new Recorder()
     const a = await suite.open('a')
     await suite.open('b', b)
@@ -199,7 +199,7 @@ export function messageRules(suite: Suite): void {
     }
   })
 
-  suite.test('a message beyond the limit is refused', async () => {
+  suite.test('an oversized message is rejected', async () => {
     const a = await suite.open('a')
     await suite.open('b', echo())
     const huge = new Uint8Array(LIMITS.messageBytesMax + 1)
@@ -208,7 +208,7 @@ export function messageRules(suite: Suite): void {
     assert.equal(a.stats().itemsDropped, 1)
   })
 
-  suite.test('without an answer a request ends at its deadline, not before, and not twice', async () => {
+  suite.test('an unanswered request fails once, and not before its deadline', async () => {
     const b = new Recorder()
     const a = await suite.open('a')
     await suite.open('b', b)
@@ -216,7 +216,7 @@ export function messageRules(suite: Suite): void {
     assert.equal(await ask(a, 'b', pattern(1), 120), 'no-answer')
     assert.ok(performance.now() - startMs >= 119)
     assert.equal(await ask(a, 'nobody', pattern(1), 50), 'no-answer')
-    // The late answer, and its repetition, reach nobody.
+    // The late response and its duplicate are dropped.
     b.requests[0]?.reply(pattern(2))
     b.requests[0]?.reply(pattern(3))
     await until('the late answer', () => a.stats().repliesLate === 1)
@@ -236,7 +236,7 @@ export function messageRules(suite: Suite): void {
     assert.equal(await ended, 'not-sent')
   })
 
-  suite.test('as many requests as the limit says are in flight, one more is refused', async () => {
+  suite.test('requests beyond the in-flight limit are rejected', async () => {
     const b = new Recorder()
     const a = await suite.open('a')
     await suite.open('b', b)
@@ -251,7 +251,7 @@ export function messageRules(suite: Suite): void {
     assertSameBytes(await ask(a, 'b', pattern(9)), pattern(9), 'afterwards')
   })
 
-  suite.test('much traffic both ways at once keeps order and loses nothing', async () => {
+  suite.test('heavy bidirectional traffic is ordered and complete', async () => {
     const recorders = { a: echo(), b: echo() }
     const a = await suite.open('a', recorders.a)
     const b = await suite.open('b', recorders.b)

@@ -1,6 +1,6 @@
 /**
- * What every adapter of the transport must do, run by `*-conformance.test.ts` on each of them. Nothing here depends on speed: waiting is
- * patient, and only what the port promises about time ("not before") is measured. The rules themselves are in the files beside.
+ * The conformance suite that every transport adapter must pass. It asserts only lower bounds on time, so it does not
+ * depend on machine speed.
  */
 import { after, before, describe } from 'node:test'
 import { failureRules } from './conformance-failures.ts'
@@ -11,7 +11,7 @@ import type { Fixture } from './support.ts'
 export function describeTransport(name: string, makeFixture: () => Promise<Fixture>): void {
   describe(`transport conformance on ${name}`, () => {
     const suite = new Suite()
-    // The clock's timers let a process end while it waits, as they should; a test has to stay.
+    // Keep the process alive, which clock timers do not.
     const reasonToLive = setInterval(() => {}, 60_000)
 
     before(async () => {

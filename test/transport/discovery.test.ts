@@ -1,4 +1,4 @@
-/** Finding a cluster through a broker, without knowing its name or its stores. */
+/** Cluster discovery from a broker address. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Broker, startBroker } from '../../src/broker/index.ts'
@@ -27,7 +27,7 @@ describe('discovery', () => {
     return (error) => error instanceof TransportError && error.code === expected
   }
 
-  it('finds the stores of a cluster, not its clients, whatever else is said on the subject', async () => {
+  it('finds stores, and ignores clients and unrelated messages', async () => {
     const open = (address: string, clusterId: string, role: 'store' | 'client' = 'store') =>
       openNatsTransport(natsOptions(broker.url, { address, clusterId, role }))
     const transports = [await open('s2', 'one'), await open('s1', 'one'), await open('client', 'one', 'client')]
@@ -52,7 +52,7 @@ describe('discovery', () => {
     await store.close()
   })
 
-  it('says that there is no broker, or that it refuses us', async () => {
+  it('reports a missing broker and rejected credentials', async () => {
     const gone = await startBroker({ host: '127.0.0.1', port: 0 })
     await gone.stop()
     await assert.rejects(discover({ servers: [gone.url], waitMsMax: 300 }), code('NO_BROKER'))

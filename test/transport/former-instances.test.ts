@@ -1,4 +1,4 @@
-/** What is still under way of a process when its successor is heard already. */
+/** Frames of an earlier instance that arrive after those of its successor. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryWire } from '../../src/transport/memory/memory-wire.ts'
@@ -6,7 +6,7 @@ import { admitLater, Peer } from '../../src/transport/peer.ts'
 import { askNow, world } from './memory-world.ts'
 import { pattern, Recorder } from './support.ts'
 
-test('a frame of a process that has a successor by now is not taken, so what it asked for is not done twice', () => {
+test('frames of a replaced instance are dropped, so its requests do not run twice', () => {
   const { clock, hub, open } = world()
   const atB = new Recorder()
   open('b', atB)
@@ -36,7 +36,7 @@ test('a frame of a process that has a successor by now is not taken, so what it 
 const STAMPED = 2 ** 52
 const LATER = STAMPED + 2 ** 20
 
-test('a newcomer that is no later process does not silence the one that is heard', () => {
+test('an older instance does not replace the current one', () => {
   const peer = new Peer('s1', 0)
   peer.begin(LATER + 7, 0)
   for (const newcomer of [77, STAMPED + 9]) {
@@ -47,7 +47,7 @@ test('a newcomer that is no later process does not silence the one that is heard
   assert.equal(peer.admits(LATER + 2 ** 20, admitLater(peer.session, LATER + 2 ** 20), 100), true, 'its successor')
 })
 
-test('what a process has said of itself does not hold for its successor', () => {
+test('announced capabilities do not carry over to the next instance', () => {
   const peer = new Peer('s1', 0)
   peer.begin(77, 0)
   peer.readsJoined = true
@@ -55,7 +55,7 @@ test('what a process has said of itself does not hold for its successor', () => 
   assert.equal(peer.readsJoined, false)
 })
 
-test('a process that was taken for a former one is heard again once the other has gone', () => {
+test('a replaced instance is admitted again after its replacement is gone', () => {
   const peer = new Peer('s1', 0)
   peer.begin(77, 0)
   peer.begin(78, 100)

@@ -1,4 +1,4 @@
-/** The cluster's key: what is sealed with it is believed, and nothing else, down to the last bit; keys are introduced and exchanged one process after the other. */
+/** Frame authentication and rolling rotation of the cluster key. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -16,7 +16,7 @@ function sealOf(keys: FrameKeys): FrameSeal {
   return seal
 }
 
-test('what is sealed comes back, and any changed bit, other subject or other key makes it nothing', () => {
+test('a signed frame verifies, unless any bit, the subject or the key differs', () => {
   const seal = sealOf({ clusterKey: OLD })
   const frame = Uint8Array.from([0x93, 1, 2, 3])
   const sealed = seal.seal(SUBJECT, frame)
@@ -33,7 +33,7 @@ test('what is sealed comes back, and any changed bit, other subject or other key
   assert.equal(sealOf({ clusterKey: NEW }).open(SUBJECT, sealed), undefined)
 })
 
-test('any bytes are opened or not, and never throw', () => {
+test('verification never throws on arbitrary input', () => {
   const seal = sealOf({ clusterKey: OLD, clusterKeyAccepted: NEW })
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 100 }),
@@ -47,7 +47,7 @@ test('any bytes are opened or not, and never throw', () => {
   )
 })
 
-test('keys of no use are refused without being shown', () => {
+test('invalid keys are rejected without being printed', () => {
   for (const [keys, why] of [
     [{ clusterKey: 'hunter2' }, /clusterKey has 7 characters; expected at least 32/],
     [{ clusterKeyAccepted: 'hunter2' }, /clusterKeyAccepted has 7 characters/],
@@ -63,7 +63,9 @@ test('keys of no use are refused without being shown', () => {
   assert.equal(FrameSeal.of({}), undefined)
 })
 
-/** Whether a request from one with the first keys is answered by one with the second, and what the second counted. */
+/**
+ * Sends a request between transports with these keys. Returns whether it got a response, and the receiver's counters.
+ */
 async function ask(from: FrameKeys, to: FrameKeys): Promise<{ answered: boolean; refused: number }> {
   // The timers of a transport do not keep a process alive.
   const alive = setInterval(() => {}, 1_000)
@@ -84,7 +86,7 @@ async function ask(from: FrameKeys, to: FrameKeys): Promise<{ answered: boolean;
   return { answered: answer instanceof Uint8Array, refused: malformedFrames }
 }
 
-test('only those who know the key are heard', async () => {
+test('only frames signed with the key are accepted', async () => {
   assert.deepEqual(await ask({ clusterKey: OLD }, { clusterKey: OLD }), { answered: true, refused: 0 })
   for (const stranger of [{}, { clusterKey: NEW }]) {
     const { answered, refused } = await ask(stranger, { clusterKey: OLD })
@@ -93,7 +95,7 @@ test('only those who know the key are heard', async () => {
   }
 })
 
-/** Of the three restarts that docs/operations/security.md names, each step works with the one before it and the one after it. */
+/** Each of the three steps in docs/operations/security.md must interoperate with its neighbours. */
 for (const [what, steps] of [
   [
     'introduced',
@@ -109,7 +111,7 @@ for (const [what, steps] of [
     ],
   ],
 ] as const) {
-  test(`a key is ${what} one process after the other`, async () => {
+  test(`a key can be ${what} with rolling restarts`, async () => {
     for (let step = 0; step + 1 < steps.length; step++) {
       for (const [from, to] of [
         [steps[step], steps[step + 1]],

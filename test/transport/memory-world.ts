@@ -1,4 +1,4 @@
-/** A small world on a virtual clock: a hub, its transports, and questions whose ends a test can look at. */
+/** A hub with transports on a virtual clock. */
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../src/base/index.ts'
 import {
@@ -36,7 +36,7 @@ export function world(seed = 1): World {
   }
 }
 
-/** The end of a request, once it has one. */
+/** The result of a request, once it has completed. */
 export function askNow(
   transport: Transport,
   to: string,

@@ -1,4 +1,4 @@
-/** What only the memory adapter can show: exact faults on a virtual clock, and runs that repeat. */
+/** Transport behaviour under exact, reproducible faults on a virtual clock. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -8,7 +8,7 @@ import { askNow, world } from './memory-world.ts'
 import { assertSameBytes, echo, number32, pattern, Recorder, readNumber32 } from './support.ts'
 
 describe('memory transport', () => {
-  it('ends requests to a peer that died long before their deadline, and keeps those to one that merely thinks', () => {
+  it('fails requests to a dead peer early, and keeps those to a slow peer', () => {
     const { clock, hub, open } = world()
     const a = open('a')
     const atB = new Recorder()
@@ -25,7 +25,7 @@ describe('memory transport', () => {
     assert.equal(slow.end, 'no-answer')
   })
 
-  it('ends requests that a process took with it, once its successor is heard', () => {
+  it('fails requests to a crashed instance when its successor appears', () => {
     const { clock, open } = world()
     const a = open('a')
     const first = open('b', new Recorder())
@@ -90,7 +90,7 @@ describe('memory transport', () => {
     const atB = new Recorder()
     const a = open('a')
     open('b', atB)
-    // All frames from b to a, which carry nothing but grants, are lost, and from some time on those from a as well.
+    // Drop all frames from b to a, which carry only grants, and later those from a too.
     hub.cut('b', 'a')
     const size = 200_000
     for (let i = 0; i < 20; i++) a.send('b', 'bulk', pattern(size, i))
@@ -109,7 +109,7 @@ describe('memory transport', () => {
     const atB = new Recorder()
     const a = open('a')
     open('b', atB)
-    // A hundred windows, every frame of which but probes is lost.
+    // Send a hundred windows and drop every frame except probes.
     hub.policy = ({ bytes }) => (bytes.length > 1000 ? [] : undefined)
     for (let i = 0; i < 2000; i++) {
       a.send('b', 'raft', pattern(200_000, i))
@@ -124,7 +124,7 @@ describe('memory transport', () => {
     assert.equal(a.stats().itemsDropped, 0)
   })
 
-  it('a fragment that is lost costs its message and no other', () => {
+  it('a lost fragment drops only its own message', () => {
     const { clock, hub, open } = world()
     const atB = echo()
     const a = open('a')
@@ -158,7 +158,7 @@ describe('memory transport', () => {
     assert.equal(b.stats().fragmentsDropped, 1)
   })
 
-  it('gives up a message whose end never comes', () => {
+  it('drops a message whose last fragment never arrives', () => {
     const { clock, hub, open } = world()
     const a = open('a')
     const b = open('b', new Recorder())
@@ -171,7 +171,7 @@ describe('memory transport', () => {
     assert.equal(b.stats().fragmentsDropped, 1)
   })
 
-  it('answers wait while the broker is away, and what arrived for nobody is not repeated', () => {
+  it('queues responses during a broker outage and does not resend lost frames', () => {
     const { clock, hub, open } = world()
     const atB = new Recorder()
     const a = open('a')
@@ -190,7 +190,7 @@ describe('memory transport', () => {
     assert.deepEqual([a.state, a.stats().reconnects, b.stats().itemsDropped], ['open', 1, 1])
   })
 
-  it('what waits for credit when the broker goes is dropped and said so', () => {
+  it('drops and reports messages that await credit when the broker stops', () => {
     const { clock, hub, open } = world()
     const a = open('a')
     const atB = echo()
@@ -212,7 +212,7 @@ describe('memory transport', () => {
     assert.equal(atB.requests.length, 1)
   })
 
-  it('a peer that restarts gets full credit and none of the old answers', () => {
+  it('a restarted peer gets full credit and no old responses', () => {
     const { clock, hub, open } = world()
     const atB = new Recorder()
     const a = open('a', new Recorder())
@@ -222,7 +222,7 @@ describe('memory transport', () => {
     clock.settle()
     void b.close()
     b = open('b', atB)
-    // As a crash leaves it: a learns of the restart only by what b says next.
+    // Crash without a goodbye: a learns of the restart from b's next frame.
     b.send('a', 'raft', pattern(2))
     clock.settle()
     for (let i = 0; i < 5; i++) assert.equal(a.send('b', 'raft', pattern(300_000, i)), true)
@@ -231,7 +231,7 @@ describe('memory transport', () => {
     assert.equal(hub.isUp, true)
   })
 
-  it('an answer that is still under way ends no request of the process that came after', () => {
+  it('a delayed response does not complete a request of the next instance', () => {
     const { clock, hub, open } = world()
     const atB = new Recorder()
     open('b', atB)
@@ -242,7 +242,7 @@ describe('memory transport', () => {
     atB.requests[0]?.reply(number32(1))
     clock.advance(10)
     void first.close()
-    // Its first request has the number that the first request of its predecessor had.
+    // The first requests of both instances have the same id.
     const second = open('a')
     hub.faults = {}
     const asked = askNow(second, 'b', pattern(2), 10_000)
@@ -253,7 +253,7 @@ describe('memory transport', () => {
     assert.deepEqual(asked.end === undefined ? undefined : Buffer.from(asked.end), Buffer.from(number32(2)))
   })
 
-  it('forgets peers that are silent, and goes on counting where it was', () => {
+  it('evicts silent peers without resetting the stream counters', () => {
     const { clock, open } = world()
     const atB = new Recorder()
     const a = open('a')
@@ -268,7 +268,7 @@ describe('memory transport', () => {
     }
   })
 
-  it('gives up what waits for a peer that never comes', () => {
+  it('drops messages for a peer that never appears', () => {
     const { clock, open } = world()
     const a = open('a')
     for (let i = 0; i < 30; i++) a.send('b', 'raft', pattern(100_000, i))
@@ -282,16 +282,16 @@ describe('memory transport', () => {
     assert.equal(a.stats().peers, 0)
   })
 
-  it('who wakes late takes in what arrived before deadlines are looked at', () => {
+  it('reads pending input before checking deadlines after a pause', () => {
     const { clock, open } = world()
     const a = open('a')
     open('b', echo())
     const asked = askNow(a, 'b', pattern(1), 100)
-    // The process stands still before its frame has left, far beyond the deadline.
+    // The process pauses far beyond the deadline before sending its frame.
     clock.pause(1_000)
     clock.advance(1)
     assertSameBytes(asked.end, pattern(1), 'answer')
-    // A second request is served by a wheel that was not advanced for long.
+    // The second request uses a timer wheel that has not advanced for a long time.
     const later = askNow(a, 'nobody', pattern(1), 50)
     clock.advance(49)
     assert.equal(later.end, undefined)
@@ -299,7 +299,7 @@ describe('memory transport', () => {
     assert.equal(later.end, 'no-answer')
   })
 
-  it('no timer runs on when there is nobody to talk with', () => {
+  it('runs no timer without peers', () => {
     const { clock, open } = world()
     let timers = 0
     const after = clock.after.bind(clock)
@@ -312,7 +312,7 @@ describe('memory transport', () => {
     assert.equal(timers, 0)
   })
 
-  it('delivers in order and at most once, whatever is lost, late or repeated; and repeats a run exactly', () => {
+  it('delivers in order, at most once and reproducibly under loss, delay and duplication', () => {
     fc.assert(
       fc.property(
         fc.record({
@@ -335,7 +335,7 @@ interface Chances {
   readonly delayMsMax: number
 }
 
-/** Traffic both ways under faults, then without; answers a trace of all that was delivered. */
+/** Sends traffic in both directions with faults, then without. Returns a trace of the deliveries. */
 function faultyRun({ seed, ...faults }: Chances): string {
   const { clock, hub, open } = world(seed)
   const random = new SeededRandom(seed + 1)

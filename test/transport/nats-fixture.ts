@@ -9,12 +9,12 @@ import type { Fixture } from './support.ts'
 export interface RestartableBroker {
   readonly url: string
   stop(): Promise<void>
-  /** Does nothing when it runs. */
+  /** Does nothing if the broker is running. */
   start(): Promise<void>
   end(): Promise<void>
 }
 
-/** Options with which a test needs to say only what it is about. */
+/** Default options, with overrides. */
 export function natsOptions(url: string, more: Partial<NatsTransportOptions> = {}): NatsTransportOptions {
   return {
     servers: [url],

@@ -1,4 +1,4 @@
-/** The conformance suite of the transport port over NATS, against a real nats-server. Says so plainly where there is none. */
+/** The transport conformance suite against a real nats-server; skipped if none is installed. */
 import { it } from 'node:test'
 import { findNatsServer, NATS_SERVER_ABSENT, startNatsServer } from '../../tools/dev/cluster/nats-server.ts'
 import { describeTransport } from './conformance.ts'

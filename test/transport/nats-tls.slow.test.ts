@@ -1,4 +1,4 @@
-/** Encryption between stores and a real nats-server: certificates of both sides, and what is said where they do not fit. */
+/** TLS and mutual TLS with a real nats-server, including the errors for mismatched certificates. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -30,7 +30,7 @@ function certificateFiles(t: TestContext) {
   }
 }
 
-test('stores speak TLS with the broker, and show a certificate where it wants one', realServer, async (t) => {
+test('stores use TLS and present a client certificate if required', realServer, async (t) => {
   const alive = setInterval(() => {}, 1_000)
   t.after(() => clearInterval(alive))
   const { caFile, of } = certificateFiles(t)
@@ -51,30 +51,30 @@ test('stores speak TLS with the broker, and show a certificate where it wants on
     [
       'no certificate of its own',
       { caFile },
-      /wants a certificate of ours, and there is none \(.+\); set transport\.tls/,
+      /requires a client certificate \(.+\); set transport\.tls/,
     ],
     [
       'a certificate that nobody known signed',
       { caFile, ...of('stranger', STRANGER) },
-      /does not accept our certificate \(.+\); set transport\.tls/,
+      /rejected the client certificate \(.+\); set transport\.tls/,
     ],
   ]
   for (const [what, options, reason] of refused) {
     const logger = new LogText()
-    // In TLS 1.3 a server turns a client's certificate down after the handshake, which the nats client does not see.
+    // In TLS 1.3, the server rejects a client certificate after the handshake, which the nats client does not report.
     await assert.rejects(
       openNatsTransport(natsOptions(server.url, { tls: options, logger })),
       (error) => error instanceof TransportError && error.code === 'TLS_FAILED' && reason.test(error.message),
       what,
     )
-    // Three connections, one sentence.
+    // All connections share one log record.
     const told = logger.text.split('\n').filter((line) => /no connection to the broker/.test(line))
     assert.equal(told.length, 1, `${what}: ${logger.text}`)
     assert.match(logger.text, reason)
   }
 })
 
-test('a store whose certificate is turned down later says so, and comes back by itself', realServer, async (t) => {
+test('a store logs a later certificate rejection and reconnects automatically', realServer, async (t) => {
   const alive = setInterval(() => {}, 1_000)
   t.after(() => clearInterval(alive))
   const { caFile, of } = certificateFiles(t)
@@ -90,7 +90,7 @@ test('a store whose certificate is turned down later says so, and comes back by 
   const strict = await startNatsServer({ port: lenient.port, config: [`tls { ${encrypted}, verify: true }`] })
   assert.ok(strict !== undefined)
   t.after(() => strict.stop())
-  await until('the reason is told', () => /wants a certificate of ours, and there is none/.test(logger.text))
+  await until('the reason is told', () => /requires a client certificate/.test(logger.text))
   await strict.kill()
   await lenient.restart()
   await until('it is connected again', () => a.state === 'open')

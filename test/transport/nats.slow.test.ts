@@ -1,4 +1,4 @@
-/** What only NATS has: credentials, brokers that are late or refuse, payload limits, permissions. */
+/** NATS-specific behaviour: credentials, late brokers, payload limits and permissions. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -24,7 +24,7 @@ describe('NATS transport', () => {
   const reasonToLive = setInterval(() => {}, 60_000)
   after(() => clearInterval(reasonToLive))
 
-  it('presents user and password, or a token, also from the server address', async () => {
+  it('authenticates with a password or token, from the options or the URL', async () => {
     const port = 0
     for (const auth of [{ user: 'flo', password: SECRET }, { token: SECRET }] satisfies BrokerOptions['auth'][]) {
       const broker = await startBroker({ host: '127.0.0.1', port, auth })
@@ -41,7 +41,7 @@ describe('NATS transport', () => {
     }
   })
 
-  it('says at start what to configure when credentials are refused, and never shows them', async () => {
+  it('names the settings when credentials are rejected, without printing them', async () => {
     const broker = await startBroker({ host: '127.0.0.1', port: 0, auth: { user: 'flo', password: SECRET } })
     try {
       for (const credentials of [undefined, { user: 'flo', password: 'wrong-secret' }, { token: 'wrong-secret' }]) {
@@ -63,7 +63,7 @@ describe('NATS transport', () => {
     }
   })
 
-  it('refuses options that contradict themselves before it connects', async () => {
+  it('rejects conflicting options before connecting', async () => {
     const bad = [
       { credentials: { user: 'u', token: 't' } },
       { credentials: { password: 'p' } },
@@ -81,7 +81,7 @@ describe('NATS transport', () => {
     assert.equal(shownServers(['nats://flo:secret@host:1', 'token@h:2', 'h']), 'host:1, h:2, h:4222')
   })
 
-  it('starts before its broker, and is there when it comes', async () => {
+  it('starts before its broker and connects later', async () => {
     const probe = await startBroker({ host: '127.0.0.1', port: 0 })
     const { port, url } = probe
     await probe.stop()
@@ -91,7 +91,7 @@ describe('NATS transport', () => {
     assert.equal(a.state, 'connecting')
     assert.equal(a.send('b', 'raft', pattern(1)), false)
     assert.equal(await ask(a, 'b', pattern(1)), 'not-sent')
-    assert.match(logger.text, /no connection to the broker.*nothing listens there/)
+    assert.match(logger.text, /no connection to the broker.*connection refused/)
     const broker = await startBroker({ host: '127.0.0.1', port })
     await until('both are open', () => a.state === 'open' && b.state === 'open')
     await roundTrip(a, b)
@@ -126,7 +126,7 @@ describe('NATS transport', () => {
     assert.equal(output, 'connecting')
   })
 
-  it('after a change of credentials at the broker it says so and goes on trying', async () => {
+  it('logs and retries after the broker’s credentials change', async () => {
     const first = await startBroker({ host: '127.0.0.1', port: 0 })
     const { port, url } = first
     const logger = new LogText()
@@ -164,7 +164,7 @@ describe('NATS transport', () => {
     await broker.stop()
   })
 
-  it('presents an NKey, and a smaller limit of a real server is kept too', realServer, async () => {
+  it('authenticates with an NKey and respects a real server’s payload limit', realServer, async () => {
     const keys = nkeys.createUser()
     const nkey = new TextDecoder().decode(keys.getSeed())
     const server = await startNatsServer({
@@ -231,7 +231,7 @@ describe('NATS transport', () => {
     assert.equal(output, 'handler failed')
   })
 
-  it('reads a credentials file only when it is one', async () => {
+  it('rejects a malformed credentials file', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-creds-'))
     try {
       const creds = join(directory, 'user.creds')
@@ -246,7 +246,7 @@ describe('NATS transport', () => {
   })
 })
 
-/** Asks b by a, then closes both. */
+/** Sends a request from a to b, then closes both. */
 async function roundTrip(a: Transport, b: Transport): Promise<void> {
   try {
     assertSameBytes(await ask(a, 'b', pattern(100)), pattern(100), 'answer')

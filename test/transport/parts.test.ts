@@ -1,4 +1,4 @@
-/** The parts of the transport by themselves: the frame's bytes, the outbox, the wheel, the table of requests, subjects. */
+/** Unit tests of the frame codec, outbox, timer wheel, request table and subjects. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { decode, encode } from '@msgpack/msgpack'
@@ -42,7 +42,7 @@ describe('frame', () => {
     fc.tuple(fc.constant(PROBE)),
   )
 
-  it('reads what it wrote, and any msgpack reader can look inside', () => {
+  it('round-trips, and is valid msgpack', () => {
     const writer = new FrameWriter()
     const reader = new FrameReader()
     fc.assert(
@@ -67,7 +67,7 @@ describe('frame', () => {
     )
   })
 
-  it('takes no bytes that are not exactly a frame, and never throws', () => {
+  it('rejects anything but an exact frame, without throwing', () => {
     const reader = new FrameReader()
     const good = [1, 'a', '', 5, 0, 0, 0]
     assert.equal(isFrame(reader, encode(good)), true)
@@ -101,7 +101,7 @@ describe('frame', () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => typeof isFrame(reader, bytes) === 'boolean'))
   })
 
-  it('never reads beyond its bytes when they are cut', () => {
+  it('never reads past the end of truncated input', () => {
     const reader = new FrameReader()
     const whole = encode([1, 'a', '', 5, 0, 0, 0, REQUEST_ENTRY, 70_000, 9, pattern(300), REPLY, 2 ** 40, pattern(3)])
     for (let length = 0; length < whole.length; length++)
@@ -131,7 +131,7 @@ describe('frame', () => {
 })
 
 describe('outbox', () => {
-  it('cuts and frames within the limit, keeps order, and accounts for every byte', () => {
+  it('fragments within the limit, keeps order and accounts for every byte', () => {
     const writer = new FrameWriter()
     const sizes = fc.array(fc.oneof(fc.nat(50), fc.nat(2_000), fc.nat(9_000)), { minLength: 1, maxLength: 60 })
     fc.assert(
@@ -169,7 +169,7 @@ describe('outbox', () => {
     )
   })
 
-  it('drops exactly what a filter refuses', () => {
+  it('drops exactly the messages that a filter rejects', () => {
     const outbox = new Outbox(REQUEST, identity)
     const bytes: number[] = [0, 10, 5_000]
     for (let id = 1; id <= 30; id++) {
@@ -199,7 +199,7 @@ describe('outbox', () => {
 })
 
 describe('timer wheel', () => {
-  it('hands out each index once, never early, and at the next look after its time', () => {
+  it('fires each timer once, at the first advance after its deadline', () => {
     const command = fc.oneof(
       fc.record({ do: fc.constant('arm' as const), index: fc.nat(19), ms: fc.oneof(fc.nat(50), fc.nat(2_000)) }),
       fc.record({ do: fc.constant('disarm' as const), index: fc.nat(19), ms: fc.constant(0) }),
@@ -211,7 +211,7 @@ describe('timer wheel', () => {
     )
     fc.assert(
       fc.property(fc.array(command, { maxLength: 80 }), (commands) => {
-        // A span below the longest delay and pause, so that rounds are covered too.
+        // The span is shorter than the longest delay and pause, to cover wraparound.
         const wheel = new TimerWheel(20, 16, 500)
         const deadlines = new Map<number, number>()
         let nowMs = 3
@@ -240,7 +240,7 @@ describe('timer wheel', () => {
     )
   })
 
-  it('what is armed while others are handed out comes later', () => {
+  it('a timer armed from a callback fires in a later advance', () => {
     const wheel = new TimerWheel(4, 16, 500)
     wheel.arm(0, 0, 10)
     wheel.arm(1, 0, 10)
@@ -258,7 +258,7 @@ describe('timer wheel', () => {
 })
 
 describe('pending requests', () => {
-  it('an id is good for one end, and its place serves the next request', () => {
+  it('an id completes once, and its slot is reused', () => {
     const pending = new PendingRequests()
     const ends: unknown[] = []
     const first = pending.open(0, 100, (end) => ends.push(end))
@@ -277,7 +277,7 @@ describe('pending requests', () => {
     assert.equal(ends[1], 'no-answer')
   })
 
-  it('done may ask again, also when everything ends', () => {
+  it('a callback may start a request, even during settleAll', () => {
     const pending = new PendingRequests()
     let ended = 0
     const again = (): void => {

@@ -1,11 +1,11 @@
-/** What the rules of the transport run on: a cluster of its own for each. */
+/** Gives each conformance test its own cluster id. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { present } from '../../src/base/index.ts'
 import type { Transport } from '../../src/transport/index.ts'
 import type { Fixture, OpenOptions, Recorder } from './support.ts'
 
-/** One adapter with a broker that its tests share, each as a cluster of its own. */
+/** An adapter and the broker that its tests share. */
 export class Suite {
   clusterId = ''
   #fixture: Fixture | undefined

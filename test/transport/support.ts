@@ -1,4 +1,4 @@
-/** What the transport's tests share: a recording peer, patience, and bytes that tell their origin. */
+/** Shared helpers of the transport tests. */
 import assert from 'node:assert/strict'
 import type { Logger } from '../../src/base/index.ts'
 import type {
@@ -13,12 +13,12 @@ import type { Wire } from '../../src/transport/wire.ts'
 
 /** One adapter under the conformance suite. */
 export interface Fixture {
-  /** `options` beyond what the fixture itself decides. */
+  /** `options` override the fixture's defaults. */
   open(options: Pick<TransportOptions, 'clusterId' | 'address' | 'handlers'> & Partial<OpenOptions>): Promise<Transport>
-  /** A bare connection, to listen in and to send garbage. */
+  /** A raw connection, for observing and injecting frames. */
   openWire(): Promise<Wire>
   stopBroker(): Promise<void>
-  /** Does nothing when it runs. */
+  /** Does nothing if the broker is running. */
   startBroker(): Promise<void>
   end(): Promise<void>
 }
@@ -29,14 +29,14 @@ export interface OpenOptions {
   readonly session: number
 }
 
-/** Handlers that remember everything. */
+/** Handlers that record every call. */
 export class Recorder implements TransportHandlers {
   readonly items: { from: string; lane: Lane; incarnation: string; bytes: Uint8Array }[] = []
   readonly batches: number[] = []
   readonly requests: IncomingRequest[] = []
   readonly states: string[] = []
   readonly words: Uint8Array[] = []
-  /** Answers each request at once; undefined keeps them open. */
+  /** Produces an immediate response to each request. If undefined, requests stay pending. */
   respond: ((request: IncomingRequest) => Uint8Array | undefined) | undefined
 
   constructor(respond?: (request: IncomingRequest) => Uint8Array | undefined) {
@@ -83,7 +83,7 @@ export function ask(
   })
 }
 
-/** Patience, not speed: only a hang fails. */
+/** The timeout is generous and detects only hangs. */
 export async function until(what: string, holds: () => boolean, patienceMs = 30_000): Promise<void> {
   const endMs = performance.now() + patienceMs
   while (!holds()) {
@@ -92,7 +92,7 @@ export async function until(what: string, holds: () => boolean, patienceMs = 30_
   }
 }
 
-/** `length` bytes that depend on `seed` and place, so that bytes of the wrong message or at the wrong place are seen. */
+/** Bytes that depend on `seed` and position, to expose misplaced data. */
 export function pattern(length: number, seed = 1): Uint8Array {
   const bytes = new Uint8Array(length)
   let state = seed | 0

@@ -1,4 +1,4 @@
-/** Frames of another version: refused, counted, and told, but not once for each. */
+/** Frames of an unknown version are rejected, counted and logged at a limited rate. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
@@ -10,7 +10,7 @@ import { createMemoryHub, openMemoryTransport } from '../../src/transport/index.
 import { MemoryWire } from '../../src/transport/memory/memory-wire.ts'
 import { subjectOf } from '../../src/transport/subject.ts'
 
-test('a reader tells a frame of another version from what is no frame', () => {
+test('the reader distinguishes an unknown version from malformed input', () => {
   const reader = new FrameReader()
   for (const [plain, version] of [
     [[FRAME_VERSION + 1, 'whatever', 'follows'], FRAME_VERSION + 1],
@@ -25,7 +25,7 @@ test('a reader tells a frame of another version from what is no frame', () => {
   }
 })
 
-test('a transport says once that somebody speaks another version, and goes on', async () => {
+test('the transport logs an unknown version once and keeps working', async () => {
   let nowMs = 0
   const clock = { ...systemClock, nowMs: () => nowMs }
   const hub = createMemoryHub({ clock: systemClock })
@@ -46,7 +46,7 @@ test('a transport says once that somebody speaks another version, and goes on', 
   }
   await arrive(100)
   assert.deepEqual(logged, [
-    'warn frames of version 2 arrive, and this release reads version 1: upgrade the older stores first',
+    'warn received frames of version 2, but this release reads version 1: upgrade the older stores first',
   ])
   nowMs += 3_600_000
   await arrive(1)

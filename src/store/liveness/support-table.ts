@@ -6,7 +6,7 @@ import type { SupportAnswer, SupportAsk } from '../../protocol/index.ts'
  * The support that this store gives and receives. Support is a timed promise between two processes, renewed several
  * times per second. The supporter measures it from receipt of the request. The requester measures it from before it
  * sent the request and subtracts a margin for clock drift. Support therefore expires at the requester first, regardless
- * of network delay. For the same reason, a machine suspension counts as elapsed time for the requester (`PassedTime`)
+ * of network delay. For the same reason, a machine suspension counts as elapsed time for the requester (`SuspendAwareClock`)
  * but not for the supporter.
  *
  * A support epoch (`series`) is one uninterrupted period of support. The supporter starts a new one after expiry or a
@@ -20,7 +20,7 @@ import type { SupportAnswer, SupportAsk } from '../../protocol/index.ts'
 export const SUPPORT_MS = 500
 /**
  * The part of a promise that the requester relies on. The margin covers 5% drift of each clock and short suspensions
- * that `PassedTime` misses.
+ * that `SuspendAwareClock` misses.
  */
 const USABLE_MS = 0.85 * SUPPORT_MS
 /** The time after which a predecessor's promises have expired, even if its clock ran 5% slow and ours runs 5% fast. */

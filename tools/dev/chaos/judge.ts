@@ -144,7 +144,7 @@ function expectedComplaints(scene: Scene): readonly RegExp[] {
     ...(scene.smallDisk === undefined ? [] : full),
     ...(scene.isDamageDone ? damaged : []),
     // The broker's words when it was killed, or when a proxy broke a connection in the middle of a message.
-    /the broker complains/,
+    /the broker reported an error/,
     // Stores in namespaces listen where others could reach them, so they want tokens; nobody else is on those networks.
     /gateway\.tokens on line \d+ are sent unencrypted/,
   ]

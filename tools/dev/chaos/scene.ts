@@ -206,7 +206,7 @@ export class Scene {
 /** The group whose damage a reason tells of; 0 for what belongs to no group that is known. */
 export function damagedShard(reason: string): number | undefined {
   const [, name, shard] =
-    /^(the placement group|whatever else was here|shard (\d+)) is damaged on this store/.exec(reason) ?? []
+    /^(the placement group|data of an unknown group|shard (\d+)) is damaged on this store/.exec(reason) ?? []
   if (name === 'the placement group') return 1
   return name === undefined ? undefined : Number(shard ?? 0)
 }
