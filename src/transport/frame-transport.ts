@@ -6,20 +6,20 @@
  */
 
 import { assert, type Clock, LIMITS, type Logger, type Random, silentLogger, type Timer } from '../base/index.ts'
+import { authenticateWires } from './authenticated-wire.ts'
 import { CHANNELS, type Channel, CONTROL, channelOfLane, REQUEST } from './channels.ts'
 import { Counters } from './counters.ts'
 import { FRAME_VERSION, ITEM, REPLY, REQUEST_ENTRY } from './frame.ts'
-import { type FrameKeys, FrameSeal } from './frame-seal.ts'
+import { FrameAuthenticator, type FrameKeys } from './frame-authenticator.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import type { Stream } from './peer.ts'
 import { Peers } from './peers.ts'
 import { PendingRequests, type RequestDone } from './pending-requests.ts'
 import { type Admit, Receiver } from './receiver.ts'
-import { sealWires } from './sealed-wire.ts'
 import type { BrokerPort } from './selection/broker-port.ts'
 import { BrokerSelector } from './selection/broker-selector.ts'
 import { Sender } from './sender.ts'
-import { chanceSession } from './session.ts'
+import { randomSession } from './session.ts'
 import { checkId, noteSubjectOf, subjectOf, wordSubjectOf } from './subject.ts'
 import type { Lane, PeerAddress, RequestFailure, Transport, TransportHandlers, TransportStats } from './transport.ts'
 import { TransportError } from './transport-error.ts'
@@ -96,14 +96,14 @@ export class FrameTransport implements Transport {
     this.address = address
     this.#clock = clock
     this.#logger = options.logger ?? silentLogger
-    const seal = FrameSeal.of(options)
-    this.#wires = seal === undefined ? wires : sealWires(wires, seal, () => this.#noteForged())
-    const { session = chanceSession(random) } = options
+    const seal = FrameAuthenticator.of(options)
+    this.#wires = seal === undefined ? wires : authenticateWires(wires, seal, () => this.#noteForged())
+    const { session = randomSession(random) } = options
     this.#clusterId = clusterId
     const identity = { address, incarnation, session }
     this.#peers = new Peers(clusterId, identity)
     this.#sender = new Sender(identity, clock, this.#wires, this.#peers, this.#pending, this.#counters, () =>
-      this.#hasten(),
+      this.#maintainSoon(),
     )
     this.#receiver = new Receiver(
       identity,
@@ -129,7 +129,7 @@ export class FrameTransport implements Transport {
       })
     }
     // A ping without the cluster key is ignored, and not counted as a malformed frame.
-    const secure = (wire: Wire): Wire => (seal && sealWires([wire], seal, () => {})[0]) ?? wire
+    const secure = (wire: Wire): Wire => (seal && authenticateWires([wire], seal, () => {})[0]) ?? wire
     const main = secure(wires[CONTROL] as Wire)
     this.selector =
       brokers &&
@@ -166,7 +166,7 @@ export class FrameTransport implements Transport {
     stream.peer.isWanted = true
     if (stream.peer.absence === 'left') {
       this.#refuse(done, 'not-sent')
-      this.#hasten()
+      this.#maintainSoon()
       return
     }
     const waitMs = Math.max(1, Math.min(LIMITS.requestTimeoutMsMax, Math.ceil(timeoutMs)))
@@ -200,7 +200,7 @@ export class FrameTransport implements Transport {
     if (known === undefined || known.absence === 'none') return false
     // Start probing. Callers avoid an absent peer, and it may have no reason to contact us when it returns.
     known.isWanted = true
-    this.#hasten()
+    this.#maintainSoon()
     return true
   }
 
@@ -239,7 +239,7 @@ export class FrameTransport implements Transport {
   async #close(inOrder: boolean): Promise<void> {
     if (inOrder) {
       this.#sender.flush()
-      this.#takeLeave()
+      this.#sendGoodbyes()
     }
     this.#setState('closed')
     this.#deadlineTimer?.cancel()
@@ -249,7 +249,7 @@ export class FrameTransport implements Transport {
   }
 
   /** Sends a goodbye to every peer that may await a response or send another request. */
-  #takeLeave(): void {
+  #sendGoodbyes(): void {
     if (!this.#sender.isOpen(REQUEST)) return
     for (const peer of [...this.#peers.all()]) {
       if (peer.session !== 0 && peer.absence !== 'left')
@@ -266,7 +266,7 @@ export class FrameTransport implements Transport {
     if (this.#state === 'closed') return
     this.#receiver.receive(channel, bytes)
     if (this.#upkeepTimer === undefined) this.#armUpkeep()
-    else if (this.#receiver.assembling.size > 0) this.#hasten()
+    else if (this.#receiver.assembling.size > 0) this.#maintainSoon()
   }
 
   /** Logs a rate-limited warning about frames of an unknown version. */
@@ -408,7 +408,7 @@ export class FrameTransport implements Transport {
       }
       stream.unansweredProbes = 0
       stream.peer.absence = 'silent'
-      this.#hasten()
+      this.#maintainSoon()
       this.#pending.expireOn(stream)
     }
     return isCalm ? TRANSPORT_LIMITS.calmCheckMs : TRANSPORT_LIMITS.silenceCheckMs
@@ -416,7 +416,7 @@ export class FrameTransport implements Transport {
 
   // Maintenance: frequent while waiting for a peer, otherwise rare
 
-  #hasten(): void {
+  #maintainSoon(): void {
     if (!this.#upkeepIsSoon) this.#armUpkeep(true)
   }
 
@@ -425,10 +425,10 @@ export class FrameTransport implements Transport {
     this.#upkeepTimer?.cancel()
     this.#upkeepIsSoon = isSoon
     const delayMs = isSoon ? TRANSPORT_LIMITS.probeIntervalMs : TRANSPORT_LIMITS.sweepIntervalMs
-    this.#upkeepTimer = this.#clock.after(delayMs, () => this.#keepUp())
+    this.#upkeepTimer = this.#clock.after(delayMs, () => this.#maintain())
   }
 
-  #keepUp(): void {
+  #maintain(): void {
     const nowMs = this.#clock.nowMs()
     for (const stream of this.#sender.blocked) {
       const sinceMs = Math.max(stream.blockedSinceMs, stream.peer.heardMs)
@@ -440,7 +440,7 @@ export class FrameTransport implements Transport {
       stream.assembly.drop()
       this.#receiver.assembling.delete(stream)
     }
-    const isMissing = this.#askForMissing()
+    const isMissing = this.#probeAbsent()
     this.#peers.forgetSilent(nowMs)
     this.#upkeepTimer = undefined
     this.#upkeepIsSoon = false
@@ -449,7 +449,7 @@ export class FrameTransport implements Transport {
   }
 
   /** Probes absent peers to detect their return. Returns whether there are any. */
-  #askForMissing(): boolean {
+  #probeAbsent(): boolean {
     let isMissing = false
     for (const peer of this.#peers.all()) {
       if (!peer.isWanted || peer.absence === 'none') continue

@@ -11,9 +11,9 @@ import type { RequestFailure } from './transport.ts'
 
 export type RequestDone = (answer: Uint8Array | RequestFailure) => void
 
-const PLACES = LIMITS.inflightRequestsMax
+const SLOTS = LIMITS.inflightRequestsMax
 
-class Place {
+class Slot {
   generation = 1
   done: RequestDone | undefined
   /** The stream and frame number determine whether the request has been sent. */
@@ -23,9 +23,9 @@ class Place {
 }
 
 export class PendingRequests {
-  readonly #places: Place[] = []
+  readonly #slots: Slot[] = []
   readonly #free: number[] = []
-  readonly #wheel = new TimerWheel(PLACES, TRANSPORT_LIMITS.timerSlotMs, LIMITS.requestTimeoutMsMax + 1_000)
+  readonly #wheel = new TimerWheel(SLOTS, TRANSPORT_LIMITS.timerSlotMs, LIMITS.requestTimeoutMsMax + 1_000)
   readonly #onDue = (place: number): void => this.#expire(place)
 
   get size(): number {
@@ -34,32 +34,32 @@ export class PendingRequests {
 
   /** Returns the id of a new request, or undefined if the table is full. */
   open(nowMs: number, timeoutMs: number, done: RequestDone): number | undefined {
-    const index = this.#free.pop() ?? this.#places.length
-    if (index === PLACES) return undefined
-    if (index === this.#places.length) this.#places.push(new Place())
+    const index = this.#free.pop() ?? this.#slots.length
+    if (index === SLOTS) return undefined
+    if (index === this.#slots.length) this.#slots.push(new Slot())
     const place = this.#at(index)
     place.done = done
     place.openedMs = nowMs
     this.#wheel.arm(index, nowMs, timeoutMs)
-    return place.generation * PLACES + index
+    return place.generation * SLOTS + index
   }
 
   /** Records where the request is queued. */
   queued(id: number, stream: Stream, frameNumber: number): void {
-    const place = this.#at(id % PLACES)
+    const place = this.#at(id % SLOTS)
     place.stream = stream
     place.frameNumber = frameNumber
   }
 
   has(id: number): boolean {
-    const place = this.#places[id % PLACES]
-    return place !== undefined && place.done !== undefined && place.generation === Math.floor(id / PLACES)
+    const place = this.#slots[id % SLOTS]
+    return place !== undefined && place.done !== undefined && place.generation === Math.floor(id / SLOTS)
   }
 
   /** Completes request `id`. Returns false if it has already completed. */
   settle(id: number, answer: Uint8Array | RequestFailure): boolean {
     if (!this.has(id)) return false
-    const index = id % PLACES
+    const index = id % SLOTS
     this.#wheel.disarm(index)
     this.#finish(index, answer)
     return true
@@ -78,7 +78,7 @@ export class PendingRequests {
   /** Returns the streams with pending requests, with the start times of the oldest and newest. */
   waiting(): Map<Stream, { oldestMs: number; newestMs: number }> {
     const waits = new Map<Stream, { oldestMs: number; newestMs: number }>()
-    for (const { done, stream, openedMs } of this.#places) {
+    for (const { done, stream, openedMs } of this.#slots) {
       if (done === undefined || stream === undefined) continue
       const wait = waits.get(stream)
       if (wait === undefined) waits.set(stream, { oldestMs: openedMs, newestMs: openedMs })
@@ -90,7 +90,7 @@ export class PendingRequests {
 
   /** Fails every request on a stream as if it had timed out. */
   expireOn(stream: Stream): void {
-    for (const [index, place] of this.#places.entries()) {
+    for (const [index, place] of this.#slots.entries()) {
       if (place.done === undefined || place.stream !== stream) continue
       this.#wheel.disarm(index)
       this.#expire(index)
@@ -99,7 +99,7 @@ export class PendingRequests {
 
   /** Fails the requests sent to an instance that is gone. Unsent requests remain queued for its successor. */
   expireSentOn(stream: Stream): void {
-    for (const [index, place] of this.#places.entries()) {
+    for (const [index, place] of this.#slots.entries()) {
       if (place.done === undefined || place.stream !== stream || stream.outbox.lastTaken < place.frameNumber) continue
       this.#wheel.disarm(index)
       this.#expire(index)
@@ -107,7 +107,7 @@ export class PendingRequests {
   }
 
   settleAll(answer: RequestFailure): void {
-    for (const [index, place] of this.#places.entries()) this.settle(place.generation * PLACES + index, answer)
+    for (const [index, place] of this.#slots.entries()) this.settle(place.generation * SLOTS + index, answer)
   }
 
   /**
@@ -115,7 +115,7 @@ export class PendingRequests {
    * responded to everything it received (`isComplete`) and no response can have been lost (it started after `gapMs`).
    */
   endOn(stream: Stream, isComplete: boolean, gapMs: number): void {
-    for (const [index, place] of this.#places.entries()) {
+    for (const [index, place] of this.#slots.entries()) {
       if (place.done === undefined || place.stream !== stream) continue
       this.#wheel.disarm(index)
       const hasLeft = stream.outbox.lastTaken >= place.frameNumber
@@ -146,9 +146,9 @@ export class PendingRequests {
     done(answer)
   }
 
-  #at(index: number): Place {
-    const place = this.#places[index]
-    if (place === undefined) assert(false, `request slot ${index} of ${this.#places.length}`)
+  #at(index: number): Slot {
+    const place = this.#slots[index]
+    if (place === undefined) assert(false, `request slot ${index} of ${this.#slots.length}`)
     return place
   }
 }

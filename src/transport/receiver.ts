@@ -75,12 +75,12 @@ export class Receiver {
     }
     this.#counters.framesReceived++
     this.#counters.bytesReceived += end - from
-    this.#hear(stream, nowMs)
+    this.#process(stream, nowMs)
     return end
   }
 
   /** Processes the frame that the reader has just decoded. */
-  #hear(stream: Stream, nowMs: number): void {
+  #process(stream: Stream, nowMs: number): void {
     const reader = this.#reader
     const { channel } = stream
     const { peer } = stream
@@ -95,7 +95,7 @@ export class Receiver {
     peer.heardMs = nowMs
     stream.heardMs = nowMs
     stream.unansweredProbes = 0
-    if (peer.session !== session) this.#meet(stream, session, nowMs)
+    if (peer.session !== session) this.#onNewInstance(stream, session, nowMs)
     // Traffic on other channels does not prove that requests get through.
     if (channel === REQUEST && peer.absence === 'silent') peer.absence = 'none'
     if (reader.toSession === this.#identity.session && stream.takeGrant(reader.grant)) this.#sender.touch(stream)
@@ -106,11 +106,11 @@ export class Receiver {
     if (stream.isGrantDue) this.#sender.touch(stream)
     if (isNew) this.#deliver(stream, nowMs)
     else if (reader.count > 0) this.#counters.staleFrames++
-    if (goodbye !== 'none') this.#partFrom(stream, sent, goodbye === 'complete', nowMs)
+    if (goodbye !== 'none') this.#onGoodbye(stream, sent, goodbye === 'complete', nowMs)
   }
 
   /** Handles a goodbye: pending requests to this peer will get no response. */
-  #partFrom(stream: Stream, sent: number, isComplete: boolean, nowMs: number): void {
+  #onGoodbye(stream: Stream, sent: number, isComplete: boolean, nowMs: number): void {
     const { peer } = stream
     peer.absence = 'left'
     stream.noteGap(sent, nowMs)
@@ -123,7 +123,7 @@ export class Receiver {
   }
 
   /** Handles the first frame of a new peer or instance. */
-  #meet(stream: Stream, session: number, nowMs: number): void {
+  #onNewInstance(stream: Stream, session: number, nowMs: number): void {
     const { peer } = stream
     const isAnother = peer.session !== 0
     peer.begin(session, nowMs)

@@ -13,20 +13,20 @@
 import { assert, type Random } from '../base/index.ts'
 
 const STAMPED_FROM = 2 ** 52
-const CHANCE = 2 ** 20
+const RANDOM_RANGE = 2 ** 20
 /** Lasts for centuries at one increment every few seconds. */
 export const STAMP_MAX = 2 ** 32 - 1
 
-export function chanceSession(random: Random): number {
+export function randomSession(random: Random): number {
   return 1 + random.below(2 ** 26) + random.below(2 ** 26) * 2 ** 26
 }
 
 export function stampedSession(stamp: number, random: Random): number {
   assert(stamp >= 0 && stamp <= STAMP_MAX, `invalid directory generation ${stamp}`)
-  return STAMPED_FROM + stamp * CHANCE + 1 + random.below(CHANCE - 1)
+  return STAMPED_FROM + stamp * RANDOM_RANGE + 1 + random.below(RANDOM_RANGE - 1)
 }
 
 /** Returns the directory generation, or undefined for a random session. */
 export function sessionStamp(session: number): number | undefined {
-  return session > STAMPED_FROM ? Math.floor((session - STAMPED_FROM) / CHANCE) : undefined
+  return session > STAMPED_FROM ? Math.floor((session - STAMPED_FROM) / RANDOM_RANGE) : undefined
 }

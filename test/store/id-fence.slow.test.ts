@@ -172,7 +172,7 @@ test('a replica without a log is created only if its id is above the fence', asy
     table,
     storeId: 's1',
     random: new SeededRandom(1),
-    liveness: { mayHavePledged: () => false, membershipChanged: () => {} },
+    liveness: { mayHaveFortified: () => false, membershipChanged: () => {} },
     retention: { resume: () => {} },
     raft: RAFT_SETTINGS_DEFAULT,
     createMachine,

@@ -53,7 +53,7 @@ async function revive(stored: Stored): Promise<{ readonly replica: Replica | und
     table,
     storeId: own.store,
     random: new SeededRandom(1),
-    liveness: { mayHavePledged: () => false, membershipChanged: () => {} },
+    liveness: { mayHaveFortified: () => false, membershipChanged: () => {} },
     retention: { resume: () => {} },
     raft: RAFT_SETTINGS_DEFAULT,
     createMachine,

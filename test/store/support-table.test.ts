@@ -126,7 +126,7 @@ test('responses to another instance or to an evicted request are ignored', () =>
   assert.equal(one.table.answered('other', { ...answer, life: answer.life + 1 }), false)
   for (let i = 0; i < 20; i++) one.table.ask()
   assert.equal(one.table.answered('other', answer), false)
-  assert.equal(one.table.seriesOf('other'), undefined)
+  assert.equal(one.table.epochOf('other'), undefined)
 })
 
 test('a recently slow store gets a grace period, and a punctual one does not', () => {
@@ -136,15 +136,15 @@ test('a recently slow store gets a grace period, and a punctual one does not', (
     other.pass(205)
     renew(one, other)
   }
-  assert.equal(other.table.patienceMs('one'), 0)
+  assert.equal(other.table.graceMs('one'), 0)
   other.pass(480)
   renew(one, other)
-  assert(other.table.patienceMs('one') > 400)
+  assert(other.table.graceMs('one') > 400)
   for (let i = 0; i < 200; i++) {
     other.pass(205)
     renew(one, other)
   }
-  assert.equal(other.table.patienceMs('one'), 0)
+  assert.equal(other.table.graceMs('one'), 0)
 })
 
 /** `one` requests support, sends traffic for 200 ms, then stays silent until it is overdue. */
@@ -185,7 +185,7 @@ test('a stalled store extends its peers once, without extending its own lease', 
   const standStill = (): readonly string[] => {
     for (const hands of [one, other]) {
       hands.pass(5_000)
-      hands.table.stoodStill()
+      hands.table.noteLocalStall()
     }
     assert.equal(one.table.isSupportedBy('other', series), false)
     return [...other.table.takeExpired(), ...one.table.takeLapsed()]
@@ -201,7 +201,7 @@ test('a stall of the supporter does not extend a store that is gone', () => {
     const [, other] = overdue()
     if (isKnownBefore) other.table.gone('one')
     other.pass(5_000)
-    other.table.stoodStill()
+    other.table.noteLocalStall()
     other.table.gone('one')
     assert.deepEqual(other.table.takeExpired(), ['one'])
   }

@@ -59,78 +59,72 @@ export function failureRules(suite: Suite): void {
     }
   })
 
-  suite.test(
-    'requests fail on a full queue, and with not-sent if they time out waiting for credit',
-    async () => {
-      const a = await suite.open('a')
-      const body = pattern(400_000)
-      const asks: Promise<Uint8Array | RequestFailure>[] = []
-      for (let i = 0; i < 100; i++) asks.push(ask(a, 'nobody', body, 200))
-      const ends = await Promise.all(asks)
-      const count = (end: RequestFailure): number => ends.filter((each) => each === end).length
-      assert.ok(count('no-answer') >= 1, 'some left on the initial credit')
-      assert.ok(count('not-sent') >= 90, `${count('not-sent')} not sent`)
-      assert.equal(count('no-answer') + count('not-sent'), 100)
-      // A request that failed with `not-sent` must never arrive.
-      const b = echo()
-      await suite.open('nobody', b)
-      assertSameBytes(await ask(a, 'nobody', pattern(7)), pattern(7), 'afterwards')
-      assert.equal(b.requests.length, 1)
-    },
-  )
+  suite.test('requests fail on a full queue, and with not-sent if they time out waiting for credit', async () => {
+    const a = await suite.open('a')
+    const body = pattern(400_000)
+    const asks: Promise<Uint8Array | RequestFailure>[] = []
+    for (let i = 0; i < 100; i++) asks.push(ask(a, 'nobody', body, 200))
+    const ends = await Promise.all(asks)
+    const count = (end: RequestFailure): number => ends.filter((each) => each === end).length
+    assert.ok(count('no-answer') >= 1, 'some left on the initial credit')
+    assert.ok(count('not-sent') >= 90, `${count('not-sent')} not sent`)
+    assert.equal(count('no-answer') + count('not-sent'), 100)
+    // A request that failed with `not-sent` must never arrive.
+    const b = echo()
+    await suite.open('nobody', b)
+    assertSameBytes(await ask(a, 'nobody', pattern(7)), pattern(7), 'afterwards')
+    assert.equal(b.requests.length, 1)
+  })
 
-  suite.test(
-    'traffic resumes after a broker outage without exceptions or duplicate responses',
-    async () => {
-      const b = echo()
-      const states = new Recorder()
-      const a = await suite.open('a', states)
-      const server = await suite.open('b', b)
-      const ends: (Uint8Array | RequestFailure)[] = []
-      let asked = 0
-      const traffic = setInterval(() => {
-        for (let i = 0; i < 5; i++) {
-          const number = asked++
-          let isEnded = false
-          a.send('b', 'raft', number32(number))
-          a.request('b', number32(number), 500, (answer) => {
-            assert.equal(isEnded, false, 'ended twice')
-            isEnded = true
-            if (answer instanceof Uint8Array) assert.equal(readNumber32(answer), number)
-            ends.push(answer)
-          })
-        }
-      }, 2)
-      const answered = (): number => ends.filter((end) => end instanceof Uint8Array).length
-      try {
-        for (let round = 0; round < 2; round++) {
-          const before = answered()
-          await until('traffic', () => answered() > before + 50)
-          await suite.fixture.stopBroker()
-          await until('both noticed', () => a.state === 'reconnecting' && server.state === 'reconnecting')
-          // Once each connection has detected the outage, nothing more is queued.
-          await until('items are refused', () => !a.send('b', 'raft', number32(asked)))
-          let end: Uint8Array | RequestFailure = 'no-answer'
-          while (end !== 'not-sent') end = await ask(a, 'b', pattern(4), 500)
-          await suite.fixture.startBroker()
-          await until('both are back', () => a.state === 'open' && server.state === 'open')
-          const after = answered()
-          await until('traffic resumed', () => answered() > after + 50)
-        }
-      } finally {
-        clearInterval(traffic)
-        await suite.fixture.startBroker()
+  suite.test('traffic resumes after a broker outage without exceptions or duplicate responses', async () => {
+    const b = echo()
+    const states = new Recorder()
+    const a = await suite.open('a', states)
+    const server = await suite.open('b', b)
+    const ends: (Uint8Array | RequestFailure)[] = []
+    let asked = 0
+    const traffic = setInterval(() => {
+      for (let i = 0; i < 5; i++) {
+        const number = asked++
+        let isEnded = false
+        a.send('b', 'raft', number32(number))
+        a.request('b', number32(number), 500, (answer) => {
+          assert.equal(isEnded, false, 'ended twice')
+          isEnded = true
+          if (answer instanceof Uint8Array) assert.equal(readNumber32(answer), number)
+          ends.push(answer)
+        })
       }
-      await until('all requests ended', () => ends.length === asked)
-      assert.equal(a.stats().reconnects, 2)
-      assert.deepEqual(states.states.slice(-4), ['reconnecting', 'open', 'reconnecting', 'open'])
-      const numbers = b.items.map(({ bytes }) => readNumber32(bytes))
-      assert.ok(
-        numbers.every((number, i) => i === 0 || number > (numbers[i - 1] as number)),
-        'in order, at most once',
-      )
-    },
-  )
+    }, 2)
+    const answered = (): number => ends.filter((end) => end instanceof Uint8Array).length
+    try {
+      for (let round = 0; round < 2; round++) {
+        const before = answered()
+        await until('traffic', () => answered() > before + 50)
+        await suite.fixture.stopBroker()
+        await until('both noticed', () => a.state === 'reconnecting' && server.state === 'reconnecting')
+        // Once each connection has detected the outage, nothing more is queued.
+        await until('items are refused', () => !a.send('b', 'raft', number32(asked)))
+        let end: Uint8Array | RequestFailure = 'no-answer'
+        while (end !== 'not-sent') end = await ask(a, 'b', pattern(4), 500)
+        await suite.fixture.startBroker()
+        await until('both are back', () => a.state === 'open' && server.state === 'open')
+        const after = answered()
+        await until('traffic resumed', () => answered() > after + 50)
+      }
+    } finally {
+      clearInterval(traffic)
+      await suite.fixture.startBroker()
+    }
+    await until('all requests ended', () => ends.length === asked)
+    assert.equal(a.stats().reconnects, 2)
+    assert.deepEqual(states.states.slice(-4), ['reconnecting', 'open', 'reconnecting', 'open'])
+    const numbers = b.items.map(({ bytes }) => readNumber32(bytes))
+    assert.ok(
+      numbers.every((number, i) => i === 0 || number > (numbers[i - 1] as number)),
+      'in order, at most once',
+    )
+  })
 
   suite.test('malformed frames are counted and ignored', async () => {
     const b = echo()

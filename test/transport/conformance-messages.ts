@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { LIMITS } from '../../src/base/index.ts'
 import { readFrame } from '../../src/transport/frame.ts'
-import { SEAL_BYTES } from '../../src/transport/frame-seal.ts'
+import { AUTH_PREFIX_BYTES } from '../../src/transport/frame-authenticator.ts'
 import type { RequestFailure } from '../../src/transport/index.ts'
 import type { Suite } from './suite.ts'
 import { ask, assertSameBytes, echo, number32, pattern, Recorder, readNumber32, until } from './support.ts'
@@ -91,7 +91,7 @@ export function messageRules(suite: Suite): void {
     const seen: { r: string[]; q: string[] } = { r: [], q: [] }
     for (const channel of ['r', 'q'] as const)
       spy.subscribe(`flotilla.${suite.clusterId}.${channel}.spy`, (bytes) => {
-        const frames = bytes[0] === SEALED ? bytes.subarray(SEAL_BYTES) : bytes
+        const frames = bytes[0] === SEALED ? bytes.subarray(AUTH_PREFIX_BYTES) : bytes
         seen[channel].push(
           readFrame(frames)
             ?.map(({ kind }) => kind)

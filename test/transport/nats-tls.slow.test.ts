@@ -48,11 +48,7 @@ test('stores use TLS and present a client certificate if required', realServer, 
   await b.close()
   const refused: [string, object, RegExp][] = [
     ['an authority that did not sign the server', { ...tls, caFile: of('stranger', STRANGER).certFile }, /verify|self/],
-    [
-      'no certificate of its own',
-      { caFile },
-      /requires a client certificate \(.+\); set transport\.tls/,
-    ],
+    ['no certificate of its own', { caFile }, /requires a client certificate \(.+\); set transport\.tls/],
     [
       'a certificate that nobody known signed',
       { caFile, ...of('stranger', STRANGER) },

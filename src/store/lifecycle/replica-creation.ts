@@ -41,7 +41,7 @@ export interface CreationOptions {
   /** Fails the pending work of a replica object that is being replaced. */
   readonly gone: (replica: Replica, reason: string) => void
   readonly isStopping: () => boolean
-  readonly liveness: Pick<StoreLiveness, 'mayHavePledged' | 'membershipChanged'>
+  readonly liveness: Pick<StoreLiveness, 'mayHaveFortified' | 'membershipChanged'>
   readonly retention: Pick<ChangeRetention, 'resume'>
 }
 
@@ -308,8 +308,8 @@ export class ReplicaCreation {
       log.groups().get(group) ??
       log.create(group, record.replica, { index: record.appliedIndex, term: record.appliedTerm })
     const machine = createMachine(record.shard, record.machine)
-    const mayHavePledged = this.#options.liveness.mayHavePledged(group)
-    const replica = new Replica(group, record, groupLog, machine, raft, random, clock.nowMs(), events, mayHavePledged)
+    const mayHaveFortified = this.#options.liveness.mayHaveFortified(group)
+    const replica = new Replica(group, record, groupLog, machine, raft, random, clock.nowMs(), events, mayHaveFortified)
     table.add(replica)
     this.#options.liveness.membershipChanged()
     this.#options.retention.resume(replica)

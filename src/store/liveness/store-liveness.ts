@@ -11,8 +11,8 @@ import {
 import type { ReplicaId } from '../../raft/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { Replica } from '../replica/replica.ts'
-import { Endings } from './endings.ts'
-import { FORGOTTEN_MS, SUPPORT_MS, SupportTable } from './support-table.ts'
+import { DefortificationNotices } from './defortification-notices.ts'
+import { INHERITED_PROMISE_MS, SUPPORT_MS, SupportTable } from './support-table.ts'
 
 /**
  * Store liveness and leader fortification, which replace per-group heartbeats. A fortified follower supports its leader
@@ -69,8 +69,8 @@ export class StoreLiveness {
   readonly #options: LivenessOptions
   readonly #table: SupportTable
   readonly #answers = new Map<StoreId, SupportAnswer>()
-  readonly #endings = new Endings()
-  readonly #watches = new Map<StoreId, WatchedGroup[]>()
+  readonly #notices = new DefortificationNotices()
+  readonly #fortifyRequests = new Map<StoreId, WatchedGroup[]>()
   /** By group, the time until which a promise made by an earlier replica or process may still be in force. */
   readonly #bound = new Map<number, number>()
   /** Stores that had no subscriber at the broker and have been silent since. */
@@ -78,7 +78,7 @@ export class StoreLiveness {
   #restartedUntilMs = Number.NEGATIVE_INFINITY
   #askedMs = Number.NEGATIVE_INFINITY
   /** The time of the last check for expired support. */
-  #lookedMs = Number.POSITIVE_INFINITY
+  #expiryCheckedMs = Number.POSITIVE_INFINITY
   /** A new de-fortification notice is pending, so the next tick sends a request regardless of the interval. */
   #hasNews = false
   /** Stores that share a group with this one. */
@@ -99,13 +99,13 @@ export class StoreLiveness {
 
   /** Records a restart. The previous process may have promised support to any store. */
   restarted(): void {
-    this.#restartedUntilMs = this.#options.clock.nowMs() + FORGOTTEN_MS
+    this.#restartedUntilMs = this.#options.clock.nowMs() + INHERITED_PROMISE_MS
   }
 
   /**
    * Whether a new replica of this group may be bound by an earlier promise. If so, it must not vote or campaign yet.
    */
-  mayHavePledged(group: number): boolean {
+  mayHaveFortified(group: number): boolean {
     const untilMs = Math.max(this.#bound.get(group) ?? Number.NEGATIVE_INFINITY, this.#restartedUntilMs)
     if (this.#options.clock.nowMs() >= untilMs) return false
     this.#bound.set(group, untilMs)
@@ -119,9 +119,9 @@ export class StoreLiveness {
   /** Handles the removal of a replica: peers must stop relying on it, and a successor must honour its promises. */
   gone(replica: Replica): void {
     const { raft, group } = replica
-    if (raft.isFortifying) this.#bound.set(group, this.#options.clock.nowMs() + FORGOTTEN_MS)
+    if (raft.isFortifying) this.#bound.set(group, this.#options.clock.nowMs() + INHERITED_PROMISE_MS)
     if (raft.isFortifying && replica.pledge !== undefined)
-      this.#say(replica.pledge.store, { group, replica: replica.id, term: replica.pledge.term })
+      this.#notify(replica.pledge.store, { group, replica: replica.id, term: replica.pledge.term })
     // The Raft core may have changed role before the loop has observed it.
     if (replica.isLeader || raft.isLeader) this.leadershipLost(replica, raft.term)
   }
@@ -130,11 +130,11 @@ export class StoreLiveness {
   leadershipLost(replica: Replica, term: number): void {
     replica.supporters.clear()
     for (const { store } of replica.shard.replicas)
-      if (store !== this.#options.storeId) this.#say(store, { group: replica.group, replica: replica.id, term })
+      if (store !== this.#options.storeId) this.#notify(store, { group: replica.group, replica: replica.id, term })
   }
 
-  #say(store: StoreId, ended: Ended): void {
-    this.#endings.add(store, ended, this.#options.clock.nowMs())
+  #notify(store: StoreId, ended: Ended): void {
+    this.#notices.add(store, ended, this.#options.clock.nowMs())
     this.#hasNews = true
   }
 
@@ -148,15 +148,15 @@ export class StoreLiveness {
 
   /** Runs before the replicas are ticked. */
   tick(nowMs: number): void {
-    for (const store of this.#table.takeOverdue()) void this.#lookFor(store)
+    for (const store of this.#table.takeOverdue()) void this.#checkWithBroker(store)
     this.#expire()
-    for (const store of this.#table.takeLapsed()) this.#unwatchAll(store)
-    this.#forget(nowMs)
+    for (const store of this.#table.takeLapsed()) this.#dropSupportersOn(store)
+    this.#expireInherited(nowMs)
     if ((this.#hasNews || nowMs - this.#askedMs >= this.#askEveryMs) && !this.#options.isStuck()) this.#ask(nowMs)
   }
 
   /** Asks the broker whether the store is still connected. A dead store gets no grace period, unlike a slow one. */
-  async #lookFor(store: StoreId): Promise<void> {
+  async #checkWithBroker(store: StoreId): Promise<void> {
     this.#options.transport.selector?.suspect()
     if ((await this.#options.transport.isTaken(store)) === false && this.#table.gone(store)) this.#gone.add(store)
   }
@@ -165,23 +165,23 @@ export class StoreLiveness {
     const { clock, tickMs } = this.#options
     const nowMs = clock.nowMs()
     // Even a quiescent store ticks once per request, so a longer gap means that this process stalled.
-    if (nowMs - this.#lookedMs > ASK_EVERY_MS + 2 * tickMs) this.#table.stoodStill()
-    this.#lookedMs = nowMs
+    if (nowMs - this.#expiryCheckedMs > ASK_EVERY_MS + 2 * tickMs) this.#table.noteLocalStall()
+    this.#expiryCheckedMs = nowMs
     for (const store of this.#table.takeExpired())
-      this.#release(({ pledge }) => pledge?.store === store, this.#gone.has(store) ? 0 : this.#table.patienceMs(store))
+      this.#release(({ pledge }) => pledge?.store === store, this.#gone.has(store) ? 0 : this.#table.graceMs(store))
   }
 
   /** Runs before the Raft core receives a vote request from `member`. */
   askedToVote(replica: Replica, member: ReplicaId): void {
     // The member no longer follows this leader, so resume its heartbeats.
-    this.unwatch(replica, member)
+    this.dropSupporter(replica, member)
     // Support for a dead store expires on all stores at about the same time. Check now, or the first candidate would be
     // rejected until the next tick.
     if (replica.pledge !== undefined) this.#expire()
   }
 
   /** Releases groups whose inherited promises have expired. */
-  #forget(nowMs: number): void {
+  #expireInherited(nowMs: number): void {
     if (this.#bound.size === 0) return
     const free = new Set<number>()
     for (const [group, untilMs] of this.#bound) if (nowMs >= untilMs) free.add(group)
@@ -221,10 +221,10 @@ export class StoreLiveness {
       if (replica.isLeader && !replica.isTicking && replica.replicaOn(store) !== undefined) wake(replica)
   }
 
-  #unwatchAll(store: StoreId): void {
+  #dropSupportersOn(store: StoreId): void {
     for (const replica of this.#options.replicas.values()) {
       for (const member of replica.supporters.keys())
-        if (replica.storeOf(member) === store) this.unwatch(replica, member)
+        if (replica.storeOf(member) === store) this.dropSupporter(replica, member)
     }
   }
 
@@ -240,15 +240,15 @@ export class StoreLiveness {
     this.#hasNews = false
     const arePeersOld = this.#havePeersChanged || this.#options.replicas.size !== this.#groups
     if (nowMs - this.#peersMs >= (arePeersOld ? PEERS_LAST_MS : SAME_PEERS_LAST_MS)) this.#findPeers(nowMs)
-    for (const store of this.#answers.keys()) this.#endings.renewing(store, nowMs)
-    const told = this.#endings.due(nowMs)
+    for (const store of this.#answers.keys()) this.#notices.renewing(store, nowMs)
+    const told = this.#notices.due(nowMs)
     const asked = told.length === 0 ? this.#peers : new Set([...this.#peers, ...told])
     if (asked.size === 0) return
     const ask = this.#table.ask()
     this.#askEveryMs = ASK_EVERY_MS
     for (const peer of asked) {
       if (this.#isDistant(peer)) this.#askEveryMs = ASK_EVERY_MS / 2
-      const ended = told.includes(peer) ? this.#endings.tell(peer, ask.id) : []
+      const ended = told.includes(peer) ? this.#notices.tell(peer, ask.id) : []
       this.#send(peer, { kind: 'exchange', ask, answer: this.#answers.get(peer), ended })
       // Sent every time, because the peer may have restarted.
       this.#send(peer, FRAMES)
@@ -284,8 +284,8 @@ export class StoreLiveness {
   receive(from: StoreId, bytes: Uint8Array): void {
     this.#gone.delete(from)
     const item = decodeSupportItem(bytes)
-    if (item?.kind === 'watch') this.#watch(from, item.groups)
-    else if (item?.kind === 'watching') this.#watching(from, item.series, item.groups)
+    if (item?.kind === 'watch') this.#onFortifyRequest(from, item.groups)
+    else if (item?.kind === 'watching') this.#onFortifyResponse(from, item.series, item.groups)
     else if (item?.kind === 'frames') {
       if (item.inOneMessage > 1) this.#options.transport.joinFramesTo(from)
     } else if (item?.kind === 'exchange') {
@@ -305,24 +305,24 @@ export class StoreLiveness {
   }
 
   #answered(from: StoreId, answer: SupportAnswer): void {
-    const series = this.#table.seriesOf(from)
+    const series = this.#table.epochOf(from)
     if (!this.#table.answered(from, answer)) return
     this.#answeredMs = this.#options.clock.nowMs()
     if (series === undefined) this.#returned(from)
-    else if (series !== answer.series) this.#unwatchAll(from)
-    this.#endings.answered(from, answer.id)
+    else if (series !== answer.series) this.#dropSupportersOn(from)
+    this.#notices.answered(from, answer.id)
   }
 
   #ended(from: StoreId, { group, replica: other, term }: Ended): void {
     const replica = this.#options.replicas.get(group)
     if (replica === undefined) return
     const { pledge } = replica
-    this.unwatch(replica, other)
+    this.dropSupporter(replica, other)
     if (pledge?.store === from && pledge.leader === other && pledge.term <= term) this.#releaseOne(replica, 0)
   }
 
   /** Resumes heartbeats to a member that may no longer fortify this leader. */
-  unwatch(replica: Replica, member: ReplicaId): void {
+  dropSupporter(replica: Replica, member: ReplicaId): void {
     if (!replica.supporters.delete(member)) return
     replica.raft.setFortifiedBy(member, false)
     this.#options.wake(replica)
@@ -334,7 +334,7 @@ export class StoreLiveness {
    * Whether this replica can quiesce. If `watch` is set (a heartbeat is due), a leader queues fortification requests
    * for members that are not fortified or lack the commit index.
    */
-  rests(replica: Replica, watch: boolean): boolean {
+  tryQuiesce(replica: Replica, watch: boolean): boolean {
     const { raft, shard } = replica
     if (!raft.isLeader) return raft.isFortifying
     const { commitIndex, term } = raft
@@ -342,46 +342,46 @@ export class StoreLiveness {
     let away: readonly ReplicaId[] = NOBODY
     for (const { id, store } of shard.replicas) {
       if (id === replica.id) continue
-      if (this.#isAway(store)) {
+      if (this.#isUnreachable(store)) {
         away = [...away, id]
         continue
       }
       const watcher = replica.supporters.get(id)
       if (watcher !== undefined && watcher.term === term && watcher.index === commitIndex) continue
       isWatched = false
-      if (!watch || this.#table.seriesOf(store) === undefined) continue
+      if (!watch || this.#table.epochOf(store) === undefined) continue
       const entry = { group: replica.group, leader: replica.id, member: id, term, index: raft.committedAt(id) }
-      const groups = this.#watches.get(store)
-      if (groups === undefined) this.#watches.set(store, [entry])
+      const groups = this.#fortifyRequests.get(store)
+      if (groups === undefined) this.#fortifyRequests.set(store, [entry])
       else groups.push(entry)
     }
     return isWatched && raft.canQuiesce(away)
   }
 
   /** An unreachable store does not prevent quiescence. Its return, or a message from its replicas, wakes the groups. */
-  #isAway(store: StoreId): boolean {
+  #isUnreachable(store: StoreId): boolean {
     return (
-      this.#table.seriesOf(store) === undefined && (this.#gone.has(store) || this.#options.transport.isAbsent(store))
+      this.#table.epochOf(store) === undefined && (this.#gone.has(store) || this.#options.transport.isAbsent(store))
     )
   }
 
   /** Sends the fortification requests queued during this tick, batched per store. */
   flush(): void {
-    for (const [store, groups] of this.#watches) {
+    for (const [store, groups] of this.#fortifyRequests) {
       for (let i = 0; i < groups.length; i += GROUPS_MAX)
         this.#send(store, { kind: 'watch', groups: groups.slice(i, i + GROUPS_MAX) })
     }
-    this.#watches.clear()
+    this.#fortifyRequests.clear()
   }
 
-  #watch(from: StoreId, groups: readonly WatchedGroup[]): void {
+  #onFortifyRequest(from: StoreId, groups: readonly WatchedGroup[]): void {
     const series = this.#table.givenTo(from)
     if (series === undefined) return
-    const watched = groups.filter((each) => this.#pledge(from, each))
+    const watched = groups.filter((each) => this.#fortify(from, each))
     if (watched.length > 0) this.#send(from, { kind: 'watching', series, groups: watched })
   }
 
-  #pledge(from: StoreId, { group, leader, member, term, index }: WatchedGroup): boolean {
+  #fortify(from: StoreId, { group, leader, member, term, index }: WatchedGroup): boolean {
     const { replicas, wake, contain } = this.#options
     const replica = replicas.get(group)
     if (replica === undefined || replica.id !== member || replica.installing) return false
@@ -396,9 +396,9 @@ export class StoreLiveness {
     return true
   }
 
-  #watching(from: StoreId, series: number, groups: readonly WatchedGroup[]): void {
+  #onFortifyResponse(from: StoreId, series: number, groups: readonly WatchedGroup[]): void {
     // The support epoch has ended or is not yet known here. The request will be repeated.
-    if (this.#table.seriesOf(from) !== series) return
+    if (this.#table.epochOf(from) !== series) return
     for (const { group, leader, member, term, index } of groups) {
       const replica = this.#options.replicas.get(group)
       if (replica?.id !== leader || !replica.raft.isLeader || replica.raft.term !== term) continue

@@ -24,7 +24,7 @@ export const SUPPORT_MS = 500
  */
 const USABLE_MS = 0.85 * SUPPORT_MS
 /** The time after which a predecessor's promises have expired, even if its clock ran 5% slow and ours runs 5% fast. */
-export const FORGOTTEN_MS = SUPPORT_MS / 0.9
+export const INHERITED_PROMISE_MS = SUPPORT_MS / 0.9
 /**
  * Other traffic extends support to at most this long after the request. It must expire before the requester resumes
  * heartbeats.
@@ -41,10 +41,10 @@ const CALM_PACE_MS = 260
 /** The interval assumed for a store with no history. */
 const UNKNOWN_PACE_MS = 360
 /** Decay per request; the half-life is about 30 seconds. */
-const FADING = 0.995
-const PATIENCE_MS_MAX = 1_000
+const DECAY = 0.995
+const GRACE_MS_MAX = 1_000
 /** A longer interval earns no more grace and would only take longer to decay. */
-const PACE_MS_MAX = CALM_PACE_MS + PATIENCE_MS_MAX / 2
+const PACE_MS_MAX = CALM_PACE_MS + GRACE_MS_MAX / 2
 /** After this long without a request, ask the broker whether the store's process is gone. */
 const OVERDUE_MS = 320
 
@@ -120,7 +120,7 @@ export class SupportTable {
   }
 
   /** The last known epoch of a store's support. Sufficient for suppressing heartbeats, but not for lease reads. */
-  seriesOf(store: StoreId): number | undefined {
+  epochOf(store: StoreId): number | undefined {
     return this.#received.get(store)?.series
   }
 
@@ -161,7 +161,7 @@ export class SupportTable {
       given.isReplaced = true
       return undefined
     } else {
-      const slowestMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) * FADING
+      const slowestMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) * DECAY
       this.#pace.set(store, Math.max(slowestMs, Math.min(PACE_MS_MAX, nowMs - given.askedMs)))
       given.askedMs = nowMs
       given.promisedMs = untilMs
@@ -188,7 +188,7 @@ export class SupportTable {
    * stalled machine. Each peer gets one extension until it is heard again, so that a store that stalls repeatedly still
    * detects failures. Leases are not extended.
    */
-  stoodStill(): void {
+  noteLocalStall(): void {
     const untilMs = this.#clock.nowMs() + SUPPORT_MS
     for (const given of this.#given.values()) {
       if (given.isExcused || given.isReplaced || given.silence === 'gone') continue
@@ -231,9 +231,9 @@ export class SupportTable {
    * The grace period before an election after a store's support expires. A store with a history of late requests may
    * only be overloaded, and elections would add to its load.
    */
-  patienceMs(store: StoreId): number {
+  graceMs(store: StoreId): number {
     const lateMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) - CALM_PACE_MS
-    return Math.min(PATIENCE_MS_MAX, Math.max(0, 2 * lateMs))
+    return Math.min(GRACE_MS_MAX, Math.max(0, 2 * lateMs))
   }
 
   /** The current epoch of the support given to a store. */

@@ -393,7 +393,7 @@ export class Loop {
       this.contain(replica, error)
     }
     if (raft.hasReady()) this.wake(replica)
-    const rests = this.liveness.rests(replica, (this.#ticks + replica.group) % this.#heartbeatTicks === 0)
+    const rests = this.liveness.tryQuiesce(replica, (this.#ticks + replica.group) % this.#heartbeatTicks === 0)
     return !rests || hasWork(replica)
   }
 

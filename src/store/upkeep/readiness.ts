@@ -38,11 +38,11 @@ export interface ReadinessOptions {
   readonly checkQuorum: boolean
 }
 
-const LOOK_MS = 1_000
+const CHECK_MS = 1_000
 /** The check interval during catch-up after a start, when an operator or a rolling restart is waiting. */
-const EAGER_LOOK_MS = 50
+const EAGER_CHECK_MS = 50
 /** Added to that interval per pending replica, to bound the cost of checking. */
-const AWAITED_LOOK_MS = 0.1
+const CHECK_MS_PER_REPLICA = 0.1
 /** Longer than a broker switch, and short enough for clients to leave an isolated store within five seconds. */
 const SILENCE_MS_MAX = 3_000
 /** Peers are probed after this much silence. Store heartbeats normally get a response every second. */
@@ -75,16 +75,16 @@ export class Readiness {
   #isRegistered = false
   readonly #caughtUp = new Set<number>()
   /** When the wait for leaderless shards began. */
-  #patientSinceMs: number
+  #waitingSinceMs: number
 
   constructor(options: ReadinessOptions) {
     this.#options = options
     this.#heardMs = options.clock.nowMs()
-    this.#patientSinceMs = this.#heardMs
+    this.#waitingSinceMs = this.#heardMs
   }
 
   start(): void {
-    this.#look()
+    this.#check()
   }
 
   stop(): void {
@@ -102,7 +102,7 @@ export class Readiness {
     const reasons: string[] = []
     if (state() !== 'running') reasons.push(`the store is ${state()}`)
     for (const [group, reason] of damaged)
-      reasons.push(`${nameOf(group)} is damaged on this store: ${reason}${this.#cureWithoutPeers(group)}`)
+      reasons.push(`${nameOf(group)} is damaged on this store: ${reason}${this.#hintWithoutPeers(group)}`)
     const cut = this.#whyCutOff(this.#options.clock.nowMs())
     if (cut !== undefined) reasons.push(cut)
     if (!isBootstrapped(map())) reasons.push('no shard map yet: the placement driver has not answered')
@@ -119,7 +119,7 @@ export class Readiness {
   }
 
   /** Returns a hint for the operator if no other store has a replica of the shard. */
-  #cureWithoutPeers(group: number): string {
+  #hintWithoutPeers(group: number): string {
     const { storeId, map, founders } = this.#options
     const { placement, shards } = map()
     const shard = placement?.id === group ? placement : shards.find(({ id }) => id === group)
@@ -130,21 +130,21 @@ export class Readiness {
     return `; ${who} has a copy: export what can still be read, keep the data directory, and import that, or an older export, into a new one`
   }
 
-  #look(): void {
+  #check(): void {
     const { clock, transport } = this.#options
     const nowMs = clock.nowMs()
     if (transport.state === 'open') this.#disconnectedSinceMs = undefined
     else this.#disconnectedSinceMs ??= nowMs
-    if (this.#silentMs(nowMs) >= ASK_AFTER_MS && nowMs >= this.#askedMs + LOOK_MS) this.#askOthers(nowMs)
+    if (this.#silentMs(nowMs) >= ASK_AFTER_MS && nowMs >= this.#askedMs + CHECK_MS) this.#askOthers(nowMs)
     if (!this.#isCaughtUp) this.#catchUp(nowMs)
-    const eagerMs = Math.min(LOOK_MS, EAGER_LOOK_MS + this.#awaitedLately * AWAITED_LOOK_MS)
-    this.#timer = clock.after(this.#isCaughtUp ? alignedDelayMs(clock, LOOK_MS) : eagerMs, () => this.#look())
+    const eagerMs = Math.min(CHECK_MS, EAGER_CHECK_MS + this.#awaitedLately * CHECK_MS_PER_REPLICA)
+    this.#timer = clock.after(this.#isCaughtUp ? alignedDelayMs(clock, CHECK_MS) : eagerMs, () => this.#check())
   }
 
   #catchUp(nowMs: number): void {
     const { map, replicas, refresh } = this.#options
     if (!isBootstrapped(map()) || this.#whyCutOff(nowMs) !== undefined) {
-      this.#patientSinceMs = nowMs
+      this.#waitingSinceMs = nowMs
       return
     }
     const awaited = this.#awaited()
@@ -155,7 +155,7 @@ export class Readiness {
       if (Number.isFinite(replica.freshness.asOfMs)) this.#caughtUp.add(id)
       else refresh(replica)
     }
-    const isPatient = nowMs - this.#patientSinceMs < LEADERLESS_MS_MAX
+    const isPatient = nowMs - this.#waitingSinceMs < LEADERLESS_MS_MAX
     // A missing replica is created when its leader, if any, contacts this store.
     this.#isCaughtUp = awaited.every(
       ({ id }) => this.#caughtUp.has(id) || (!isPatient && replicas.get(id)?.leaderStore === undefined),

@@ -61,7 +61,7 @@ export async function discoverCluster(options: DiscoveryOptions): Promise<Discov
   const onVain = (why: string): void => {
     if (clock.nowMs() - beganMs >= BROKER_WAIT_MS) giveUp(noBroker(servers, why))
   }
-  const wire = new NatsWire({ connection, servers, clock, logger, onVain })
+  const wire = new NatsWire({ connection, servers, clock, logger, onAllFailed: onVain })
   try {
     return await Promise.race([ask(wire, clock, servers, clusterId, options.waitMsMax ?? WAIT_MS_DEFAULT), absent])
   } finally {
@@ -84,7 +84,7 @@ export async function findBrokerTrouble(
   const connection = await toConnectionOptions(options, 'flotilla check')
   return await new Promise((resolve) => {
     const onVain = (why: string): void => end(noBroker(servers, why))
-    const wire = new NatsWire({ connection, servers, clock, logger: silentLogger, onVain })
+    const wire = new NatsWire({ connection, servers, clock, logger: silentLogger, onAllFailed: onVain })
     const end = (trouble: TransportError | undefined): void => {
       void wire.close()
       resolve(trouble?.message)

@@ -51,13 +51,11 @@ export async function toConnectionOptions(
   name: string,
 ): Promise<BrokerConnectionOptions> {
   const { tls, random } = options
-  if (options.servers.length === 0) throw new TransportError('BAD_OPTIONS', 'transport.servers is empty: it must list at least one broker')
+  if (options.servers.length === 0)
+    throw new TransportError('BAD_OPTIONS', 'transport.servers is empty: it must list at least one broker')
   const servers = options.servers.map(readServer)
   if (tls === null && servers.some((server) => server.isEncrypted)) {
-    throw new TransportError(
-      'BAD_OPTIONS',
-      'transport.tls: null disables encryption, but a tls:// address requires it',
-    )
+    throw new TransportError('BAD_OPTIONS', 'transport.tls: null disables encryption, but a tls:// address requires it')
   }
   const { credentials: given = {} } = options
   const credentials = Object.keys(given).length > 0 ? given : credentialsOf(servers.find(hasCredentials))

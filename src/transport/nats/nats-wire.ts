@@ -8,18 +8,18 @@ import { TransportError } from '../transport-error.ts'
 import type { Wire } from '../wire.ts'
 import { hostPort } from './broker-address.ts'
 import type { Client } from './client-connection.ts'
-import { Complaints } from './complaints.ts'
+import { ConnectionLog } from './connection-log.ts'
 import { explainNatsError } from './nats-failure.ts'
 import type { BrokerConnectionOptions } from './nats-options.ts'
 import { type NatsSession, openSession } from './nats-session.ts'
-import { searchInTurn } from './search-in-turn.ts'
 import { type BrokerServer, ServerList } from './server-list.ts'
+import { staggeredSearch } from './staggered-search.ts'
 
 /** The retry delay per server: short to limit outages, with jitter because all stores retry together. */
 const RETRY_MS = 200
 const RETRY_JITTER_MS = 200
 /** The delay before the next server is tried in parallel. A healthy server responds much sooner. */
-const PATIENCE_MS = 250
+const STAGGER_MS = 250
 /** Servers in random order are raced this far apart, so a distant one loses against a near one. */
 const RACE_MS = 25
 /** The head start of a selected server. It covers a TLS handshake at the longest supported round trip. */
@@ -27,7 +27,7 @@ const WANTED_MS = 1_000
 /** The time allowed for the final flush. */
 const CLOSE_GRACE_MS = 500
 /** The wait for a no-responders status, which takes one round trip. */
-const NOBODY_MS = 500
+const NO_RESPONDERS_MS = 500
 /** A denied subscription is retried, because permissions can change without a reconnect. */
 const RESUBSCRIBE_MS = 5_000
 
@@ -41,9 +41,9 @@ export interface NatsWireOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** Shared by wires to the same servers, to avoid duplicate log records. */
-  readonly complaints?: Complaints
+  readonly complaints?: ConnectionLog
   /** Called with the reason each time all servers have failed. */
-  readonly onVain?: (why: string) => void
+  readonly onAllFailed?: (why: string) => void
   /** Receives the subject of each denied publish, which is then not logged. */
   readonly onDenied?: (subject: string) => void
   /** Called after each connect, before the wire opens. */
@@ -56,7 +56,7 @@ export class NatsWire implements Wire {
   readonly #options: NatsWireOptions
   readonly #clock: Clock
   readonly #subscriptions = new Map<string, (bytes: Uint8Array) => void>()
-  readonly #complaints: Complaints
+  readonly #complaints: ConnectionLog
   readonly #servers: ServerList
   /** Aborts all connection attempts. */
   readonly #closing = new AbortController()
@@ -71,14 +71,14 @@ export class NatsWire implements Wire {
   #onChange: (() => void) | undefined
   #onFirst: ((outcome: TransportError | undefined) => void) | undefined
   /** Keeps the event loop alive while connecting, because `Clock` timers do not. */
-  #reasonToLive: InstanceType<typeof MessagePort> | undefined
+  #keepAlivePort: InstanceType<typeof MessagePort> | undefined
 
   constructor(options: NatsWireOptions) {
     const { clock, connection, complaints } = options
     this.#options = options
     this.#clock = clock
     this.#servers = new ServerList(connection.servers, connection.random)
-    this.#complaints = complaints ?? new Complaints(clock, options.logger, options.servers)
+    this.#complaints = complaints ?? new ConnectionLog(clock, options.logger, options.servers)
   }
 
   /**
@@ -138,7 +138,7 @@ export class NatsWire implements Wire {
     } catch (error) {
       // The client throws if the connection is closing or the payload exceeds the broker's limit. Nothing was sent.
       if (!(error instanceof NatsError)) throw error
-      this.#complain('warn', `a frame of ${bytes.length} bytes could not be sent`, explainNatsError(error))
+      this.#report('warn', `a frame of ${bytes.length} bytes could not be sent`, explainNatsError(error))
       return false
     }
   }
@@ -166,7 +166,7 @@ export class NatsWire implements Wire {
     const connection = this.#client?.connection
     if (!this.#isOpen || connection?.info?.headers !== true) return undefined
     try {
-      await connection.request(subject, bytes, { timeout: NOBODY_MS, noMux: true, reply: note })
+      await connection.request(subject, bytes, { timeout: NO_RESPONDERS_MS, noMux: true, reply: note })
       return true
     } catch (error) {
       if (!(error instanceof NatsError)) throw error
@@ -219,18 +219,18 @@ export class NatsWire implements Wire {
     const { connection, only } = this.#options
     const wanted = this.#wanted
     const servers = only === undefined ? this.#servers.inTurn(wanted) : [only]
-    const staggerMs = connection.random === undefined ? PATIENCE_MS : RACE_MS
+    const staggerMs = connection.random === undefined ? STAGGER_MS : RACE_MS
     this.#wanted = undefined
     this.#searching = new AbortController()
     const { signal } = this.#searching
-    const session = await searchInTurn(
+    const session = await staggeredSearch(
       servers,
       (server, signal) => openSession(server, connection, this.#clock, signal),
       {
         clock: this.#clock,
-        patienceMs: wanted === undefined ? staggerMs : WANTED_MS,
+        staggerMs: wanted === undefined ? staggerMs : WANTED_MS,
         retryMs: () => this.#retryMs(),
-        onVain: (failures) => this.#onVain(explainAll(servers, failures)),
+        onAllFailed: (failures) => this.#onAllFailed(explainAll(servers, failures)),
         signal,
         discard: (late) => void late.client.connection.close(),
       },
@@ -240,10 +240,10 @@ export class NatsWire implements Wire {
     return undefined
   }
 
-  #onVain(why: TransportError | string): void {
-    this.#complain('warn', 'no connection to the broker', why)
+  #onAllFailed(why: TransportError | string): void {
+    this.#report('warn', 'no connection to the broker', why)
     if (why instanceof TransportError) this.#settleFirst(why)
-    else this.#options.onVain?.(why)
+    else this.#options.onAllFailed?.(why)
   }
 
   /** Resolves when the connection closes. */
@@ -253,7 +253,7 @@ export class NatsWire implements Wire {
     this.#broker = hostPort(server)
     this.#options.onConnected?.(server)
     this.#letProcessEnd()
-    this.#servers.passOn(server)
+    this.#servers.rotatePast(server)
     for (const subject of this.#subscriptions.keys()) this.#subscribeOn(client, subject)
     void this.#followStatus(connection, mayIntroduce)
     this.#learnFrom(connection, mayIntroduce)
@@ -271,7 +271,7 @@ export class NatsWire implements Wire {
     this.#setOpen(false)
     if (this.#wanted !== undefined) return
     const why = error === undefined ? undefined : explainNatsError(error)
-    this.#complain('warn', 'lost the connection to the broker', why instanceof TransportError ? why : AFTER_LOSS)
+    this.#report('warn', 'lost the connection to the broker', why instanceof TransportError ? why : AFTER_LOSS)
   }
 
   /** Never rejects: the status iterator ends with the connection. */
@@ -281,7 +281,8 @@ export class NatsWire implements Wire {
       const { onDenied } = this.#options
       if (onDenied !== undefined && status.permissionContext?.operation === 'publish')
         onDenied(status.permissionContext.subject)
-      else if (status.type === Events.Error) this.#complain('error', 'the broker reported an error', explainStatus(status))
+      else if (status.type === Events.Error)
+        this.#report('error', 'the broker reported an error', explainStatus(status))
       // Servers joined or left, or the limits have changed.
       if (status.type === Events.Update) this.#learnFrom(connection, mayIntroduce)
     }
@@ -307,14 +308,14 @@ export class NatsWire implements Wire {
   }
 
   #keepProcess(): void {
-    if (this.#reasonToLive !== undefined) return
-    this.#reasonToLive = new MessageChannel().port1
-    this.#reasonToLive.ref()
+    if (this.#keepAlivePort !== undefined) return
+    this.#keepAlivePort = new MessageChannel().port1
+    this.#keepAlivePort.ref()
   }
 
   #letProcessEnd(): void {
-    this.#reasonToLive?.close()
-    this.#reasonToLive = undefined
+    this.#keepAlivePort?.close()
+    this.#keepAlivePort = undefined
   }
 
   #retryMs(): number {
@@ -364,7 +365,7 @@ export class NatsWire implements Wire {
   }
 
   #onSubscriptionRefused(client: Client, subject: string, error: NatsError): void {
-    this.#complain('error', `cannot listen on ${subject}`, explainNatsError(error))
+    this.#report('error', `cannot listen on ${subject}`, explainNatsError(error))
     this.#clock.after(RESUBSCRIBE_MS, () => {
       if (client === this.#client && !client.connection.isClosed()) this.#subscribeOn(client, subject)
     })
@@ -382,8 +383,8 @@ export class NatsWire implements Wire {
     })
   }
 
-  #complain(level: 'warn' | 'error', what: string, why: TransportError | string): void {
-    this.#complaints.tell(level, what, why)
+  #report(level: 'warn' | 'error', what: string, why: TransportError | string): void {
+    this.#complaints.report(level, what, why)
   }
 }
 

@@ -7,7 +7,7 @@ import { checkTransportOptions, FrameTransport, type TransportOptions } from '..
 import type { BrokerPort } from '../selection/broker-port.ts'
 import type { Transport } from '../transport.ts'
 import { hostPort } from './broker-address.ts'
-import { Complaints } from './complaints.ts'
+import { ConnectionLog } from './connection-log.ts'
 import { answerDiscovery } from './discovery.ts'
 import { type NatsServerOptions, shownServers, toConnectionOptions } from './nats-options.ts'
 import { NatsWire } from './nats-wire.ts'
@@ -34,7 +34,7 @@ export async function openNatsTransport(options: NatsTransportOptions): Promise<
   const wires: NatsWire[] = []
   const wireOf: NatsWire[] = []
   const shown = shownServers(servers)
-  const complaints = new Complaints(clock, logger, shown)
+  const complaints = new ConnectionLog(clock, logger, shown)
   for (const channels of connections) {
     const what = channels.length === CHANNELS.length ? 'all' : channels.map(channelName).join('+')
     const connection = await toConnectionOptions(options, `flotilla ${options.clusterId} ${role} ${address} ${what}`)

@@ -5,11 +5,11 @@ import { type BrokerAddress, hostPort, parseBrokerAddress } from './broker-addre
 export type BrokerServer = Pick<BrokerAddress, 'host' | 'port' | 'isEncrypted'>
 
 /** Bounds the number of advertised servers, above the size of any usual NATS cluster. */
-const TOLD_MAX = 32
+const ADVERTISED_MAX = 32
 
 export class ServerList {
   #configured: readonly BrokerServer[]
-  #told: readonly BrokerServer[] = []
+  #advertised: readonly BrokerServer[] = []
 
   /** With `random`, the order is shuffled to spread processes over the servers. */
   constructor(configured: readonly BrokerServer[], random?: Random) {
@@ -19,7 +19,7 @@ export class ServerList {
   /** Returns all servers without duplicates. */
   inTurn(first?: BrokerServer): BrokerServer[] {
     const unique = new Map<string, BrokerServer>()
-    for (const server of [...(first === undefined ? [] : [first]), ...this.#configured, ...this.#told]) {
+    for (const server of [...(first === undefined ? [] : [first]), ...this.#configured, ...this.#advertised]) {
       const name = hostPort(server)
       if (!unique.has(name)) unique.set(name, server)
     }
@@ -27,7 +27,7 @@ export class ServerList {
   }
 
   /** Rotates the list, so that the next search starts after `server`. */
-  passOn(server: BrokerServer): void {
+  rotatePast(server: BrokerServer): void {
     const place = this.#configured.findIndex((each) => hostPort(each) === hostPort(server))
     this.#configured = [...this.#configured.slice(place + 1), ...this.#configured.slice(0, place + 1)]
   }
@@ -36,7 +36,7 @@ export class ServerList {
   learn(addresses: readonly string[]): void {
     // If a configured server requires TLS, so do the advertised ones.
     const isEncrypted = this.#configured.some((server) => server.isEncrypted)
-    this.#told = addresses.slice(0, TOLD_MAX).flatMap((text) => {
+    this.#advertised = addresses.slice(0, ADVERTISED_MAX).flatMap((text) => {
       const address = parseBrokerAddress(text)
       return typeof address === 'string' ? [] : [{ host: address.host, port: address.port, isEncrypted }]
     })

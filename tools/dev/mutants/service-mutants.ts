@@ -6,7 +6,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'deliver an answer to the next request in its place',
     area: 'transport',
     file: 'src/transport/pending-requests.ts',
-    before: 'return place !== undefined && place.done !== undefined && place.generation === Math.floor(id / PLACES)',
+    before: 'return place !== undefined && place.done !== undefined && place.generation === Math.floor(id / SLOTS)',
     after: 'return place !== undefined && place.done !== undefined',
     breaks: 'a response is delivered to its own request',
   },

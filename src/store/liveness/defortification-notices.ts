@@ -10,7 +10,7 @@ import type { Ended } from '../../protocol/index.ts'
 /** After this long without contact, notices are sent only when the peer requests support again. */
 const REPEATED_MS = 10_000
 
-interface Unheard {
+interface PendingNotices {
   /** The latest notice per replica, which bounds the map while a peer is down. */
   readonly ended: Map<string, Ended>
   /** The first request that carried all current notices. */
@@ -18,26 +18,26 @@ interface Unheard {
   untilMs: number
 }
 
-export class Endings {
-  readonly #unheard = new Map<StoreId, Unheard>()
+export class DefortificationNotices {
+  readonly #pending = new Map<StoreId, PendingNotices>()
 
   add(store: StoreId, ended: Ended, nowMs: number): void {
-    const all = this.#unheard.get(store)?.ended ?? new Map<string, Ended>()
+    const all = this.#pending.get(store)?.ended ?? new Map<string, Ended>()
     const name = `${ended.group} ${ended.replica}`
     if (ended.term >= (all.get(name)?.term ?? 0)) all.set(name, ended)
-    this.#unheard.set(store, { ended: all, firstId: undefined, untilMs: nowMs + REPEATED_MS })
+    this.#pending.set(store, { ended: all, firstId: undefined, untilMs: nowMs + REPEATED_MS })
   }
 
   /** Resumes resending, because this store is about to renew its support of the peer. */
   renewing(store: StoreId, nowMs: number): void {
-    const unheard = this.#unheard.get(store)
+    const unheard = this.#pending.get(store)
     if (unheard !== undefined) unheard.untilMs = nowMs + REPEATED_MS
   }
 
   /** Returns the stores that must receive notices now. */
   due(nowMs: number): StoreId[] {
     const due: StoreId[] = []
-    for (const [store, unheard] of this.#unheard) {
+    for (const [store, unheard] of this.#pending) {
       if (nowMs < unheard.untilMs) due.push(store)
       else unheard.firstId = undefined
     }
@@ -46,14 +46,14 @@ export class Endings {
 
   /** Returns the notices for request `id` to carry. */
   tell(store: StoreId, id: number): readonly Ended[] {
-    const unheard = this.#unheard.get(store)
+    const unheard = this.#pending.get(store)
     if (unheard === undefined) return []
     unheard.firstId ??= id
     return [...unheard.ended.values()]
   }
 
   answered(store: StoreId, id: number): void {
-    const firstId = this.#unheard.get(store)?.firstId
-    if (firstId !== undefined && id >= firstId) this.#unheard.delete(store)
+    const firstId = this.#pending.get(store)?.firstId
+    if (firstId !== undefined && id >= firstId) this.#pending.delete(store)
   }
 }

@@ -7,7 +7,7 @@ export const COMPLAINT_INTERVAL_MS = 30_000
 /** Bounds the deduplication table. */
 const REMEMBERED_MAX = 100
 
-export class Complaints {
+export class ConnectionLog {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #servers: string
@@ -20,7 +20,7 @@ export class Complaints {
     this.#servers = servers
   }
 
-  tell(level: 'warn' | 'error', what: string, why: TransportError | string): void {
+  report(level: 'warn' | 'error', what: string, why: TransportError | string): void {
     const reason = typeof why === 'string' ? why : why.message
     const nowMs = this.#clock.nowMs()
     const key = `${what}: ${reason}`

@@ -2,24 +2,24 @@
  * Wraps a wire to sign outgoing frames and verify incoming ones. `FrameTransport` uses it if a cluster key is
  * configured.
  */
-import { type FrameSeal, SEAL_BYTES } from './frame-seal.ts'
+import { AUTH_PREFIX_BYTES, type FrameAuthenticator } from './frame-authenticator.ts'
 import type { Wire } from './wire.ts'
 
 /** Preserves the order and the sharing of wires. `refused` is called for each frame that fails verification. */
-export function sealWires(wires: readonly Wire[], seal: FrameSeal, refused: () => void): Wire[] {
+export function authenticateWires(wires: readonly Wire[], seal: FrameAuthenticator, refused: () => void): Wire[] {
   const sealed = new Map<Wire, Wire>()
-  for (const wire of wires) if (!sealed.has(wire)) sealed.set(wire, new SealedWire(wire, seal, refused))
+  for (const wire of wires) if (!sealed.has(wire)) sealed.set(wire, new AuthenticatedWire(wire, seal, refused))
   return wires.map((wire) => sealed.get(wire) ?? wire)
 }
 
-class SealedWire implements Wire {
+class AuthenticatedWire implements Wire {
   readonly #wire: Wire
-  readonly #seal: FrameSeal
+  readonly #authenticator: FrameAuthenticator
   readonly #refused: () => void
 
-  constructor(wire: Wire, seal: FrameSeal, refused: () => void) {
+  constructor(wire: Wire, seal: FrameAuthenticator, refused: () => void) {
     this.#wire = wire
-    this.#seal = seal
+    this.#authenticator = seal
     this.#refused = refused
   }
 
@@ -28,20 +28,20 @@ class SealedWire implements Wire {
   }
 
   get payloadBytesMax(): number {
-    return this.#wire.payloadBytesMax - SEAL_BYTES
+    return this.#wire.payloadBytesMax - AUTH_PREFIX_BYTES
   }
 
   publish(subject: string, bytes: Uint8Array): boolean {
-    return this.#wire.publish(subject, this.#seal.seal(subject, bytes))
+    return this.#wire.publish(subject, this.#authenticator.sign(subject, bytes))
   }
 
   async reaches(subject: string, bytes: Uint8Array, note: string): Promise<boolean | undefined> {
-    return await this.#wire.reaches?.(subject, this.#seal.seal(subject, bytes), note)
+    return await this.#wire.reaches?.(subject, this.#authenticator.sign(subject, bytes), note)
   }
 
   subscribe(subject: string, deliver: (bytes: Uint8Array) => void): void {
     this.#wire.subscribe(subject, (bytes) => {
-      const frame = this.#seal.open(subject, bytes)
+      const frame = this.#authenticator.verify(subject, bytes)
       if (frame === undefined) this.#refused()
       else deliver(frame)
     })

@@ -8,11 +8,11 @@ import type { Clock, Timer } from '../../base/index.ts'
 export interface SearchOptions<Result> {
   readonly clock: Clock
   /** The delay before the next attempt starts in parallel. */
-  readonly patienceMs: number
+  readonly staggerMs: number
   /** The delay before a failed candidate is retried. */
   readonly retryMs: () => number
   /** Called with the failures, in candidate order, whenever every candidate has failed since the last call. */
-  readonly onVain: (failures: readonly unknown[]) => void
+  readonly onAllFailed: (failures: readonly unknown[]) => void
   readonly signal: AbortSignal
   /** Releases a result that arrives after the search has ended. */
   readonly discard: (result: Result) => void
@@ -31,10 +31,10 @@ interface Asked<Candidate> {
  * Resolves with the first result, or undefined if aborted. Never rejects. An attempt must end promptly when its signal
  * aborts.
  */
-export function searchInTurn<Candidate, Result>(
+export function staggeredSearch<Candidate, Result>(
   candidates: readonly Candidate[],
   attempt: (candidate: Candidate, signal: AbortSignal) => Promise<Result>,
-  { clock, patienceMs, retryMs, onVain, signal, discard }: SearchOptions<Result>,
+  { clock, staggerMs: patienceMs, retryMs, onAllFailed: onVain, signal, discard }: SearchOptions<Result>,
 ): Promise<Result | undefined> {
   return new Promise((resolve) => {
     /** Ordered by next attempt. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { FrameSeal } from '../../src/transport/frame-seal.ts'
+import { FrameAuthenticator } from '../../src/transport/frame-authenticator.ts'
 import { createMemoryHub, type FrameKeys, openMemoryTransport, TransportError } from '../../src/transport/index.ts'
 import { realClock, testRandom } from './clocks.ts'
 
@@ -10,8 +10,8 @@ const OLD = 'an old key that is long enough, but old'
 const NEW = 'a new key that is long enough, and is new'
 const SUBJECT = 'flotilla.dev.request.s1'
 
-function sealOf(keys: FrameKeys): FrameSeal {
-  const seal = FrameSeal.of(keys)
+function sealOf(keys: FrameKeys): FrameAuthenticator {
+  const seal = FrameAuthenticator.of(keys)
   assert(seal !== undefined)
   return seal
 }
@@ -19,18 +19,18 @@ function sealOf(keys: FrameKeys): FrameSeal {
 test('a signed frame verifies, unless any bit, the subject or the key differs', () => {
   const seal = sealOf({ clusterKey: OLD })
   const frame = Uint8Array.from([0x93, 1, 2, 3])
-  const sealed = seal.seal(SUBJECT, frame)
-  assert.deepEqual(Uint8Array.from(seal.open(SUBJECT, sealed) ?? []), frame)
+  const sealed = seal.sign(SUBJECT, frame)
+  assert.deepEqual(Uint8Array.from(seal.verify(SUBJECT, sealed) ?? []), frame)
   for (let bit = 0; bit < sealed.length * 8; bit++) {
     const changed = Uint8Array.from(sealed)
     changed[bit >> 3] = (changed[bit >> 3] ?? 0) ^ (1 << (bit & 7))
-    assert.equal(seal.open(SUBJECT, changed), undefined, `bit ${bit}`)
+    assert.equal(seal.verify(SUBJECT, changed), undefined, `bit ${bit}`)
   }
   for (let length = 0; length < sealed.length; length++)
-    assert.equal(seal.open(SUBJECT, sealed.subarray(0, length)), undefined, `${length} bytes`)
-  assert.equal(seal.open('flotilla.dev.request.s2', sealed), undefined)
-  assert.equal(seal.open(SUBJECT, frame), undefined, 'a bare frame')
-  assert.equal(sealOf({ clusterKey: NEW }).open(SUBJECT, sealed), undefined)
+    assert.equal(seal.verify(SUBJECT, sealed.subarray(0, length)), undefined, `${length} bytes`)
+  assert.equal(seal.verify('flotilla.dev.request.s2', sealed), undefined)
+  assert.equal(seal.verify(SUBJECT, frame), undefined, 'a bare frame')
+  assert.equal(sealOf({ clusterKey: NEW }).verify(SUBJECT, sealed), undefined)
 })
 
 test('verification never throws on arbitrary input', () => {
@@ -39,10 +39,10 @@ test('verification never throws on arbitrary input', () => {
     fc.uint8Array({ maxLength: 100 }),
     fc.uint8Array({ maxLength: 100 }).map((rest) => Uint8Array.from([0xc1, 1, ...rest])),
   )
-  fc.assert(fc.property(bytes, (given) => seal.open(SUBJECT, given) === undefined))
+  fc.assert(fc.property(bytes, (given) => seal.verify(SUBJECT, given) === undefined))
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (frame) => {
-      assert.deepEqual(Uint8Array.from(seal.open(SUBJECT, seal.seal(SUBJECT, frame)) ?? [0xc1]), frame)
+      assert.deepEqual(Uint8Array.from(seal.verify(SUBJECT, seal.sign(SUBJECT, frame)) ?? [0xc1]), frame)
     }),
   )
 })
@@ -58,9 +58,9 @@ test('invalid keys are rejected without being printed', () => {
       error.code === 'BAD_OPTIONS' &&
       why.test(error.message) &&
       !error.message.includes('hunter2')
-    assert.throws(() => FrameSeal.of(keys), refused)
+    assert.throws(() => FrameAuthenticator.of(keys), refused)
   }
-  assert.equal(FrameSeal.of({}), undefined)
+  assert.equal(FrameAuthenticator.of({}), undefined)
 })
 
 /**

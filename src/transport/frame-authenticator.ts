@@ -25,7 +25,7 @@ const VERSION = 1
 const CODE_OFFSET = 2
 const CODE_BYTES = 16
 /** The size of the authentication prefix. */
-export const SEAL_BYTES = CODE_OFFSET + CODE_BYTES
+export const AUTH_PREFIX_BYTES = CODE_OFFSET + CODE_BYTES
 
 /** Describes an invalid key without revealing it. */
 export interface UnusableKey {
@@ -49,7 +49,7 @@ export function findUnusableKey({ clusterKey, clusterKeyAccepted }: FrameKeys): 
   return { name: 'clusterKeyAccepted', why: `has ${clusterKeyAccepted.length} characters; ${wanted}, or "${NO_KEY}"` }
 }
 
-export class FrameSeal {
+export class FrameAuthenticator {
   readonly #own: Buffer | undefined
   readonly #accepted: readonly Buffer[]
   readonly #acceptsBare: boolean
@@ -62,31 +62,31 @@ export class FrameSeal {
   }
 
   /** Returns undefined if no key is configured. Throws TransportError `BAD_OPTIONS`. */
-  static of(keys: FrameKeys): FrameSeal | undefined {
+  static of(keys: FrameKeys): FrameAuthenticator | undefined {
     const unusable = findUnusableKey(keys)
     if (unusable !== undefined) throw new TransportError('BAD_OPTIONS', `transport.${unusable.name} ${unusable.why}`)
     const { clusterKey, clusterKeyAccepted } = keys
     if (clusterKey === undefined && clusterKeyAccepted === undefined) return undefined
-    return new FrameSeal(clusterKey, clusterKeyAccepted)
+    return new FrameAuthenticator(clusterKey, clusterKeyAccepted)
   }
 
   /** Returns the frame with its authentication prefix. */
-  seal(subject: string, frame: Uint8Array): Uint8Array {
+  sign(subject: string, frame: Uint8Array): Uint8Array {
     if (this.#own === undefined) return frame
-    const sealed = Buffer.allocUnsafe(SEAL_BYTES + frame.length)
+    const sealed = Buffer.allocUnsafe(AUTH_PREFIX_BYTES + frame.length)
     sealed[0] = FIRST_BYTE
     sealed[1] = VERSION
     codeOf(this.#own, subject, frame).copy(sealed, CODE_OFFSET, 0, CODE_BYTES)
-    sealed.set(frame, SEAL_BYTES)
+    sealed.set(frame, AUTH_PREFIX_BYTES)
     return sealed
   }
 
   /** Returns a view of the enclosed frame, or undefined if verification fails. */
-  open(subject: string, bytes: Uint8Array): Uint8Array | undefined {
+  verify(subject: string, bytes: Uint8Array): Uint8Array | undefined {
     if (bytes[0] !== FIRST_BYTE) return this.#acceptsBare ? bytes : undefined
-    if (bytes.length < SEAL_BYTES || bytes[1] !== VERSION) return undefined
-    const frame = bytes.subarray(SEAL_BYTES)
-    const code = bytes.subarray(CODE_OFFSET, SEAL_BYTES)
+    if (bytes.length < AUTH_PREFIX_BYTES || bytes[1] !== VERSION) return undefined
+    const frame = bytes.subarray(AUTH_PREFIX_BYTES)
+    const code = bytes.subarray(CODE_OFFSET, AUTH_PREFIX_BYTES)
     for (const secret of this.#accepted) {
       if (timingSafeEqual(codeOf(secret, subject, frame).subarray(0, CODE_BYTES), code)) return frame
     }

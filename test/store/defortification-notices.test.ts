@@ -1,12 +1,12 @@
 /** De-fortification notices are kept until the peer acknowledges them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Endings } from '../../src/store/liveness/endings.ts'
+import { DefortificationNotices } from '../../src/store/liveness/defortification-notices.ts'
 
 const ENDED = { group: 2, replica: 5, term: 3 }
 
 test('only a response to a request that carried all notices stops the resending', () => {
-  const endings = new Endings()
+  const endings = new DefortificationNotices()
   endings.add('s2', ENDED, 0)
   assert.deepEqual(endings.tell('s2', 7), [ENDED])
   endings.answered('s2', 6)
@@ -20,7 +20,7 @@ test('only a response to a request that carried all notices stops the resending'
 })
 
 test('a store that returns after a long silence receives the latest notice per replica', () => {
-  const endings = new Endings()
+  const endings = new DefortificationNotices()
   for (const term of [3, 5, 4]) endings.add('s2', { ...ENDED, term }, 0)
   endings.tell('s2', 7)
   assert.deepEqual(endings.due(60_000), [])
