@@ -2,7 +2,7 @@
  * The children a comparison starts: each in a record, so that all are ended at the end, on an interrupt, and when this process exits for
  * any reason. Knows no database. One instance per comparison, owned by its composition root.
  */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { Subprocess } from '../../src/subprocess/index.ts'
 import { OperatingError } from '../operating-error.ts'
 
 const OUTPUT_KEPT_CHARS = 4000
@@ -36,9 +36,9 @@ export function pausing(children: readonly Child[]): { readonly pause: () => voi
 }
 
 export class ChildProcesses {
-  readonly #running = new Set<ChildProcess>()
+  readonly #running = new Set<Subprocess>()
   readonly #killAll = (): void => {
-    for (const child of this.#running) child.kill('SIGKILL')
+    for (const child of this.#running) void child.kill()
   }
 
   constructor() {
@@ -53,46 +53,33 @@ export class ChildProcesses {
 
   /** Starts `command`. Rejects when it cannot be started at all; whether it gets ready is the caller's to find out. */
   start(name: string, command: string, args: readonly string[], cwd: string): Promise<Child> {
-    const child = spawn(command, args, { cwd, stdio: ['ignore', 'pipe', 'pipe'] })
-    let kept = ''
-    let exit: string | undefined
-    const keep = (chunk: Buffer): void => {
-      kept = (kept + chunk.toString()).slice(-OUTPUT_KEPT_CHARS)
-    }
-    child.stdout.on('data', keep)
-    child.stderr.on('data', keep)
-    const ended = new Promise<void>((resolve) => {
-      child.on('exit', (code, signal) => {
-        exit = signal ?? `exit code ${code}`
-        this.#running.delete(child)
-        resolve()
-      })
-    })
     return new Promise((resolve, reject) => {
-      child.on('error', reject)
-      child.on('spawn', () => {
-        this.#running.add(child)
-        resolve({
-          pid: child.pid as number,
-          name,
-          output: () => kept,
-          exited: () => exit,
-          stop: () => stopChild(child, ended),
-          kill: () => {
-            child.kill('SIGKILL')
-            return ended
-          },
-        })
+      let kept = ''
+      const onLine = (line: string): void => {
+        kept = `${kept}${line}\n`.slice(-OUTPUT_KEPT_CHARS)
+      }
+      const child = new Subprocess([command, ...args], { cwd, onLine, onError: reject })
+      if (child.pid === undefined) return
+      this.#running.add(child)
+      void child.exited.then(() => this.#running.delete(child))
+      resolve({
+        pid: child.pid,
+        name,
+        output: () => kept,
+        exited: () =>
+          child.isRunning ? undefined : (child.exit?.signal ?? `exit code ${child.exit?.code ?? 'unknown'}`),
+        stop: () => stopChild(child),
+        kill: () => child.kill(),
       })
     })
   }
 }
 
-async function stopChild(child: ChildProcess, ended: Promise<void>): Promise<void> {
-  child.kill('SIGTERM')
-  // A process that stands still would hear of it only then.
-  child.kill('SIGCONT')
-  const killer = setTimeout(() => child.kill('SIGKILL'), STOP_GRACE_MS)
-  await ended
+async function stopChild(child: Subprocess): Promise<void> {
+  child.signal('SIGTERM')
+  // A paused process handles the signal only after it resumes.
+  child.signal('SIGCONT')
+  const killer = setTimeout(() => child.signal('SIGKILL'), STOP_GRACE_MS)
+  await child.exited
   clearTimeout(killer)
 }

@@ -3,8 +3,14 @@
  * writes a value of its own. The history goes to the linearizability checker. How an operation reaches the cluster is its target's affair
  * (`http-target.ts`, `client-target.ts`).
  */
+import { RegisterClient } from '../../src/testing/register-client/index.ts'
 import assert from 'node:assert/strict'
-import { type Action, checkLinearizable, type Operation, type Outcome } from '../../src/testing/index.ts'
+import {
+  type Action,
+  checkLinearizable,
+  type Operation,
+  type Outcome
+} from '../../src/testing/check/index.ts'
 import { delay, Patience } from '../../tools/dev/cluster/poll.ts'
 
 export interface Target {
@@ -26,6 +32,7 @@ export interface WorkloadOptions {
 
 /** A client that was refused does not ask again at once. */
 const REFUSED_PAUSE_MS = 20
+const RANDOM = { below: (bound: number) => Math.floor(Math.random() * bound) }
 const LAST_READ_ATTEMPTS_MAX = 100
 
 export class Workload {
@@ -36,7 +43,6 @@ export class Workload {
   readonly #name: string
   #running: Promise<void>[] = []
   #stopped = false
-  #sequence = 0
 
   constructor(name: string, target: Target, options: WorkloadOptions) {
     this.#name = name
@@ -82,7 +88,7 @@ export class Workload {
   async verify(readers: readonly Target[] = [this.#target]): Promise<void> {
     await this.stop()
     for (const [position, reader] of readers.entries()) {
-      for (const key of this.#options.keys) await this.#readForSure(`last reader ${position}`, reader, key)
+      for (const key of this.#options.keys) await this.#readWithRetries(`last reader ${position}`, reader, key)
     }
     const complaints = [...new Set([this.#target, ...readers])].flatMap((target) => target.complaints)
     assert.equal(complaints.length, 0, `answers against the contract:\n${complaints.slice(0, 10).join('\n')}`)
@@ -98,52 +104,34 @@ export class Workload {
 
   async #client(number: number): Promise<void> {
     const { thinkMsMax = 10, keys } = this.#options
-    const name = `${this.#name}-${number}`
-    /** The last revision this client saw of a key. */
-    const seen = new Map<string, number>()
-    for (let turn = number; !this.#stopped; turn++) {
-      const key = keys[Math.floor(Math.random() * keys.length)] ?? ''
-      const outcome = await this.#perform(name, this.#target, key, this.#choose(seen.get(key)), turn)
-      if (outcome?.kind === 'written') seen.set(key, outcome.revision)
-      else if (outcome?.kind === 'read' && outcome.found !== undefined) seen.set(key, outcome.found.revision)
-      else if (outcome === undefined || outcome.kind === 'none') await delay(REFUSED_PAUSE_MS)
+    const client = registerClient(`${this.#name}-${number}`, this.#target, number)
+    while (!this.#stopped) {
+      const outcome = this.#record(await client.step(keys[RANDOM.below(keys.length)] ?? ''))
+      if (outcome === undefined || outcome.kind === 'none') await delay(REFUSED_PAUSE_MS)
       if (thinkMsMax > 0) await delay(Math.random() * thinkMsMax)
     }
   }
 
-  #choose(revision: number | undefined): Action {
-    const roll = Math.random()
-    if (roll < 0.4) return { kind: 'get' }
-    if (roll < 0.5) return { kind: 'delete', condition: { kind: 'none' } }
-    const value = `${this.#name}.${++this.#sequence}`
-    if (roll < 0.55) return { kind: 'put', value, condition: { kind: 'absent' } }
-    if (roll < 0.7 && revision !== undefined) return { kind: 'put', value, condition: { kind: 'revision', revision } }
-    return { kind: 'put', value, condition: { kind: 'none' } }
-  }
-
-  async #readForSure(client: string, reader: Target, key: string): Promise<void> {
+  async #readWithRetries(name: string, reader: Target, key: string): Promise<void> {
+    const client = registerClient(name, reader, 1)
     for (let attempt = 1; ; attempt++) {
-      const outcome = await this.#perform(client, reader, key, { kind: 'get' }, attempt)
-      if (outcome?.kind === 'read') return
-      assert(attempt < LAST_READ_ATTEMPTS_MAX, `${client} cannot read ${key}`)
+      if (this.#record(await client.step(key, { kind: 'get' }))?.kind === 'read') return
+      assert(attempt < LAST_READ_ATTEMPTS_MAX, `${name} cannot read ${key}`)
       await delay(100)
     }
   }
 
-  async #perform(
-    client: string,
-    target: Target,
-    key: string,
-    action: Action,
-    turn: number,
-  ): Promise<Outcome | undefined> {
-    const calledMs = performance.now()
-    const outcome = await target.perform(key, action, turn)
-    if (outcome === undefined) return undefined
-    if (outcome.kind === 'none') this.counts.none++
-    else if (outcome.kind === 'unknown') this.counts.unknown++
-    else this.counts.ok++
-    this.history.push({ client, key, action, calledMs, returnedMs: performance.now(), outcome })
-    return outcome
+  #record(operation: Operation | undefined): Outcome | undefined {
+    if (operation === undefined) return undefined
+    const { kind } = operation.outcome
+    this.counts[kind === 'none' || kind === 'unknown' ? kind : 'ok']++
+    this.history.push(operation)
+    return operation.outcome
   }
+}
+
+function registerClient(name: string, target: Target, firstTurn: number): RegisterClient {
+  let turn = firstTurn
+  const perform = (key: string, action: Action) => target.perform(key, action, turn++)
+  return new RegisterClient({ name, random: RANDOM, nowMs: () => performance.now(), perform })
 }

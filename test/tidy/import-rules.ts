@@ -34,6 +34,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   'http-node': { uses: ['http'] },
   client: { uses: ['base', 'protocol', 'http'], types: ['shard-map', 'machine', 'router'] },
   gateway: { uses: ['base', 'shard-map', 'protocol'], types: ['router'] },
+  subprocess: { uses: [] },
   observe: { uses: ['base'] },
   /** Runs in browsers and imports only the gateway's response types. */
   console: { uses: [], types: ['gateway'] },
@@ -79,11 +80,12 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'router',
       'server',
       'testing',
+      'subprocess',
       'http',
       'http-node',
     ],
   },
-  bench: { uses: ['src', 'base', 'storage', 'broker', 'transport', 'observe'], types: ['raft'] },
+  bench: { uses: ['src', 'base', 'storage', 'broker', 'transport', 'observe', 'subprocess'], types: ['raft'] },
 }
 
 /** The components that may import each npm package. */

@@ -1,11 +1,10 @@
 /** A `flotilla start` child process of the demo, with its configuration file and log file. */
 
-import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { createInterface } from 'node:readline'
 import { formatSettings } from '../../src/server/config/index.ts'
 import { makeDirectory } from '../../src/storage/index.ts'
+import { Subprocess } from '../../src/subprocess/index.ts'
 import { STORE_ENVIRONMENT } from '../store-environment.ts'
 import { DUPLICATE_STORE } from './duplicate-store.ts'
 import { LogFile } from './log-file.ts'
@@ -46,7 +45,7 @@ export class ChildStore {
   isDuplicate = false
   /** The configuration of an earlier run. */
   readonly #formerConfig: string | undefined
-  readonly #process: ChildProcess
+  readonly #process: Subprocess
   readonly #log: LogFile
 
   /** Starts the process. Throws system errors when the directory cannot be written. */
@@ -62,26 +61,19 @@ export class ChildStore {
     this.#formerConfig = existsSync(this.configFile) ? readFileSync(this.configFile, 'utf8') : undefined
     writeFileSync(this.configFile, configurationOf(options, path.resolve(this.directory)))
     this.#log = new LogFile(this.logFile, (error) => onLine(`the log file cannot be written: ${error.message}`))
-    const [command = process.execPath, ...words] = program
-    this.#process = spawn(command, [...words, 'start', '-c', this.configFile], {
-      // The IPC channel lets the store detect that the demo has died, and exit.
-      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    this.#process = new Subprocess([...program, 'start', '-c', this.configFile], {
       env: { ...STORE_ENVIRONMENT, ...withoutSettings(options.env), NO_COLOR: '1' },
-    })
-    for (const stream of [this.#process.stdout, this.#process.stderr]) {
-      if (stream !== null) createInterface({ input: stream }).on('line', (line) => this.#handleLine(line, onLine))
-    }
-    this.#process.on('message', (message) => {
-      if (message === DUPLICATE_STORE) this.isDuplicate = true
-    })
-    this.ended = new Promise((resolve) => {
-      this.#process.once('error', (error) => {
+      onLine: (line) => this.#handleLine(line, onLine),
+      onMessage: (message) => {
+        if (message === DUPLICATE_STORE) this.isDuplicate = true
+      },
+      onError: (error) => {
         this.lastError = error.message
-        resolve({ exitCode: null, signal: null })
-      })
-      this.#process.once('close', (exitCode, signal) => {
-        void this.#log.close().then(() => resolve({ exitCode, signal }))
-      })
+      },
+    })
+    this.ended = this.#process.exited.then(async ({ code, signal }) => {
+      await this.#log.close()
+      return { exitCode: code, signal }
     })
   }
 
@@ -90,11 +82,11 @@ export class ChildStore {
   }
 
   get isRunning(): boolean {
-    return this.#process.exitCode === null && this.#process.signalCode === null && this.#process.pid !== undefined
+    return this.#process.isRunning
   }
 
   kill(signal: 'SIGTERM' | 'SIGKILL'): void {
-    if (this.isRunning) this.#process.kill(signal)
+    this.#process.signal(signal)
   }
 
   /** Call this if startup fails: the directory may belong to another running demo, which needs its original file. */

@@ -2,6 +2,7 @@
  * `flotilla check linearizable`: concurrent clients read and write a few keys through all stores. The recorded history
  * is verified by the linearizability checker that the tests and the simulator use.
  */
+import { RegisterClient } from '../../../src/testing/register-client/index.ts'
 import { randomInt } from 'node:crypto'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import type { Action, Operation, Outcome } from '../../../src/testing/index.ts'
@@ -18,6 +19,7 @@ interface LinearizableOptions {
 
 /** Few keys, so that clients contend. */
 const KEYS = 5
+const MIX = { get: 45, delete: 10, putIfAbsent: 15, put: 30 }
 const FAILURE_PAUSE_MS = 50
 /** Time limit for checking the history. */
 const CHECK_MS_MAX = 30_000
@@ -27,7 +29,7 @@ export async function checkLinearizable(
   { durationMs, clients, prefix }: LinearizableOptions,
 ): Promise<readonly Finding[]> {
   // Imported lazily to keep other commands fast.
-  const { checkHistory } = await import('../../../src/testing/index.ts')
+  const { checkHistory } = await import('../../../src/testing/check/index.ts')
   const { clock } = session.context
   const members = await clusterMembers(session)
   // A random prefix isolates concurrent checks.
@@ -37,12 +39,18 @@ export async function checkLinearizable(
   const work = async (number: number): Promise<void> => {
     const endpoint = members[number % members.length]?.endpoint ?? session.endpoints[0] ?? ''
     const client = session.clientAt(endpoint)
-    for (let sequence = 0; clock.nowMs() < endMs; sequence++) {
-      const key = `${run}${randomInt(KEYS)}`
-      const action = chooseAction(`${number}.${sequence}`)
-      const calledMs = clock.nowMs()
-      const outcome = await perform(client, key, action)
-      operations.push({ client: `c${number}`, key, action, calledMs, returnedMs: clock.nowMs(), outcome })
+    const register = new RegisterClient({
+      name: `c${number}`,
+      mix: MIX,
+      random: { below: (bound) => randomInt(bound) },
+      nowMs: () => clock.nowMs(),
+      perform: (key, action) => perform(client, key, action),
+    })
+    while (clock.nowMs() < endMs) {
+      const operation = await register.step(`${run}${randomInt(KEYS)}`)
+      if (operation === undefined) continue
+      operations.push(operation)
+      const { outcome } = operation
       if (outcome !== CONDITION_FAILED && !isSuccess(outcome)) await pause(session.context, FAILURE_PAUSE_MS)
     }
   }
@@ -64,13 +72,6 @@ export async function checkLinearizable(
     ),
     finding('order', verdict.ok ? [] : [`${verdict.kind}: ${verdict.reason}`], 'the history is linearizable'),
   ]
-}
-
-function chooseAction(value: string): Action {
-  const roll = randomInt(100)
-  if (roll < 45) return { kind: 'get' }
-  if (roll < 55) return { kind: 'delete', condition: { kind: 'none' } }
-  return { kind: 'put', value, condition: { kind: roll < 70 ? 'absent' : 'none' } }
 }
 
 async function perform(client: HttpClient, key: string, action: Action): Promise<Outcome> {

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/base/index.ts'
-import type { Action } from '../../../src/testing/check/index.ts'
+import { RegisterClient } from '../../../src/testing/register-client/index.ts'
 import { ListLoad } from './list-load.ts'
 import type { Recorder } from './recorder.ts'
 import type { BatchStep, Target } from './target.ts'
@@ -57,10 +57,8 @@ export class LoadClient {
   readonly #keys: KeySpace
   readonly #random: SeededRandom
   readonly #recorder: Recorder
-  /** The last revision this client saw of a key. */
-  readonly #seen = new Map<string, number>()
+  readonly #register: RegisterClient
   readonly #lists: ListLoad
-  #sequence = 0
   #isStopped = false
   #running: Promise<void> = Promise.resolve()
 
@@ -70,6 +68,12 @@ export class LoadClient {
     this.#keys = keys
     this.#random = random
     this.#recorder = recorder
+    this.#register = new RegisterClient({
+      name,
+      random,
+      nowMs: () => recorder.nowMs(),
+      perform: (key, action) => target.perform(key, action),
+    })
     this.#lists = new ListLoad(name, target, keys, random, recorder)
   }
 
@@ -100,27 +104,11 @@ export class LoadClient {
     if (roll < 9 && this.#target.asksForPages) return await this.#staleGet(this.#keys.key(prefix, random))
     if (roll < 18) return await this.#batch(prefix)
     if (roll < 30) return await this.#lists.step()
-    const key = this.#keys.key(prefix, random)
-    const action = this.#choose(key)
-    const calledMs = this.#recorder.nowMs()
-    const outcome = await this.#target.perform(key, action)
-    if (outcome === undefined) return false
+    const operation = await this.#register.step(this.#keys.key(prefix, random))
+    if (operation === undefined) return false
+    const { key, action, calledMs, outcome } = operation
     this.#recorder.operation(this.#name, key, action, calledMs, outcome)
-    if (outcome.kind === 'written') this.#seen.set(key, outcome.revision)
-    if (outcome.kind === 'read' && outcome.found !== undefined) this.#seen.set(key, outcome.found.revision)
     return outcome.kind !== 'none' && outcome.kind !== 'unknown'
-  }
-
-  #choose(key: string): Action {
-    const roll = this.#random.below(100)
-    if (roll < 40) return { kind: 'get' }
-    const revision = this.#seen.get(key)
-    if (roll < 48) return { kind: 'delete', condition: { kind: 'none' } }
-    if (roll < 52 && revision !== undefined) return { kind: 'delete', condition: { kind: 'revision', revision } }
-    if (roll < 58) return { kind: 'put', value: this.#value(), condition: { kind: 'absent' } }
-    if (roll < 72 && revision !== undefined)
-      return { kind: 'put', value: this.#value(), condition: { kind: 'revision', revision } }
-    return { kind: 'put', value: this.#value(), condition: { kind: 'none' } }
   }
 
   async #batch(prefix: string): Promise<boolean> {
@@ -133,10 +121,11 @@ export class LoadClient {
       const roll = random.below(10)
       if (roll < 3) steps.push({ key, action: { kind: 'get' } })
       else if (roll < 5) steps.push({ key, action: { kind: 'delete', condition: { kind: 'none' } } })
-      else steps.push({ key, action: { kind: 'put', value: this.#value(), condition: { kind: 'none' } } })
+      else
+        steps.push({ key, action: { kind: 'put', value: this.#register.uniqueValue(), condition: { kind: 'none' } } })
     }
     const calledMs = this.#recorder.nowMs()
-    const id = this.#value()
+    const id = this.#register.uniqueValue()
     const outcomes = await this.#target.batch(steps, atomic)
     if (outcomes === undefined) return false
     for (const [position, { key, action }] of steps.entries()) {
@@ -187,10 +176,5 @@ export class LoadClient {
       ...answer,
     })
     return true
-  }
-
-  /** A value that nobody else writes. */
-  #value(): string {
-    return `${this.#name}.${++this.#sequence}`
   }
 }

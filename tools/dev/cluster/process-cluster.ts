@@ -141,7 +141,7 @@ export class ProcessCluster {
 
   /** kill -9: nothing is flushed, nobody is told. */
   async kill9(...ids: readonly string[]): Promise<void> {
-    for (const id of ids) this.process(id).killGroup()
+    for (const id of ids) void this.process(id).kill()
     await Promise.all(ids.map((id) => this.process(id).exited))
   }
 

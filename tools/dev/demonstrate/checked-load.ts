@@ -3,9 +3,17 @@
  * linearizability checker and for the quantiles. An operation that fails although the client retries what may be retried is counted: most
  * demonstrations claim that there is none.
  */
+
+import { RegisterClient } from '../../../src/testing/register-client/index.ts'
+import { randomInt } from 'node:crypto'
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import type { connect } from '../../../src/server/index.ts'
-import { type Action, checkLinearizable, type Operation, type Outcome } from '../../../src/testing/index.ts'
+import {
+  type Action,
+  checkLinearizable,
+  type Operation,
+  type Outcome
+} from '../../../src/testing/check/index.ts'
 import { delay } from '../cluster/poll.ts'
 import { Latencies } from './latencies.ts'
 
@@ -32,7 +40,6 @@ export class CheckedLoad {
   #keys: readonly string[]
   #thinkMs: number
   #stopped = false
-  #sequence = 0
 
   constructor(client: Client, keys: readonly string[], options: LoadOptions) {
     this.#client = client
@@ -68,17 +75,20 @@ export class CheckedLoad {
   }
 
   async #run(name: string): Promise<void> {
-    for (let turn = 0; !this.#stopped; turn++) {
-      const key = this.#keys[(turn * 7 + name.length * 3 + this.#sequence) % this.#keys.length] ?? ''
-      const isWrite = (turn * 37 + this.#sequence) % 100 < this.#options.writes
-      const action: Action = isWrite
-        ? { kind: 'put', value: `${name}.${++this.#sequence}`, condition: { kind: 'none' } }
-        : { kind: 'get' }
-      const calledMs = performance.now()
-      const outcome = await this.#perform(key, action)
-      const returnedMs = performance.now()
-      this.latencies.note(returnedMs - calledMs)
-      if (outcome.kind !== 'none') this.#history.push({ client: name, key, action, calledMs, returnedMs, outcome })
+    const { writes } = this.#options
+    const register = new RegisterClient({
+      name,
+      mix: { put: writes, get: 100 - writes },
+      random: { below: (bound) => randomInt(bound) },
+      nowMs: () => performance.now(),
+      perform: (key, action) => this.#perform(key, action),
+    })
+    while (!this.#stopped) {
+      const operation = await register.step(this.#keys[randomInt(this.#keys.length)] ?? '')
+      if (operation !== undefined) {
+        this.latencies.note(operation.returnedMs - operation.calledMs)
+        if (operation.outcome.kind !== 'none') this.#history.push(operation)
+      }
       await delay(this.#thinkMs)
     }
   }
