@@ -3,14 +3,10 @@
  * writes a value of its own. The history goes to the linearizability checker. How an operation reaches the cluster is its target's affair
  * (`http-target.ts`, `client-target.ts`).
  */
-import { RegisterClient } from '../../src/testing/register-client/index.ts'
+
 import assert from 'node:assert/strict'
-import {
-  type Action,
-  checkLinearizable,
-  type Operation,
-  type Outcome
-} from '../../src/testing/check/index.ts'
+import { type Action, checkLinearizable, type Operation, type Outcome } from '../../src/testing/check/index.ts'
+import { RegisterClient } from '../../src/testing/register-client/index.ts'
 import { delay, Patience } from '../../tools/dev/cluster/poll.ts'
 
 export interface Target {

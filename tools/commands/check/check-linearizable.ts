@@ -2,10 +2,11 @@
  * `flotilla check linearizable`: concurrent clients read and write a few keys through all stores. The recorded history
  * is verified by the linearizability checker that the tests and the simulator use.
  */
-import { RegisterClient } from '../../../src/testing/register-client/index.ts'
+
 import { randomInt } from 'node:crypto'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import type { Action, Operation, Outcome } from '../../../src/testing/index.ts'
+import { RegisterClient } from '../../../src/testing/register-client/index.ts'
 import { CliError, EXIT, type HttpClient, keyPath, parseAnswer, percentEncode, type Session } from '../../cli/index.ts'
 import { clusterMembers } from '../../cli/members.ts'
 import { pause, withRetries } from '../../cli/retry.ts'

@@ -4,16 +4,11 @@
  * demonstrations claim that there is none.
  */
 
-import { RegisterClient } from '../../../src/testing/register-client/index.ts'
 import { randomInt } from 'node:crypto'
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import type { connect } from '../../../src/server/index.ts'
-import {
-  type Action,
-  checkLinearizable,
-  type Operation,
-  type Outcome
-} from '../../../src/testing/check/index.ts'
+import { type Action, checkLinearizable, type Operation, type Outcome } from '../../../src/testing/check/index.ts'
+import { RegisterClient } from '../../../src/testing/register-client/index.ts'
 import { delay } from '../cluster/poll.ts'
 import { Latencies } from './latencies.ts'
 
