@@ -1,4 +1,4 @@
-/** Networks of their own for stores: packets pass, are lost in the direction that was asked for, and pass again; people reach the store all the time. */
+/** Network namespaces drop broker traffic in the requested direction, while the management link keeps working. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { createSocket, type RemoteInfo } from 'node:dgram'
@@ -13,13 +13,13 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { claimNetwork } from '../support/network-lock.ts'
 
 const WAIT_MS = 30_000
-/** Nothing may arrive for so long where nothing can; what was under way is let in first. */
+/** The observation window. Packets in flight are allowed to arrive before it starts. */
 const SILENCE_MS = 600
 const SETTLE_MS = 200
 
 /**
- * Inside: says a word to the broker's side every 20 ms and counts those that it hears; answers people with how many they are. Datagrams, because
- * TCP stops talking once nobody acknowledges, and then silence says nothing about the cable.
+ * Runs in the namespace: sends a datagram to the broker side every 20 ms, and reports over TCP how many it has
+ * received. It uses UDP, because TCP stops sending without acknowledgements, which would hide one-way loss.
  */
 const STORE = `
 const { createSocket } = require('node:dgram')
@@ -31,7 +31,7 @@ socket.bind(0, () => setInterval(() => socket.send('.', Number(port), host, () =
 createServer((person) => person.end(String(heard))).listen(4000, ownHost, () => console.log('listens'))
 `
 
-test('a cable is pulled, deaf on either side, and whole again', async (context) => {
+test('a link can be cut in both directions or in one, and restored', async (context) => {
   context.after(await claimNetwork())
   const [network] = NetworkNamespace.make(1)
   if (network === undefined) {
@@ -47,7 +47,7 @@ test('a cable is pulled, deaf on either side, and whole again', async (context) 
   broker.bind(0, network.brokerHost)
   await once(broker, 'listening')
   const timer = setInterval(() => {
-    // Where the cable is pulled there is no way to the other side, and that is the point.
+    // Send errors are expected while the link is down.
     if (storeSide !== undefined) broker.send('.', storeSide.port, storeSide.address, () => {})
   }, 20)
   const { port } = broker.address()
@@ -62,7 +62,7 @@ test('a cable is pulled, deaf on either side, and whole again', async (context) 
     await once(person, 'close')
     return Number(text)
   }
-  /** Who hears something while `SILENCE_MS` pass. */
+  /** Returns the sides that receive packets within `SILENCE_MS`. */
   const hearing = async (): Promise<Deafness[]> => {
     await delay(SETTLE_MS)
     const before = [await storeHeard(), brokerHeard]
@@ -70,7 +70,7 @@ test('a cable is pulled, deaf on either side, and whole again', async (context) 
     const after = [await storeHeard(), brokerHeard]
     return (['store', 'broker'] as const).filter((_, side) => (after[side] ?? 0) > (before[side] ?? 0))
   }
-  /** A busy machine may make them late, so this may take a while. */
+  /** Polls, because a busy machine may delay packets. */
   const nowHear = (...sides: readonly Deafness[]): Promise<boolean> =>
     poll(`${sides.join(' and ') || 'nobody'} hears the other`, WAIT_MS, async () =>
       isDeepStrictEqual(await hearing(), sides),

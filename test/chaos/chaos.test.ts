@@ -1,4 +1,7 @@
-/** The short form of `npm run chaos`: once with a fixed seed, once with that of the run, on real processes. What cannot be done here is printed as skipped. */
+/**
+ * A short `npm run chaos` on real processes, with a fixed seed and with the test seed. Unavailable faults are reported
+ * as skipped.
+ */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { FAULTS } from '../../tools/dev/chaos/faults.ts'
@@ -13,7 +16,7 @@ const FIXED_SEED = 20
 after(await claimNetwork())
 
 for (const { kind, skip } of BROKER_KINDS) {
-  // Each broker has its turn: the real one with the fixed seed, the embedded one with the run's.
+  // nats-server uses the fixed seed, and the embedded broker uses the test seed.
   const seed = kind === 'nats-server' ? FIXED_SEED : TEST_SEED
   test(`a few faults under load, seed ${seed} (${kind})`, { skip }, async () => {
     const broker = kind === 'nats-server' ? 'nats' : 'embedded'

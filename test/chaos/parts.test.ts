@@ -1,4 +1,4 @@
-/** The parts of chaos that a run only shows when they are wrong: the proxy, its filter, chance, windows, and a judgement that can fail. */
+/** Unit tests of the chaos runner: the proxy, its filter, randomness, outage measurement and history recording. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
@@ -29,8 +29,8 @@ function publication({ subject, reply, payload }: Message): string {
   return `PUB ${subject}${reply ? ' inbox' : ''} ${Buffer.byteLength(payload)}\r\n${payload}\r\n`
 }
 
-describe('the filter of publications', () => {
-  it('leaves out what it should and nothing else, however the bytes are cut', () => {
+describe('the publish filter', () => {
+  it('drops exactly the selected messages for any chunking', () => {
     fc.assert(
       fc.property(fc.array(anyMessage), fc.array(fc.nat(50)), (messages, cuts) => {
         const isLost = (subject: string): boolean => subject.endsWith('.s2')
@@ -97,7 +97,7 @@ function heard(socket: Socket): { text: string } {
 
 describe('the proxy', () => {
   for (const direction of ['toBroker', 'toStore'] as const) {
-    it(`holds back what goes ${direction} and delivers it later, whole and in order`, async () => {
+    it(`buffers stalled ${direction} traffic and delivers it later, complete and in order`, async () => {
       await throughProxy(async (proxy, dial) => {
         const socket = dial()
         const sink = heard(socket)
@@ -154,8 +154,8 @@ describe('the proxy', () => {
   })
 })
 
-describe('chance', () => {
-  it('repeats from its seed, stays in its bounds, and a fork does not depend on later draws', () => {
+describe('seeded randomness', () => {
+  it('is reproducible and bounded, and a fork is independent of later draws', () => {
     const draws = (seed: number): number[] => {
       const random = new SeededRandom(seed)
       return Array.from({ length: 1_000 }, () => random.below(10))
@@ -173,7 +173,7 @@ describe('chance', () => {
 })
 
 describe('keys', () => {
-  it('any bytes survive the way into a path', () => {
+  it('arbitrary bytes round-trip through path encoding', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         const key = Buffer.from(bytes).toString('latin1')
@@ -188,7 +188,7 @@ const BOUNDS = new ShardBounds([
   { id: 3, kind: 'data', start: 'm', end: null, leader: null, term: 1, commitIndex: 1, replicas: [] },
 ])
 
-describe('windows without service', () => {
+describe('outage measurement', () => {
   it('counts from the fault to the first success that began after it, on the shard that waited longest', () => {
     const put = (key: string, calledMs: number, returnedMs: number, kind: 'written' | 'unknown') => ({
       client: 'c',
@@ -208,13 +208,13 @@ describe('windows without service', () => {
     assert.deepEqual(unavailability(operations, happened, BOUNDS), [
       { fault: 'kill', count: 1, middleMs: 50, longestMs: 50 },
     ])
-    // A shard that never served again gives no window; the run fails for it elsewhere.
+    // A shard that never recovers has no outage duration. Another check fails the run.
     assert.deepEqual(unavailability(operations.slice(0, 3), happened, BOUNDS), [])
   })
 })
 
-describe('what is recorded', () => {
-  it('shows a lost write to the checker', () => {
+describe('the recorder', () => {
+  it('exposes a lost write to the checker', () => {
     const recorder = new Recorder()
     const put = { kind: 'put', value: 'v1', condition: { kind: 'none' } } as const
     recorder.operation('c', 'k', put, recorder.nowMs(), { kind: 'written', revision: 1 })

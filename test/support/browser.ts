@@ -1,6 +1,6 @@
 /**
- * Debian's Chromium for tests of the console, through playwright-core: found or plainly missing, with pages that remember every complaint, and pictures
- * of what was seen in a folder that git ignores. Makes sure that the console it shows is the one of the sources.
+ * Runs the installed Chromium through playwright-core for console tests. Pages record their errors, and screenshots go
+ * to an ignored folder.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -12,10 +12,10 @@ import { ROOT } from './places.ts'
 
 const PICTURES = path.join(ROOT, '.artifacts', 'console')
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
-/** Two slow cores that also run a cluster. */
+/** Generous, for two slow cores that also run a cluster. */
 const PATIENCE_MS = 20_000
 
-export const CHROMIUM_ABSENT = 'SKIPPED: no chromium on PATH and CHROMIUM_BIN is not set, so no page was looked at'
+export const CHROMIUM_ABSENT = 'SKIPPED: browser tests require chromium on PATH or CHROMIUM_BIN'
 
 /** The path of the binary: `CHROMIUM_BIN`, else the first on PATH. */
 export function findChromium(): string | undefined {
@@ -27,9 +27,9 @@ export function findChromium(): string | undefined {
 
 export interface Viewer {
   readonly page: Page
-  /** Errors of scripts, refused loads and whatever went to the browser's console as an error. */
+  /** Script errors, failed loads, and errors and warnings in the browser console. */
   readonly complaints: string[]
-  /** From now on this answer is no complaint. It holds for good, because pages ask again at any moment, and the browser reports late. */
+  /** Permanently ignores this error response, because pages poll and the browser reports asynchronously. */
   expectRefusal(status: number, path: string): void
 }
 
@@ -42,7 +42,7 @@ export async function launchBrowser(binary: string): Promise<Browser> {
   mkdirSync(PICTURES, { recursive: true })
   const release = await keepNetworkSteady()
   try {
-    // Tests often run as root, where Chromium's sandbox does not; the pages are our own.
+    // Chromium's sandbox does not work as root, and only our own pages are loaded.
     const browser = await chromium.launch({ executablePath: binary, args: ['--no-sandbox'] })
     return browser.once('disconnected', release)
   } catch (error) {
@@ -75,13 +75,13 @@ export async function picture({ page }: Viewer, name: string): Promise<void> {
   await page.screenshot({ path: path.join(PICTURES, `${name}.png`) })
 }
 
-/** The page is wider than its window: something does not fit a phone. */
+/** Fails if the page overflows horizontally. */
 export async function assertFits({ page }: Viewer, name: string): Promise<void> {
   const over = await page.evaluate('document.documentElement.scrollWidth - document.documentElement.clientWidth')
   assert.equal(over, 0, `${name} is ${over} pixels wider than the window`)
 }
 
-/** Compiles the console where its build is older than its sources; `npm test` has done so already. */
+/** Compiles the console if its build is stale. `npm test` has already done so. */
 export function buildConsole(): void {
   const built = path.join(ROOT, 'dist', 'src', 'console', 'main.js')
   const sources = path.join(ROOT, 'src', 'console')
@@ -103,7 +103,7 @@ function isExecutable(file: string): boolean {
     accessSync(file, constants.X_OK)
     return true
   } catch {
-    // Absent or not executable: both mean that it cannot be started.
+    // Missing or not executable.
     return false
   }
 }

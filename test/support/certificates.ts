@@ -1,6 +1,6 @@
 /**
- * Certificates for tests of TLS: an authority, and who it signed, for 127.0.0.1 and localhost, valid from 2020 to 2119. Made with `openssl req` and `openssl ca`, because Node
- * makes none. The keys protect nothing.
+ * Test-only TLS certificates for 127.0.0.1 and localhost, valid from 2020 to 2119. They were generated with `openssl
+ * req` and `openssl ca`, because Node cannot create certificates.
  */
 export interface Certificate {
   readonly cert: string
@@ -81,7 +81,7 @@ QUZY2imGKSyygks0LHYmTBJDajWhRANCAAQ+9SlzBVS4jaFgPNF/oA5sqTFmA1Z7
 `,
 }
 
-/** Signed by an authority that nobody trusts. */
+/** Signed by an untrusted CA. */
 export const STRANGER: Certificate = {
   cert: `-----BEGIN CERTIFICATE-----
 MIIBhDCCASmgAwIBAgICEAUwCgYIKoZIzj0EAwIwIDEeMBwGA1UEAwwVRmxvdGls

@@ -1,4 +1,4 @@
-/** A workload's way to a cluster through the client that embedders use. */
+/** A workload target that uses the public client. */
 import type { Client } from '../../src/client/index.ts'
 import type { Action, Outcome } from '../../src/testing/index.ts'
 import { Judge } from '../../tools/dev/cluster/judge.ts'

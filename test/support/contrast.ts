@@ -1,7 +1,4 @@
-/**
- * How well text can be read: its contrast with what is painted behind it, as WCAG 2.2 (1.4.3) counts it, for every text of a page that can be seen. The page only
- * says colours; all arithmetic is here. Images behind text are not looked at.
- */
+/** Checks the contrast of all visible text on a page, as defined in WCAG 2.2, 1.4.3. Background images are ignored. */
 import type { Page } from 'playwright-core'
 
 type Colour = readonly [red: number, green: number, blue: number, alpha: number]
@@ -29,7 +26,7 @@ const LARGE_BOLD_PIXELS = 18.66
 const BOLD = 700
 const WHITE: Colour = [1, 1, 1, 1]
 
-/** The topmost dialog, where one is open: what lies below it is meant to be out of reach. Controls that are off are exempt by the rule itself. */
+/** If a dialog is open, only the topmost one is checked. WCAG exempts disabled controls. */
 const COLLECT = `(() => {
   const root = [...document.querySelectorAll('dialog[open]')].at(-1) ?? document.body
   const walker = document.createTreeWalker(root, NodeFilter.SHOW_TEXT)
@@ -57,7 +54,7 @@ const COLLECT = `(() => {
   return JSON.stringify(seen)
 })()`
 
-/** One sentence for each text that is too faint; empty where all can be read. Throws where the page shows no text at all. */
+/** Returns one message per text with insufficient contrast. Throws if the page has no text. */
 export async function faintTexts(page: Page): Promise<string[]> {
   const seen = JSON.parse(await page.evaluate<string>(COLLECT)) as readonly SeenText[]
   if (seen.length === 0) throw new Error('there is no text on the page')
@@ -78,7 +75,7 @@ function complaint({ text, where, colour, fontPixels, fontWeight, layers }: Seen
   return ratio >= enough ? [] : [`${JSON.stringify(text)} (${where}) has contrast ${ratio.toFixed(2)}, not ${enough}`]
 }
 
-/** As browsers spell what they computed: `rgb(0, 0, 0)`, `rgba(0, 0, 0, 0.5)`, `color(srgb 0 0 0 / 0.5)`. */
+/** Parses a computed colour: `rgb(0, 0, 0)`, `rgba(0, 0, 0, 0.5)` or `color(srgb 0 0 0 / 0.5)`. */
 export function parseColour(text: string): Colour {
   const match = /^(rgba?|color)\((?:srgb )?([^)]*)\)$/.exec(text)
   const numbers = (match?.[2] ?? '').split(/[\s,/]+/).map(Number)

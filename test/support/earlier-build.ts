@@ -1,4 +1,4 @@
-/** Stores of an earlier commit, compiled from its sources, with the packages of this one. */
+/** Builds an earlier commit from source, using the installed dependencies. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,15 +9,15 @@ import { ROOT } from './places.ts'
 /** The commit of each release. */
 export const RELEASES = { '0.1.0': 'a81b38f', '0.2.0': '302e617' } as const
 
-/** The command line: workshop files may lie elsewhere there. */
+/** Uses the CLI, because the paths of development scripts differ between commits. */
 const STARTER = path.join('tools', 'flotilla.js')
 
-/** Why the commit cannot be had here; false where it can. */
+/** Returns why the commit is unavailable, or false. */
 export function reasonToSkip(commit: string): string | false {
   const known = spawnSync('git', ['rev-parse', '--verify', '--quiet', `${commit}^{commit}`], { cwd: ROOT })
-  if (known.error !== undefined) return 'there is no git here'
-  if (known.status !== 0) return `git knows no ${commit} here: not a clone, or one without history`
-  return spawnSync('tar', ['--version']).status === 0 ? false : 'there is no tar here'
+  if (known.error !== undefined) return 'git is not installed'
+  if (known.status !== 0) return `commit ${commit} is unavailable: this is not a full git clone`
+  return spawnSync('tar', ['--version']).status === 0 ? false : 'tar is not installed'
 }
 
 export class EarlierBuild {

@@ -1,4 +1,4 @@
-/** A workload's way to a cluster over HTTP. It hangs up on nobody, keeps its connections, and says what the contract does not allow. */
+/** A workload target that uses HTTP keep-alive connections and records responses that violate the API contract. */
 import type { Agent } from 'node:http'
 import type { Action, Outcome } from '../../src/testing/index.ts'
 import { http, keptConnections, NoAnswer } from '../../tools/dev/cluster/http.ts'
@@ -6,7 +6,7 @@ import { conditionHeaders, Judge, methodOf } from '../../tools/dev/cluster/judge
 import { delay } from '../../tools/dev/cluster/poll.ts'
 import type { Target } from './workload.ts'
 
-/** What the harness allows beyond a request's own deadline before it says that the cluster hangs. */
+/** A request counts as hung this long after its deadline. */
 const HANG_GRACE_MS = 4_000
 
 export class HttpTarget implements Target {
@@ -18,7 +18,7 @@ export class HttpTarget implements Target {
   readonly #timeoutMs: number
   readonly #agent: Agent
 
-  /** `addresses` is asked before each request; each attempt goes to the next of them. `timeoutMs` is what the cluster is told. */
+  /** Attempts rotate over the current `addresses`. `timeoutMs` is sent as the request deadline. */
   constructor(addresses: () => readonly string[], connections: number, timeoutMs = 9_500) {
     this.#addresses = addresses
     this.#timeoutMs = timeoutMs

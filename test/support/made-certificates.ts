@@ -1,4 +1,4 @@
-/** Certificates for any names, made by `openssl` while a test runs: an authority, and who it signs. They are valid for a day and protect nothing. */
+/** A test CA that issues one-day certificates for any name, using `openssl`. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -23,7 +23,7 @@ export class Authority {
   readonly #folder: string
   readonly #keyFile: string
 
-  /** Its files are gone when the test ends. */
+  /** Its files are removed when the test ends. */
   constructor(t: TestContext) {
     this.#folder = mkdtempSync(path.join(tmpdir(), 'flotilla-authority-'))
     t.after(() => rmSync(this.#folder, { recursive: true, force: true }))
@@ -32,7 +32,7 @@ export class Authority {
     openssl('req', '-x509', ...KEY, '-subj', '/CN=test authority', '-keyout', this.#keyFile, '-out', this.caFile)
   }
 
-  /** `names` as OpenSSL writes them: `IP:127.0.0.1`, `DNS:localhost`. Again under the same `name`, the files are replaced. */
+  /** `names` use OpenSSL syntax: `IP:127.0.0.1`, `DNS:localhost`. Reusing `name` replaces the files. */
   sign(name: string, ...names: readonly string[]): CertificateFiles {
     const files = { certFile: this.#path(`${name}.pem`), keyFile: this.#path(`${name}.key`) }
     const request = this.#path(`${name}.csr`)

@@ -1,12 +1,12 @@
-/** What answers at a broker's address when it is no healthy broker: it accepts connections and says what it was told to, or nothing. It remembers what it heard. */
+/** A TCP server that imitates a faulty broker and records its input. */
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { TestContext } from 'node:test'
 
 export class MockBroker {
-  /** Connections that were ever made. */
+  /** The total number of connections. */
   accepted = 0
-  /** All that was said to it. */
+  /** All received data. */
   heard = ''
   readonly open = new Set<Socket>()
   readonly #server: Server
@@ -19,13 +19,13 @@ export class MockBroker {
         this.heard += bytes.toString('latin1')
       })
       socket.on('close', () => this.open.delete(socket))
-      // Whoever gives it up may do so in any way.
+      // Clients may reset the connection.
       socket.on('error', () => {})
       onConnection(socket)
     })
   }
 
-  /** Gone when the test ends. */
+  /** The server stops when the test ends. */
   static async start(t: TestContext, onConnection: (socket: Socket) => void = () => {}): Promise<MockBroker> {
     const broker = new MockBroker(onConnection)
     broker.#server.listen(0, '127.0.0.1')
@@ -47,7 +47,7 @@ export class MockBroker {
   }
 }
 
-/** As a nats-server greets. */
+/** A nats-server INFO line. */
 export function greeting(more: Readonly<Record<string, unknown>> = {}): string {
   const info = { server_id: 'MOCK', version: '2.9.10', proto: 1, headers: true, max_payload: 1_048_576, ...more }
   return `INFO ${JSON.stringify(info)}\r\n`

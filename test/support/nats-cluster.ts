@@ -1,4 +1,4 @@
-/** Real nats-servers in one cluster, which tell their clients of each other. */
+/** Starts a cluster of real nats-servers. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
@@ -10,11 +10,11 @@ import { freePort } from '../../tools/dev/cluster/ports.ts'
 export interface MemberOptions {
   /** Lines of its configuration. */
   readonly config?: readonly string[]
-  /** What the others tell of it, where that is not its address. */
+  /** Overrides the address that the cluster advertises for this server. */
   readonly advertised?: string
 }
 
-/** Resolves once the first tells of all others. They end with the test. */
+/** Resolves once the first server advertises all others. The servers stop when the test ends. */
 export async function startNatsCluster(t: TestContext, members: readonly MemberOptions[]): Promise<NatsServer[]> {
   const ports = await Promise.all(members.map(freePort))
   const routes = ports.map((port) => `"nats://127.0.0.1:${port}"`).join(', ')

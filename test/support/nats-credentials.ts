@@ -1,13 +1,10 @@
-/**
- * Credentials as an operator of NATS hands them out, for tests with a real server: an operator, an account and a user, each a key pair, and the tokens with
- * which each vouches for the next.
- */
+/** Issues NATS JWT credentials for tests: key pairs and signed tokens for an operator, an account and a user. */
 import { nkeys } from 'nats'
 
 type KeyPair = ReturnType<typeof nkeys.createUser>
 
 export interface IssuedCredentials {
-  /** Lines of the server's configuration under which the user may come in. */
+  /** Server configuration lines that admit the user. */
   readonly config: readonly string[]
   /** The content of the user's `.creds` file. */
   readonly creds: string
@@ -32,7 +29,7 @@ export function issueCredentials(): IssuedCredentials {
   }
 }
 
-/** What `issuer` says of `subject`, in the form that nats-server reads. */
+/** A NATS JWT for `subject`, signed by `issuer`. */
 function signed(issuer: KeyPair, subject: KeyPair, nats: object): string {
   const name = subject.getPublicKey()
   const claims = {

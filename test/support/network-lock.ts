@@ -1,6 +1,6 @@
 /**
- * Keeps browsers apart from tests that change the network interfaces of the machine. Chromium fails every request that is under way when an interface
- * comes or goes (ERR_NETWORK_CHANGED), also those to the loopback address. The lock is one of `flock`, so it holds across processes and ends with its holder.
+ * A cross-process `flock` that separates browser tests from tests that change network interfaces. Chromium fails all
+ * pending requests, even on loopback, when an interface changes (ERR_NETWORK_CHANGED).
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,12 +11,12 @@ type Release = () => void
 
 const FILE = path.join(tmpdir(), 'flotilla-tests-network.lock')
 
-/** Waits until no test changes interfaces, and keeps it so. Many may hold this at once. */
+/** Takes the shared lock, which prevents interface changes. */
 export function keepNetworkSteady(file = FILE): Promise<Release> {
   return lock('--shared', file)
 }
 
-/** Waits until nobody else needs or changes the interfaces. */
+/** Takes the exclusive lock, which is required to change interfaces. */
 export function claimNetwork(file = FILE): Promise<Release> {
   return lock('--exclusive', file)
 }

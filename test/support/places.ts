@@ -1,18 +1,17 @@
 /**
- * Where tests find the repository, and how they run its programs: compiled where they are compiled themselves, as `npm test` does, and from their sources where
- * somebody runs a single test file with `tsx`.
+ * Locates the repository and its programs. Compiled tests run compiled programs, and tests under `tsx` run the sources.
  */
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 
 const IS_BUILT = import.meta.url.endsWith('.js')
 
-/** Where the modules lie that run now. */
+/** The root of the running modules. */
 const MODULES = path.resolve(import.meta.dirname, '../..')
 
 export const ROOT = IS_BUILT ? path.dirname(MODULES) : MODULES
 
-/** What Node needs to be told to run a module of the repository, which is named by its path without an ending. */
+/** Node's arguments for running a module, given as a repository path without an extension. */
 export function program(module: string): readonly string[] {
   const file = path.join(MODULES, module)
   return IS_BUILT ? [`${file}.js`] : ['--import', 'tsx', `${file}.ts`]
@@ -26,5 +25,5 @@ export function inlineProgram(source: string): readonly string[] {
   return [...(IS_BUILT ? [] : ['--import', 'tsx']), '--input-type=module', '-e', placed]
 }
 
-/** The command line, as words for Node. Compiled tests run the bundle that people run, which also starts faster than its modules. */
+/** Node's arguments for the CLI. Compiled tests use the shipped bundle, which also starts faster. */
 export const FLOTILLA = IS_BUILT ? [path.join(ROOT, 'dist', 'tools', 'flotilla.js')] : program('tools/flotilla')

@@ -1,9 +1,6 @@
 /**
- * The cluster of real processes that tests use: with recorded loads on it, and with an end that judges.
- *
- *   await withCluster({ broker: 'nats-server' }, async (cluster) => { ... })
- *
- * cleans up whatever happens, prints the stores' logs when the test fails, and fails a test whose stores complained unexpectedly.
+ * A cluster of real processes with checked workloads. `withCluster` always cleans up, prints the store logs on failure,
+ * and fails the test if a store logged an unexpected error.
  */
 import { type ClusterOptions, ProcessCluster as PlainCluster } from '../../tools/dev/cluster/process-cluster.ts'
 import { HttpTarget } from './http-target.ts'
@@ -29,7 +26,7 @@ export async function withCluster(
 export class ProcessCluster extends PlainCluster {
   readonly #loads: Workload[] = []
 
-  /** Clients that use whatever stores run; they end with the cluster at the latest. */
+  /** Starts a workload on the running stores. It stops with the cluster at the latest. */
   load(name: string, options: WorkloadOptions & { readonly timeoutMs?: number }): Workload {
     const target = new HttpTarget(() => this.addresses, options.clients, options.timeoutMs)
     const load = new Workload(name, target, options)
@@ -37,7 +34,7 @@ export class ProcessCluster extends PlainCluster {
     return load.start()
   }
 
-  /** One reader for each of the stores, all that run by default; for the last reads of a workload. */
+  /** One target per store, for the final reads of a workload. */
   readers(ids: readonly string[] = this.running): HttpTarget[] {
     return ids.map((id) => new HttpTarget(() => [this.address(id)], 1))
   }

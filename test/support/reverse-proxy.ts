@@ -1,4 +1,4 @@
-/** Starts a real nginx or Apache httpd in front of a gateway, compressing whatever it can. It dies with the test. */
+/** Runs nginx or Apache httpd, with compression enabled, in front of a gateway for the duration of a test. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { accessSync, constants, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ export type ProxyKind = 'nginx' | 'apache2'
 
 const MODULES = '/usr/lib/apache2/modules'
 
-/** The path of the program: `NGINX_BIN` and `APACHE2_BIN`, or where it is installed. Debian keeps both outside of what users have on their PATH. */
+/** Uses `NGINX_BIN` or `APACHE2_BIN`, or searches PATH and the sbin directories where Debian installs them. */
 export function findProxy(kind: ProxyKind): string | undefined {
   const chosen = process.env[`${kind.toUpperCase()}_BIN`]
   if (chosen !== undefined && chosen !== '') return isExecutable(chosen) ? chosen : undefined
@@ -21,7 +21,7 @@ export function findProxy(kind: ProxyKind): string | undefined {
   return directories.map((directory) => join(directory, kind)).find(isExecutable)
 }
 
-/** Answers its address when it serves. */
+/** Resolves with the proxy's URL once it listens. */
 export async function startProxy(t: TestContext, kind: ProxyKind, gatewayPort: number): Promise<string> {
   const program = findProxy(kind)
   if (program === undefined) throw new Error(`${kind} is not installed`)

@@ -1,6 +1,6 @@
 /**
- * The seed of a run, so that chance does not decide whether a change passes: `tools/dev/run-tests.mjs` names it and loads this file into each process of a test, before property tests draw from it.
- * `TEST_SEED=N npm test` looks elsewhere. A test that runs alone has a fresh one each time.
+ * The seed for property tests. The test runner fixes it and preloads this module, so that results are reproducible.
+ * Override it with `TEST_SEED=N npm test`. A test file run on its own gets a fresh seed.
  */
 import { randomInt } from 'node:crypto'
 import fc from 'fast-check'

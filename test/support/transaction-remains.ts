@@ -1,4 +1,4 @@
-/** What transactions over several shards have left in the LevelDB files of a store that was shut down. */
+/** Counts the locks and write intents left in the LevelDB files of a stopped store. */
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
@@ -9,7 +9,7 @@ import { dataKeyOf, SIDE_RANGE, stateKey } from '../../src/storage/layout.ts'
 import { decodeStateRecord } from '../../src/store/index.ts'
 
 export interface Remains {
-  /** Parts of transactions that hold locks. */
+  /** Prepared participants that hold locks. */
   readonly holders: number
   readonly stagedRows: number
 }

@@ -1,7 +1,6 @@
 /**
- * Clients that use a cluster and write down what they saw: several at once, each one operation at a time, over a fixed set of keys. Every put
- * writes a value of its own. The history goes to the linearizability checker. How an operation reaches the cluster is its target's affair
- * (`http-target.ts`, `client-target.ts`).
+ * A register workload for tests: concurrent clients operate on a fixed set of keys through a `Target`, and the history
+ * is checked for linearizability.
  */
 
 import assert from 'node:assert/strict'
@@ -10,11 +9,11 @@ import { RegisterClient } from '../../src/testing/register-client/index.ts'
 import { delay, Patience } from '../../tools/dev/cluster/poll.ts'
 
 export interface Target {
-  /** Undefined when the operation certainly reached nobody. `turn` tells one attempt of a client from the next. */
+  /** Undefined if the request certainly reached no server. `turn` counts the client's attempts. */
   perform(key: string, action: Action, turn: number): Promise<Outcome | undefined>
-  /** Answers that were not allowed, or never came. */
+  /** Contract violations and hung requests. */
   readonly complaints: readonly string[]
-  /** Why outcomes are unknown, where the target can tell more than that. */
+  /** The reasons for unknown outcomes, if available. */
   readonly doubts?: readonly string[]
   close(): void
 }
@@ -22,11 +21,11 @@ export interface Target {
 export interface WorkloadOptions {
   readonly keys: readonly string[]
   readonly clients: number
-  /** Between two operations of one client, at random up to this. */
+  /** The maximum random pause between a client's operations. */
   readonly thinkMsMax?: number
 }
 
-/** A client that was refused does not ask again at once. */
+/** Backoff after a rejected request. */
 const REFUSED_PAUSE_MS = 20
 const RANDOM = { below: (bound: number) => Math.floor(Math.random() * bound) }
 const LAST_READ_ATTEMPTS_MAX = 100
@@ -55,13 +54,13 @@ export class Workload {
     return this
   }
 
-  /** Ends the clients without waiting for their answers. */
+  /** Stops the clients without waiting for responses. */
   cancel(): void {
     this.#stopped = true
     this.#target.close()
   }
 
-  /** Resolves when every client has its last answer. */
+  /** Stops the clients and waits for their last responses. */
   async stop(): Promise<void> {
     this.#stopped = true
     await Promise.all(this.#running)
@@ -78,16 +77,14 @@ export class Workload {
     }
   }
 
-  /**
-   * Ends the load, reads every key once more through each of `readers`, so that a lost write shows, and checks the whole history.
-   */
+  /** Stops the clients, reads every key through each reader to expose lost writes, and checks the history. */
   async verify(readers: readonly Target[] = [this.#target]): Promise<void> {
     await this.stop()
     for (const [position, reader] of readers.entries()) {
       for (const key of this.#options.keys) await this.#readWithRetries(`last reader ${position}`, reader, key)
     }
     const complaints = [...new Set([this.#target, ...readers])].flatMap((target) => target.complaints)
-    assert.equal(complaints.length, 0, `answers against the contract:\n${complaints.slice(0, 10).join('\n')}`)
+    assert.equal(complaints.length, 0, `contract violations:\n${complaints.slice(0, 10).join('\n')}`)
     const startedMs = performance.now()
     const verdict = checkLinearizable(this.history)
     assert(verdict.ok, verdict.ok ? '' : verdict.reason)

@@ -1,6 +1,6 @@
 /**
- * `npm run audit`: whether an advisory is known for what the package brings along. Fails where one is; where the registry does not answer such questions (mirrors
- * often do not), it says plainly that nobody was asked, and does not fail.
+ * `npm run audit`: fails if a production dependency has a security advisory. If the registry does not support audits,
+ * as many mirrors do not, it reports that and succeeds.
  */
 import { spawnSync } from 'node:child_process'
 
@@ -10,8 +10,8 @@ const counts = report?.metadata?.vulnerabilities
 if (counts?.total === undefined) {
   const answer = report?.message ?? report?.error?.summary ?? error?.message ?? stderr.trim().split('\n').at(-1)
   const registry = spawnSync('npm', ['config', 'get', 'registry'], { encoding: 'utf8' }).stdout.trim()
-  console.log(`NOT ASKED: ${registry} does not say which advisories are known (${String(answer).trim()}).`)
-  console.log('Nothing is known, then. Ask where one does: npm audit --omit=dev --registry=URL')
+  console.log(`NOT CHECKED: ${registry} does not provide advisories (${String(answer).trim()}).`)
+  console.log('Use a registry that does: npm audit --omit=dev --registry=URL')
 } else if (counts.total === 0) {
   console.log(`No advisory is known for ${report.metadata.dependencies?.prod ?? 'all'} packages.`)
 } else {
@@ -25,7 +25,7 @@ function parsed(text) {
   try {
     return JSON.parse(text)
   } catch {
-    // npm said something else than a report, and that is shown.
+    // The caller prints npm's error instead.
     return undefined
   }
 }

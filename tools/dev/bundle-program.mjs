@@ -1,7 +1,7 @@
 /**
- * A step of `npm run build`: puts the whole command line into a few files in `dist/tools/program/` and has its entry, `dist/tools/flotilla.js`, run those. Node then reads and links
- * them instead of some six hundred modules, and whatever is started takes less processor time for it. Packages of npm stay outside. Nothing is shortened, so that stack traces name the functions of the
- * sources. A process that is profiled runs the modules one by one, because a profile is read by their files.
+ * Build step: bundles the CLI into `dist/tools/program/`, so that Node loads a few files instead of about 600 modules.
+ * npm packages stay external, and names are not minified, to keep stack traces readable. A profiled process runs the
+ * unbundled modules, because profiles are read by file.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -14,7 +14,7 @@ const ENTRY = path.join(ROOT, 'dist', 'tools', 'flotilla.js')
 const MODULES = path.join(path.dirname(ENTRY), 'flotilla-modules.js')
 const OUT = path.join(path.dirname(ENTRY), 'program')
 
-/** A module that looks for files beside itself finds them where it would without the bundle. */
+/** Rewrites `import.meta.url`, so that modules find their adjacent files as they would unbundled. */
 const places = {
   name: 'places',
   setup({ onLoad }) {
@@ -48,7 +48,7 @@ const { metafile } = await build({
   plugins: [places],
 })
 for (const [file, output] of Object.entries(metafile.outputs)) {
-  // The entry awaits at its top level, and no request passes through it.
+  // The entry uses top-level await and is not on the request path.
   if (path.basename(file) !== 'flotilla.js') writeFileSync(file, encloseChunk(readFileSync(file, 'utf8'), output))
 }
 const entry = `#!/usr/bin/env node
@@ -56,6 +56,6 @@ import './memory-reducer.js'
 const isProfiled = process.execArgv.some((word) => /^--(perf|prof|cpu-prof|heap-prof)/.test(word))
 await import(isProfiled ? './flotilla-modules.js' : './program/flotilla.js')
 `
-// The compiler writes only what has changed, so the last build's entry may still be there.
+// An incremental build may have left the previous generated entry in place.
 if (!readFileSync(ENTRY, 'utf8').includes('./program/flotilla.js')) renameSync(ENTRY, MODULES)
 writeFileSync(ENTRY, entry)

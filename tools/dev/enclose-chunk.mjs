@@ -1,10 +1,11 @@
 /**
- * Moves the code of one chunk of the bundle from the top level of its module into a function. `bundle-program.mjs` calls it.
+ * Wraps the code of a bundle chunk in a function, so that V8 can treat its bindings as constants.
  *
- * V8 assumes that a module's imports, functions and `var`s can change at any time, and esbuild writes every constant and class as a `var`. Optimised code then loads
- * and checks them at each use. Inside a function V8 sees that nobody assigns to them, and compiles them in. The same goes for the global `Buffer`, which is a getter.
+ * V8 assumes that module-level imports, functions and `var`s can change, and esbuild emits every constant and class as
+ * a `var`. Optimised code therefore loads and checks them at each use. Inside a function, V8 can prove that they are
+ * never reassigned. The same applies to the global `Buffer`, which is a getter.
  *
- * Other chunks see the values that the exports have once the chunk has run, so no module may assign to an export later.
+ * Other chunks see each export's value after initialisation, so no module may reassign an export.
  */
 import assert from 'node:assert/strict'
 

@@ -1,7 +1,7 @@
 /**
- * The last step of `npm run build`: copies to `dist/types` those declarations that the entry points of the package need, and cuts every `index` on the way down to the
- * names that are asked for. A program that uses the package then never checks what is inside of it, nor the types of Node and of other packages that live there.
- * Reads the compiler's output, where each import and re-export is one statement with names.
+ * Build step: copies the declarations reachable from the package's entry points to `dist/types`, and reduces each index
+ * to the names in use. Applications then never type-check internals or need the types of Node and other packages. It
+ * relies on the compiler emitting each import and re-export as one statement.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -25,7 +25,7 @@ function moduleAt(file) {
     names: names.split(',').flatMap((name) => name.trim().replace(/^type /, '') || []),
     from: path.resolve(path.dirname(file), from).replace(/\.[tj]s$/, '.d.ts'),
   }))
-  // Files that only hand on names are cut; all others are taken whole.
+  // Files that only re-export are reduced. Others are copied whole.
   const isIndex = code.replace(STATEMENT, '').trim() === ''
   const module = { text, imports, isIndex, wanted: new Set() }
   modules.set(file, module)
@@ -42,7 +42,7 @@ function want(file, name) {
     for (const each of names) if (nameHere(each) === name) want(from, nameThere(each))
 }
 
-/** Of `a as b`. */
+/** Returns `a` for `a as b`. */
 function nameThere(name) {
   return name.split(' as ')[0]
 }
@@ -51,7 +51,7 @@ function nameHere(name) {
   return name.split(' as ').at(-1)
 }
 
-/** An index with nothing but the names that somebody wants. */
+/** Removes unused names from an index. */
 function cut(text, wanted) {
   return text.replace(STATEMENT, (statement, names) => {
     const kept = names.split(',').filter((name) => wanted.has(nameHere(name.trim().replace(/^type /, ''))))

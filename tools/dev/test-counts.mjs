@@ -1,7 +1,6 @@
 /**
- * A reporter for `node --test` that writes the counts of a run as one JSON object: pass, fail (cancelled ones too) and skipped (those to be done too);
- * and under `files`, how many milliseconds the tests of each file took.
- * Used by `run-tests.mjs`, beside the reporter that people read.
+ * A `node --test` reporter for `run-tests.mjs`. It writes one JSON object with `pass`, `fail` (including cancelled),
+ * `skipped` (including todo), and the milliseconds per file under `files`.
  */
 const FIELDS = { pass: 'pass', fail: 'fail', cancelled: 'fail', skipped: 'skipped', todo: 'skipped' }
 
@@ -13,7 +12,7 @@ async function* countTests(source) {
     if (nesting === 0 && file !== undefined && (event.type === 'test:pass' || event.type === 'test:fail'))
       files[file] = Math.round((files[file] ?? 0) + details.duration_ms)
     if (event.type !== 'test:diagnostic') continue
-    // The summary is the last word on each count; a test's own diagnostics come before it.
+    // The summary comes last, so it overrides any similar diagnostic from a test.
     const [, name, count] = /^(pass|fail|cancelled|skipped|todo) ([0-9]+)$/.exec(event.data.message) ?? []
     if (name !== undefined) counts.set(name, Number(count))
   }

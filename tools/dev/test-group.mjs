@@ -1,6 +1,5 @@
 /**
- * The first module of a process in which several test files run (`run-tests.mjs`). A failed test names its file by itself; this names the one that hangs, shortly before the
- * runner ends the process.
+ * Loaded first in a process that runs several test files. It names the hung test shortly before the runner's timeout.
  */
 import { beforeEach } from 'node:test'
 
@@ -13,7 +12,7 @@ beforeEach((context) => {
 
 const timer = setTimeout(() => {
   const open = process.getActiveResourcesInfo().join(', ')
-  process.stderr.write(`this takes too long; the test that began last: "${latest}"; open: ${open}\n`)
+  process.stderr.write(`close to the timeout; last test started: "${latest}"; open handles: ${open}\n`)
 }, Number(process.env.TEST_PROCESS_MS_MAX) * SHARE_OF_TIME)
-// Whoever hangs holds the process by something else.
+// A hung test keeps the process alive by itself.
 timer.unref()

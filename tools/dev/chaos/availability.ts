@@ -1,4 +1,7 @@
-/** How long writes had to wait after each fault, from the history alone: for each shard, the first write that began after the fault and succeeded. */
+/**
+ * Computes write outages from the history: per shard, the time from a fault to the first successful write that started
+ * after it.
+ */
 import type { Operation } from '../../../src/testing/check/index.ts'
 import type { ShardBounds } from './keys.ts'
 import type { Happened } from './nemesis.ts'
@@ -6,7 +9,7 @@ import type { Happened } from './nemesis.ts'
 export interface Windows {
   readonly fault: string
   readonly count: number
-  /** Of the shard that waited longest, per fault: the middle one of these and the longest. */
+  /** The median and maximum, over all occurrences, of the slowest shard's outage. */
   readonly middleMs: number
   readonly longestMs: number
 }
@@ -52,7 +55,7 @@ function successesByShard(operations: readonly Operation[], bounds: ShardBounds)
   return byShard
 }
 
-/** Milliseconds from `beganMs` to the return of the write that returned first of those that began after it. */
+/** Milliseconds from `beganMs` to the earliest completion of a write that started after it. */
 function firstAfter(successes: readonly Success[], beganMs: number): number | undefined {
   let first: number | undefined
   for (const { calledMs, returnedMs } of successes) {

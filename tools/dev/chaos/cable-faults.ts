@@ -1,6 +1,6 @@
 /**
- * Faults of the cable between a store and the broker, below TCP: packets vanish in both directions or in one, and nobody is told. Unlike behind a
- * proxy, connections then live or die as they do in a data centre. Only where every store has a network of its own.
+ * Silent packet loss between a store and the broker, in one or both directions. Unlike with a proxy, TCP behaves as it
+ * would in a real outage. Requires a network namespace per store.
  */
 
 import type { SeededRandom } from '../../../src/base/index.ts'

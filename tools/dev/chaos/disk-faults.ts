@@ -1,4 +1,7 @@
-/** Faults of disks: full, and damaged. Damage stays, so it is done to one store of a run at most: the cluster promises to survive no more. */
+/**
+ * Disk faults: no space, and corruption. Corruption is permanent, so it affects at most one store per run, which the
+ * cluster must tolerate.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -13,7 +16,7 @@ const FULL_MS_MAX = 20_000
 const LEFT_BYTES_MAX = 512 * 1024
 /** Batch headers, footers and records begin after this many bytes of a segment. */
 const SEGMENT_HEADER_BYTES = 64
-/** The end of the youngest segment is left alone: there, damage and a torn write look the same. */
+/** The tail of the newest segment is spared, because corruption there is indistinguishable from a torn write. */
 const TAIL_BYTES = 8_192
 
 const full: Fault = {
@@ -40,7 +43,7 @@ const full: Fault = {
       const { code, signal } = await scene.cluster.process(id).exited
       const lastWords = scene.cluster.process(id).lines.slice(-12).join('\n')
       if (code !== 1 || !/full|space/i.test(lastWords))
-        scene.fail(`${id} ended on a full disk with ${signal ?? `code ${code}`} and without naming it`)
+        scene.fail(`${id} exited on a full disk with ${signal ?? `code ${code}`}, but must exit with code 1 and report the cause`)
       await hold(random, 0, 2_000)
       smallDisk.free()
       mark.ends()
@@ -73,7 +76,7 @@ const damage: Fault = {
   },
 }
 
-/** Flips one bit of a segment; answers where. */
+/** Flips one bit in a log segment and describes where. */
 function flipBit(scene: Scene, id: string, random: SeededRandom): string {
   const root = scene.cluster.directory(id)
   const segments = readdirSync(root, { recursive: true, encoding: 'utf8' })
@@ -95,8 +98,8 @@ function flipBit(scene: Scene, id: string, random: SeededRandom): string {
 }
 
 /**
- * The store comes back and names the replicas that it lost, or none where the bit was in something that is not needed any more. Which it is cannot be
- * known from outside; that nothing acknowledged is lost and that its data equals the others' is checked at the end.
+ * Records the replicas that the restarted store reports as corrupt. There may be none, if the bit was in garbage. The
+ * final checks verify that no acknowledged write was lost and that replicas are equal.
  */
 async function learnDamage(scene: Scene, id: string): Promise<void> {
   await poll(`${id} answers after the damage`, 60_000, async () => {

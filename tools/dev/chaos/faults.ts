@@ -1,4 +1,4 @@
-/** All faults by name; a new one is added to the list of its kind. */
+/** All faults. Add a new one to the list for its category. */
 import { CABLE_FAULTS } from './cable-faults.ts'
 import { DISK_FAULTS } from './disk-faults.ts'
 import type { Fault } from './fault.ts'

@@ -1,4 +1,4 @@
-/** A chaos client's way to the cluster over HTTP: each request goes to the gateway that it is told. */
+/** The HTTP target of a chaos client. */
 import type { Agent } from 'node:http'
 import type { Action, Outcome, ScannedItem } from '../../../src/testing/check/index.ts'
 import { type HttpAnswer, http, json, keptConnections, NoAnswer, problem } from '../cluster/http.ts'
@@ -14,7 +14,7 @@ import {
   type Target,
 } from './target.ts'
 
-/** What is allowed beyond a request's own deadline before the cluster counts as hanging. Pauses of processes are shorter. */
+/** A request counts as hung this long after its deadline. Injected pauses are shorter. */
 const HANG_GRACE_MS = 12_000
 
 interface JsonItem {
@@ -123,7 +123,7 @@ export class HttpTarget implements Target {
       return undefined
     }
     if (!Number.isFinite(stalenessMs)) {
-      this.#options.complain(`a stale answer without its age: ${answer.status} ${JSON.stringify(answer.headers)}`)
+      this.#options.complain(`a stale read lacks its staleness header: ${answer.status} ${JSON.stringify(answer.headers)}`)
       return undefined
     }
     const revision = Number(answer.headers['flotilla-revision'])

@@ -1,6 +1,6 @@
 /**
- * What must hold once all faults are undone: every shard serves through every gateway within a bound, every key can be read everywhere, replicas
- * are equal, nobody complained, and one order of operations explains everything that clients saw. Each step writes what fails to the scene.
+ * The checks that run after healing: every shard serves through every gateway in bounded time, every key is readable,
+ * replicas are equal, the logs have no unexpected errors, and the history is linearizable.
  */
 import { checkHistory, checkTransactions, type History } from '../../../src/testing/check/index.ts'
 import { NoAnswer } from '../cluster/http.ts'
@@ -14,10 +14,10 @@ const LIVE_MS_MAX = 30_000
 const EQUAL_MS_MAX = 30_000
 const ATTEMPT_MS = 1_000
 const READERS_PER_STORE = 4
-/** For each key; generous, because an undecided key fails the run. */
+/** Generous, because an undecided check fails the run. */
 const CHECK_MS_MAX = 60_000
 
-/** Puts to each shard through each gateway until they succeed; answers how long the slowest took. */
+/** Writes to each shard through each gateway until all succeed. Returns the elapsed time. */
 export async function becomesLive(scene: Scene, bounds: ShardBounds): Promise<number> {
   const startedMs = scene.recorder.nowMs()
   await Promise.all(
@@ -42,7 +42,7 @@ export async function becomesLive(scene: Scene, bounds: ShardBounds): Promise<nu
   return scene.recorder.nowMs() - startedMs
 }
 
-/** Reads every key through every gateway into the history, so that a lost write shows in it. */
+/** Reads every key through every gateway, so that the history exposes lost writes. */
 export async function readEverything(scene: RecordedRun, keys: readonly string[]): Promise<void> {
   await Promise.all(
     scene.cluster.ids.flatMap((id) =>
@@ -64,7 +64,7 @@ export async function readEverything(scene: RecordedRun, keys: readonly string[]
   )
 }
 
-/** The same for lists that only grow, which are judged apart. */
+/** The same for the list-append history. */
 export async function readLists(scene: RecordedRun, keys: readonly string[]): Promise<void> {
   await Promise.all(
     scene.cluster.ids.map(async (id) => {
@@ -86,7 +86,7 @@ function readerAt(scene: RecordedRun, id: string): HttpTarget {
   })
 }
 
-/** Waits until all replicas of a shard have applied the same, and compares what the stores hold. Only after the load has ended. */
+/** Waits for all replicas to reach the same applied index, then compares their data. The workload must have stopped. */
 export async function becomesEqual(scene: Scene): Promise<void> {
   const { cluster } = scene
   await poll('all replicas of each shard have applied the same', EQUAL_MS_MAX, async () => {
@@ -117,7 +117,7 @@ export async function becomesEqual(scene: Scene): Promise<void> {
   scene.timeline.note(`${cluster.ids.length} stores hold the same ${expected.size} records`)
 }
 
-/** Every record as one store has it, by its key. */
+/** Returns a store's local copy of all records, by key. */
 async function contentsOf(scene: Scene, id: string): Promise<ReadonlyMap<string, string>> {
   const answer = await scene.cluster.http(id, {
     method: 'GET',
@@ -135,22 +135,22 @@ async function contentsOf(scene: Scene, id: string): Promise<ReadonlyMap<string,
   return contents
 }
 
-/** What stores may log as an error because of what was done to them. */
+/** Log errors that the injected faults explain. */
 function expectedComplaints(scene: Scene): readonly RegExp[] {
-  // A store that looks at its disk before a write fails says first that its reserve is gone.
+  // A store may detect the exhausted disk reserve before a write fails.
   const full = [/disk_reserve_reached/, /disk_full/, /store_failed/, /DISK_FULL/, /ENOSPC/, /disk space/, /No space/]
   const damaged = [/corruption_detected/, /does not start/, /the log of a group is damaged/]
   return [
     ...(scene.smallDisk === undefined ? [] : full),
     ...(scene.isDamageDone ? damaged : []),
-    // The broker's words when it was killed, or when a proxy broke a connection in the middle of a message.
+    // The broker was killed, or a proxy cut a connection in the middle of a message.
     /the broker reported an error/,
-    // Stores in namespaces listen where others could reach them, so they want tokens; nobody else is on those networks.
+    // Stores in namespaces listen on non-loopback addresses and therefore use tokens, on private test networks.
     /gateway\.tokens on line \d+ are sent unencrypted/,
   ]
 }
 
-/** Words that no fault excuses, at whatever level. */
+/** Fails the run at any log level. */
 const NEVER = /unhandled|uncaught|assertion|out of memory|MaxListenersExceeded/i
 
 export function judgeLogs(scene: Scene): void {
@@ -158,10 +158,10 @@ export function judgeLogs(scene: Scene): void {
   for (const child of scene.cluster.past) {
     for (const line of child.lines) if (NEVER.test(line)) scene.fail(`${child.name}: ${line}`)
   }
-  for (const complaint of scene.recorder.complaints.slice(0, 10)) scene.fail(`answer against the contract ${complaint}`)
+  for (const complaint of scene.recorder.complaints.slice(0, 10)) scene.fail(`contract violation ${complaint}`)
 }
 
-/** Judges what clients saw; answers a line per checker. */
+/** Checks the history and returns one line per checker. */
 export function judgeHistory(scene: RecordedRun): readonly string[] {
   const { operations, staleReads, pages } = scene.recorder
   const startedMs = performance.now()
@@ -172,28 +172,28 @@ export function judgeHistory(scene: RecordedRun): readonly string[] {
     return `${what}: ${verdict.ok ? 'passed' : verdict.kind}`
   }
   const verdicts = [
-    judge(`one order explains ${operations.length} operations`, { operations, staleReads: [], pages: [] }),
-    judge(`and ${pages.length} pages of scans`, { operations, staleReads: [], pages }),
-    judge(`and ${staleReads.length} stale reads are no older than they say`, { operations, staleReads, pages: [] }),
+    judge(`linearizability of ${operations.length} operations`, { operations, staleReads: [], pages: [] }),
+    judge(`consistency of ${pages.length} scan pages`, { operations, staleReads: [], pages }),
+    judge(`staleness bounds of ${staleReads.length} stale reads`, { operations, staleReads, pages: [] }),
   ]
   const { transactions } = scene.recorder
   const verdict = checkTransactions(transactions)
   if (!verdict.ok) scene.fail(`transactions: ${verdict.kind}: ${verdict.reason}`)
-  verdicts.push(`one order explains ${transactions.length} transactions: ${verdict.ok ? 'passed' : verdict.kind}`)
-  return [...verdicts, `judged in ${Math.round(performance.now() - startedMs)} ms`]
+  verdicts.push(`strict serializability of ${transactions.length} transactions: ${verdict.ok ? 'passed' : verdict.kind}`)
+  return [...verdicts, `checked in ${Math.round(performance.now() - startedMs)} ms`]
 }
 
-/** Every store ends in order when asked to. */
+/** Checks that every store shuts down gracefully. */
 export async function stopsInOrder(scene: Scene): Promise<void> {
   await Promise.all(
     scene.cluster.ids.map(async (id) => {
       const { code, signal } = await scene.cluster.stop(id)
-      if (code !== 0) scene.fail(`${id} ended its last stop with ${signal ?? `code ${code}`}`)
+      if (code !== 0) scene.fail(`${id} exited with ${signal ?? `code ${code}`} on the final shutdown`)
     }),
   )
 }
 
-/** Ready is what serves: after healing, each store says so, or names nothing but its damage, which lasts until the replica has been made anew. */
+/** Checks that each store reports ready after healing, apart from a corrupt replica that is still being rebuilt. */
 export async function readinessIsTrue(scene: Scene): Promise<void> {
   for (const id of scene.cluster.ids) {
     try {

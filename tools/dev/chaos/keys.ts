@@ -1,6 +1,6 @@
 /**
- * Keys as chaos writes them down: text of one unit per byte. Here they become what HTTP paths, JSON documents and the native client want, and
- * are matched with the shards they lie in.
+ * The chaos runner records keys as Latin-1 strings, one character per byte. This module converts them for HTTP, JSON
+ * and the native client, and maps them to shards.
  */
 import type { ShardView } from '../cluster/process-cluster.ts'
 
@@ -22,7 +22,7 @@ export function textOfJson(text: string, encoding: string | undefined): string {
   return Buffer.from(text, encoding === 'base64' ? 'base64' : 'utf8').toString('latin1')
 }
 
-/** Where the shards begin, in order; a shard goes by its position. */
+/** Shard start keys and ids, in key order. */
 export class ShardBounds {
   readonly starts: readonly string[]
   readonly ids: readonly number[]

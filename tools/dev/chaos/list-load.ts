@@ -1,6 +1,6 @@
 /**
- * Transactions of a chaos client: it reads some lists, in whatever shards, and appends to some of them if all are still so. A request without an answer is sent again under its name. What comes of it is judged by
- * `checkTransactions`.
+ * The list-append workload for `checkTransactions`. Each transaction reads lists in any shards and appends to some of
+ * them if none has changed. After an unknown outcome, it retries with the same idempotency key.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/base/index.ts'
@@ -17,7 +17,7 @@ export interface FoundElements {
   readonly revision: number
 }
 
-/** Undefined when nobody answered. Written down as a transaction of one. */
+/** Reads a list and records a read-only transaction. Undefined if the read failed. */
 export async function readList(
   client: string,
   target: Target,
@@ -33,7 +33,6 @@ export async function readList(
   return { elements, revision: outcome.found?.revision ?? 0 }
 }
 
-/** Where lists lie. */
 interface ListKeys {
   list(random: SeededRandom): string
 }
@@ -54,7 +53,7 @@ export class ListLoad {
     this.#recorder = recorder
   }
 
-  /** One transaction; whether anybody served it. */
+  /** Runs one transaction and returns whether its outcome is known. */
   async step(): Promise<boolean> {
     const keys = new Set<string>()
     for (let count = this.#random.between(1, LISTS_MAX); count > 0; count--) keys.add(this.#keys.list(this.#random))
@@ -82,7 +81,7 @@ export class ListLoad {
     return outcome !== 'unknown'
   }
 
-  /** Sends it again under its name while nobody knows. A refusal then says only that this attempt has done nothing. */
+  /** Retries while the outcome is unknown. A rejection of a retry says nothing about earlier attempts. */
   async #insist(commit: ListCommit, name: string | undefined): Promise<ListTransaction['outcome']> {
     let isOpen = false
     for (let attempts = 1; attempts <= ATTEMPTS_MAX; attempts++) {

@@ -1,6 +1,6 @@
 /**
- * Clients that use the cluster without a pause while faults happen: each one operation at a time, over keys of which a fresh set is taken up now
- * and then, so that no key's history grows beyond what the checker can search. Every put writes a value of its own.
+ * The chaos workload: register operations, batches, scans, stale reads and transactions. The key set changes
+ * periodically, so that each key's history stays small enough to check.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/base/index.ts'
@@ -24,19 +24,19 @@ export class KeySpace {
   readonly used = new Set<string>()
   readonly lists = new Set<string>()
 
-  /** `starts`: where the shards begin. */
+  /** `starts` are the shards' start keys. */
   constructor(starts: readonly string[], recorder: Recorder) {
     this.#starts = starts
     this.#recorder = recorder
   }
 
-  /** The beginning of all keys of a shard that are in use now. */
+  /** The current key prefix in a random shard. */
   prefix(random: SeededRandom): string {
     const round = Math.floor(this.#recorder.nowMs() / FRESH_KEYS_AFTER_MS)
     return `${random.pick(this.#starts) ?? ''}!${round}.`
   }
 
-  /** A list that only grows, of whatever shard. */
+  /** The key of an append-only list in a random shard. */
   list(random: SeededRandom): string {
     const round = Math.floor(this.#recorder.nowMs() / FRESH_KEYS_AFTER_MS)
     const key = `${random.pick(this.#starts) ?? ''}!list${round}.${random.below(LISTS_PER_SHARD)}`
@@ -81,7 +81,7 @@ export class LoadClient {
     this.#running = this.#run()
   }
 
-  /** Resolves when the last answer is there. */
+  /** Resolves after the last response. */
   async stop(): Promise<void> {
     this.#isStopped = true
     await this.#running
@@ -95,7 +95,7 @@ export class LoadClient {
     }
   }
 
-  /** One operation; whether anybody served it. */
+  /** Runs one operation and returns whether it was served. */
   async #step(): Promise<boolean> {
     const random = this.#random
     const prefix = this.#keys.prefix(random)
@@ -116,7 +116,7 @@ export class LoadClient {
     const atomic = random.chance(400)
     const steps: BatchStep[] = []
     for (let count = random.between(1, BATCH_STEPS_MAX); count > 0; count--) {
-      // An atomic batch stays in one shard; others go where they like.
+      // An atomic batch stays within one shard.
       const key = this.#keys.key(atomic ? prefix : this.#keys.prefix(random), random)
       const roll = random.below(10)
       if (roll < 3) steps.push({ key, action: { kind: 'get' } })
@@ -145,7 +145,7 @@ export class LoadClient {
     this.#recorder.count('scan', page === undefined ? 'no page' : 'page')
     if (page === undefined) return false
     const last = page.items.at(-1)?.key
-    // Cursors are opaque. After its last item nothing more is claimed of a page that is not the last.
+    // Cursors are opaque, so a non-final page is checked only up to its last item.
     const next = page.isLast ? undefined : reverse ? last : `${last}\0`
     if (!page.isLast && last === undefined) return true
     this.#recorder.pages.push({

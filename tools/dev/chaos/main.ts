@@ -1,4 +1,4 @@
-/** The command line of chaos, `npm run chaos -- --minutes 5 --seed 7`: reads flags and calls `runChaos`. The exit code is 1 when something failed, 2 for bad flags. */
+/** `npm run chaos -- --minutes 5 --seed 7`. Exits with 1 if a check fails and 2 for invalid flags. */
 
 import { randomInt } from 'node:crypto'
 import { Command, CommanderError } from 'commander'
@@ -25,8 +25,8 @@ interface Flags {
 
 const program = new Command()
   .name('npm run chaos --')
-  .description('Breaks a cluster of real store processes at random while clients use it, and judges what they saw.')
-  .option('--minutes <number>', 'how long faults happen', '5')
+  .description('Injects random faults into a cluster of real processes under load, and checks the recorded history.')
+  .option('--minutes <number>', 'how long to inject faults', '5')
   .option('--seed <number>', 'chooses faults and operations (default: a fresh one, printed)')
   .option('--stores <number>', '3 to 9', '3')
   .option('--shards <number>', '1 to 64', '4')
@@ -39,11 +39,11 @@ const program = new Command()
   )
   .addHelpText(
     'after',
-    '\nThe seed repeats what is chosen, not when processes do what: a failure may need several runs to show again.',
+    '\nThe seed determines faults and operations but not timing, so a failure may take several runs to reproduce.',
   )
   .exitOverride()
 
-// A reader that has seen enough is no reason to crash and leave the cluster's directories behind.
+// A closed pipe must not prevent cleanup.
 process.stdout.on('error', () => {})
 
 try {
@@ -63,8 +63,8 @@ try {
 function optionsOf(flags: Flags): ChaosOptions {
   const seed = flags.seed === undefined ? randomInt(FRESH_SEED_MAX) : whole('seed', flags.seed, 0, 2 ** 32 - 1)
   const minutes = Number(flags.minutes)
-  if (!(minutes > 0)) program.error(`--minutes ${flags.minutes} is no positive number`)
-  if (flags.broker !== 'nats' && flags.broker !== 'embedded') program.error('--broker is nats or embedded')
+  if (!(minutes > 0)) program.error(`--minutes must be a positive number, but is ${flags.minutes}`)
+  if (flags.broker !== 'nats' && flags.broker !== 'embedded') program.error('--broker must be nats or embedded')
   if (flags.broker === 'nats' && findNatsServer() === undefined)
     program.error(`${NATS_SERVER_ABSENT}; use --broker embedded`)
   const stores = whole('stores', flags.stores, 3, 9)
@@ -85,7 +85,7 @@ function optionsOf(flags: Flags): ChaosOptions {
 function whole(name: string, text: string, least: number, most: number): number {
   const value = Number(text)
   if (!Number.isInteger(value) || value < least || value > most)
-    program.error(`--${name} ${text} is no whole number from ${least} to ${most}`)
+    program.error(`--${name} must be an integer from ${least} to ${most}, but is ${text}`)
   return value
 }
 

@@ -1,4 +1,4 @@
-/** A chaos client's way to the cluster through the client of embedding programs, over NATS straight to the stores. */
+/** The target of a chaos client that connects to the stores over NATS. */
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import type { connect } from '../../../src/server/index.ts'
 import type { Action, Outcome } from '../../../src/testing/check/index.ts'
@@ -67,12 +67,12 @@ export class NativeTarget implements Target {
     }
   }
 
-  /** Pages are asked for over HTTP. */
+  /** Only the HTTP target exposes scan pages. */
   async scan(): Promise<undefined> {
     return undefined
   }
 
-  /** The client does not tell how old an answer may be. */
+  /** The client does not expose the staleness of a read. */
   async staleGet(): Promise<undefined> {
     return undefined
   }

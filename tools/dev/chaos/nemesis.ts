@@ -1,13 +1,15 @@
 /**
- * Chooses faults at random from the seed and lets them happen, two at a time at most, until its time is over. It never leaves a fault in the
- * middle: it ends when the last one is undone. Its choices repeat with the seed; when they happen, and what the cluster does then, does not.
+ * Injects up to two concurrent faults, chosen from the seed, until its deadline. It always heals a fault before it
+ * stops.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/base/index.ts'
 import type { Fault, Mark } from './fault.ts'
 import type { Scene } from './scene.ts'
 
-/** How long each lane rests between two faults at most. The second one rests longer, so that not all time is spent without a quorum. */
+/**
+ * The longest pause between faults, per lane. The second lane pauses longer, so that the cluster often has a quorum.
+ */
 const CALM_MS_MAX = [2_000, 15_000] as const
 const NOT_NOW_PAUSE_MS = 100
 
@@ -15,9 +17,9 @@ export interface Happened {
   readonly fault: string
   readonly what: string
   readonly beganMs: number
-  /** When it was undone; undefined when the run failed before. */
+  /** When the fault was healed; undefined if the run failed first. */
   endedMs: number | undefined
-  /** When the stores it hit served again. */
+  /** When the affected stores served again. */
   recoveredMs: number | undefined
 }
 
@@ -29,7 +31,7 @@ export class Nemesis {
   readonly #untilMs: number
   #hasFailed = false
 
-  /** `untilMs`: on the recorder's clock; no fault begins later. */
+  /** No fault starts after `untilMs` on the recorder's clock. */
   constructor(scene: Scene, faults: readonly Fault[], random: SeededRandom, untilMs: number) {
     this.#scene = scene
     this.#faults = faults
@@ -81,7 +83,7 @@ export class Nemesis {
       if (result === 'done' && happened !== undefined) (happened as Happened).recoveredMs = recorder.nowMs()
       return result
     } catch (error) {
-      // Whatever a fault expected of the cluster and did not get is a finding; the run ends with it.
+      // A failed expectation inside a fault fails and ends the run.
       this.#hasFailed = true
       this.#scene.fail(`${fault.name}: ${error instanceof Error ? error.message : String(error)}`)
       return 'done'

@@ -1,4 +1,4 @@
-/** Faults of the network and of the broker: everything between processes that are themselves well. */
+/** Network and broker faults. */
 
 import type { SeededRandom } from '../../../src/base/index.ts'
 import type { BrokerProcess } from '../cluster/broker-process.ts'
@@ -12,10 +12,10 @@ const SLOW_MS = [2_000, 8_000] as const
 const DELAY_MS = [20, 250] as const
 const LOST_PER_MILLE = [5, 150] as const
 const BROKER_AWAY_MS = [50, 5_000] as const
-/** A store that hears nobody for this long must say that it cannot serve. */
+/** A store that is isolated for this long must report that it is not ready. */
 export const UNREADY_AFTER_MS = 6_000
 
-/** Lets a store's proxy misbehave for a while. */
+/** Applies a fault to the proxies of these stores until `hold` resolves. */
 async function misconduct(
   scene: Scene,
   ids: readonly string[],
@@ -28,7 +28,7 @@ async function misconduct(
   for (const id of ids) scene.proxy(id).behave(change)
   await hold()
   for (const id of ids) {
-    // A real network either delivers late what was under way, or finds the connection dead.
+    // After a real outage, buffered data arrives late or the connection is reset.
     if (resets) scene.proxy(id).breakConnections()
     scene.proxy(id).behave(good)
   }
@@ -58,7 +58,7 @@ function cutFault(name: string, weight: number, directions: readonly Direction[]
   }
 }
 
-/** One that cannot reach any other store and says that it is ready lies. */
+/** Fails the run if an isolated store reports ready. */
 export async function mustNotBeReady(scene: Scene, id: string): Promise<void> {
   const reasons = await scene.reasonsOf(id)
   if (reasons.length === 0)
@@ -73,7 +73,7 @@ const pair: Fault = {
     const [from, to] = ids
     if (from === undefined || to === undefined) return 'not now'
     const isOneWay = random.chance(500)
-    mark.begins(`${from} ${isOneWay ? 'is not heard by' : 'and'} ${to}${isOneWay ? '' : ' do not hear each other'}`)
+    mark.begins(`messages from ${from} to ${to}${isOneWay ? '' : ' and back'} are dropped`)
     scene.proxy(from).behave({ isLost: (subject) => subject.endsWith(`.${to}`) })
     if (!isOneWay) scene.proxy(to).behave({ isLost: (subject) => subject.endsWith(`.${from}`) })
     await hold(random, ...CUT_MS)
@@ -92,7 +92,7 @@ const slow: Fault = {
     const ids = await oneStore(scene, random)
     if (ids.length === 0) return 'not now'
     const delayMs = random.between(...DELAY_MS)
-    mark.begins(`the way of ${ids.join()} to the broker takes ${delayMs} ms longer`)
+    mark.begins(`broker traffic of ${ids.join()} is delayed by ${delayMs} ms`)
     await misconduct(scene, ids, mark, { delayMs }, () => hold(random, ...SLOW_MS), false)
     scene.release(ids)
     return 'done'
@@ -108,7 +108,7 @@ const lossy: Fault = {
     const perMille = random.between(...LOST_PER_MILLE)
     const chance = random.fork()
     mark.begins(`${perMille} of 1000 messages of ${ids.join()} are lost`)
-    // Only the cluster's own messages: a lost ping would not be the network's doing.
+    // Drop only Flotilla's messages. TCP would not lose an individual protocol ping.
     const isLost = (subject: string): boolean => subject.startsWith('flotilla.') && chance.below(1_000) < perMille
     await misconduct(scene, ids, mark, { isLost }, () => hold(random, ...SLOW_MS), false)
     scene.release(ids)
@@ -142,7 +142,7 @@ function brokerFault(
     name,
     weight,
     async run(scene: Scene, random: SeededRandom, mark: Mark) {
-      // The broker is everybody's trouble.
+      // A broker fault affects every store.
       const ids = scene.reserve(scene.cluster.ids.length, random)
       if (ids.length === 0) return 'not now'
       mark.begins(what)

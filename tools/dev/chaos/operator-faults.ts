@@ -1,4 +1,4 @@
-/** What operators do while everything runs: leaders are moved about. */
+/** Administrative actions under load: leader transfers. */
 import type { Fault } from './fault.ts'
 
 const MOVES_MAX = 6
@@ -9,9 +9,9 @@ const transfer: Fault = {
   async run(scene, random, mark) {
     const via = random.pick(scene.sound)
     if (via === undefined) return 'not now'
-    mark.begins(`leaders are moved about through ${via}`)
+    mark.begins(`leader transfers through ${via}`)
     for (let count = random.between(1, MOVES_MAX); count > 0; count--) {
-      // While other faults last there may be nobody to ask, and a refusal is an honest answer.
+      // Concurrent faults may make a transfer fail, which is acceptable.
       try {
         const shard = random.pick(await scene.cluster.shards(via))
         const store = random.pick(shard?.replicas ?? [])?.store

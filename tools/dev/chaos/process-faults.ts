@@ -1,4 +1,4 @@
-/** Faults of processes: ended by force, stopped for a while, restarted in order, restarted in the middle of a snapshot. */
+/** Process faults: kill, pause, graceful restart, and kill during a Raft snapshot. */
 
 import type { SeededRandom } from '../../../src/base/index.ts'
 import type { Fault } from './fault.ts'
@@ -8,7 +8,7 @@ import type { Scene } from './scene.ts'
 /** From well below to well above an election time-out, which is half a second to a second. */
 const DOWN_MS = [100, 5_000] as const
 const PAUSED_MS = [1_200, 6_000] as const
-/** Long enough that the others' logs are shortened under the load of the run. */
+/** Long enough for the other stores to compact their logs under this load. */
 const SNAPSHOT_DOWN_MS = [4_000, 8_000] as const
 const SNAPSHOT_BEGINS_MS = [150, 2_500] as const
 
@@ -71,9 +71,9 @@ const restart: Fault = {
     const ids = await oneStore(scene, random)
     const [id] = ids
     if (id === undefined) return 'not now'
-    mark.begins(`orderly stop of ${id}`)
+    mark.begins(`graceful shutdown of ${id}`)
     const exit = await scene.cluster.stop(id)
-    if (exit.code !== 0) scene.fail(`${id} ended an orderly stop with ${exit.signal ?? `code ${exit.code}`}`)
+    if (exit.code !== 0) scene.fail(`${id} exited with ${exit.signal ?? `code ${exit.code}`} on a graceful shutdown`)
     await hold(random, ...DOWN_MS)
     mark.ends()
     await scene.start(id)

@@ -1,14 +1,14 @@
 /**
- * Reads what a client says to a NATS broker and leaves out messages to chosen subjects, so that frames between two particular stores can be lost
- * though all of them share one broker. Everything else passes byte for byte. It knows of the protocol only how publications are framed:
- * `PUB <subject> [reply] <size>`, `HPUB` likewise with two sizes of which the last counts, then the payload and CR LF.
+ * Drops messages to selected subjects from a client's NATS stream, to partition two stores that share a broker.
+ * Everything else passes unchanged. It parses only `PUB <subject> [reply] <size>` and `HPUB`, whose last field is the
+ * payload size.
  */
 const NEWLINE = 0x0a
 const END_BYTES = 2
 
 export class PublishFilter {
   readonly #isLost: (subject: string) => boolean
-  /** The beginning of a line of which the end has not come. */
+  /** An incomplete protocol line. */
   #line: Buffer = Buffer.alloc(0)
   /** Bytes of the payload that are still to come. */
   #payloadBytes = 0
@@ -19,11 +19,11 @@ export class PublishFilter {
     this.#isLost = isLost
   }
 
-  /** What of these bytes goes on, in order and in as few pieces as may be. */
+  /** Returns the bytes to forward, in as few chunks as possible. */
   pass(bytes: Buffer): Buffer[] {
     const passed: Buffer[] = []
     let at = 0
-    /** From here to `at` everything goes on. */
+    /** The start of the current run of forwarded bytes. */
     let keptFrom = 0
     const leaveOut = (until: number): void => {
       if (keptFrom < at) passed.push(bytes.subarray(keptFrom, at))
@@ -39,7 +39,7 @@ export class PublishFilter {
       }
       const end = bytes.indexOf(NEWLINE, at)
       if (end < 0) {
-        // A line is judged when it is whole; until then it waits here.
+        // Buffer the line until it is complete.
         this.#line = Buffer.concat([this.#line, bytes.subarray(at)])
         leaveOut(bytes.length)
         break
@@ -59,7 +59,7 @@ export class PublishFilter {
     return passed
   }
 
-  /** Whether the line goes on. */
+  /** Returns whether to forward the line. */
   #reads(line: Buffer): boolean {
     // P or H: only publications have a payload.
     if (line[0] !== 0x50 && line[0] !== 0x48) return true

@@ -1,6 +1,5 @@
 /**
- * What the clients of a run did and saw: a history for the checkers, counts for the report, and complaints about answers that nothing excuses. All
- * moments are milliseconds since the run began.
+ * Records a run's history, operation counts and contract violations. Times are milliseconds since the start of the run.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -22,7 +21,7 @@ export class Recorder {
   readonly operations: Operation[] = []
   readonly staleReads: StaleRead[] = []
   readonly pages: ScanPage[] = []
-  /** Over lists that only grow. */
+  /** The list-append history. */
   readonly transactions: ListTransaction[] = []
   readonly complaints: string[] = []
   /** By kind of operation, then by outcome. */

@@ -1,4 +1,4 @@
-/** The words at the end of a run: what was done, what clients saw, how long writes waited, what the checkers say, and how to go on from a failure. */
+/** The final report: faults, operations, outages, check results and how to reproduce a failure. */
 import type { Windows } from './availability.ts'
 import type { Entry } from './timeline.ts'
 
@@ -32,7 +32,7 @@ export function reportText(report: Report, timeline: readonly Entry[]): string {
     ...Object.entries(skipped).map(([fault, reason]) => `SKIPPED ${fault}: ${reason}`),
     'operations by kind and outcome:',
     ...Object.entries(operations).map(([kind, outcomes]) => `  ${kind.padEnd(24)} ${pairs(outcomes)}`),
-    'writes on the shard that waited longest, from the fault to the first success (middle, longest):',
+    'write outage of the slowest shard (median, maximum):',
     ...unavailability.map(
       ({ fault, count, middleMs, longestMs }) =>
         `  ${fault.padEnd(18)} ${String(middleMs).padStart(6)} ms ${String(longestMs).padStart(6)} ms  (${count} times)`,
@@ -49,13 +49,13 @@ export function reportText(report: Report, timeline: readonly Entry[]): string {
   return [
     ...lines,
     '',
-    'what was done last:',
+    'end of the timeline:',
     ...timeline.slice(-TIMELINE_LINES_MAX).map(({ atMs, text }) => `  ${(atMs / 1000).toFixed(2)} s  ${text}`),
     '',
     ...failures.map((failure) => `FAILED: ${failure}`),
     '',
     `seed ${report.seed}; run it again with: ${report.command}`,
-    'The seed repeats the choice of faults and operations, not the timing of processes: it may take several runs to meet the same again.',
+    'The seed determines faults and operations but not timing, so the failure may take several runs to reproduce.',
   ].join('\n')
 }
 

@@ -1,6 +1,6 @@
 /**
- * One run of chaos: a fresh cluster, load, faults until the time is over, healing, judgement, report. The command line and the short form among the
- * tests both call it. It cleans up whatever happens; what was recorded stays in its folder.
+ * One chaos run: start a cluster and a workload, inject faults, heal, check and report. The cluster is always removed,
+ * and the history and logs are kept.
  */
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -37,16 +37,16 @@ export interface ChaosOptions {
   readonly clients: number
   readonly broker: 'nats-server' | 'embedded'
   readonly faults: readonly Fault[]
-  /** How a person repeats this run. */
+  /** The command that reproduces this run. */
   readonly command: string
   readonly print: (line: string) => void
 }
 
 const REQUEST_TIMEOUT_MS = 3_000
-/** Of so many clients one uses the native client, and shares its connection with the others of its kind. */
+/** One client in this many uses NATS instead of HTTP. */
 const NATIVE_OF = 3
 
-/** Prints the report. Resolves with what failed; empty when the cluster kept its promises. */
+/** Prints the report and resolves with the failures. */
 export async function runChaos(options: ChaosOptions): Promise<readonly string[]> {
   const { seed, print } = options
   const folder = mkdtempSync(path.join(tmpdir(), `flotilla-chaos-${seed}-`))
@@ -85,7 +85,7 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     watch.stop()
     await stopsInOrder(scene)
   } catch (error) {
-    // A step of the judgement that did not come about is a finding like any other; what was recorded so far is still judged.
+    // Record the failure, and still check the history so far.
     scene.fail(error instanceof Error ? (error.stack ?? error.message) : String(error))
   } finally {
     watch?.stop()

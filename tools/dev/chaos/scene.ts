@@ -1,6 +1,6 @@
 /**
- * The cluster under chaos: real stores, each behind a proxy of its own, with what the run has done to them so far. Faults act through it, and it
- * keeps them from asking the impossible of the cluster: a store has one trouble at a time, and only one store's disk is ever damaged.
+ * The cluster under test, with a proxy per store and the state of injected faults. It keeps faults within the failure
+ * model: one fault per store at a time, and at most one corrupt disk.
  */
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -33,19 +33,18 @@ export class Scene {
   readonly cluster: ProcessCluster
   readonly recorder: Recorder
   readonly timeline: Timeline
-  /** The last store's disk is small, where this user may mount one. */
+  /** A small tmpfs for the last store, if mounting is permitted. */
   readonly smallDisk: SmallDisk | undefined
-  /** Stores that a fault is busy with. */
+  /** Stores reserved by a fault. */
   readonly #troubled = new Set<string>()
   readonly #proxies: ReadonlyMap<string, TcpProxy>
   readonly #networks: ReadonlyMap<string, NetworkNamespace>
-  /** Where the shards begin, percent-encoded; known once the cluster runs. */
+  /** Percent-encoded shard start keys, set after start-up. */
   starts: readonly string[] = []
-  /** What a store with a damaged replica must say of it; undefined while no disk is damaged. */
+  /** The replicas reported as corrupt; undefined before corruption is injected. */
   damaged: { readonly store: string; readonly shards: readonly number[] } | undefined
-  /** Set when a damage was done, whether or not it hit anything. */
+  /** Set once corruption is injected, even if it affected no live data. */
   isDamageDone = false
-  /** What failed, in the order in which it was found. */
   readonly failures: string[] = []
 
   private constructor(
@@ -98,7 +97,7 @@ export class Scene {
     return proxy
   }
 
-  /** The network of a store that has one of its own. */
+  /** The store's network namespace, if any. */
   network(id: string): NetworkNamespace | undefined {
     return this.#networks.get(id)
   }
@@ -107,7 +106,7 @@ export class Scene {
     return [...this.#proxies.values()].reduce((sum, { lostMessages }) => sum + lostMessages, 0)
   }
 
-  /** Up to `count` stores that have no trouble yet, kept from other faults until `release`. Empty when there are not enough. */
+  /** Reserves `count` stores until `release`. Returns none if too few are free. */
   reserve(count: number, random: SeededRandom, wanted: (id: string) => boolean = () => true): string[] {
     const free = random.shuffled(this.cluster.ids.filter((id) => !this.#troubled.has(id) && wanted(id)))
     const chosen = free.slice(0, count)
@@ -120,20 +119,20 @@ export class Scene {
     for (const id of ids) this.#troubled.delete(id)
   }
 
-  /** Stores without trouble. */
+  /** Running stores without an active fault. */
   get sound(): readonly string[] {
     return this.cluster.running.filter((id) => !this.#troubled.has(id))
   }
 
-  /** Starts a store that does not run, and waits until it serves what it can. */
+  /** Starts a stopped store and waits until it serves. */
   async start(id: string): Promise<void> {
     this.cluster.start(id)
     await this.waitServing(id)
   }
 
   /**
-   * Waits until a store says that it is ready, or that it lacks nothing but its damaged replicas. While others are in trouble that may never be, so a store
-   * that waits for a leader elsewhere counts as started.
+   * Waits until a store is ready, apart from known corruption. While other faults are active, waiting for peers also
+   * counts as started.
    */
   async waitServing(id: string, deadlineMs = READY_MS_MAX): Promise<void> {
     await poll(`${id} serves again`, deadlineMs, async () => {
@@ -148,7 +147,7 @@ export class Scene {
     })
   }
 
-  /** Why a store is not ready; empty when it is. Throws when it does not answer. */
+  /** The store's readiness reasons. Throws if it does not respond. */
   async reasonsOf(id: string): Promise<readonly string[]> {
     const answer = await this.cluster.http(id, { method: 'GET', path: '/readyz', hangMs: 5_000 })
     if (answer.status === 200) return []
@@ -160,7 +159,7 @@ export class Scene {
     return this.damaged.shards.some((shard) => shard === damagedShard(reason))
   }
 
-  /** Writes a few megabytes to keys that nobody reads, so that logs move on; what is refused is not tried again. */
+  /** Writes a few megabytes of unchecked data to advance the logs. Failures are ignored. */
   async writeBulk(random: SeededRandom): Promise<void> {
     for (let round = 0; round < BULK_ROUNDS; round++) {
       const via = random.pick(this.sound)
@@ -183,7 +182,7 @@ export class Scene {
     this.timeline.note(`FAILED: ${what}`)
   }
 
-  /** Ends what faults may have left behind. */
+  /** Removes all remaining faults. */
   async heal(): Promise<void> {
     for (const id of this.cluster.ids) {
       this.proxy(id).behave(GOOD_CONDUCT)
@@ -203,7 +202,7 @@ export class Scene {
   }
 }
 
-/** The group whose damage a reason tells of; 0 for what belongs to no group that is known. */
+/** The corrupt group named by a readiness reason; 0 for an unknown group. */
 export function damagedShard(reason: string): number | undefined {
   const [, name, shard] =
     /^(the placement group|data of an unknown group|shard (\d+)) is damaged on this store/.exec(reason) ?? []
@@ -211,7 +210,6 @@ export function damagedShard(reason: string): number | undefined {
   return name === undefined ? undefined : Number(shard ?? 0)
 }
 
-/** Bulk is for moving logs; whether a write of it succeeds does not matter. */
 function ignoreRefusal(): undefined {
   return undefined
 }

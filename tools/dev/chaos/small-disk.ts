@@ -1,4 +1,4 @@
-/** A small disk of its own, which can be filled and freed. Needs the right to mount; where that is missing there is none, and the run says so. */
+/** A small tmpfs that can be filled and freed. Requires permission to mount. */
 import { spawnSync } from 'node:child_process'
 import { rmdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -14,7 +14,7 @@ export class SmallDisk {
     this.#mountPoint = mountPoint
   }
 
-  /** On an empty folder, which is removed where nothing may be mounted. */
+  /** Mounts on an empty directory. On failure, removes the directory and returns undefined. */
   static mount(mountPoint: string): SmallDisk | undefined {
     const words = ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'tmpfs', mountPoint]
     if (process.platform === 'linux' && spawnSync('mount', words).status === 0) return new SmallDisk(mountPoint)
@@ -26,7 +26,7 @@ export class SmallDisk {
     return path.join(this.#mountPoint, name)
   }
 
-  /** Takes all room but `leftBytes`. */
+  /** Fills the disk, leaving `leftBytes` free. */
   fill(leftBytes: number): void {
     const { bavail, bsize } = statfsSync(this.#mountPoint)
     writeFileSync(this.#ballast, Buffer.alloc(Math.max(0, bavail * bsize - leftBytes)))

@@ -1,6 +1,6 @@
 /**
- * The port through which a chaos client reaches the cluster, with its adapters `http-target.ts` and `native-target.ts`. It tells what became of
- * each operation in the words of the checkers, and writes down answers that no trouble of the cluster excuses.
+ * The interface between a chaos client and the cluster. Its adapters convert responses to history outcomes and record
+ * contract violations.
  */
 import type { Action, Outcome, ScannedItem } from '../../../src/testing/check/index.ts'
 
@@ -21,30 +21,33 @@ export interface StaleAnswer {
   readonly stalenessMs: number
 }
 
-/** Lists as they were read, and what is to stand there if all of them are still so. */
+/** The read set and writes of a list-append transaction. */
 export interface ListCommit {
   /** 0 for a key that was absent. */
   readonly checks: readonly { readonly key: string; readonly revision: number }[]
   readonly puts: readonly { readonly key: string; readonly value: string }[]
 }
 
-/** `none`: nothing has happened, for a reason that will pass. */
+/** `none` is a transient rejection without effect. */
 export type CommitOutcome = 'committed' | 'aborted' | 'none' | 'unknown'
 
 export interface Target {
-  /** Whether it can ask for pages and for stale reads with their age. */
+  /** Whether `scan` and `staleGet` are supported. */
   readonly asksForPages: boolean
-  /** Undefined when it certainly reached nobody. */
+  /** Undefined if the request certainly reached no server. */
   perform(key: string, action: Action): Promise<Outcome | undefined>
-  /** One outcome per step; undefined when it certainly reached nobody. */
+  /** One outcome per step; undefined if the request certainly reached no server. */
   batch(steps: readonly BatchStep[], atomic: boolean): Promise<readonly Outcome[] | undefined>
-  /** `name`: the same for the same request, however often it is sent; undefined for one that writes nothing. Undefined when it certainly reached nobody. */
+  /**
+   * `name` is the idempotency key, absent for a read-only request. Undefined if the request certainly reached no
+   * server.
+   */
   commit(request: ListCommit, name: string | undefined): Promise<CommitOutcome | undefined>
-  /** Undefined when there was no answer. */
+  /** Undefined on failure. */
   scan(start: string, end: string, itemsMax: number, reverse: boolean): Promise<Page | undefined>
   staleGet(key: string): Promise<StaleAnswer | undefined>
   close(): Promise<void>
 }
 
-/** What a disk that is too small explains, beside the usual trouble. */
+/** Additional error codes that disk faults explain. */
 export const EXCUSED: readonly string[] = ['DISK_FULL']

@@ -1,6 +1,6 @@
 /**
- * The way of one store to the broker, as a TCP proxy that can misbehave: hold one direction back, delay it, lose chosen messages, break
- * connections, refuse new ones. Bytes that pass are never changed or reordered. Needs no privileges. It decides nothing; faults do.
+ * A fault-injecting TCP proxy between a store and the broker. It can stall or delay a direction, drop selected
+ * messages, and reset or refuse connections. It never alters or reorders forwarded bytes, and needs no privileges.
  */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
@@ -8,9 +8,9 @@ import { PublishFilter } from './publish-filter.ts'
 
 export type Direction = 'toBroker' | 'toStore'
 
-/** What the proxy does now. All of it may be changed while connections last. */
+/** The active faults. Changes apply to open connections. */
 export interface Conduct {
-  /** Nothing gets through; it waits. */
+  /** Directions whose data is buffered instead of forwarded. */
   readonly stalled: ReadonlySet<Direction>
   readonly delayMs: number
   /** Connections are refused. */
@@ -34,7 +34,7 @@ export class TcpProxy {
     this.#server = createServer((fromStore) => this.#accept(fromStore))
   }
 
-  /** `targetUrl`: the broker's. `host`: where the store reaches the proxy. */
+  /** `targetUrl` is the broker, and `host` is the listen address. */
   static async open(targetUrl: string, host = '127.0.0.1'): Promise<TcpProxy> {
     const proxy = new TcpProxy(new URL(targetUrl))
     proxy.#server.listen(0, host)
@@ -58,7 +58,7 @@ export class TcpProxy {
     for (const connection of this.#connections) connection.update()
   }
 
-  /** Ends all connections, as a reset does. */
+  /** Closes all connections abruptly. */
   breakConnections(): void {
     for (const connection of this.#connections) connection.end()
   }
@@ -148,7 +148,7 @@ class Pipe {
     to.on('drain', () => this.pump())
   }
 
-  /** Writes what may go by now, and reads on when there is room. */
+  /** Forwards the data that is due, and applies backpressure. */
   pump(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined
@@ -178,5 +178,5 @@ class Pipe {
   }
 }
 
-/** Connections are broken on purpose; both ends find out by themselves. */
+/** Socket errors are expected under injected faults. */
 function ignoreBreak(): void {}

@@ -1,4 +1,4 @@
-/** What was done to the cluster and when, in the order in which it happened: printed as it happens, kept for reports and failures. */
+/** The event log of a run, printed live and kept for the report. */
 export interface Entry {
   readonly atMs: number
   readonly text: string

@@ -1,13 +1,13 @@
 /**
- * Looks at the processes while a run lasts: none may end that nobody ended, and none may grow without bound. Ends of processes that faults caused are told
- * apart by asking whether the process was sent a signal that ends it, or ran on the disk that was filled.
+ * Monitors the stores for unexpected exits and memory growth. An exit is expected after a terminating signal or on the
+ * filled disk.
  */
 import { readFileSync } from 'node:fs'
 import type { Scene } from './scene.ts'
 
 const LOOK_EVERY_MS = 500
 const PAGE_BYTES = 4096
-/** Twice what a store of this size needs under load; growth without bound passes it within minutes. */
+/** Twice the normal use under this load. A leak exceeds it within minutes. */
 const RESIDENT_MIB_MAX = 512
 
 export class Watch {
@@ -43,18 +43,18 @@ export class Watch {
       const isFull = name === this.#scene.storeOnSmallDisk && exit.code === 1
       if (isFull) continue
       this.#reported.add(key)
-      this.#scene.fail(`${name} (pid ${pid}) ended by itself with ${exit.signal ?? `code ${exit.code}`}`)
+      this.#scene.fail(`${name} (pid ${pid}) exited unexpectedly with ${exit.signal ?? `code ${exit.code}`}`)
     }
   }
 }
 
-/** Undefined where the system does not tell, or the process has just ended. */
+/** Undefined if unavailable. */
 function residentMib(pid: number | undefined): number | undefined {
   try {
     const pages = Number(readFileSync(`/proc/${pid}/statm`, 'utf8').split(' ')[1])
     return Math.round((pages * PAGE_BYTES) / 2 ** 20)
   } catch {
-    // No /proc here, or no such process any more.
+    // There is no /proc, or the process has exited.
     return undefined
   }
 }

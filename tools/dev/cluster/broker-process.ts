@@ -1,4 +1,7 @@
-/** The broker under a cluster of processes: a real nats-server, or the embedded broker in a process of its own. Both can be killed and come back. */
+/**
+ * The broker of a test cluster: nats-server, or the embedded broker in its own process. Both can be killed and
+ * restarted.
+ */
 import { ManagedProcess } from './managed-process.ts'
 import { findNatsServer, NATS_SERVER_ABSENT, startNatsServer } from './nats-server.ts'
 import { poll } from './poll.ts'
@@ -10,7 +13,7 @@ export type BrokerKind = 'nats-server' | 'embedded'
 export interface BrokerProcess {
   readonly url: string
   kill(): Promise<void>
-  /** SIGSTOP: it holds its connections and says nothing. */
+  /** Sends SIGSTOP. Connections stay open but silent. */
   pause(): void
   continue(): void
   /** On the same port. */
@@ -18,13 +21,13 @@ export interface BrokerProcess {
   stop(): Promise<void>
 }
 
-/** Both kinds, each with the reason why it cannot be tested here, or false. */
+/** Both kinds, with a skip reason if unavailable. */
 export const BROKER_KINDS: readonly { readonly kind: BrokerKind; readonly skip: string | false }[] = [
   { kind: 'nats-server', skip: findNatsServer() === undefined ? NATS_SERVER_ABSENT : false },
   { kind: 'embedded', skip: false },
 ]
 
-/** For tests to which the broker does not matter: a real one where there is one. */
+/** For tests that work with either broker. Prefers nats-server. */
 export const ANY_BROKER: BrokerKind = findNatsServer() === undefined ? 'embedded' : 'nats-server'
 
 export async function startBrokerProcess(kind: BrokerKind): Promise<BrokerProcess> {

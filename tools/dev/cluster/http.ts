@@ -1,6 +1,6 @@
 /**
- * HTTP for tests: raw paths and bytes, connections that are kept, and a hard limit after which a silent server counts as hanging. It
- * tells apart what happened to the connection, because that decides whether a write may have happened.
+ * An HTTP client for tests, with raw paths and a hang timeout. It classifies connection failures, because they
+ * determine whether a write may have been applied.
  */
 import { Agent, request } from 'node:http'
 import type { Socket } from 'node:net'
@@ -20,13 +20,15 @@ export interface HttpRequest {
   /** After this the request counts as hanging. */
   readonly hangMs?: number
   readonly agent?: Agent
-  /** Of an answer that goes on: whether what has come is wanted and no more. */
+  /** Ends a streaming response once this returns true. */
   readonly isEnough?: (text: string) => boolean
 }
 
-/** A request without an answer. */
+/** A request that got no response. */
 export class NoAnswer extends Error {
-  /** `refused`: nobody listens, so nothing was sent. `lost`: the connection broke; it may have been received. `hang`: silence. */
+  /**
+   * `refused`: nothing was sent. `lost`: the connection broke, and the request may have been received. `hang`: timeout.
+   */
   readonly kind: 'refused' | 'lost' | 'hang'
 
   constructor(kind: 'refused' | 'lost' | 'hang', message: string) {
@@ -51,7 +53,7 @@ export function http(
       reject(new NoAnswer('hang', `${method} ${path} at ${address}: no answer within ${hangMs ?? HANG_MS} ms`))
       outgoing.destroy()
     }
-    // Asked twice, so that after a pause of this process what has arrived meanwhile is read first.
+    // Two timers, so that pending input is read first after a pause of this process.
     let hang = setTimeout(() => {
       hang = setTimeout(onHang, SECOND_LOOK_MS)
     }, hangMs ?? HANG_MS)
@@ -79,7 +81,7 @@ export function http(
   })
 }
 
-/** An agent with kept connections, and the sockets it opened. */
+/** A keep-alive agent. */
 export function keptConnections(count: number): Agent & { readonly sockets: Record<string, Socket[]> } {
   return new Agent({ keepAlive: true, maxSockets: count, scheduling: 'fifo' }) as Agent & {
     sockets: Record<string, Socket[]>
@@ -90,7 +92,7 @@ export function json(answer: HttpAnswer): unknown {
   return JSON.parse(answer.body.toString('utf8'))
 }
 
-/** The parts of a problem document that tests look at. */
+/** The fields of a problem document that tests use. */
 export interface Problem {
   readonly code: string
   readonly outcome: 'none' | 'applied' | 'unknown'
@@ -101,7 +103,7 @@ export interface Problem {
   readonly reasons?: readonly string[]
 }
 
-/** Undefined when the answer is no problem document. */
+/** Undefined unless the response is a problem document. */
 export function problem(answer: HttpAnswer): Problem | undefined {
   if (answer.headers['content-type'] !== 'application/problem+json') return undefined
   return json(answer) as Problem

@@ -1,7 +1,5 @@
 /**
- * What became of one operation on a key, in the words of the checkers: from the answer of a gateway, or from the client of embedding programs. Answers
- * that no trouble of the cluster excuses are complained about. Workloads of tests and of `tools/dev/chaos/` send their operations themselves and come
- * here with what they get.
+ * Converts HTTP responses and client results to history outcomes, and reports errors that no injected fault explains.
  */
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import type { connect } from '../../../src/server/index.ts'
@@ -11,20 +9,20 @@ import { type HttpAnswer, problem } from './http.ts'
 type Client = Awaited<ReturnType<typeof connect>>
 type Conditions = { readonly ifRevision?: number; readonly ifAbsent?: boolean }
 
-/** What a correct request may be answered with while the cluster is in trouble. */
+/** Error codes that a valid request may get during a fault. */
 const TROUBLE: readonly string[] = ['NO_LEADER', 'QUORUM_LOST', 'DRAINING', 'NOT_READY', 'TIMEOUT', 'OVERLOADED']
 
 export class Judge {
   readonly #complain: (what: string) => void
   readonly #excused: ReadonlySet<string>
 
-  /** `excused`: codes that this kind of trouble explains beside the usual ones. */
+  /** `excused` lists additional acceptable error codes. */
   constructor(complain: (what: string) => void, excused: readonly string[]) {
     this.#complain = complain
     this.#excused = new Set([...TROUBLE, ...excused])
   }
 
-  /** The answer of a route of one key. */
+  /** Classifies the response of a single-key route. */
   answered(answer: HttpAnswer, key: string, action: Action): Outcome {
     const { status, headers, body } = answer
     const revision = Number(headers['flotilla-revision'])
@@ -40,7 +38,7 @@ export class Judge {
     return { kind: this.failed(answer, `${action.kind} ${key}`) }
   }
 
-  /** An answer that is no success: whether it says that nothing happened. */
+  /** Classifies an error response by whether it guarantees no effect. */
   failed(answer: HttpAnswer, what: string): 'none' | 'unknown' {
     const trouble = problem(answer)
     if (trouble !== undefined) return this.refused(trouble, what)
@@ -49,7 +47,7 @@ export class Judge {
     return 'unknown'
   }
 
-  /** An error in whatever form: whether it says that nothing happened. */
+  /** Classifies an error by whether it guarantees no effect. */
   refused(error: { readonly code: string; readonly outcome?: string }, what: string): 'none' | 'unknown' {
     if (!this.#excused.has(error.code)) {
       const said = error instanceof FlotillaError ? `${error.code} ${error.message}` : JSON.stringify(error)
@@ -58,7 +56,7 @@ export class Judge {
     return error.outcome === 'none' ? 'none' : 'unknown'
   }
 
-  /** Performs the operation through the client. Rejects with what is no answer of the cluster. */
+  /** Performs the operation with the client. Rethrows errors other than FlotillaError. */
   async perform(
     client: Client,
     key: string | Uint8Array,

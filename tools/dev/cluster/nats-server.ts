@@ -1,6 +1,6 @@
 /**
- * Finds and starts a real nats-server for a test, on a free port of 127.0.0.1. Where there is none, `startNatsServer` answers undefined and
- * the test must say so (see `NATS_SERVER_ABSENT`); it never pretends. A server that a test forgot dies with the test process.
+ * Runs a real nats-server on a free loopback port. If none is installed, the test must skip with `NATS_SERVER_ABSENT`.
+ * The server is killed when the test process exits.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,11 +14,10 @@ export type NatsServerAuth = { readonly user: string; readonly password: string 
 
 export interface NatsServerOptions {
   readonly auth?: NatsServerAuth
-  /** Absent: any free port. */
+  /** Defaults to a free port. */
   readonly port?: number
   /** Lines for its configuration file, such as `max_payload: 1024`. */
   readonly config?: readonly string[]
-  /** How long credentials may be awaited, in seconds. */
   readonly authTimeoutSeconds?: number
 }
 
@@ -26,13 +25,13 @@ export interface NatsServer {
   /** Stays the same over restarts. */
   readonly url: string
   readonly port: number
-  /** Of the process that runs now; undefined when none does. */
+  /** Undefined while stopped. */
   readonly pid: number | undefined
-  /** Asks it to end, waits until it has, removes its files. */
+  /** Stops it gracefully and removes its files. */
   stop(): Promise<void>
-  /** As a power cut would; waits until the process is gone. `restart` brings it back. */
+  /** Sends SIGKILL and waits for the exit. */
   kill(): Promise<void>
-  /** SIGSTOP: it holds its connections and says nothing. */
+  /** Sends SIGSTOP. Connections stay open but silent. */
   pause(): void
   continue(): void
   /** Starts it again on the same port, after ending it if it runs. */
@@ -40,7 +39,7 @@ export interface NatsServer {
 }
 
 export const NATS_SERVER_ABSENT =
-  'SKIPPED: no nats-server on PATH and NATS_SERVER_BIN is not set, so nothing is compared with a real one'
+  'SKIPPED: requires nats-server on PATH or NATS_SERVER_BIN'
 
 /** The path of the binary: `NATS_SERVER_BIN`, else the first on PATH. */
 export function findNatsServer(): string | undefined {
@@ -50,11 +49,11 @@ export function findNatsServer(): string | undefined {
   return directories.map((directory) => join(directory, 'nats-server')).find(isExecutable)
 }
 
-/** Starts a server and waits until it greets clients. Undefined when there is no binary. */
+/** Starts a server and waits for its INFO line. Undefined if none is installed. */
 export async function startNatsServer(options: NatsServerOptions = {}): Promise<NatsServer | undefined> {
   const binary = findNatsServer()
   if (binary === undefined) return undefined
-  // Between finding a free port and its use by the server somebody else may take it; then another is tried.
+  // Another process may take the free port before the server binds it.
   const attempts = options.port === undefined ? 5 : 1
   for (let attempt = 1; ; attempt++) {
     const server = new NatsServerProcess(binary, options.port ?? (await freePort()), options)
@@ -111,7 +110,7 @@ class NatsServerProcess implements NatsServer {
       if (!this.#isRunning()) throw new Error(`nats-server did not start on port ${this.port}: ${this.#log}`)
       await delay(10)
     }
-    if (!this.#isRunning()) throw new Error(`somebody else answers on port ${this.port}: ${this.#log}`)
+    if (!this.#isRunning()) throw new Error(`another process listens on port ${this.port}: ${this.#log}`)
   }
 
   async kill(): Promise<void> {
@@ -163,7 +162,7 @@ function isExecutable(path: string): boolean {
     accessSync(path, constants.X_OK)
     return true
   } catch {
-    // Absent or not executable: both mean that it cannot be started.
+    // Missing or not executable.
     return false
   }
 }
@@ -177,7 +176,7 @@ async function freePort(): Promise<number> {
   return port
 }
 
-/** Whether something on the port says INFO. */
+/** Whether a server on the port sends INFO. */
 function greets(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1')

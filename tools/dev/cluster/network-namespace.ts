@@ -1,18 +1,17 @@
 /**
- * A network of its own for one store, in a namespace of the kernel: what is done to it happens to packets, not to connections, and TCP has to find out.
- * Two cables lead out of it: one to the broker, which can be pulled, and one for the people who operate the store, which stays. Needs Linux,
- * iproute2 and the right to make namespaces; where that is missing there is none, and the caller says so. It decides nothing; faults do.
+ * A network namespace for one store, for packet-level faults. It has two veth links: one to the broker, which faults
+ * affect, and one for HTTP, which stays up. Requires Linux, iproute2 and permission to create namespaces.
  */
 import { spawnSync } from 'node:child_process'
 
-export const NO_NAMESPACES = 'this user may not make network namespaces, so no cable can be pulled'
+export const NO_NAMESPACES = 'link faults require permission to create network namespaces'
 
-/** Which packets of the cable to the broker do not arrive. */
+/** The side of the broker link that receives no packets. */
 export type Deafness = 'store' | 'broker'
 
-/** Nobody's address: packets to it are dropped by their receiver, and nobody is told. */
+/** An unused MAC address. The receiver silently drops frames sent to it. */
 const NOBODY = '02:00:00:00:00:01'
-/** Networks of four addresses in 10.64.0.0/10 per namespace: one per cable. */
+/** One /30 in 10.64.0.0/10 per link. */
 const ADDRESSES_PER_NAMESPACE = 8
 const NAMESPACES_PER_PROCESS_MAX = 16
 
@@ -52,45 +51,45 @@ export class NetworkNamespace {
     return namespaces
   }
 
-  /** Where the broker's side of its cable listens: reachable from inside. */
+  /** The host's address on the broker link. */
   get brokerHost(): string {
     return this.#broker.hostAddress
   }
 
-  /** Where the store listens for people: reachable from outside, whatever happens to the other cable. */
+  /** The store's address on the HTTP link. */
   get storeHost(): string {
     return this.#operator.address
   }
 
-  /** The command that does the same inside. */
+  /** Wraps a command to run in the namespace. */
   inside(command: readonly string[]): string[] {
     return ['ip', 'netns', 'exec', this.name, ...command]
   }
 
-  /** Pulls the cable to the broker: packets of both directions are lost from now on. */
+  /** Takes the broker link down. */
   pull(): void {
     must('link', 'set', this.#broker.hostLink, 'down')
   }
 
-  /** Loses packets of one direction only: those to the deaf side. */
+  /** Drops the packets sent to one side. */
   deafen(who: Deafness): void {
     const { hostLink, hostAddress, link, address } = this.#broker
     if (who === 'broker') must('-n', this.name, ...neighbour(hostAddress, link))
     else must(...neighbour(address, hostLink))
   }
 
-  /** The cable is as it should be. */
+  /** Restores the broker link. */
   mend(): void {
     const { hostLink, hostAddress, link, address } = this.#broker
     must('link', 'set', hostLink, 'up')
-    // Gone already where nobody was deaf.
+    // These entries exist only after `deafen`.
     ip('-n', this.name, 'neigh', 'del', hostAddress, 'dev', link)
     ip('neigh', 'del', address, 'dev', hostLink)
   }
 
   remove(): void {
     if (!made.delete(this)) return
-    // The kernel would remove the cables with the namespace, but at some later time.
+    // Delete the links now, because the kernel removes them asynchronously.
     for (const { hostLink } of [this.#broker, this.#operator]) ip('link', 'del', hostLink)
     ip('netns', 'del', this.name)
   }
@@ -108,7 +107,7 @@ export class NetworkNamespace {
   }
 }
 
-/** Addresses follow from the process, so that runs beside each other have different ones. */
+/** Addresses derive from the process id, so that concurrent runs do not collide. */
 function cable(number: number, kind: string, offset: number): Cable {
   const first = (process.pid * NAMESPACES_PER_PROCESS_MAX + number) * ADDRESSES_PER_NAMESPACE + offset
   const host = (place: number): string => `10.${64 + ((place >> 16) & 0x3f)}.${(place >> 8) & 0xff}.${place & 0xff}`

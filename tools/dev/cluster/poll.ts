@@ -1,13 +1,13 @@
-/** Waiting in tests: for a condition with a generous deadline, never for a guess of how long something takes. */
+/** Waits for conditions with generous deadlines, so that tests need no fixed sleeps. */
 import { AssertionError } from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 
 const INTERVAL_MS = 25
 
-/** Of one look, how much counts at most: while the whole machine stands still, nothing could have happened. */
+/** The most time counted between two checks. A longer gap means that the machine was paused. */
 const COUNTED_MS_MAX = 5_000
 
-/** A deadline that does not pass while the machine sleeps. */
+/** A deadline that excludes machine pauses. */
 export class Patience {
   #leftMs: number
   #lookedMs = performance.now()
@@ -24,12 +24,12 @@ export class Patience {
   }
 }
 
-/** Thrown by a probe that knows that waiting is for nothing. */
+/** Thrown by a probe to fail immediately. */
 export class Hopeless extends Error {}
 
 /**
- * Asks `probe` until it answers something other than undefined or false, and returns that. A probe that throws counts as "not yet"; when the
- * deadline passes, its last complaint is the reason of the failure.
+ * Calls `probe` until it returns a value other than undefined or false. Exceptions are retried, and the last one is
+ * reported at the deadline.
  */
 export async function poll<T>(
   what: string,
@@ -45,7 +45,6 @@ export async function poll<T>(
       last = answer
     } catch (error) {
       if (error instanceof Hopeless) throw error
-      // Not yet: a server that cannot be asked now may be there at the next look. The last reason is reported.
       last = error
     }
     if (patience.isOver()) {

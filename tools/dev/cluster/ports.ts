@@ -1,10 +1,10 @@
-/** Free ports for servers that a test stops and starts again on the same one. */
+/** Allocates ports that remain usable while a test restarts its server. */
 import { randomInt } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 
-/** Below what systems give to outgoing connections: those would take the port while its server is down. */
+/** Below the ephemeral range, where an outgoing connection could take the port while its server is down. */
 const FIRST = 20_000
 const LAST = 32_000
 
@@ -15,7 +15,7 @@ export async function freePort(): Promise<number> {
   }
 }
 
-/** The first of so many neighbouring ones; a demo takes three. */
+/** Returns the first of `count` consecutive free ports. */
 export async function freePorts(count = 3): Promise<number> {
   for (;;) {
     const first = randomInt(FIRST, LAST)
@@ -29,8 +29,8 @@ async function take(port: number): Promise<boolean> {
 }
 
 /**
- * Test processes run beside each other, and it may take seconds until a server listens where this one has found a free port. So it holds the UDP port of the same number, which nobody here uses, for as
- * long as it lives.
+ * Reserves the port against concurrent test processes by binding the UDP port of the same number until this process
+ * exits. A server may take seconds to bind the TCP port.
  */
 async function reserve(port: number): Promise<boolean> {
   const holder = createSocket('udp4')
@@ -52,7 +52,7 @@ async function isFree(port: number): Promise<boolean> {
     await once(probe, 'listening')
     return true
   } catch {
-    // In use, or reserved: another one will do.
+    // The port is in use or reserved.
     return false
   } finally {
     probe.close()

@@ -1,7 +1,6 @@
 /**
- * A cluster of real store processes over a real broker, as a user runs it, and the blows that tests and chaos deal it: kill -9, orderly stops,
- * pauses, restarts, wiped directories. Talks to the stores only over HTTP and reads only their logs and exit codes. It judges little: what
- * should hold is for its users to say.
+ * A cluster of real store processes and a broker, with operations to kill, stop, pause, restart and wipe stores. It
+ * observes them only through HTTP, logs and exit codes.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -27,11 +26,11 @@ export interface ClusterOptions {
   readonly expectedErrors?: readonly RegExp[]
   /** Where a store keeps its data; a folder of the cluster's own by default. */
   readonly directoryOf?: (store: string) => string | undefined
-  /** The command that runs a store with a configuration file, where that is not this build's. Asked at each start. */
+  /** Overrides the command that runs a store, for example with another release. Called at each start. */
   readonly commandOf?: (store: string, configFile: string) => string[] | undefined
-  /** How a store reaches the broker, where that is not the direct way. */
+  /** Overrides a store's broker URL, for example with a proxy. */
   readonly brokerUrlOf?: (store: string) => string
-  /** A network of its own, where a store has one. */
+  /** The store's network namespace, if any. */
   readonly networkOf?: (store: string) => NetworkNamespace | undefined
 }
 
@@ -42,7 +41,7 @@ export interface GatewayProcess {
   readonly file: string
 }
 
-/** What `/admin/shards` tells, as far as tests look at it. */
+/** The fields of `/admin/shards` that tests use. */
 export interface ShardView {
   readonly id: number
   readonly kind: 'placement' | 'data'
@@ -64,7 +63,7 @@ export class ProcessCluster {
   readonly #root: string
   readonly #addresses = new Map<string, string>()
   readonly #processes = new Map<string, ManagedProcess>()
-  /** Those that ended, for their output. */
+  /** Replaced processes, duplicates and gateways, kept for their output and for cleanup. */
   readonly #past: ManagedProcess[] = []
 
   /** `root` is an empty folder of its own, removed by `cleanUp`. See `ProcessCluster.create`. */
@@ -90,7 +89,7 @@ export class ProcessCluster {
     return cluster
   }
 
-  // Life of the stores.
+  // Store lifecycle
 
   async startAll(): Promise<void> {
     for (const id of this.ids) this.start(id)
@@ -99,18 +98,21 @@ export class ProcessCluster {
 
   /** Starts a store and does not wait for it. */
   start(id: string): ManagedProcess {
-    assert(this.#processes.get(id)?.isRunning !== true, `${id} runs already`)
+    assert(this.#processes.get(id)?.isRunning !== true, `${id} is already running`)
     return this.#spawn(id, id)
   }
 
-  /** Starts another process with the configuration of a store, over which `settings` (`FLOTILLA_*`) prevail. Nothing else knows of it. */
+  /** Starts a duplicate of a store. `settings` are `FLOTILLA_*` overrides. */
   startTwin(id: string, settings: Readonly<Record<string, string>> = {}): ManagedProcess {
     const child = new ManagedProcess(`a second ${id}`, this.#command(id), { ...STORE_ENVIRONMENT, ...settings })
     this.#past.push(child)
     return child
   }
 
-  /** Starts a gateway without a store, with the configuration of the first store but for `sections`. It is none of `ids`, and ends with the cluster. */
+  /**
+   * Starts a standalone gateway with the first store's configuration, overridden by `sections`. It stops with the
+   * cluster.
+   */
   async startGateway(name: string, sections: Readonly<Record<string, unknown>> = {}): Promise<GatewayProcess> {
     const { listen = `127.0.0.1:${await freePort()}` } = (sections.gateway ?? {}) as { readonly listen?: string }
     const { cluster, transport, observability } = this.#sections(this.ids[0] ?? '')
@@ -132,20 +134,19 @@ export class ProcessCluster {
 
   async #whenReady(name: string, address: string, child: ManagedProcess, deadlineMs: number): Promise<void> {
     await poll(`${name} is ready`, deadlineMs, async () => {
-      if (!child.isRunning) throw new Hopeless(`${name} ended instead of becoming ready`)
+      if (!child.isRunning) throw new Hopeless(`${name} exited before becoming ready`)
       const answer = await http(address, { method: 'GET', path: '/readyz', hangMs: 5_000 })
       if (answer.status !== 200) throw new Error(answer.body.toString('utf8').slice(0, 300))
       return true
     })
   }
 
-  /** kill -9: nothing is flushed, nobody is told. */
   async kill9(...ids: readonly string[]): Promise<void> {
     for (const id of ids) void this.process(id).kill()
     await Promise.all(ids.map((id) => this.process(id).exited))
   }
 
-  /** SIGTERM; resolves with how it ended and how long that took. */
+  /** Sends SIGTERM and resolves with the exit status and the shutdown time. */
   async stop(id: string): Promise<Exit & { readonly tookMs: number }> {
     const startedMs = performance.now()
     this.process(id).signal('SIGTERM')
@@ -177,7 +178,7 @@ export class ProcessCluster {
     return child
   }
 
-  /** Every process of a store that was ever started, those that run among them. */
+  /** All processes ever started, including running ones. */
   get past(): readonly ManagedProcess[] {
     return [...this.#past, ...this.#processes.values()]
   }
@@ -186,7 +187,7 @@ export class ProcessCluster {
     return this.ids.filter((id) => this.#processes.get(id)?.isRunning === true)
   }
 
-  // Questions.
+  // Queries
 
   address(id: string): string {
     const address = this.#addresses.get(id)
@@ -213,7 +214,7 @@ export class ProcessCluster {
     return (await this.shards(via)).filter((shard) => shard.kind === 'data')
   }
 
-  /** How many shards, group 1 among them, each running store leads; waits until every shard has a leader. */
+  /** Waits until every group has a leader, and counts the leaders per store, including the placement group's. */
   async leaders(via?: string): Promise<ReadonlyMap<string, number>> {
     return await poll('every shard has a leader', READY_MS, async () => {
       const counts = new Map<string, number>(this.running.map((id) => [id, 0]))
@@ -231,7 +232,7 @@ export class ProcessCluster {
     return first[0]
   }
 
-  /** The value of a metric of one store; a metric with labels is named with them. */
+  /** Reads a metric of one store. `name` includes any labels. */
   async metric(id: string, name: string): Promise<number> {
     const answer = await this.http(id, { method: 'GET', path: '/metrics' })
     const line = answer.body
@@ -242,7 +243,7 @@ export class ProcessCluster {
     return Number(line.slice(name.length + 1))
   }
 
-  /** What one store believes of its replica of a shard. */
+  /** The local Raft state of a store's replica. */
   async replica(id: string, shard: number): Promise<Record<string, unknown>> {
     const { replica } = (await this.json(id, `/debug/raft/${shard}`)) as { replica: Record<string, unknown> }
     return replica
@@ -254,7 +255,7 @@ export class ProcessCluster {
     return shards.flatMap(({ start = '' }) => Array.from({ length: count }, (_, number) => `${start}!${number}`))
   }
 
-  /** Where to send requests: the gateways of the stores that run. */
+  /** The gateway addresses of the running stores. */
   get addresses(): readonly string[] {
     return this.running.map((id) => this.address(id))
   }
@@ -266,7 +267,7 @@ export class ProcessCluster {
     return this.process(id).lines.filter((line) => line.includes(text))
   }
 
-  /** What stores said that healthy ones do not say, each with its store. `expected`: lines that were provoked. */
+  /** Error log lines, prefixed with their process, that match none of `expected`. */
   complaints(expected: readonly RegExp[] = this.#options.expectedErrors ?? []): readonly string[] {
     return this.past.flatMap((child) =>
       child.lines
@@ -277,7 +278,7 @@ export class ProcessCluster {
 
   assertQuiet(): void {
     const complaints = this.complaints()
-    assert.equal(complaints.length, 0, `stores complained:\n${complaints.slice(0, 10).join('\n')}`)
+    assert.equal(complaints.length, 0, `unexpected errors in the store logs:\n${complaints.slice(0, 10).join('\n')}`)
   }
 
   logs(): string {
@@ -346,9 +347,9 @@ export class ProcessCluster {
   }
 }
 
-/** A line that is no JSON was not written by the logger: it is Node's own warning or a crash. Level 50 is `error`. */
+/** Level 50 is `error`. A line that is not JSON is a Node warning or a crash. */
 function isComplaint(line: string): boolean {
-  // The command line's advice follows its error, which is judged itself.
+  // A CLI hint follows an error line, which is checked separately.
   if (line.trim() === '' || line.startsWith('  try: ')) return false
   try {
     const { level } = JSON.parse(line) as { level?: unknown }

@@ -1,13 +1,13 @@
 /**
- * What tests on real processes and chaos start: the built program where the build is younger than the sources, as `npm test` makes it, and the sources
- * otherwise, so that a test never runs yesterday's program by accident.
+ * Commands for process tests. They run the build if it is newer than the sources, and otherwise the sources, so that a
+ * test never uses a stale build.
  */
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const HERE = path.dirname(fileURLToPath(import.meta.url))
-/** This very file may be part of the build: then there are no sources to run. */
+/** Compiled tests always run the build. */
 const IS_BUILT = import.meta.url.endsWith('.js')
 const ROOT = path.resolve(HERE, IS_BUILT ? '../../../..' : '../../..')
 /** FLOTILLA_TEST_PROGRAM names another build to test, such as that of an installed package. */

@@ -26,7 +26,7 @@ try {
   process.once('SIGTERM', stop)
   process.once('SIGINT', stop)
 } catch (error) {
-  // Whatever keeps a store from starting is told in one sentence, as the command line does.
+  // Print start-up errors on one line, like the CLI.
   process.stderr.write(`flotilla: ${error instanceof Error ? error.message : String(error)}\n`)
   process.exit(1)
 }

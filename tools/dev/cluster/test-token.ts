@@ -1,4 +1,4 @@
-/** The token by which tests prove themselves to a store that listens where others could reach it; on a loopback address nobody asks. */
+/** The admin token for test stores that listen on a non-loopback address, which requires authentication. */
 import { createHash } from 'node:crypto'
 
 const TOKEN = 'flotilla_of-these-tests-and-of-nobody-else'
@@ -8,7 +8,7 @@ export const TEST_TOKENS = [
   { name: 'tests', hash: `sha256:${createHash('sha256').update(TOKEN).digest('hex')}`, role: 'admin' },
 ] as const
 
-/** What requests to this address carry. */
+/** The authorization header for this address, if needed. */
 export function credentials(address: string): Readonly<Record<string, string>> {
   return address.startsWith('127.') ? {} : { Authorization: `Bearer ${TOKEN}` }
 }

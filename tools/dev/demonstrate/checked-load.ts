@@ -1,7 +1,6 @@
 /**
- * Clients that go on whatever is shown: reads and writes of a few keys through the native client, one operation at a time each, every answer noted for the
- * linearizability checker and for the quantiles. An operation that fails although the client retries what may be retried is counted: most
- * demonstrations claim that there is none.
+ * The background workload of a demonstration. It records a history, latencies, and the operations that failed despite
+ * the client's retries.
  */
 
 import { randomInt } from 'node:crypto'
@@ -16,9 +15,9 @@ type Client = Awaited<ReturnType<typeof connect>>
 
 export interface LoadOptions {
   readonly clients: number
-  /** Between two operations of one client. */
+  /** The pause between a client's operations. */
   readonly thinkMs: number
-  /** In 100. */
+  /** The percentage of writes. */
   readonly writes: number
 }
 
@@ -26,7 +25,6 @@ const TIMEOUT_MS = 8_000
 
 export class CheckedLoad {
   readonly latencies = new Latencies()
-  /** What failed, in words. */
   readonly failures: string[] = []
   readonly #client: Client
   readonly #options: LoadOptions
@@ -48,17 +46,17 @@ export class CheckedLoad {
     return this
   }
 
-  /** The keys from now on. */
+  /** Replaces the key set. */
   aim(keys: readonly string[]): void {
     this.#keys = keys
   }
 
-  /** Between two operations of one client from now on; what it was at first, when absent. */
+  /** Sets the pause between operations; by default, back to its initial value. */
   pace(thinkMs = this.#options.thinkMs): void {
     this.#thinkMs = thinkMs
   }
 
-  /** Ends the clients. Answers what the checker says of everything they saw, in words. */
+  /** Stops the clients and checks the history. */
   async judge(): Promise<{ readonly ok: boolean; readonly text: string }> {
     this.#stopped = true
     await Promise.all(this.#running)

@@ -1,4 +1,4 @@
-/** Fills a range with values of mixed sizes, in batches, several at a time; and empties it again. */
+/** Bulk-loads, verifies and deletes values of mixed sizes. */
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import { delay } from '../cluster/poll.ts'
 import { megabytes, type Stage } from './stage.ts'
@@ -10,7 +10,7 @@ const BATCH_OPS_MAX = 500
 const WRITERS = 4
 const READ_KEYS = 100
 const TIMEOUT_MS = 60_000
-/** What was refused is sent again so often, with a pause in between: five minutes are more than any moment without a leader. */
+/** Retries for five minutes, far longer than any election. */
 const ATTEMPTS_MAX = 300
 const PAUSE_MS = 1_000
 
@@ -24,7 +24,7 @@ export function fillingKey(number: number): string {
   return `fill/${spread.toString(16).padStart(8, '0')}`
 }
 
-/** Writes until `bytes` are there. Answers how many keys that were. What fails is a failure of the demonstration. */
+/** Writes `bytes` of data and returns the next key number. Errors fail the demonstration. */
 export async function fill(stage: Stage, bytes: number, first = 0): Promise<number> {
   let written = 0
   let number = first
@@ -47,7 +47,7 @@ export async function fill(stage: Stage, bytes: number, first = 0): Promise<numb
   return number
 }
 
-/** Reads one in `every` of the filling of numbers below `last` that `isThere`, and claims that each is what was written. */
+/** Verifies one in `every` of the keys below `last` for which `isThere` holds. */
 export async function verify(stage: Stage, last: number, every: number, isThere = (_: number) => true): Promise<void> {
   const numbers: number[] = []
   for (let number = 0; number < last; number += every) if (isThere(number)) numbers.push(number)
@@ -64,11 +64,11 @@ export async function verify(stage: Stage, last: number, every: number, isThere 
   }
   stage.claim(
     wrong.length === 0,
-    `${numbers.length} keys of the filling read: ${wrong.length} not as written ${wrong.slice(0, 3).join(' ')}`,
+    `verified ${numbers.length} bulk keys: ${wrong.length} differ ${wrong.slice(0, 3).join(' ')}`,
   )
 }
 
-/** Deletes all filling of numbers below `last` but one in `keepOneIn`. */
+/** Deletes the keys below `last`, except one in `keepOneIn`. */
 export async function empty(stage: Stage, last: number, keepOneIn: number): Promise<void> {
   for (let from = 0; from < last; from += BATCH_OPS_MAX) {
     const operations: Operation[] = []
@@ -79,8 +79,8 @@ export async function empty(stage: Stage, last: number, keepOneIn: number): Prom
 }
 
 /**
- * Does all of it, once or more often: each operation leaves the same behind however often it is done. That a store has more to do than it can is no
- * failure of a client that fills it as fast as it can; everything else is.
+ * Applies idempotent operations with retries. Backpressure (OVERLOADED) is expected; any other error fails the
+ * demonstration.
  */
 async function apply(stage: Stage, operations: readonly Operation[]): Promise<void> {
   let rest = operations
@@ -91,9 +91,9 @@ async function apply(stage: Stage, operations: readonly Operation[]): Promise<vo
     if (first.error.code !== 'OVERLOADED')
       stage.claim(
         false,
-        `${failed.length} operations of the filling failed: ${first.error.code} ${first.error.message}`,
+        `${failed.length} bulk operations failed: ${first.error.code} ${first.error.message}`,
       )
-    if (attempt === ATTEMPTS_MAX) throw new Error(`the filling does not go on: ${first.error.message}`)
+    if (attempt === ATTEMPTS_MAX) throw new Error(`the bulk load made no progress: ${first.error.message}`)
     rest = failed.map(({ operation }) => operation)
     await delay(PAUSE_MS)
   }
@@ -118,7 +118,7 @@ async function refused(stage: Stage, operations: readonly Operation[]): Promise<
   }
 }
 
-/** Bytes that do not compress well, made fast. */
+/** Cheap, incompressible bytes. */
 function noise(size: number, seed: number): Uint8Array {
   const bytes = new Uint8Array(size)
   let state = (seed + 1) >>> 0

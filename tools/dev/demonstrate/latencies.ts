@@ -1,4 +1,4 @@
-/** How long operations took, phase by phase: quantiles of everything between two moments. Keeps every number, since a demonstration lasts minutes. */
+/** Latency quantiles per phase. All samples are kept, because a demonstration lasts only minutes. */
 export interface Quantiles {
   readonly count: number
   readonly p50Ms: number
@@ -13,7 +13,7 @@ export class Latencies {
     this.#samples.push(tookMs)
   }
 
-  /** Of all since this was asked last. */
+  /** Returns the quantiles since the last call. */
   take(): Quantiles {
     const sorted = this.#samples.sort((a, b) => a - b)
     this.#samples = []

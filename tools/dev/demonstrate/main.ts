@@ -1,6 +1,6 @@
 /**
- * `npm run demonstrate -- [scene...]`: shows on real processes, under load whose every answer is checked, what an elastic cluster is to do, and states the figures.
- * The exit code is 1 when something did not hold, 2 for bad flags.
+ * `npm run demonstrate -- [scenario...]`: measures scaling and failover on real processes under a checked workload.
+ * Exits with 1 if a check fails and 2 for invalid flags.
  */
 import { cpus } from 'node:os'
 import { Command, CommanderError } from 'commander'
@@ -25,10 +25,10 @@ interface Flags {
 
 const program = new Command()
   .name('npm run demonstrate --')
-  .description('Shows on real processes under checked load what an elastic cluster does, and states the figures.')
+  .description('Measures scaling and failover on real processes under a checked workload.')
   .argument('[scenes...]', `some of ${SCENES.map(({ name }) => name).join(', ')} (default: all)`)
   .option('--megabytes <number>', 'how much data a cluster grows to, 16 to 4096', '256')
-  .option('--still <seconds>', 'for how long nothing may happen after a cluster has come to rest', '300')
+  .option('--still <seconds>', 'how long a balanced cluster must run no operators', '300')
   .option('--clients <number>', '1 to 64', '8')
   .option('--broker <kind>', 'nats (nats-server) or embedded; the former where it is installed')
   .exitOverride()
@@ -36,7 +36,7 @@ const program = new Command()
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
 const note = (line: string): void => void process.stderr.write(`  (${line})\n`)
 
-// A reader that has seen enough is no reason to crash and leave the cluster's directories behind.
+// A closed pipe must not prevent cleanup.
 process.stdout.on('error', () => {})
 
 try {
@@ -66,7 +66,7 @@ async function main(names: readonly string[], flags: Flags): Promise<number> {
     const failures = await Stage.play(stage, (running) => scene.play(running, settings))
     failed += failures.length
     print(
-      `- ${failures.length === 0 ? 'all of it held' : `${failures.length} claims failed`}, after ${seconds(performance.now() - startedMs)}`,
+      `- ${failures.length === 0 ? 'all checks passed' : `${failures.length} checks failed`}, after ${seconds(performance.now() - startedMs)}`,
     )
   }
   return failed === 0 ? 0 : 1
@@ -80,12 +80,12 @@ function sceneOf(name: string): Scene {
 function brokerOf(kind: string | undefined): SceneSettings['broker'] {
   if (kind === undefined) return findNatsServer() === undefined ? 'embedded' : 'nats-server'
   if (kind === 'nats') return 'nats-server'
-  return kind === 'embedded' ? kind : program.error('--broker is nats or embedded')
+  return kind === 'embedded' ? kind : program.error('--broker must be nats or embedded')
 }
 
 function whole(name: string, text: string, least: number, most: number): number {
   const value = Number(text)
   if (!Number.isInteger(value) || value < least || value > most)
-    program.error(`--${name} ${text} is no whole number from ${least} to ${most}`)
+    program.error(`--${name} must be an integer from ${least} to ${most}, but is ${text}`)
   return value
 }

@@ -1,25 +1,25 @@
 import type { BrokerKind } from '../cluster/broker-process.ts'
 import type { Stage, StageOptions } from './stage.ts'
 
-/** A demonstration: what cluster it wants, and what it shows there. */
+/** A demonstration scenario and its settings. */
 export interface SceneSettings {
   readonly broker: BrokerKind
-  /** Of data that a cluster grows to. */
+  /** The final data size. */
   readonly megabytes: number
-  /** For how long nothing may happen once a cluster has come to rest. */
+  /** How long a balanced cluster must run no operators. */
   readonly stillSeconds: number
   readonly clients: number
 }
 
 export interface Scene {
   readonly name: string
-  /** One sentence: what is shown. */
+  /** A one-line description. */
   readonly shows: string
   readonly stage: (settings: SceneSettings) => Pick<StageOptions, 'stores' | 'shards' | 'placement'>
   readonly play: (stage: Stage, settings: SceneSettings) => Promise<void>
 }
 
-/** Keys that the checked load uses, spread over those that fill the shards. */
+/** Keys for the checked workload, spread over the bulk key range. */
 export function checkedKeys(count: number): string[] {
   return Array.from(
     { length: count },
@@ -30,5 +30,5 @@ export function checkedKeys(count: number): string[] {
   )
 }
 
-/** As gentle as foreground load on a shared machine should be. */
+/** A light load, because clients and stores share the machine. */
 export const LOAD = { thinkMs: 10, writes: 40 } as const

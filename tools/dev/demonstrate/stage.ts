@@ -1,7 +1,4 @@
-/**
- * The cluster of a demonstration: real stores over a real broker, a client of each kind, and questions to the placement driver. What is shown, and
- * what it must look like, is in the scenes.
- */
+/** The environment of a demonstration: real stores, a broker, a client and helpers for the admin API. */
 import { connect } from '../../../src/server/index.ts'
 import type { BrokerKind } from '../cluster/broker-process.ts'
 import { delay, Hopeless, Patience, poll } from '../cluster/poll.ts'
@@ -31,12 +28,12 @@ interface StoreView {
 
 export interface StageOptions {
   readonly broker: BrokerKind
-  /** Those that found the cluster are the first three; others are started by the scene. */
+  /** The first three bootstrap the cluster. The scenario starts the others. */
   readonly stores: number
   readonly shards: number
   readonly placement: Readonly<Record<string, unknown>>
   readonly print: (line: string) => void
-  /** What goes on meanwhile, for people who wait; it is no part of the report. */
+  /** Prints progress that is not part of the report. */
   readonly note: (line: string) => void
 }
 
@@ -47,7 +44,7 @@ interface Start {
 }
 
 const OPERATOR_MS_MAX = 1_800_000
-/** A store answers, and its map is as new as what was asked of it, well within this. */
+/** Generous limit for a store to respond with a current shard map. */
 const ANSWER_MS_MAX = 120_000
 const NOTE_INTERVAL_MS = 15_000
 
@@ -72,7 +69,7 @@ export class Stage {
     this.#note = note
   }
 
-  /** Starts the founders, plays the scene, and cleans up whatever happens. Answers what failed. */
+  /** Starts the cluster, runs the scenario and always cleans up. Returns the failures. */
   static async play(options: StageOptions, scene: (stage: Stage) => Promise<void>): Promise<readonly string[]> {
     const id = `demonstration-${process.pid}`
     const bootstrap = { stores: ['s1', 's2', 's3'], replicas: 3, shards: options.shards }
@@ -105,7 +102,7 @@ export class Stage {
     this.#print(`- ${text}`)
   }
 
-  /** Tells now and then what is waited for. */
+  /** Prints rate-limited progress. */
   waitingFor(what: () => string): void {
     const nowMs = performance.now()
     if (nowMs - this.#notedMs < NOTE_INTERVAL_MS) return
@@ -113,7 +110,7 @@ export class Stage {
     this.#note(`${seconds(nowMs - this.#startedMs)}: ${what()}`)
   }
 
-  /** States something that has to hold. */
+  /** Prints a result, and records a failure unless `holds`. */
   claim(holds: boolean, text: string): void {
     this.#print(`- ${holds ? '' : 'FAILED: '}${text}`)
     if (!holds) this.failures.push(text)
@@ -125,7 +122,7 @@ export class Stage {
     return load.start()
   }
 
-  /** Asks until there is an answer: for a moment after something was killed there may be none. */
+  /** Sends an admin request, retrying through brief outages. */
   admin<Document>(path: string, method = 'GET', body = ''): Promise<Document> {
     return poll(`${method} /admin/${path}`, ANSWER_MS_MAX, async () => {
       const [via = 's1'] = this.cluster.running
@@ -137,8 +134,8 @@ export class Stage {
   }
 
   /**
-   * Starts an operator, once no other one is in its way. `what` is asked for each attempt: the map of the store that is asked may be a heartbeat old, so
-   * that even what makes no sense may do so a moment later.
+   * Starts an operator, retrying on conflicts. `what` is evaluated per attempt. Other rejections are retried too,
+   * because the store's map may be a heartbeat behind.
    */
   begin(what: () => Start | Promise<Start>): Promise<OperatorView> {
     const patience = new Patience(ANSWER_MS_MAX)
@@ -183,7 +180,7 @@ export class Stage {
     })
   }
 
-  /** Waits until no operator has run for `restMs`. Answers how long it was until the last one ended. */
+  /** Waits until no operator has run for `restMs`. Returns the time until the last one finished. */
   async settled(restMs: number, limitMs: number): Promise<number> {
     const startedMs = performance.now()
     let busyMs = startedMs
@@ -202,7 +199,7 @@ export class Stage {
     return busyMs - startedMs
   }
 
-  /** Waits until an operator has begun that was not `known`. */
+  /** Waits for an operator that is not in `known`. */
   async stirred(known: readonly OperatorView[], limitMs: number): Promise<void> {
     const ids = new Set(known.map(({ id }) => id))
     await poll('an operator begins', limitMs, async () => (await this.operators()).some(({ id }) => !ids.has(id)))

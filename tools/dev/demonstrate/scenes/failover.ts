@@ -1,4 +1,4 @@
-/** Stores are killed one after the other: how long it takes until every shard takes writes again, and whether anybody elects when nobody was killed. */
+/** Measures the write outage after killing a store, and checks that a healthy cluster holds no elections. */
 import { delay } from '../../cluster/poll.ts'
 import { quantilesText } from '../latencies.ts'
 import { checkedKeys, LOAD, type Scene } from '../scene.ts'
@@ -15,7 +15,7 @@ const WORST_MS = 1_000
 
 export const failover: Scene = {
   name: 'failover',
-  shows: 'how long shards take no writes when a store dies, ten times, and that no election happens otherwise',
+  shows: 'the write outage over ten store crashes, and the absence of elections without faults',
   stage: () => ({ stores: 3, shards: SHARDS, placement: { split: { bytes: '4GiB', opsPerSecond: 1_000_000 } } }),
   async play(stage, { clients }) {
     const load = stage.load(checkedKeys(32), { ...LOAD, clients })
@@ -24,13 +24,13 @@ export const failover: Scene = {
     load.latencies.take()
     await delay(CALM_MS)
     const begun = (await elections(stage)) - before
-    stage.claim(begun === 0, `${begun} elections in ${seconds(CALM_MS)} under load while every store lived`)
+    stage.claim(begun === 0, `${begun} elections in ${seconds(CALM_MS)} under load without faults`)
     stage.say(`meanwhile: ${quantilesText(load.latencies.take())}`)
     const outages: number[] = []
     for (let kill = 0; kill < KILLS; kill++) {
-      // Asked before: the store that is killed may be the placement driver.
+      // Query first, because the killed store may lead the placement group.
       const shards = await stage.dataShards()
-      // The death of a store that leads nothing would stop no write.
+      // Killing a store without leaders would cause no outage.
       const leading = [...new Set(shards.flatMap(({ leader }) => leader ?? []))].sort()
       const store = leading[kill % leading.length] ?? 's1'
       const keys = shards.map(({ start = '' }) => (start === '' ? '!' : start))
@@ -51,7 +51,7 @@ export const failover: Scene = {
   },
 }
 
-/** Milliseconds until a write that was begun after this call has ended well for each key, at the gateway of a store that lives. */
+/** Milliseconds until a write started after this call has succeeded for every key. */
 async function untilWritable(stage: Stage, keys: readonly string[]): Promise<number> {
   const startedMs = performance.now()
   const waits = keys.map(async (key) => {
@@ -63,7 +63,7 @@ async function untilWritable(stage: Stage, keys: readonly string[]): Promise<num
         const { status } = await stage.cluster.http(via, { method: 'PUT', path, body: `${startedMs}` })
         if (status < 300) isWritten = true
       } catch {
-        // Another one is on its way already.
+        // The loop below keeps retrying.
       }
     }
     while (!isWritten && performance.now() - startedMs < GIVE_UP_MS) {

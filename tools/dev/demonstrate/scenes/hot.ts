@@ -1,4 +1,4 @@
-/** A hot range is cut where its requests divide and its halves go to different stores; a single hot key cannot be, and that is told. */
+/** Load-based splitting spreads a hot range over stores, and a single hot key is reported as unsplittable. */
 import { delay, poll } from '../../cluster/poll.ts'
 import { quantilesText } from '../latencies.ts'
 import type { Scene } from '../scene.ts'
@@ -16,7 +16,7 @@ interface Explanation {
   readonly decisions: readonly {
     readonly action: string | null
     readonly reason: string
-    /** Only the refusal to cut a shard with one hot key has this figure. */
+    /** Present only if a split was rejected because of a single hot key. */
     readonly numbers: { readonly hottestKeyShare?: number }
   }[]
 }
@@ -34,7 +34,7 @@ export const hot: Scene = {
       const leaders = (await stage.cluster.dataShards()).map(({ leader }) => leader)
       return !leaders.includes(null) && new Set(leaders).size >= 2
     }
-    await poll('the hot range is cut and spread', WAIT_MS, isSpread)
+    await poll('the hot range is split and spread', WAIT_MS, isSpread)
     const splits = (await stage.operators()).filter(({ kind }) => kind === 'split')
     const shards = await stage.cluster.dataShards()
     stage.say(`${seconds(performance.now() - startedMs)} after the load began: ${splits.at(-1)?.reason}`)
@@ -42,10 +42,10 @@ export const hot: Scene = {
       shards.every(({ start = '' }) => start === '' || start.startsWith('hot')),
       `cut at ${shards.map(({ start, leader }) => `${start === '' ? 'the beginning' : start} (led by ${leader})`).join(', ')}`,
     )
-    stage.say(`all the while: ${quantilesText(load.latencies.take())}`)
+    stage.say(`latency: ${quantilesText(load.latencies.take())}`)
     load.aim(['hot/63'])
-    // The shard is looked up each time: it may be cut once more by samples from before.
-    const { key, shard, reason } = await poll('the hot key is known, and why it is not cut', WAIT_MS, async () => {
+    // Look up the shard each time, because older samples may trigger another split.
+    const { key, shard, reason } = await poll('the hot key is reported as unsplittable', WAIT_MS, async () => {
       const { keys } = await stage.admin<Hot>('hot')
       const found = keys.find((each) => each.key === 'hot/63' && each.readsPerSecond > SPLIT_OPS / 2)
       if (found === undefined) return undefined

@@ -1,6 +1,6 @@
 /**
- * The placement driver's leader dies in each step of a move, in a split and in a merge, and the broker is restarted in the middle of a move: the operator goes
- * on. The store that a replica moves to dies for good: the operator ends early and leaves nothing behind.
+ * Operators resume after the placement leader is killed in any step of a move, split or merge, and after a broker
+ * restart. If the target of a move dies, the operator fails early and rolls back.
  */
 import { poll } from '../../cluster/poll.ts'
 import type { CheckedLoad } from '../checked-load.ts'
@@ -11,14 +11,14 @@ import { type OperatorView, type Stage, seconds } from '../stage.ts'
 
 const STEPS = 5
 const WAIT_MS = 120_000
-/** Fifteen seconds of silence, and what noticing it takes on a busy machine. */
+/** The 15-second timeout, plus a margin for a busy machine. */
 const TARGET_LOST_MS_MAX = 30_000
 const FILLED_BYTES = 48 * 1024 * 1024
 
 export const interruptions: Scene = {
   name: 'interruptions',
   shows:
-    'operators go on when the placement driver’s leader is killed in any of their steps, and when the broker is restarted; a dead target ends them',
+    'operators survive placement leader crashes and a broker restart, and fail if their target dies',
   stage: () => ({ stores: 4, shards: 1, placement: { split: { bytes: '4GiB', opsPerSecond: 1_000_000 } } }),
   async play(stage, { clients }) {
     const load = stage.load(checkedKeys(32), { ...LOAD, clients })
@@ -33,18 +33,18 @@ export const interruptions: Scene = {
     await killDriverIn(stage, 0, () => change(stage, 'merge', '{}'))
     await stage.operate(`shards/${await firstShard(stage)}/split`, '{"policy":"size"}')
     await killDriverIn(stage, 1, () => change(stage, 'merge', '{}'))
-    stage.say(`all the while: ${quantilesText(load.latencies.take())}`)
+    stage.say(`latency: ${quantilesText(load.latencies.take())}`)
     tellFailures(stage, load, 'eight kills of a driver')
     await restartBroker(stage)
     stage.say(`around the restart of the broker: ${quantilesText(load.latencies.take())}`)
-    tellFailures(stage, load, 'a broker that was gone')
+    tellFailures(stage, load, 'the broker outage')
     await killTarget(stage)
     stage.say(`around the loss of a target: ${quantilesText(load.latencies.take())}`)
     tellFailures(stage, load, 'the kill of a target')
   },
 }
 
-/** What a client cannot hide: writes that were under way where something was killed, whose outcome nobody knows. */
+/** Reports failed operations. Writes in flight during a crash have an unknown outcome, which the client cannot hide. */
 function tellFailures(stage: Stage, load: CheckedLoad, around: string): void {
   const reasons = new Map<string, number>()
   for (const failure of load.failures.splice(0)) {
@@ -57,7 +57,7 @@ function tellFailures(stage: Stage, load: CheckedLoad, around: string): void {
 
 interface Begun {
   readonly operator: OperatorView
-  /** In a few words. */
+  /** A short description. */
   readonly text: string
 }
 
@@ -71,7 +71,7 @@ async function change(stage: Stage, what: string, body: string): Promise<Begun> 
   return { operator, text: `${what} of shard ${operator.shard}` }
 }
 
-/** A move of the only data shard to the store that has no replica of it, from a follower that does not drive. */
+/** Moves the data shard from a follower that is not the placement leader to the store without a replica. */
 async function move(stage: Stage): Promise<Begun & { readonly to: string }> {
   let from = ''
   let to = ''
@@ -93,7 +93,7 @@ async function killDriverIn(stage: Stage, step: number, begin: () => Promise<Beg
     const now = await stage.admin<OperatorView>(`operators/${operator.id}`)
     return now.state !== 'running' || now.steps.slice(0, step).every(({ state }) => state === 'done') ? now : undefined
   })
-  const doing = shown.steps.find(({ state }) => state === 'running')?.what ?? 'nothing any more'
+  const doing = shown.steps.find(({ state }) => state === 'running')?.what ?? 'no step'
   const driver = (await stage.shards()).find(({ kind }) => kind === 'placement')?.leader ?? 's1'
   const startedMs = performance.now()
   await stage.cluster.kill9(driver)
@@ -107,7 +107,7 @@ async function killDriverIn(stage: Stage, step: number, begin: () => Promise<Beg
   const tookMs = performance.now() - startedMs
   stage.claim(
     ended.state === 'finished',
-    `${driver} drove and was killed in "${doing}" (${text}): ${endText(ended)} ${seconds(tookMs)} later`,
+    `placement leader ${driver} was killed in "${doing}" (${text}): ${endText(ended)} ${seconds(tookMs)} later`,
   )
   await stage.cluster.leaders()
 }
@@ -128,7 +128,7 @@ async function restartBroker(stage: Stage): Promise<void> {
   )
 }
 
-/** The store that a replica moves to is lost. Nobody waits for it any longer than for a restart. */
+/** Kills the target of a move. The operator must wait no longer than a restart would take. */
 async function killTarget(stage: Stage): Promise<void> {
   await stage.cluster.leaders()
   const { operator, to } = await move(stage)

@@ -1,4 +1,6 @@
-/** The life of a cluster: it grows from one shard, stores join, leave and are lost, the data shrinks and grows again. */
+/**
+ * A cluster's lifecycle: growth from one shard, stores joining, leaving and failing, then shrinking and growing again.
+ */
 import { delay, poll } from '../../cluster/poll.ts'
 import type { CheckedLoad } from '../checked-load.ts'
 import { empty, fill, verify } from '../filling.ts'
@@ -6,14 +8,14 @@ import { quantilesText } from '../latencies.ts'
 import { checkedKeys, LOAD, type Scene, type SceneSettings } from '../scene.ts'
 import { megabytes, type Stage, seconds } from '../stage.ts'
 
-/** A cluster of 1 GB has about eleven shards with the default of 96 MiB; smaller ones are cut likewise. */
+/** The number of shards for 1 GB at the default split size of 96 MiB. Smaller runs scale the split size to match. */
 const SHARDS_ABOUT = 11
 const SETTLE_MS_MAX = 900_000
-/** Longer than a shard that was cut rests before it is cut again. */
+/** Longer than the cooldown between splits. */
 const QUIET_MS = 20_000
-/** Of the filling, read back after a loss: a part that still says what all of it would. */
+/** The sampling rate for verifying bulk data after a failure. */
 const READ_ONE_IN = 7
-/** A shard that balance has moved rests for a minute; only then its next replica may follow. */
+/** Longer than the one-minute cooldown between moves of a shard. */
 const BALANCED_MS = 80_000
 const DOWN_AFTER_SECONDS = 20
 const MERGE_AFTER_SECONDS = 2
@@ -55,7 +57,7 @@ async function grow(stage: Stage, load: CheckedLoad, settings: SceneSettings): P
   const shards = await stage.dataShards()
   const splits = (await stage.operators()).filter(({ kind, state }) => kind === 'split' && state === 'finished')
   stage.say(`${settings.megabytes} MiB in ${keys} keys of 100 B to 64 KB written in ${seconds(filledMs)}`)
-  stage.claim(shards.length > 3, `one shard has become ${shards.length}, by ${splits.length} splits of its own`)
+  stage.claim(shards.length > 3, `${splits.length} automatic splits produced ${shards.length} shards`)
   stage.say(`during the splits: ${quantilesText(load.latencies.take())}`)
   noFailures(stage, load, 'while it grew')
   return keys
@@ -82,11 +84,11 @@ async function spread(stage: Stage, load: CheckedLoad, { stillSeconds }: SceneSe
   }
   stage.say(`during the moves: ${quantilesText(load.latencies.take())}`)
   const before = (await stage.operators()).map(({ id }) => id)
-  // That it was still for so long already is how its rest was recognized.
+  // `settled` has already observed BALANCED_MS without operators.
   const untilMs = performance.now() + Math.max(10_000, stillSeconds * 1_000 - BALANCED_MS)
   while (performance.now() < untilMs) {
     await delay(1_000)
-    stage.waitingFor(() => `still for another ${seconds(untilMs - performance.now())}`)
+    stage.waitingFor(() => `observing for another ${seconds(untilMs - performance.now())}`)
   }
   const stillMs = performance.now() - untilMs + Math.max(10_000 + BALANCED_MS, stillSeconds * 1_000)
   const after = (await stage.operators()).filter(({ id }) => !before.includes(id))
@@ -120,7 +122,7 @@ async function lose(stage: Stage, load: CheckedLoad, keys: number): Promise<void
   })
   const tookMs = performance.now() - startedMs
   stage.say(
-    `s5 was killed for good: all its replicas stood elsewhere ${seconds(tookMs)} later, of which ${DOWN_AFTER_SECONDS} s are placement.downAfter`,
+    `s5 was killed: its replicas were replaced after ${seconds(tookMs)}, including ${DOWN_AFTER_SECONDS} s of placement.downAfter`,
   )
   await verify(stage, keys, READ_ONE_IN)
   stage.say(`while it was missing: ${quantilesText(load.latencies.take())}`)
@@ -130,7 +132,7 @@ async function lose(stage: Stage, load: CheckedLoad, keys: number): Promise<void
   await stage.cluster.waitReady('s5')
   await stage.settled(QUIET_MS, SETTLE_MS_MAX)
   const back = (await stage.stores()).find(({ id }) => id === 's5')
-  stage.say(`s5 came back with its old data: it threw its old replicas away and was given ${back?.replicas} new ones`)
+  stage.say(`s5 restarted, discarded its old replicas and received ${back?.replicas} new ones`)
   noFailures(stage, load, 'while it came back')
 }
 
@@ -140,10 +142,10 @@ async function shrink(stage: Stage, load: CheckedLoad, keys: number, settings: S
   const deletingMs = performance.now()
   await empty(stage, keys, 100)
   stage.say(`99 of 100 keys deleted in ${seconds(performance.now() - deletingMs)}`)
-  // Shards that are busy are not merged, and a quick machine makes all of them busy.
+  // Reduce the load, because busy shards are not merged.
   load.pace(CALM_THINK_MS)
   load.latencies.take()
-  // An hour by default, which nobody wants to watch.
+  // The default is an hour.
   await configureMergeAfterSplit(stage, `${MERGE_AFTER_SECONDS}s`)
   const startedMs = performance.now()
   await stage.stirred(earlier, SETTLE_MS_MAX)

@@ -1,4 +1,4 @@
-/** A large shard moves to another store: what the stores' event loops and the clients notice of it. */
+/** Measures event-loop delay and client latency while a large shard moves. */
 import { delay } from '../../cluster/poll.ts'
 import { fill } from '../filling.ts'
 import { quantilesText } from '../latencies.ts'
@@ -21,7 +21,7 @@ export const smooth: Scene = {
     stage.cluster.start('s4')
     await stage.cluster.waitReady('s4')
     const load = stage.load(checkedKeys(32), { ...LOAD, clients })
-    // What filling has left to flush and compact is over by then.
+    // Wait for the flushes and compactions of the bulk load.
     await delay(CALM_MS)
     load.latencies.take()
     const before = await measured(stage, delay(CALM_MS))
@@ -53,7 +53,7 @@ export const smooth: Scene = {
   },
 }
 
-/** The metric is the time between two looks of a timer, so an idle loop shows its interval. */
+/** The metric includes its sampling interval, which is subtracted. */
 const LOOK_INTERVAL_MS = 10
 
 interface LoopDelay {
@@ -65,7 +65,7 @@ function delayText(delays: LoopDelay | undefined): string {
   return delays === undefined ? 'unknown' : `${delays.p99Ms.toFixed(0)} ms (longest ${delays.maxMs.toFixed(0)} ms)`
 }
 
-/** The worst second of every store's event loop until `work` is done. Each look begins a new measurement in the store. */
+/** The worst one-second event-loop delay of each store until `work` settles. */
 async function measured(stage: Stage, work: Promise<unknown>): Promise<ReadonlyMap<string, LoopDelay>> {
   const worst = new Map<string, LoopDelay>()
   let isOver = false
@@ -87,7 +87,7 @@ async function measured(stage: Stage, work: Promise<unknown>): Promise<ReadonlyM
 async function look(stage: Stage): Promise<ReadonlyMap<string, LoopDelay>> {
   const delays = await Promise.all(
     stage.cluster.running.map(async (id): Promise<readonly [string, LoopDelay]> => {
-      // One page for both: each page begins a new measurement.
+      // Read both values from one scrape, because each scrape resets the histogram.
       const page = (await stage.cluster.http(id, { method: 'GET', path: '/metrics' })).body.toString('utf8')
       const milliseconds = (name: string): number =>
         Math.max(0, 1_000 * Number(new RegExp(`^${name} (\\S+)`, 'm').exec(page)?.[1]) - LOOK_INTERVAL_MS)
