@@ -6,7 +6,6 @@
 import { randomInt } from 'node:crypto'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import type { Action, Operation, Outcome } from '../../../src/testing/index.ts'
-import { RegisterClient } from '../../../src/testing/register-client/index.ts'
 import { CliError, EXIT, type HttpClient, keyPath, parseAnswer, percentEncode, type Session } from '../../cli/index.ts'
 import { clusterMembers } from '../../cli/members.ts'
 import { pause, withRetries } from '../../cli/retry.ts'
@@ -31,6 +30,7 @@ export async function checkLinearizable(
 ): Promise<readonly Finding[]> {
   // Imported lazily to keep other commands fast.
   const { checkHistory } = await import('../../../src/testing/check/index.ts')
+  const { RegisterClient } = await import('../../../src/testing/register-client/index.ts')
   const { clock } = session.context
   const members = await clusterMembers(session)
   // A random prefix isolates concurrent checks.
