@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { json } from '../../tools/dev/cluster/http.ts'
 import { ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
-import { Hopeless, poll } from '../../tools/dev/cluster/poll.ts'
+import { FatalPollError, poll } from '../../tools/dev/cluster/poll.ts'
 import type { ShardView } from '../../tools/dev/cluster/process-cluster.ts'
 import { program } from '../support/places.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
@@ -85,7 +85,7 @@ function lead(cluster: ProcessCluster, key: string, store: string): Promise<void
 async function hear(coordinator: ManagedProcess, line: string): Promise<void> {
   await poll(`the coordinator says ${line}`, WAIT_MS, () => {
     if (coordinator.lines.includes(line)) return true
-    if (coordinator.exit !== undefined) throw new Hopeless(coordinator.output())
+    if (coordinator.exit !== undefined) throw new FatalPollError(coordinator.output())
     return false
   })
 }

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { type HttpAnswer, json } from '../../tools/dev/cluster/http.ts'
-import { Hopeless, poll } from '../../tools/dev/cluster/poll.ts'
+import { FatalPollError, poll } from '../../tools/dev/cluster/poll.ts'
 import { EarlierBuild, reasonToSkip } from '../support/earlier-build.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
@@ -46,7 +46,7 @@ async function isRefusedForS3(ask: () => Promise<HttpAnswer>): Promise<void> {
   await poll('the older store is named', WAIT_MS, async () => {
     const answer = await ask()
     const said = `${answer.status} ${answer.body}`
-    if (answer.status < 500) throw new Hopeless(said)
+    if (answer.status < 500) throw new FatalPollError(said)
     const { code, detail } = json(answer) as { code: string; detail: string }
     if (code !== 'NOT_READY' || !/store s3\b.* upgrade that store/.test(detail)) throw new Error(said)
     return true

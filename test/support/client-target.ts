@@ -1,12 +1,12 @@
 /** A workload target that uses the public client. */
 import type { Client } from '../../src/client/index.ts'
 import type { Action, Outcome } from '../../src/testing/index.ts'
-import { Judge } from '../../tools/dev/cluster/judge.ts'
+import { OutcomeClassifier } from '../../tools/dev/cluster/outcome-classifier.ts'
 import type { Target } from './workload.ts'
 
 export class ClientTarget implements Target {
   readonly complaints: string[] = []
-  readonly #judge = new Judge((what) => this.complaints.push(what), ['UNAVAILABLE'])
+  readonly #judge = new OutcomeClassifier((what) => this.complaints.push(what), ['UNAVAILABLE'])
   readonly #client: Client
   readonly #timeout: number
 

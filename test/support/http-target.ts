@@ -2,7 +2,7 @@
 import type { Agent } from 'node:http'
 import type { Action, Outcome } from '../../src/testing/index.ts'
 import { http, keptConnections, NoAnswer } from '../../tools/dev/cluster/http.ts'
-import { conditionHeaders, Judge, methodOf } from '../../tools/dev/cluster/judge.ts'
+import { conditionHeaders, methodOf, OutcomeClassifier } from '../../tools/dev/cluster/outcome-classifier.ts'
 import { delay } from '../../tools/dev/cluster/poll.ts'
 import type { Target } from './workload.ts'
 
@@ -13,7 +13,7 @@ export class HttpTarget implements Target {
   readonly complaints: string[] = []
   /** Why an outcome is unknown, in order. */
   readonly doubts: string[] = []
-  readonly #judge = new Judge((what) => this.complaints.push(what), ['UNAVAILABLE'])
+  readonly #judge = new OutcomeClassifier((what) => this.complaints.push(what), ['UNAVAILABLE'])
   readonly #addresses: () => readonly string[]
   readonly #timeoutMs: number
   readonly #agent: Agent

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { type Action, checkLinearizable, type Operation, type Outcome } from '../../src/testing/check/index.ts'
 import { RegisterClient } from '../../src/testing/register-client/index.ts'
-import { delay, Patience } from '../../tools/dev/cluster/poll.ts'
+import { Deadline, delay } from '../../tools/dev/cluster/poll.ts'
 
 export interface Target {
   /** Undefined if the request certainly reached no server. `turn` counts the client's attempts. */
@@ -70,7 +70,7 @@ export class Workload {
   /** Waits until `count` more operations have succeeded. */
   async succeed(count: number, deadlineMs = 60_000): Promise<void> {
     const goal = this.counts.ok + count
-    const patience = new Patience(deadlineMs)
+    const patience = new Deadline(deadlineMs)
     while (this.counts.ok < goal) {
       assert(!patience.isOver(), `only ${this.counts.ok} of ${goal} operations succeeded within ${deadlineMs} ms`)
       await delay(10)

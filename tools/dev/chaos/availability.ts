@@ -4,7 +4,7 @@
  */
 import type { Operation } from '../../../src/testing/check/index.ts'
 import type { ShardBounds } from './keys.ts'
-import type { Happened } from './nemesis.ts'
+import type { InjectedFault } from './nemesis.ts'
 
 export interface Windows {
   readonly fault: string
@@ -21,7 +21,7 @@ interface Success {
 
 export function unavailability(
   operations: readonly Operation[],
-  happened: readonly Happened[],
+  happened: readonly InjectedFault[],
   bounds: ShardBounds,
 ): readonly Windows[] {
   const successes = successesByShard(operations, bounds)

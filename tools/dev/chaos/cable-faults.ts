@@ -5,16 +5,16 @@
 
 import type { SeededRandom } from '../../../src/base/index.ts'
 import { type Deafness, NO_NAMESPACES } from '../cluster/network-namespace.ts'
+import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
 import { hold, oneStore } from './fault.ts'
 import { CUT_MS, mustNotBeReady, UNREADY_AFTER_MS } from './network-faults.ts'
-import type { Scene } from './scene.ts'
 
 function cableFault(name: string, weight: number, deafOf: (random: SeededRandom) => Deafness | undefined): Fault {
   return {
     name,
     weight,
-    impossible: (scene: Scene) =>
+    impossible: (scene: ChaosCluster) =>
       scene.cluster.ids.some((id) => scene.network(id) === undefined) ? NO_NAMESPACES : undefined,
     async run(scene, random, mark) {
       const ids = await oneStore(scene, random)

@@ -7,9 +7,9 @@ import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/base/index.ts'
 import { poll } from '../cluster/poll.ts'
+import { type ChaosCluster, damagedShard } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
 import { hold } from './fault.ts'
-import { damagedShard, type Scene } from './scene.ts'
 import { NO_SMALL_DISK } from './small-disk.ts'
 
 const FULL_MS_MAX = 20_000
@@ -43,7 +43,9 @@ const full: Fault = {
       const { code, signal } = await scene.cluster.process(id).exited
       const lastWords = scene.cluster.process(id).lines.slice(-12).join('\n')
       if (code !== 1 || !/full|space/i.test(lastWords))
-        scene.fail(`${id} exited on a full disk with ${signal ?? `code ${code}`}, but must exit with code 1 and report the cause`)
+        scene.fail(
+          `${id} exited on a full disk with ${signal ?? `code ${code}`}, but must exit with code 1 and report the cause`,
+        )
       await hold(random, 0, 2_000)
       smallDisk.free()
       mark.ends()
@@ -77,7 +79,7 @@ const damage: Fault = {
 }
 
 /** Flips one bit in a log segment and describes where. */
-function flipBit(scene: Scene, id: string, random: SeededRandom): string {
+function flipBit(scene: ChaosCluster, id: string, random: SeededRandom): string {
   const root = scene.cluster.directory(id)
   const segments = readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.segment'))
@@ -101,7 +103,7 @@ function flipBit(scene: Scene, id: string, random: SeededRandom): string {
  * Records the replicas that the restarted store reports as corrupt. There may be none, if the bit was in garbage. The
  * final checks verify that no acknowledged write was lost and that replicas are equal.
  */
-async function learnDamage(scene: Scene, id: string): Promise<void> {
+async function learnDamage(scene: ChaosCluster, id: string): Promise<void> {
   await poll(`${id} answers after the damage`, 60_000, async () => {
     const reasons = await scene.reasonsOf(id)
     const shards = reasons.flatMap((reason) => {

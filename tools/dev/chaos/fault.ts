@@ -1,19 +1,19 @@
 /** A fault that one lane of the nemesis injects and then heals while the workload runs. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/base/index.ts'
-import type { Scene } from './scene.ts'
+import type { ChaosCluster } from './chaos-cluster.ts'
 
 export interface Fault {
   readonly name: string
   /** Relative frequency. */
   readonly weight: number
   /** Returns why the fault is unavailable in this environment, if it is. */
-  impossible?(scene: Scene): string | undefined
+  impossible?(scene: ChaosCluster): string | undefined
   /**
    * Resolves once the fault is healed and the affected stores serve again, or with `not now` if active faults prevent
    * it.
    */
-  run(scene: Scene, random: SeededRandom, mark: Mark): Promise<'done' | 'not now'>
+  run(scene: ChaosCluster, random: SeededRandom, mark: Mark): Promise<'done' | 'not now'>
 }
 
 /** Records the start and end of a fault for the report. */
@@ -27,14 +27,14 @@ export async function hold(random: SeededRandom, leastMs: number, mostMs: number
 }
 
 /** Reserves a store. Half of the time it prefers the one with the most leaders. */
-export async function oneStore(scene: Scene, random: SeededRandom): Promise<readonly string[]> {
+export async function oneStore(scene: ChaosCluster, random: SeededRandom): Promise<readonly string[]> {
   const leader = random.chance(500) ? await busiestLeader(scene) : undefined
   const chosen = leader === undefined ? [] : scene.reserve(1, random, (id) => id === leader)
   return chosen.length > 0 ? chosen : scene.reserve(1, random)
 }
 
 /** Undefined if no store responds. */
-async function busiestLeader(scene: Scene): Promise<string | undefined> {
+async function busiestLeader(scene: ChaosCluster): Promise<string | undefined> {
   const [via] = scene.sound
   if (via === undefined) return undefined
   try {

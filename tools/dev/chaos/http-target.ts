@@ -2,7 +2,7 @@
 import type { Agent } from 'node:http'
 import type { Action, Outcome, ScannedItem } from '../../../src/testing/check/index.ts'
 import { type HttpAnswer, http, json, keptConnections, NoAnswer, problem } from '../cluster/http.ts'
-import { conditionHeaders, Judge, methodOf } from '../cluster/judge.ts'
+import { conditionHeaders, methodOf, OutcomeClassifier } from '../cluster/outcome-classifier.ts'
 import { encodeKey, textOfJson } from './keys.ts'
 import {
   type BatchStep,
@@ -45,12 +45,12 @@ export interface HttpTargetOptions {
 export class HttpTarget implements Target {
   readonly asksForPages = true
   readonly #options: HttpTargetOptions
-  readonly #judge: Judge
+  readonly #judge: OutcomeClassifier
   readonly #agent: Agent = keptConnections(1)
 
   constructor(options: HttpTargetOptions) {
     this.#options = options
-    this.#judge = new Judge(options.complain, EXCUSED)
+    this.#judge = new OutcomeClassifier(options.complain, EXCUSED)
   }
 
   async perform(key: string, action: Action): Promise<Outcome | undefined> {
@@ -123,7 +123,9 @@ export class HttpTarget implements Target {
       return undefined
     }
     if (!Number.isFinite(stalenessMs)) {
-      this.#options.complain(`a stale read lacks its staleness header: ${answer.status} ${JSON.stringify(answer.headers)}`)
+      this.#options.complain(
+        `a stale read lacks its staleness header: ${answer.status} ${JSON.stringify(answer.headers)}`,
+      )
       return undefined
     }
     const revision = Number(answer.headers['flotilla-revision'])

@@ -2,7 +2,7 @@
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import type { connect } from '../../../src/server/index.ts'
 import type { Action, Outcome } from '../../../src/testing/check/index.ts'
-import { Judge } from '../cluster/judge.ts'
+import { OutcomeClassifier } from '../cluster/outcome-classifier.ts'
 import { keyBytes } from './keys.ts'
 import { type BatchStep, type CommitOutcome, EXCUSED, type ListCommit, type Target } from './target.ts'
 
@@ -12,12 +12,12 @@ export class NativeTarget implements Target {
   readonly asksForPages = false
   readonly #client: Client
   readonly #timeout: number
-  readonly #judge: Judge
+  readonly #judge: OutcomeClassifier
 
   constructor(client: Client, timeoutMs: number, complain: (what: string) => void) {
     this.#client = client
     this.#timeout = timeoutMs
-    this.#judge = new Judge(complain, EXCUSED)
+    this.#judge = new OutcomeClassifier(complain, EXCUSED)
   }
 
   perform(key: string, action: Action): Promise<Outcome> {

@@ -4,8 +4,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/base/index.ts'
+import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault, Mark } from './fault.ts'
-import type { Scene } from './scene.ts'
 
 /**
  * The longest pause between faults, per lane. The second lane pauses longer, so that the cluster often has a quorum.
@@ -13,7 +13,7 @@ import type { Scene } from './scene.ts'
 const CALM_MS_MAX = [2_000, 15_000] as const
 const NOT_NOW_PAUSE_MS = 100
 
-export interface Happened {
+export interface InjectedFault {
   readonly fault: string
   readonly what: string
   readonly beganMs: number
@@ -24,15 +24,15 @@ export interface Happened {
 }
 
 export class Nemesis {
-  readonly happened: Happened[] = []
-  readonly #scene: Scene
+  readonly happened: InjectedFault[] = []
+  readonly #scene: ChaosCluster
   readonly #faults: readonly Fault[]
   readonly #random: SeededRandom
   readonly #untilMs: number
   #hasFailed = false
 
   /** No fault starts after `untilMs` on the recorder's clock. */
-  constructor(scene: Scene, faults: readonly Fault[], random: SeededRandom, untilMs: number) {
+  constructor(scene: ChaosCluster, faults: readonly Fault[], random: SeededRandom, untilMs: number) {
     this.#scene = scene
     this.#faults = faults
     this.#random = random
@@ -64,7 +64,7 @@ export class Nemesis {
   }
 
   async #happen(fault: Fault, random: SeededRandom): Promise<'done' | 'not now'> {
-    let happened: Happened | undefined
+    let happened: InjectedFault | undefined
     const { timeline, recorder } = this.#scene
     const mark: Mark = {
       begins: (what) => {
@@ -80,7 +80,7 @@ export class Nemesis {
     }
     try {
       const result = await fault.run(this.#scene, random, mark)
-      if (result === 'done' && happened !== undefined) (happened as Happened).recoveredMs = recorder.nowMs()
+      if (result === 'done' && happened !== undefined) (happened as InjectedFault).recoveredMs = recorder.nowMs()
       return result
     } catch (error) {
       // A failed expectation inside a fault fails and ends the run.

@@ -2,10 +2,10 @@
 
 import type { SeededRandom } from '../../../src/base/index.ts'
 import type { BrokerProcess } from '../cluster/broker-process.ts'
+import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault, Mark } from './fault.ts'
 import { hold, oneStore } from './fault.ts'
-import type { Scene } from './scene.ts'
-import type { Conduct, Direction } from './tcp-proxy.ts'
+import type { Direction, ProxyFaults } from './tcp-proxy.ts'
 
 export const CUT_MS = [500, 8_000] as const
 const SLOW_MS = [2_000, 8_000] as const
@@ -16,11 +16,11 @@ const BROKER_AWAY_MS = [50, 5_000] as const
 export const UNREADY_AFTER_MS = 6_000
 
 /** Applies a fault to the proxies of these stores until `hold` resolves. */
-async function misconduct(
-  scene: Scene,
+async function withProxyFault(
+  scene: ChaosCluster,
   ids: readonly string[],
   mark: Mark,
-  change: Partial<Conduct>,
+  change: Partial<ProxyFaults>,
   hold: () => Promise<void>,
   resets: boolean,
 ): Promise<void> {
@@ -51,7 +51,7 @@ function cutFault(name: string, weight: number, directions: readonly Direction[]
         await hold(random, heldMs, heldMs)
         if (heldMs > UNREADY_AFTER_MS) await mustNotBeReady(scene, id)
       }
-      await misconduct(scene, ids, mark, { stalled: new Set(directions) }, held, resets)
+      await withProxyFault(scene, ids, mark, { stalled: new Set(directions) }, held, resets)
       scene.release(ids)
       return 'done'
     },
@@ -59,7 +59,7 @@ function cutFault(name: string, weight: number, directions: readonly Direction[]
 }
 
 /** Fails the run if an isolated store reports ready. */
-export async function mustNotBeReady(scene: Scene, id: string): Promise<void> {
+export async function mustNotBeReady(scene: ChaosCluster, id: string): Promise<void> {
   const reasons = await scene.reasonsOf(id)
   if (reasons.length === 0)
     scene.fail(`${id} is cut off from all others for ${UNREADY_AFTER_MS} ms and says that it is ready`)
@@ -93,7 +93,7 @@ const slow: Fault = {
     if (ids.length === 0) return 'not now'
     const delayMs = random.between(...DELAY_MS)
     mark.begins(`broker traffic of ${ids.join()} is delayed by ${delayMs} ms`)
-    await misconduct(scene, ids, mark, { delayMs }, () => hold(random, ...SLOW_MS), false)
+    await withProxyFault(scene, ids, mark, { delayMs }, () => hold(random, ...SLOW_MS), false)
     scene.release(ids)
     return 'done'
   },
@@ -110,7 +110,7 @@ const lossy: Fault = {
     mark.begins(`${perMille} of 1000 messages of ${ids.join()} are lost`)
     // Drop only Flotilla's messages. TCP would not lose an individual protocol ping.
     const isLost = (subject: string): boolean => subject.startsWith('flotilla.') && chance.below(1_000) < perMille
-    await misconduct(scene, ids, mark, { isLost }, () => hold(random, ...SLOW_MS), false)
+    await withProxyFault(scene, ids, mark, { isLost }, () => hold(random, ...SLOW_MS), false)
     scene.release(ids)
     return 'done'
   },
@@ -125,7 +125,7 @@ const reset: Fault = {
     const refuses = random.chance(500)
     mark.begins(`the connections of ${ids.join()} break${refuses ? ' and are refused' : ''}`)
     for (const id of ids) scene.proxy(id).breakConnections()
-    await misconduct(scene, ids, mark, { refuses }, () => hold(random, 0, refuses ? 4_000 : 0), false)
+    await withProxyFault(scene, ids, mark, { refuses }, () => hold(random, 0, refuses ? 4_000 : 0), false)
     scene.release(ids)
     return 'done'
   },
@@ -141,7 +141,7 @@ function brokerFault(
   return {
     name,
     weight,
-    async run(scene: Scene, random: SeededRandom, mark: Mark) {
+    async run(scene: ChaosCluster, random: SeededRandom, mark: Mark) {
       // A broker fault affects every store.
       const ids = scene.reserve(scene.cluster.ids.length, random)
       if (ids.length === 0) return 'not now'

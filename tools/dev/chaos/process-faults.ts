@@ -1,9 +1,9 @@
 /** Process faults: kill, pause, graceful restart, and kill during a Raft snapshot. */
 
 import type { SeededRandom } from '../../../src/base/index.ts'
+import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
 import { hold, oneStore } from './fault.ts'
-import type { Scene } from './scene.ts'
 
 /** From well below to well above an election time-out, which is half a second to a second. */
 const DOWN_MS = [100, 5_000] as const
@@ -12,22 +12,22 @@ const PAUSED_MS = [1_200, 6_000] as const
 const SNAPSHOT_DOWN_MS = [4_000, 8_000] as const
 const SNAPSHOT_BEGINS_MS = [150, 2_500] as const
 
-function majority(scene: Scene): number {
+function majority(scene: ChaosCluster): number {
   return Math.floor(scene.cluster.ids.length / 2) + 1
 }
 
-async function killAndStart(scene: Scene, ids: readonly string[], random: SeededRandom): Promise<void> {
+async function killAndStart(scene: ChaosCluster, ids: readonly string[], random: SeededRandom): Promise<void> {
   await scene.cluster.kill9(...ids)
   await hold(random, ...DOWN_MS)
 }
 
-async function startAll(scene: Scene, ids: readonly string[]): Promise<void> {
+async function startAll(scene: ChaosCluster, ids: readonly string[]): Promise<void> {
   for (const id of ids) scene.cluster.start(id)
   await Promise.all(ids.map((id) => scene.waitServing(id)))
   scene.release(ids)
 }
 
-function killFault(name: string, weight: number, count: (scene: Scene) => number): Fault {
+function killFault(name: string, weight: number, count: (scene: ChaosCluster) => number): Fault {
   return {
     name,
     weight,
@@ -44,7 +44,7 @@ function killFault(name: string, weight: number, count: (scene: Scene) => number
   }
 }
 
-function pauseFault(name: string, weight: number, count: (scene: Scene) => number): Fault {
+function pauseFault(name: string, weight: number, count: (scene: ChaosCluster) => number): Fault {
   return {
     name,
     weight,

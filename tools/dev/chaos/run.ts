@@ -8,26 +8,26 @@ import path from 'node:path'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { connect } from '../../../src/server/index.ts'
 import { unavailability } from './availability.ts'
+import { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
-import { HttpTarget } from './http-target.ts'
 import {
   becomesEqual,
   becomesLive,
-  judgeHistory,
-  judgeLogs,
+  checkLogs,
+  checkRecordedHistory,
   readEverything,
   readinessIsTrue,
   readLists,
   stopsInOrder,
-} from './judge.ts'
+} from './final-checks.ts'
+import { HttpTarget } from './http-target.ts'
 import { ShardBounds } from './keys.ts'
 import { KeySpace, LoadClient } from './load.ts'
 import { NativeTarget } from './native-target.ts'
-import { type Happened, Nemesis } from './nemesis.ts'
+import { type InjectedFault, Nemesis } from './nemesis.ts'
+import { ProcessMonitor } from './process-monitor.ts'
 import { Recorder } from './recorder.ts'
 import { type Report, reportText } from './report.ts'
-import { Scene } from './scene.ts'
-import { Watch } from './watch.ts'
 
 export interface ChaosOptions {
   readonly seed: number
@@ -52,17 +52,17 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
   const folder = mkdtempSync(path.join(tmpdir(), `flotilla-chaos-${seed}-`))
   const recorder = new Recorder()
   print(`chaos: seed ${seed}; history and logs go to ${folder}`)
-  const scene = await Scene.open({ ...options, recorder })
+  const scene = await ChaosCluster.open({ ...options, recorder })
   const clients: LoadClient[] = []
   const results = { verdicts: [] as readonly string[], liveAfterHealingMs: undefined as number | undefined }
-  let happened: readonly Happened[] = []
+  let happened: readonly InjectedFault[] = []
   let bounds: ShardBounds | undefined
-  let watch: Watch | undefined
+  let watch: ProcessMonitor | undefined
   const possible = options.faults.filter((fault) => fault.impossible?.(scene) === undefined)
   try {
     await scene.cluster.startAll()
     await scene.cluster.leaders()
-    watch = new Watch(scene)
+    watch = new ProcessMonitor(scene)
     const shards = await scene.cluster.dataShards()
     bounds = new ShardBounds(shards)
     scene.starts = shards.map(({ start = '' }) => start)
@@ -93,8 +93,8 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     await scene.close()
     await Promise.all(stopping)
   }
-  results.verdicts = judgeHistory(scene)
-  judgeLogs(scene)
+  results.verdicts = checkRecordedHistory(scene)
+  checkLogs(scene)
   const report: Report = {
     ...options,
     ...results,
@@ -114,7 +114,7 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
 }
 
 async function openClients(
-  scene: Scene,
+  scene: ChaosCluster,
   keys: KeySpace,
   count: number,
   random: SeededRandom,
@@ -136,7 +136,7 @@ async function openClients(
   return clients
 }
 
-function skippedOf(faults: readonly Fault[], scene: Scene): Record<string, string> {
+function skippedOf(faults: readonly Fault[], scene: ChaosCluster): Record<string, string> {
   return Object.fromEntries(
     faults.flatMap((fault) => {
       const reason = fault.impossible?.(scene)
@@ -151,7 +151,7 @@ function countBy(words: readonly string[]): Record<string, number> {
   return counts
 }
 
-function keep(folder: string, scene: Scene, report: Report): void {
+function keep(folder: string, scene: ChaosCluster, report: Report): void {
   scene.recorder.save(folder)
   writeFileSync(path.join(folder, 'timeline.txt'), scene.timeline.text())
   writeFileSync(path.join(folder, 'report.json'), JSON.stringify(report, undefined, 2))

@@ -9,7 +9,7 @@ import { PublishFilter } from './publish-filter.ts'
 export type Direction = 'toBroker' | 'toStore'
 
 /** The active faults. Changes apply to open connections. */
-export interface Conduct {
+export interface ProxyFaults {
   /** Directions whose data is buffered instead of forwarded. */
   readonly stalled: ReadonlySet<Direction>
   readonly delayMs: number
@@ -19,7 +19,7 @@ export interface Conduct {
   readonly isLost: (subject: string) => boolean
 }
 
-export const GOOD_CONDUCT: Conduct = { stalled: new Set(), delayMs: 0, refuses: false, isLost: () => false }
+export const NO_FAULTS: ProxyFaults = { stalled: new Set(), delayMs: 0, refuses: false, isLost: () => false }
 
 const HELD_BYTES_MAX = 1024 * 1024
 
@@ -27,7 +27,7 @@ export class TcpProxy {
   readonly #target: { readonly host: string; readonly port: number }
   readonly #server: Server
   readonly #connections = new Set<Connection>()
-  conduct: Conduct = GOOD_CONDUCT
+  conduct: ProxyFaults = NO_FAULTS
 
   private constructor(target: URL) {
     this.#target = { host: target.hostname, port: Number(target.port) }
@@ -53,7 +53,7 @@ export class TcpProxy {
 
   #lostBefore = 0
 
-  behave(change: Partial<Conduct>): void {
+  behave(change: Partial<ProxyFaults>): void {
     this.conduct = { ...this.conduct, ...change }
     for (const connection of this.#connections) connection.update()
   }

@@ -38,8 +38,7 @@ export interface NatsServer {
   restart(): Promise<void>
 }
 
-export const NATS_SERVER_ABSENT =
-  'SKIPPED: requires nats-server on PATH or NATS_SERVER_BIN'
+export const NATS_SERVER_ABSENT = 'SKIPPED: requires nats-server on PATH or NATS_SERVER_BIN'
 
 /** The path of the binary: `NATS_SERVER_BIN`, else the first on PATH. */
 export function findNatsServer(): string | undefined {

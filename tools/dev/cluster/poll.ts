@@ -8,7 +8,7 @@ const INTERVAL_MS = 25
 const COUNTED_MS_MAX = 5_000
 
 /** A deadline that excludes machine pauses. */
-export class Patience {
+export class Deadline {
   #leftMs: number
   #lookedMs = performance.now()
 
@@ -25,7 +25,7 @@ export class Patience {
 }
 
 /** Thrown by a probe to fail immediately. */
-export class Hopeless extends Error {}
+export class FatalPollError extends Error {}
 
 /**
  * Calls `probe` until it returns a value other than undefined or false. Exceptions are retried, and the last one is
@@ -36,7 +36,7 @@ export async function poll<T>(
   deadlineMs: number,
   probe: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
-  const patience = new Patience(deadlineMs)
+  const patience = new Deadline(deadlineMs)
   let last: unknown
   for (;;) {
     try {
@@ -44,7 +44,7 @@ export async function poll<T>(
       if (answer !== undefined && answer !== false) return answer
       last = answer
     } catch (error) {
-      if (error instanceof Hopeless) throw error
+      if (error instanceof FatalPollError) throw error
       last = error
     }
     if (patience.isOver()) {

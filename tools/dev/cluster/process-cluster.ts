@@ -11,7 +11,7 @@ import { type BrokerKind, type BrokerProcess, startBrokerProcess } from './broke
 import { type HttpAnswer, type HttpRequest, http, json } from './http.ts'
 import { type Exit, ManagedProcess } from './managed-process.ts'
 import type { NetworkNamespace } from './network-namespace.ts'
-import { Hopeless, poll } from './poll.ts'
+import { FatalPollError, poll } from './poll.ts'
 import { freePort } from './ports.ts'
 import { gatewayCommand, storeCommand } from './programs.ts'
 import { TEST_TOKENS } from './test-token.ts'
@@ -134,7 +134,7 @@ export class ProcessCluster {
 
   async #whenReady(name: string, address: string, child: ManagedProcess, deadlineMs: number): Promise<void> {
     await poll(`${name} is ready`, deadlineMs, async () => {
-      if (!child.isRunning) throw new Hopeless(`${name} exited before becoming ready`)
+      if (!child.isRunning) throw new FatalPollError(`${name} exited before becoming ready`)
       const answer = await http(address, { method: 'GET', path: '/readyz', hangMs: 5_000 })
       if (answer.status !== 200) throw new Error(answer.body.toString('utf8').slice(0, 300))
       return true

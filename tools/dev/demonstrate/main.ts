@@ -5,7 +5,7 @@
 import { cpus } from 'node:os'
 import { Command, CommanderError } from 'commander'
 import { findNatsServer } from '../cluster/nats-server.ts'
-import type { Scene, SceneSettings } from './scene.ts'
+import type { Scenario, ScenarioSettings } from './scenario.ts'
 import { failover } from './scenes/failover.ts'
 import { hot } from './scenes/hot.ts'
 import { interruptions } from './scenes/interruptions.ts'
@@ -13,7 +13,7 @@ import { life } from './scenes/life.ts'
 import { smooth } from './scenes/smooth.ts'
 import { Stage, seconds } from './stage.ts'
 
-const SCENES: readonly Scene[] = [life, hot, interruptions, smooth, failover]
+const SCENES: readonly Scenario[] = [life, hot, interruptions, smooth, failover]
 const USAGE_EXIT = 2
 
 interface Flags {
@@ -48,7 +48,7 @@ try {
 }
 
 async function main(names: readonly string[], flags: Flags): Promise<number> {
-  const settings: SceneSettings = {
+  const settings: ScenarioSettings = {
     broker: brokerOf(flags.broker),
     megabytes: whole('megabytes', flags.megabytes, 16, 4096),
     stillSeconds: whole('still', flags.still, 1, 3600),
@@ -72,12 +72,12 @@ async function main(names: readonly string[], flags: Flags): Promise<number> {
   return failed === 0 ? 0 : 1
 }
 
-function sceneOf(name: string): Scene {
+function sceneOf(name: string): Scenario {
   const scene = SCENES.find((each) => each.name === name)
   return scene ?? program.error(`there is no scene ${name}; there are ${SCENES.map((each) => each.name).join(', ')}`)
 }
 
-function brokerOf(kind: string | undefined): SceneSettings['broker'] {
+function brokerOf(kind: string | undefined): ScenarioSettings['broker'] {
   if (kind === undefined) return findNatsServer() === undefined ? 'embedded' : 'nats-server'
   if (kind === 'nats') return 'nats-server'
   return kind === 'embedded' ? kind : program.error('--broker must be nats or embedded')

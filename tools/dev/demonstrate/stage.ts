@@ -1,7 +1,7 @@
 /** The environment of a demonstration: real stores, a broker, a client and helpers for the admin API. */
 import { connect } from '../../../src/server/index.ts'
 import type { BrokerKind } from '../cluster/broker-process.ts'
-import { delay, Hopeless, Patience, poll } from '../cluster/poll.ts'
+import { Deadline, delay, FatalPollError, poll } from '../cluster/poll.ts'
 import { ProcessCluster, type ShardView } from '../cluster/process-cluster.ts'
 import { CheckedLoad, type LoadOptions } from './checked-load.ts'
 
@@ -129,7 +129,7 @@ export class Stage {
       const answer = await this.cluster.http(via, { method, path: `/admin/${path}`, body })
       if (answer.status < 300) return JSON.parse(answer.body.toString()) as Document
       const refusal = `${method} /admin/${path}: ${answer.status} ${answer.body}`
-      throw answer.status < 500 && answer.status !== 429 ? new Hopeless(refusal) : new Error(refusal)
+      throw answer.status < 500 && answer.status !== 429 ? new FatalPollError(refusal) : new Error(refusal)
     })
   }
 
@@ -138,7 +138,7 @@ export class Stage {
    * because the store's map may be a heartbeat behind.
    */
   begin(what: () => Start | Promise<Start>): Promise<OperatorView> {
-    const patience = new Patience(ANSWER_MS_MAX)
+    const patience = new Deadline(ANSWER_MS_MAX)
     return poll('the start of an operator', OPERATOR_MS_MAX, async () => {
       const { path, body = '' } = await what()
       const [via = 's1'] = this.cluster.running
@@ -146,7 +146,7 @@ export class Stage {
       const document = JSON.parse(answer.body.toString()) as OperatorView & { readonly code?: string }
       if (answer.status < 300) return document
       const refusal = `POST /admin/${path} ${body}: ${answer.status} ${answer.body}`
-      if (document.code !== 'OPERATOR_CONFLICT' && patience.isOver()) throw new Hopeless(refusal)
+      if (document.code !== 'OPERATOR_CONFLICT' && patience.isOver()) throw new FatalPollError(refusal)
       await delay(250)
       throw new Error(refusal)
     })
@@ -200,7 +200,7 @@ export class Stage {
   }
 
   /** Waits for an operator that is not in `known`. */
-  async stirred(known: readonly OperatorView[], limitMs: number): Promise<void> {
+  async waitForNewOperator(known: readonly OperatorView[], limitMs: number): Promise<void> {
     const ids = new Set(known.map(({ id }) => id))
     await poll('an operator begins', limitMs, async () => (await this.operators()).some(({ id }) => !ids.has(id)))
   }

@@ -7,8 +7,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { SCHEDULERS } from '../../../../shard-map/index.ts'
 import { present, SeededRandom } from '../../../../src/base/index.ts'
 import { connect } from '../../../../src/server/index.ts'
+import { checkRecordedHistory, readEverything, readLists } from '../final-checks.ts'
 import { HttpTarget } from '../http-target.ts'
-import { judgeHistory, readEverything, readLists } from '../judge.ts'
 import { keyBytes, keyOfBound } from '../keys.ts'
 import { KeySpace, LoadClient } from '../load.ts'
 import { NativeTarget } from '../native-target.ts'
@@ -76,6 +76,6 @@ async function play(): Promise<string> {
   const checked = { cluster: deployment, recorder, fail }
   await readEverything(checked, [...space.used])
   await readLists(checked, [...space.lists])
-  judgeHistory(checked)
+  checkRecordedHistory(checked)
   return measured ?? ''
 }

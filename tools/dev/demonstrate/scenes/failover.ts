@@ -1,7 +1,7 @@
 /** Measures the write outage after killing a store, and checks that a healthy cluster holds no elections. */
 import { delay } from '../../cluster/poll.ts'
 import { quantilesText } from '../latencies.ts'
-import { checkedKeys, LOAD, type Scene } from '../scene.ts'
+import { checkedKeys, LOAD, type Scenario } from '../scenario.ts'
 import { type Stage, seconds } from '../stage.ts'
 
 const KILLS = 10
@@ -13,7 +13,7 @@ const CALM_MS = 20_000
 const MEDIAN_MS = 500
 const WORST_MS = 1_000
 
-export const failover: Scene = {
+export const failover: Scenario = {
   name: 'failover',
   shows: 'the write outage over ten store crashes, and the absence of elections without faults',
   stage: () => ({ stores: 3, shards: SHARDS, placement: { split: { bytes: '4GiB', opsPerSecond: 1_000_000 } } }),

@@ -1,7 +1,7 @@
 /** Load-based splitting spreads a hot range over stores, and a single hot key is reported as unsplittable. */
 import { delay, poll } from '../../cluster/poll.ts'
 import { quantilesText } from '../latencies.ts'
-import type { Scene } from '../scene.ts'
+import type { Scenario } from '../scenario.ts'
 import { seconds } from '../stage.ts'
 
 /** Low, because the clients share the machine with the stores. */
@@ -21,7 +21,7 @@ interface Explanation {
   }[]
 }
 
-export const hot: Scene = {
+export const hot: Scenario = {
   name: 'hot',
   shows:
     'a hot range splits by load and its parts are led by different stores; a single hot key is reported as not splittable',

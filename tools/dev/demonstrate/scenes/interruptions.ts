@@ -3,10 +3,10 @@
  * restart. If the target of a move dies, the operator fails early and rolls back.
  */
 import { poll } from '../../cluster/poll.ts'
+import { fill } from '../bulk-load.ts'
 import type { CheckedLoad } from '../checked-load.ts'
-import { fill } from '../filling.ts'
 import { quantilesText } from '../latencies.ts'
-import { checkedKeys, LOAD, type Scene } from '../scene.ts'
+import { checkedKeys, LOAD, type Scenario } from '../scenario.ts'
 import { type OperatorView, type Stage, seconds } from '../stage.ts'
 
 const STEPS = 5
@@ -15,10 +15,9 @@ const WAIT_MS = 120_000
 const TARGET_LOST_MS_MAX = 30_000
 const FILLED_BYTES = 48 * 1024 * 1024
 
-export const interruptions: Scene = {
+export const interruptions: Scenario = {
   name: 'interruptions',
-  shows:
-    'operators survive placement leader crashes and a broker restart, and fail if their target dies',
+  shows: 'operators survive placement leader crashes and a broker restart, and fail if their target dies',
   stage: () => ({ stores: 4, shards: 1, placement: { split: { bytes: '4GiB', opsPerSecond: 1_000_000 } } }),
   async play(stage, { clients }) {
     const load = stage.load(checkedKeys(32), { ...LOAD, clients })

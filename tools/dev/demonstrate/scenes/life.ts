@@ -2,10 +2,10 @@
  * A cluster's lifecycle: growth from one shard, stores joining, leaving and failing, then shrinking and growing again.
  */
 import { delay, poll } from '../../cluster/poll.ts'
+import { empty, fill, verify } from '../bulk-load.ts'
 import type { CheckedLoad } from '../checked-load.ts'
-import { empty, fill, verify } from '../filling.ts'
 import { quantilesText } from '../latencies.ts'
-import { checkedKeys, LOAD, type Scene, type SceneSettings } from '../scene.ts'
+import { checkedKeys, LOAD, type Scenario, type ScenarioSettings } from '../scenario.ts'
 import { megabytes, type Stage, seconds } from '../stage.ts'
 
 /** The number of shards for 1 GB at the default split size of 96 MiB. Smaller runs scale the split size to match. */
@@ -21,7 +21,7 @@ const DOWN_AFTER_SECONDS = 20
 const MERGE_AFTER_SECONDS = 2
 const CALM_THINK_MS = 150
 
-export const life: Scene = {
+export const life: Scenario = {
   name: 'life',
   shows:
     'one shard grows and splits by itself; stores join, drain, leave and are lost; the data shrinks and grows again',
@@ -49,7 +49,7 @@ export const life: Scene = {
   },
 }
 
-async function grow(stage: Stage, load: CheckedLoad, settings: SceneSettings): Promise<number> {
+async function grow(stage: Stage, load: CheckedLoad, settings: ScenarioSettings): Promise<number> {
   const startedMs = performance.now()
   const keys = await fill(stage, settings.megabytes * 1024 * 1024)
   const filledMs = performance.now() - startedMs
@@ -63,14 +63,14 @@ async function grow(stage: Stage, load: CheckedLoad, settings: SceneSettings): P
   return keys
 }
 
-async function spread(stage: Stage, load: CheckedLoad, { stillSeconds }: SceneSettings): Promise<void> {
+async function spread(stage: Stage, load: CheckedLoad, { stillSeconds }: ScenarioSettings): Promise<void> {
   await delay(10_000)
   stage.say(`before two stores join: ${quantilesText(load.latencies.take())}`)
   const startedMs = performance.now()
   const earlier = await stage.operators()
   for (const id of ['s4', 's5']) stage.cluster.start(id)
   for (const id of ['s4', 's5']) await stage.cluster.waitReady(id)
-  await stage.stirred(earlier, SETTLE_MS_MAX)
+  await stage.waitForNewOperator(earlier, SETTLE_MS_MAX)
   await stage.settled(BALANCED_MS, SETTLE_MS_MAX)
   const tookMs = performance.now() - startedMs - BALANCED_MS
   const stores = await stage.stores()
@@ -136,7 +136,7 @@ async function lose(stage: Stage, load: CheckedLoad, keys: number): Promise<void
   noFailures(stage, load, 'while it came back')
 }
 
-async function shrink(stage: Stage, load: CheckedLoad, keys: number, settings: SceneSettings): Promise<void> {
+async function shrink(stage: Stage, load: CheckedLoad, keys: number, settings: ScenarioSettings): Promise<void> {
   const before = (await stage.dataShards()).length
   const earlier = await stage.operators()
   const deletingMs = performance.now()
@@ -148,7 +148,7 @@ async function shrink(stage: Stage, load: CheckedLoad, keys: number, settings: S
   // The default is an hour.
   await configureMergeAfterSplit(stage, `${MERGE_AFTER_SECONDS}s`)
   const startedMs = performance.now()
-  await stage.stirred(earlier, SETTLE_MS_MAX)
+  await stage.waitForNewOperator(earlier, SETTLE_MS_MAX)
   await stage.settled(QUIET_MS, SETTLE_MS_MAX)
   const tookMs = performance.now() - startedMs - QUIET_MS
   const known = new Set(earlier.map(({ id }) => id))

@@ -1,8 +1,8 @@
 /** Measures event-loop delay and client latency while a large shard moves. */
 import { delay } from '../../cluster/poll.ts'
-import { fill } from '../filling.ts'
+import { fill } from '../bulk-load.ts'
 import { quantilesText } from '../latencies.ts'
-import { checkedKeys, LOAD, type Scene } from '../scene.ts'
+import { checkedKeys, LOAD, type Scenario } from '../scenario.ts'
 import { type Stage, seconds } from '../stage.ts'
 
 const SHARD_MIB = 256
@@ -10,7 +10,7 @@ const CALM_MS = 20_000
 const FACTOR_MAX = 2
 const DELAY_MS_MAX = 20
 
-export const smooth: Scene = {
+export const smooth: Scenario = {
   name: 'smooth',
   shows: 'event-loop delay and foreground latency while a large shard moves',
   stage: () => ({ stores: 4, shards: 1, placement: { split: { bytes: '4GiB', opsPerSecond: 1_000_000 } } }),

@@ -9,11 +9,11 @@ import type { SeededRandom } from '../../../src/base/index.ts'
 import type { BrokerProcess } from '../cluster/broker-process.ts'
 import { problem } from '../cluster/http.ts'
 import { NetworkNamespace } from '../cluster/network-namespace.ts'
-import { Hopeless, poll } from '../cluster/poll.ts'
+import { FatalPollError, poll } from '../cluster/poll.ts'
 import { type ClusterOptions, ProcessCluster } from '../cluster/process-cluster.ts'
 import type { Recorder } from './recorder.ts'
 import { SmallDisk } from './small-disk.ts'
-import { GOOD_CONDUCT, TcpProxy } from './tcp-proxy.ts'
+import { NO_FAULTS, TcpProxy } from './tcp-proxy.ts'
 import { Timeline } from './timeline.ts'
 
 const READY_MS_MAX = 60_000
@@ -29,7 +29,7 @@ export interface SceneOptions {
   readonly print: (line: string) => void
 }
 
-export class Scene {
+export class ChaosCluster {
   readonly cluster: ProcessCluster
   readonly recorder: Recorder
   readonly timeline: Timeline
@@ -62,7 +62,7 @@ export class Scene {
     this.smallDisk = smallDisk
   }
 
-  static async open(options: SceneOptions): Promise<Scene> {
+  static async open(options: SceneOptions): Promise<ChaosCluster> {
     const proxies = new Map<string, TcpProxy>()
     const smallDisk = SmallDisk.mount(mkdtempSync(path.join(tmpdir(), 'flotilla-chaos-disk-')))
     const last = `s${options.stores}`
@@ -80,7 +80,7 @@ export class Scene {
     }
     const cluster: ProcessCluster = await ProcessCluster.create(clusterOptions)
     for (const id of cluster.ids) proxies.set(id, await TcpProxy.open(cluster.broker.url, networks.get(id)?.brokerHost))
-    return new Scene(cluster, options, proxies, networks, smallDisk)
+    return new ChaosCluster(cluster, options, proxies, networks, smallDisk)
   }
 
   get broker(): BrokerProcess {
@@ -136,7 +136,7 @@ export class Scene {
    */
   async waitServing(id: string, deadlineMs = READY_MS_MAX): Promise<void> {
     await poll(`${id} serves again`, deadlineMs, async () => {
-      if (!this.cluster.process(id).isRunning) throw new Hopeless(`${id} ended instead of becoming ready`)
+      if (!this.cluster.process(id).isRunning) throw new FatalPollError(`${id} ended instead of becoming ready`)
       const reasons = await this.reasonsOf(id)
       const left = reasons.filter((reason) => !this.isKnownDamage(id, reason))
       const isLonely =
@@ -185,7 +185,7 @@ export class Scene {
   /** Removes all remaining faults. */
   async heal(): Promise<void> {
     for (const id of this.cluster.ids) {
-      this.proxy(id).behave(GOOD_CONDUCT)
+      this.proxy(id).behave(NO_FAULTS)
       this.network(id)?.mend()
       if (this.cluster.running.includes(id)) this.cluster.continue(id)
     }

@@ -89,10 +89,7 @@ async function apply(stage: Stage, operations: readonly Operation[]): Promise<vo
     const [first] = failed
     if (first === undefined) return
     if (first.error.code !== 'OVERLOADED')
-      stage.claim(
-        false,
-        `${failed.length} bulk operations failed: ${first.error.code} ${first.error.message}`,
-      )
+      stage.claim(false, `${failed.length} bulk operations failed: ${first.error.code} ${first.error.message}`)
     if (attempt === ATTEMPTS_MAX) throw new Error(`the bulk load made no progress: ${first.error.message}`)
     rest = failed.map(({ operation }) => operation)
     await delay(PAUSE_MS)

@@ -3,20 +3,20 @@
  * filled disk.
  */
 import { readFileSync } from 'node:fs'
-import type { Scene } from './scene.ts'
+import type { ChaosCluster } from './chaos-cluster.ts'
 
 const LOOK_EVERY_MS = 500
 const PAGE_BYTES = 4096
 /** Twice the normal use under this load. A leak exceeds it within minutes. */
 const RESIDENT_MIB_MAX = 512
 
-export class Watch {
+export class ProcessMonitor {
   readonly residentMibMax = new Map<string, number>()
-  readonly #scene: Scene
+  readonly #scene: ChaosCluster
   readonly #timer: NodeJS.Timeout
   readonly #reported = new Set<string>()
 
-  constructor(scene: Scene) {
+  constructor(scene: ChaosCluster) {
     this.#scene = scene
     this.#timer = setInterval(() => this.#look(), LOOK_EVERY_MS)
   }

@@ -2,7 +2,7 @@ import type { BrokerKind } from '../cluster/broker-process.ts'
 import type { Stage, StageOptions } from './stage.ts'
 
 /** A demonstration scenario and its settings. */
-export interface SceneSettings {
+export interface ScenarioSettings {
   readonly broker: BrokerKind
   /** The final data size. */
   readonly megabytes: number
@@ -11,12 +11,12 @@ export interface SceneSettings {
   readonly clients: number
 }
 
-export interface Scene {
+export interface Scenario {
   readonly name: string
   /** A one-line description. */
   readonly shows: string
-  readonly stage: (settings: SceneSettings) => Pick<StageOptions, 'stores' | 'shards' | 'placement'>
-  readonly play: (stage: Stage, settings: SceneSettings) => Promise<void>
+  readonly stage: (settings: ScenarioSettings) => Pick<StageOptions, 'stores' | 'shards' | 'placement'>
+  readonly play: (stage: Stage, settings: ScenarioSettings) => Promise<void>
 }
 
 /** Keys for the checked workload, spread over the bulk key range. */

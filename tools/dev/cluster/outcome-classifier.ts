@@ -12,7 +12,7 @@ type Conditions = { readonly ifRevision?: number; readonly ifAbsent?: boolean }
 /** Error codes that a valid request may get during a fault. */
 const TROUBLE: readonly string[] = ['NO_LEADER', 'QUORUM_LOST', 'DRAINING', 'NOT_READY', 'TIMEOUT', 'OVERLOADED']
 
-export class Judge {
+export class OutcomeClassifier {
   readonly #complain: (what: string) => void
   readonly #excused: ReadonlySet<string>
 

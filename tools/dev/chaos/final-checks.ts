@@ -5,10 +5,10 @@
 import { checkHistory, checkTransactions, type History } from '../../../src/testing/check/index.ts'
 import { NoAnswer } from '../cluster/http.ts'
 import { poll } from '../cluster/poll.ts'
+import type { ChaosCluster } from './chaos-cluster.ts'
 import { HttpTarget } from './http-target.ts'
 import type { ShardBounds } from './keys.ts'
 import { readList } from './list-load.ts'
-import type { Scene } from './scene.ts'
 
 const LIVE_MS_MAX = 30_000
 const EQUAL_MS_MAX = 30_000
@@ -18,7 +18,7 @@ const READERS_PER_STORE = 4
 const CHECK_MS_MAX = 60_000
 
 /** Writes to each shard through each gateway until all succeed. Returns the elapsed time. */
-export async function becomesLive(scene: Scene, bounds: ShardBounds): Promise<number> {
+export async function becomesLive(scene: ChaosCluster, bounds: ShardBounds): Promise<number> {
   const startedMs = scene.recorder.nowMs()
   await Promise.all(
     scene.cluster.ids.map(async (id) => {
@@ -87,7 +87,7 @@ function readerAt(scene: RecordedRun, id: string): HttpTarget {
 }
 
 /** Waits for all replicas to reach the same applied index, then compares their data. The workload must have stopped. */
-export async function becomesEqual(scene: Scene): Promise<void> {
+export async function becomesEqual(scene: ChaosCluster): Promise<void> {
   const { cluster } = scene
   await poll('all replicas of each shard have applied the same', EQUAL_MS_MAX, async () => {
     for (const { id: shard, replicas } of await cluster.shards()) {
@@ -118,7 +118,7 @@ export async function becomesEqual(scene: Scene): Promise<void> {
 }
 
 /** Returns a store's local copy of all records, by key. */
-async function contentsOf(scene: Scene, id: string): Promise<ReadonlyMap<string, string>> {
+async function contentsOf(scene: ChaosCluster, id: string): Promise<ReadonlyMap<string, string>> {
   const answer = await scene.cluster.http(id, {
     method: 'GET',
     path: '/kv?consistency=stale',
@@ -136,7 +136,7 @@ async function contentsOf(scene: Scene, id: string): Promise<ReadonlyMap<string,
 }
 
 /** Log errors that the injected faults explain. */
-function expectedComplaints(scene: Scene): readonly RegExp[] {
+function expectedComplaints(scene: ChaosCluster): readonly RegExp[] {
   // A store may detect the exhausted disk reserve before a write fails.
   const full = [/disk_reserve_reached/, /disk_full/, /store_failed/, /DISK_FULL/, /ENOSPC/, /disk space/, /No space/]
   const damaged = [/corruption_detected/, /does not start/, /the log of a group is damaged/]
@@ -153,7 +153,7 @@ function expectedComplaints(scene: Scene): readonly RegExp[] {
 /** Fails the run at any log level. */
 const NEVER = /unhandled|uncaught|assertion|out of memory|MaxListenersExceeded/i
 
-export function judgeLogs(scene: Scene): void {
+export function checkLogs(scene: ChaosCluster): void {
   for (const complaint of scene.cluster.complaints(expectedComplaints(scene)).slice(0, 10)) scene.fail(complaint)
   for (const child of scene.cluster.past) {
     for (const line of child.lines) if (NEVER.test(line)) scene.fail(`${child.name}: ${line}`)
@@ -162,7 +162,7 @@ export function judgeLogs(scene: Scene): void {
 }
 
 /** Checks the history and returns one line per checker. */
-export function judgeHistory(scene: RecordedRun): readonly string[] {
+export function checkRecordedHistory(scene: RecordedRun): readonly string[] {
   const { operations, staleReads, pages } = scene.recorder
   const startedMs = performance.now()
   const isOver = (): boolean => performance.now() - startedMs > CHECK_MS_MAX
@@ -179,12 +179,14 @@ export function judgeHistory(scene: RecordedRun): readonly string[] {
   const { transactions } = scene.recorder
   const verdict = checkTransactions(transactions)
   if (!verdict.ok) scene.fail(`transactions: ${verdict.kind}: ${verdict.reason}`)
-  verdicts.push(`strict serializability of ${transactions.length} transactions: ${verdict.ok ? 'passed' : verdict.kind}`)
+  verdicts.push(
+    `strict serializability of ${transactions.length} transactions: ${verdict.ok ? 'passed' : verdict.kind}`,
+  )
   return [...verdicts, `checked in ${Math.round(performance.now() - startedMs)} ms`]
 }
 
 /** Checks that every store shuts down gracefully. */
-export async function stopsInOrder(scene: Scene): Promise<void> {
+export async function stopsInOrder(scene: ChaosCluster): Promise<void> {
   await Promise.all(
     scene.cluster.ids.map(async (id) => {
       const { code, signal } = await scene.cluster.stop(id)
@@ -194,7 +196,7 @@ export async function stopsInOrder(scene: Scene): Promise<void> {
 }
 
 /** Checks that each store reports ready after healing, apart from a corrupt replica that is still being rebuilt. */
-export async function readinessIsTrue(scene: Scene): Promise<void> {
+export async function readinessIsTrue(scene: ChaosCluster): Promise<void> {
   for (const id of scene.cluster.ids) {
     try {
       const reasons = await scene.reasonsOf(id)
@@ -208,4 +210,6 @@ export async function readinessIsTrue(scene: Scene): Promise<void> {
 }
 
 /** What the history checks need of a run. */
-type RecordedRun = Pick<Scene, 'recorder' | 'fail'> & { readonly cluster: Pick<Scene['cluster'], 'ids' | 'address'> }
+type RecordedRun = Pick<ChaosCluster, 'recorder' | 'fail'> & {
+  readonly cluster: Pick<ChaosCluster['cluster'], 'ids' | 'address'>
+}
