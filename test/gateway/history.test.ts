@@ -133,7 +133,7 @@ test('flotilla history draws the course of each figure, and says what is missing
   const table = await run(['history', 'cpu', '--since', '1m', '-o', 'table', ...endpoint])
   assert.match(table.stdout, /^FIGURE +STORE +TREND +LOWEST +HIGHEST +LAST\ncpu +s1 +[▁-█]+ +100 % /)
   assert.match(table.stdout, /s1 started, version 1/)
-  assert.match(table.stderr, /^warning: nothing of store s3 is shown: store s3 does not answer/)
+  assert.match(table.stderr, /^warning: no data from store s3: /)
   const csv = await run(['history', 'all', '-o', 'csv', ...endpoint])
   assert.match(csv.stdout, /^ts,store,requests,/)
   assert.equal((await run(['history', 'mood', ...endpoint])).exitCode, 2)

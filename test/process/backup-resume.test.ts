@@ -1,4 +1,4 @@
-/** Backups that one process begins and another ends: behind a complete file, beside a writer that lives, and after one that has stalled. */
+/** Resuming a backup in another process: after a complete file, beside a live writer, and after a stalled one. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, rmSync, statSync, truncateSync, utimesSync } from 'node:fs'
@@ -25,7 +25,7 @@ const LARGE = 'x'.repeat(FILE_BYTES / 64)
 
 let cluster: ProcessCluster
 let folder: string
-/** What the cluster holds, in key order. */
+/** The cluster's records, in key order. */
 const contents = new Map<string, string>()
 
 function words(...rest: readonly string[]): string[] {
@@ -51,7 +51,7 @@ async function assertWhole(backup: string): Promise<void> {
   assert.deepEqual([keys, found], [contents.size, [...contents.keys()]])
 }
 
-/** A process that needs over a minute, once it writes records. */
+/** Starts a throttled backup that would take over a minute, and waits for its first records. */
 async function slowWriter(t: TestContext, backups: string): Promise<{ writer: ManagedProcess; backup: string }> {
   const writer = new ManagedProcess('backup', [
     process.execPath,
@@ -66,7 +66,7 @@ async function slowWriter(t: TestContext, backups: string): Promise<{ writer: Ma
   return { writer, backup }
 }
 
-/** Interrupts a backup behind its first file, and resumes it. */
+/** Interrupts a backup after its first file, and resumes it. */
 async function inTwoGoes(backups: string, firstFile: string): Promise<void> {
   const command = words('backup', backups, '--incremental', '--rate', '1GiB')
   let interrupt = (): void => {}
@@ -104,7 +104,7 @@ after(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test('a backup that was resumed keeps a third process out', async (t) => {
+test('a resumed backup locks out a third process', async (t) => {
   const backups = path.join(folder, 'resumed')
   const dead = await slowWriter(t, backups)
   await dead.writer.kill()
@@ -116,7 +116,7 @@ test('a backup that was resumed keeps a third process out', async (t) => {
   assert.equal(third.exitCode, 1)
 })
 
-test('a stalled process that wakes up leaves alone the backup that another has finished', async (t) => {
+test('a stalled process does not modify a backup that another has finished', async (t) => {
   const backups = path.join(folder, 'stalled')
   const { writer, backup } = await slowWriter(t, backups)
   writer.signal('SIGSTOP')
@@ -131,7 +131,7 @@ test('a stalled process that wakes up leaves alone the backup that another has f
   await assertWhole(backup)
 })
 
-test('a full and an incremental backup resume behind their last complete file', async () => {
+test('full and incremental backups resume after their last complete file', async () => {
   const backups = path.join(folder, 'large')
   await inTwoGoes(backups, '000001.ndjson.gz')
   for (const key of ['k11', 'k88']) await set(key, 'changed')
@@ -139,7 +139,7 @@ test('a full and an incremental backup resume behind their last complete file', 
   await inTwoGoes(backups, 'changes-000001.ndjson.gz')
 })
 
-test('the commands offered for an incremental backup with a damaged manifest restore it', async () => {
+test('the suggested commands restore an incremental backup with a corrupt manifest', async () => {
   const backup = path.join(folder, 'no manifest')
   cpSync(path.join(ROOT, 'test/tools/backup-format-2'), backup, { recursive: true })
   truncateSync(path.join(backup, MANIFEST), 10)

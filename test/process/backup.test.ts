@@ -1,4 +1,4 @@
-/** `flotilla backup` and `restore` on real clusters: every key as at one moment, into a cluster of another size, wherever either is killed. */
+/** `flotilla backup` and `restore` on real clusters: point-in-time consistency, different cluster sizes and crashes. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -25,7 +25,7 @@ import { FLOTILLA } from '../support/places.ts'
 import { ProcessCluster } from '../support/process-cluster.ts'
 import { type Ran, run } from '../tools/run.ts'
 
-/** Enough for several files of a backup that is read at the slowest. */
+/** Enough for several files at the lowest read rate. */
 const KEYS = 3_000
 const COUNTERS = ['0first', 'Zsecond', 'kthird', 'zfourth']
 const WAIT_MS = 60_000
@@ -105,9 +105,9 @@ after(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test('a backup under load, killed and begun again, is of one moment, and is restored into another cluster', async () => {
+test('a backup under load survives a kill, is consistent, and restores into another cluster', async () => {
   let isOver = false
-  // All of them are there at whatever moment the backup is of.
+  // These keys exist at any time that the snapshot can have.
   for (const key of COUNTERS) await put(old, key, '0')
   const writing = (async () => {
     for (let round = 1; !isOver; round++) for (const key of COUNTERS) await put(old, key, `${round}`)
@@ -154,7 +154,7 @@ test('a backup under load, killed and begun again, is of one moment, and is rest
   }
   assert.deepEqual(there, now)
 
-  // Whoever remembers a revision of the old cluster is not fooled by the new one.
+  // A revision from the old cluster must not match a key in the new one.
   const revisions = await Promise.all(
     [old, fresh].map(async (cluster) => {
       const answer = await cluster.http('s1', { method: 'GET', path: '/kv/0first' })
@@ -166,7 +166,7 @@ test('a backup under load, killed and begun again, is of one moment, and is rest
   assert.ok(Number(limited.headers['flotilla-expires-in']) > 90_000, 'lifetimes are kept')
 })
 
-test('a cluster that has keys is left alone unless somebody says otherwise', async () => {
+test('restore rejects a non-empty cluster unless overridden', async () => {
   const refused = await run(words(fresh, 'restore', at('backups')))
   assert.equal(refused.exitCode, 4)
   assert.match(refused.stderr, /PRECONDITION_FAILED: .*\n {2}try: .* --overwrite/)
@@ -177,7 +177,7 @@ test('a cluster that has keys is left alone unless somebody says otherwise', asy
   assert.deepEqual([there['00'], there.mine], ['', 'stays'])
 })
 
-test('what is wrong with a backup is told in one sentence before anything is written', async () => {
+test('an invalid backup is reported before anything is written', async () => {
   const [name = ''] = readdirSync(at('backups'))
   const broken = at('broken')
   const file = path.join(broken, '000001.ndjson.gz')
@@ -217,7 +217,7 @@ test('what is wrong with a backup is told in one sentence before anything is wri
   assert.deepEqual([nothing.exitCode, /try: flotilla backup/.test(nothing.stderr)], [3, true], nothing.stderr)
 })
 
-test('old backups go when newer ones are complete', async () => {
+test('old backups are pruned once newer ones are complete', async () => {
   const backups = at('several')
   for (let i = 0; i < 3; i++) await succeeded(old, 'backup', backups, '--keep', '2', '--rate', '1GiB')
   assert.equal(readdirSync(backups).length, 2)
@@ -257,7 +257,7 @@ async function clear(cluster: ProcessCluster): Promise<void> {
   }
 }
 
-test('an incremental backup, killed and begun again, is restored after its full backup was deleted', async () => {
+test('a resumed incremental backup restores after its base was deleted', async () => {
   const backups = at('incremental')
   const full = await incremental(old, backups)
   assert.deepEqual([formatOf(full), full.changes], [1, undefined])
@@ -275,7 +275,7 @@ test('an incremental backup, killed and begun again, is restored after its full 
     [readdirSync(backups), formatOf(saved), inodeOf(saved), saved.keys],
     [[begun], 2, inode, full.keys - 1],
   )
-  // Those with a lifetime differ once a second has passed.
+  // Keys with a TTL differ after a second.
   assert.ok(saved.changes !== undefined && saved.changes >= 5 && saved.changes <= 5 + KEYS / 50, `${saved.changes}`)
 
   await clear(fresh)
@@ -295,7 +295,7 @@ test('an incremental backup, killed and begun again, is restored after its full 
   )
 })
 
-test('a full backup is made where the base is damaged, missing or mostly outdated', async () => {
+test('a corrupt, missing or mostly outdated base causes a full backup', async () => {
   const backups = at('bases')
   const baseOf = ({ backup }: Saved): string => path.join(backup, '000001.ndjson.gz')
   truncateSync(baseOf(await incremental(old, backups)), 5_000)
@@ -313,14 +313,14 @@ test('a full backup is made where the base is damaged, missing or mostly outdate
   assert.equal(readdirSync(backups).length, 2, 'one backup of each cluster')
 })
 
-test('a backup that is dated in the future does not push out the one just made', async () => {
+test('a backup dated in the future does not displace the new one', async () => {
   const backups = at('future')
   renameSync((await incremental(old, backups)).backup, path.join(backups, '29990101T000000Z'))
   const { backup } = await incremental(old, backups)
   assert.deepEqual(readdirSync(backups), [path.basename(backup)])
 })
 
-test('scheduled backups outlast a cluster that is away, and a restart adds none', async (t) => {
+test('scheduled backups survive a cluster outage, and a restart adds none', async (t) => {
   const backups = at('scheduled')
   const start = (every: string): ManagedProcess => {
     const options = words(

@@ -1,4 +1,4 @@
-/** Whatever arrives at a live cluster, it answers as documented or closes the connection, and lives on. */
+/** A live cluster rejects malformed input as documented, or closes the connection, and keeps running. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -136,7 +136,7 @@ async function isHealthy(cluster: ProcessCluster): Promise<void> {
   for (const id of cluster.ids) await cluster.waitReady(id, 10_000)
 }
 
-/** Sends bytes as they are and returns what comes back until the connection closes, or until `enough` of it has come. */
+/** Sends raw bytes and returns the response up to the close, or until `enough` holds. */
 async function raw(address: string, bytes: Uint8Array | string, ends: boolean): Promise<string> {
   const [host = '', port = ''] = address.split(':')
   const socket = connect(Number(port), host)
@@ -145,12 +145,12 @@ async function raw(address: string, bytes: Uint8Array | string, ends: boolean): 
     answer += chunk.toString('latin1')
   })
   socket.on('error', () => {
-    // The server may reset what it does not want to read; the close that follows is what the test waits for.
+    // The server may reset the connection. The test waits for the close that follows.
   })
   await once(socket, 'connect')
   if (ends) socket.end(bytes)
   else socket.write(bytes)
-  // In two steps, so that after a pause of the whole machine the server gets its turn first.
+  // Two timers, so that the server runs first after a machine pause.
   let timer = setTimeout(() => {
     timer = setTimeout(() => socket.destroy(), 15_000)
   }, 15_000)
@@ -159,7 +159,7 @@ async function raw(address: string, bytes: Uint8Array | string, ends: boolean): 
   return answer
 }
 
-test('bytes of every kind as keys, and sizes at the limits, are stored and found as they are', async () => {
+test('binary keys and maximum sizes round-trip', async () => {
   await withCluster({ broker: ANY_BROKER }, async (cluster) => {
     const keys = [
       ...Array.from({ length: 256 }, (_, byte) => Uint8Array.of(byte)),
@@ -231,7 +231,7 @@ test('bytes of every kind as keys, and sizes at the limits, are stored and found
   })
 })
 
-test('what is wrong is refused with the documented problem, by every store, and nothing falls over', async () => {
+test('every store rejects invalid requests with the documented problem and keeps running', async () => {
   await withCluster({ broker: ANY_BROKER }, async (cluster) => {
     await cluster.leaders()
     for (const [position, { what, request, status, code }] of REFUSED.entries()) {
@@ -240,7 +240,7 @@ test('what is wrong is refused with the documented problem, by every store, and 
       try {
         answer = await cluster.http(id, request)
       } catch (error) {
-        // A server may stop reading a body that it refuses, and then the answer may be lost with the connection; it must not hang.
+        // The server may stop reading a rejected body, which can lose the response. It must not hang.
         assert(
           error instanceof NoAnswer && error.kind === 'lost' && request.body !== undefined,
           `${what}: ${String(error)}`,
@@ -276,7 +276,7 @@ test('what is wrong is refused with the documented problem, by every store, and 
       assert(answer === '' || /^HTTP\/1\.1 (400|505) /.test(answer), `${JSON.stringify(answer.slice(0, 200))}`)
       assert(!answer.includes('<html') && !answer.includes('    at '), answer)
     }
-    // A body and a head that never come to their end, at once, so that the test waits only once.
+    // Send an incomplete body and an incomplete header concurrently, to wait only once.
     const address = cluster.address('s2')
     const [body, head] = await Promise.all([
       raw(address, 'PUT /kv/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nabc', false),

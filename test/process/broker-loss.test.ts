@@ -1,4 +1,4 @@
-/** The broker goes away under load and comes back: no store falls over, nothing acknowledged is lost, and service resumes by itself. */
+/** A broker outage under load: no store exits, no acknowledged write is lost, and service resumes automatically. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BROKER_KINDS } from '../../tools/dev/cluster/broker-process.ts'
@@ -9,7 +9,7 @@ import { withCluster } from '../support/process-cluster.ts'
 const AWAY_MS = 10_000
 
 for (const { kind, skip } of BROKER_KINDS) {
-  test(`the broker is away for ten seconds (${kind})`, { skip }, async () => {
+  test(`a ten-second broker outage (${kind})`, { skip }, async () => {
     await withCluster({ broker: kind }, async (cluster) => {
       const keys = await cluster.keysPerShard(5)
       const load = cluster.load('broker-loss', { keys, clients: 10 })

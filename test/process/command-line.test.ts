@@ -1,4 +1,4 @@
-/** Commands that speak to each store of a cluster, against a real one. */
+/** Commands that contact every store, against a real cluster. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
@@ -16,12 +16,12 @@ after(async () => {
   await cluster.cleanUp()
 })
 
-/** Words for one store; the others are found through it. */
+/** Only one endpoint is given. The commands discover the others. */
 function flotilla(words: string, options?: RunOptions): Promise<Ran> {
   return run(['-e', `http://${cluster.address('s1')}`, ...words.split(' ')], options)
 }
 
-test('ping finds every store through one, and says which do not answer', async () => {
+test('ping discovers every store and reports the unreachable ones', async () => {
   const all = await flotilla('ping -c 4 --interval 1ms')
   assert.equal(all.exitCode, 0, all.stderr)
   const { stores } = JSON.parse(all.stdout) as { stores: Record<string, unknown>[] }
@@ -42,13 +42,13 @@ test('ping finds every store through one, and says which do not answer', async (
   }
 })
 
-test('ping with nobody there is exit code 5 and prints nothing', async () => {
+test('ping without a cluster exits with 5 and prints nothing', async () => {
   const { exitCode, stdout, stderr } = await run(['ping', '-e', 'http://127.0.0.1:1', '-c', '1'])
   assert.deepEqual([exitCode, stdout], [5, ''])
   assert.match(stderr, /^error: UNAVAILABLE: .*http:\/\/127\.0\.0\.1:1 /)
 })
 
-test('latency measures reads of every shard, and writes where it may', async () => {
+test('latency measures reads of every shard, and writes if enabled', async () => {
   const shards = await cluster.dataShards()
   const { exitCode, stdout, stderr } = await flotilla('latency -c 5 --write-key latency-test -o ndjson')
   assert.deepEqual([exitCode, stderr], [0, ''])
@@ -66,7 +66,7 @@ test('latency measures reads of every shard, and writes where it may', async () 
   assert.match(table, /^ *SHARD +LEADER +OPERATION +REQUESTS +FAILED +MIN MS +AVG MS +P50 MS/)
 })
 
-test('debug log shows every replica, and which store does not say', async () => {
+test('debug log shows every replica and reports unreachable stores', async () => {
   const { stdout, exitCode } = await flotilla('debug log')
   assert.equal(exitCode, 0)
   const { logs } = JSON.parse(stdout) as { logs: Record<string, unknown>[] }
@@ -82,7 +82,7 @@ test('debug log shows every replica, and which store does not say', async () => 
   assert.equal((await flotilla('debug log --store s9')).exitCode, 3)
 })
 
-test('both shells, with every phrase', async () => {
+test('both shells accept every command', async () => {
   const store = await flotilla('shell', {
     stdin: 'set shell/k v\nget shell/k\nall shell/\nstatus\nlog 2\ndelete shell/k\n',
   })
@@ -110,13 +110,13 @@ test('both shells, with every phrase', async () => {
   assert.match(counts.stdout, /^\{"type":"[a-z_]+","count":\d+,"last":"2/)
 })
 
-test('check: a sound cluster passes while it is written to, and leaves no keys behind', async () => {
+test('check passes on a healthy cluster under writes and removes its keys', async () => {
   const load = cluster.load('check', { keys: ['check/1', 'check/2', 'check/3'], clients: 3 })
   await load.succeed(20)
   for (const words of ['ranges', 'consistency', 'linearizable --duration 1s', 'perf --duration 1s']) {
     const ran = await flotilla(`check ${words}`)
     const { ok, findings } = JSON.parse(ran.stdout) as { ok: boolean; findings: { what: string; ok: boolean }[] }
-    // How fast a busy machine is proves nothing; that it was measured does.
+    // Assert only that speed was measured, because the machine may be busy.
     if (words.startsWith('perf')) {
       assert.deepEqual(
         findings.map(({ what }) => what),
@@ -129,7 +129,7 @@ test('check: a sound cluster passes while it is written to, and leaves no keys b
   assert.deepEqual(JSON.parse((await flotilla('scan flotilla-check/')).stdout), { items: [], next: null })
 })
 
-test('check ranges fails where a store does not answer, with exit code 1', async () => {
+test('check ranges exits with 1 if a store is unreachable', async () => {
   await cluster.stop('s3')
   try {
     const { exitCode, stdout } = await flotilla('check ranges', { isTerminal: true })
@@ -141,7 +141,7 @@ test('check ranges fails where a store does not answer, with exit code 1', async
   }
 })
 
-test('top looks at a real cluster', async () => {
+test('top displays a real cluster', async () => {
   const { exitCode, stdout } = await flotilla('top -n 2 --interval 1ms --sort keys')
   assert.equal(exitCode, 0)
   const looks = stdout

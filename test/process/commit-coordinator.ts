@@ -1,6 +1,6 @@
 /**
- * A program that commits one transaction for each step of a commit, and stops each right after its step: it withholds the requests that would follow. It prints `stopped` when all are there, goes on
- * at SIGUSR2, and prints `committed` when all have succeeded.
+ * A coordinator that runs one transaction per step of two-phase commit and suspends each after its step, by withholding
+ * later requests. It prints `stopped`, resumes on SIGUSR2, and prints `committed` when all have succeeded.
  */
 import assert from 'node:assert/strict'
 import { connect } from '../../src/index.ts'
@@ -75,7 +75,7 @@ async function commit(name: string, step: Step): Promise<void> {
   assert.ok(succeeded, `the transaction that stopped after ${step} found its own keys`)
 }
 
-// The router learns the time and the leaders, so that its next attempts are not refused.
+// Let the router learn the cluster time and the leaders, so that the next attempts are not rejected.
 await commit(`${round} warm-up`, 'decide')
 await Promise.all(STEPS.map((step) => commit(round, step)))
 console.log('committed')

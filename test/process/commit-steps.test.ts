@@ -1,6 +1,7 @@
 /**
- * Transactions over three shards on real processes. The coordinator, the home shard's leader and the parts' leader are killed or paused after every step of a commit, while the home shard splits at a
- * home key and the shards of the parts merge. Each transaction happens once or not at all, on every replica, and leaves nothing behind.
+ * Two-phase commit over three shards on real processes. The coordinator, the primary's leader or the participants'
+ * leader is killed or paused after each step, while the primary shard splits at a primary key and the participant
+ * shards merge. Each transaction must apply once or not at all on every replica, and leave no locks or intents.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -17,9 +18,9 @@ import { FIRST_PART, keysOf, LAST_PART, STEPS, type Step } from './commit-steps.
 const WAIT_MS = 90_000
 const HOME_LEADER = 's1'
 const PART_LEADER = 's2'
-/** Is never struck, and answers the test's questions. */
+/** Receives no faults and serves the test's queries. */
 const BYSTANDER = 's3'
-/** The store of each. */
+/** The store that leads each role. */
 const VICTIMS = { coordinator: undefined, 'home leader': HOME_LEADER, "parts' leader": PART_LEADER }
 const UNKNOWN_AGE = String(Number.MAX_SAFE_INTEGER)
 
@@ -28,7 +29,7 @@ interface Round {
   /** Undefined for the coordinator. */
   readonly store: string | undefined
   readonly isKilled: boolean
-  /** Shards split and merge before the fault, and take the locks along; otherwise during it. */
+  /** Whether shards split and merge, carrying their locks, before the fault instead of during it. */
   readonly reshapesFirst: boolean
   readonly splitKey: string
 }
@@ -37,7 +38,7 @@ function admin(cluster: ProcessCluster, path: string, body: object): ReturnType<
   return cluster.http(BYSTANDER, { method: 'POST', path: `/admin/${path}`, body: JSON.stringify(body), hangMs: 45_000 })
 }
 
-/** Asks for an operation on the shard that has `key` until `isDone`. */
+/** Repeats an admin operation on the shard that contains `key` until `isDone`. */
 async function operate(
   cluster: ProcessCluster,
   key: string,
@@ -117,7 +118,7 @@ function expected(round: string, happened: (step: Step) => boolean): Record<stri
   )
 }
 
-/** The keys of a round. Waits while a replica cannot tell the age of a stale read, which it cannot where keys are locked. */
+/** Reads the keys of a round. Retries while a stale read fails because keys are locked. */
 function read(cluster: ProcessCluster, store: string, round: string, consistency: string): Promise<object> {
   const keys = expected(round, () => true)
   return poll(`a ${consistency} read at ${store}`, WAIT_MS, async () => {
@@ -130,7 +131,7 @@ function read(cluster: ProcessCluster, store: string, round: string, consistency
   })
 }
 
-/** By stale reads, which end nobody's transaction. */
+/** Uses stale reads, which do not resolve intents. */
 async function replicasHave(cluster: ProcessCluster, round: string, happened: (step: Step) => boolean): Promise<void> {
   await poll('every replica has the outcome', WAIT_MS, async () => {
     for (const store of cluster.ids)
@@ -146,7 +147,7 @@ async function play(cluster: ProcessCluster, { name, store, isKilled, reshapesFi
   const survives = store !== undefined || !isKilled
   const recover = async (): Promise<void> => {
     if (store === undefined) {
-      // Either the stores end what was abandoned, or a reader who meets it does.
+      // Either the sweeper or a conflicting reader resolves an orphaned transaction.
       if (reshapesFirst) await replicasHave(cluster, name, isDecided)
       assert.deepEqual(await read(cluster, BYSTANDER, name, 'linearizable'), expected(name, isDecided))
       coordinator.signal('SIGCONT')
@@ -170,7 +171,7 @@ async function play(cluster: ProcessCluster, { name, store, isKilled, reshapesFi
   await mergeAt(cluster, splitKey)
 }
 
-/** Shuts the store down, which writes everything that it has applied to its files. */
+/** Shuts the store down, which flushes all applied writes. */
 async function remainsOf(cluster: ProcessCluster, store: string, shards: readonly ShardView[]): Promise<Remains> {
   assert.equal((await cluster.stop(store)).code, 0)
   return await remainsIn(
@@ -192,7 +193,7 @@ test('a commit over three shards survives a fault after each of its steps', asyn
           await t.test(title, () => play(cluster, { name, store, isKilled, reshapesFirst, splitKey }))
         }
 
-    await t.test('at rest no store has a lock or a staged row', async () => {
+    await t.test('no store has a lock or a write intent afterwards', async () => {
       const shards = await cluster.dataShards()
       await replicasHave(cluster, '0', isDecided)
       const remains = await Promise.all(cluster.ids.map((store) => remainsOf(cluster, store, shards)))

@@ -1,15 +1,15 @@
-/** What `commit-steps.test.ts` and its coordinator agree on: the steps of a commit over three shards, and the keys of each transaction. */
+/** The commit steps and keys shared by `commit-steps.test.ts` and its coordinator. */
 
 export const STEPS = ['first prepare', 'last prepare', 'decide', 'first finish', 'last finish'] as const
 export type Step = (typeof STEPS)[number]
 
-/** Where the shards of the two parts begin. The home shard lies before them. */
+/** The start keys of the two participant shards. The primary shard precedes them. */
 export const FIRST_PART = 'p'
 export const LAST_PART = 'q'
 
 interface Keys {
   readonly home: string
-  /** The home key, one below it in the same shard, and one in each part. */
+  /** The primary key, a lower key in the same shard, and one key per participant. */
   readonly written: readonly string[]
   /** Only compared, so it gets a read lock. */
   readonly read: string

@@ -1,6 +1,6 @@
 /**
- * A bit rots in a log segment of one store: the group it hit does not start there and says so; all others run, and the cluster serves everything. Or its data engine does not open any more: the
- * store comes back without its data, and gets them from the others.
+ * Corruption on one store. A flipped bit in the log stops only the affected replica, and an unreadable engine is
+ * rebuilt from the other stores. The cluster keeps serving all keys.
  */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -27,7 +27,7 @@ function segmentsOf(cluster: ProcessCluster): Segment[] {
     .map((name) => ({ file: path.join(root, name), bytes: readFileSync(path.join(root, name)) }))
 }
 
-/** Flips one bit in the middle of a value that was written under a name of its own. Returns the position of the segment among all. */
+/** Flips a bit in a uniquely identifiable value. Returns the index of its segment. */
 function rot(cluster: ProcessCluster, marker: string): { readonly position: number; readonly of: number } {
   const segments = segmentsOf(cluster)
   const position = segments.findIndex(({ bytes }) => bytes.includes(marker))
@@ -62,7 +62,7 @@ for (const where of ['an old segment', 'the newest segment'] as const) {
         const stale = await cluster.http(VICTIM, { method: 'GET', path: `/kv/${hit.start}!late?consistency=stale` })
         return stale.status === 200
       })
-      // Once in order and once by force: what was durable is judged the same.
+      // The result must be the same after a graceful shutdown and after a kill.
       if (where === 'an old segment') await cluster.stop(VICTIM)
       else await cluster.kill9(VICTIM)
       const { position, of } = rot(cluster, markers[where])
@@ -81,7 +81,7 @@ for (const where of ['an old segment', 'the newest segment'] as const) {
         told.map((line) => (JSON.parse(line) as { group: number }).group),
         [hit.id],
       )
-      // The store has its other replicas, and serves every key, those of the damaged shard through the others.
+      // The store still serves every key, forwarding those of the corrupt shard.
       for (const shard of await cluster.shards('s1')) {
         const path = `/debug/raft/${shard.id}`
         const answer = await cluster.http(VICTIM, { method: 'GET', path })
@@ -102,7 +102,7 @@ for (const where of ['an old segment', 'the newest segment'] as const) {
   })
 }
 
-test('a store whose data engine does not open keeps its files, and gets everything back from the others', async () => {
+test('a store with an unreadable engine keeps its files and rebuilds from its peers', async () => {
   const expectedErrors = [/corruption_detected/, /does not start/]
   await withCluster({ broker: ANY_BROKER, expectedErrors }, async (cluster) => {
     const shards = await cluster.dataShards()

@@ -1,4 +1,7 @@
-/** Profiles and the support bundle of a real store, through the command line: files that their readers take, and a bundle without secrets, keys and values. */
+/**
+ * Profiles and the support bundle of a real store. The files must be valid, and the bundle must contain no secrets,
+ * keys or values.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,7 +16,7 @@ import { FLOTILLA } from '../support/places.ts'
 import { run } from '../tools/run.ts'
 
 const START_MS_MAX = 60_000
-/** Nothing of these may be in a bundle. */
+/** None of these may appear in a bundle. */
 const HIDDEN = {
   brokerUser: 'brokeruser77',
   brokerPassword: 'brokerpassword77',
@@ -21,7 +24,7 @@ const HIDDEN = {
   value: 'value-77',
 }
 
-test('a store hands out profiles and a bundle that tells much and betrays nothing', async () => {
+test('a store produces valid profiles and a bundle without sensitive data', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-debug-'))
   const file = path.join(directory, 'flotilla.yaml')
   const listen = `127.0.0.1:${await freePort()}`
@@ -49,7 +52,7 @@ test('a store hands out profiles and a bundle that tells much and betrays nothin
       return answer?.status === 200
     })
     assert.equal((await run(['put', HIDDEN.key, HIDDEN.value], { env })).exitCode, 0)
-    // A bound of a shard is a key too.
+    // Shard boundaries are keys too.
     const headers = { authorization: `Bearer ${made.token}` }
     const found = await fetch(`${url}/admin/shards/lookup?key=${HIDDEN.key}`, { headers })
     const { shard } = (await found.json()) as { shard: { id: number } }

@@ -1,4 +1,4 @@
-/** `flotilla demo`, as a newcomer runs it: three processes that serve, one that dies and comes back, an end that leaves nothing, data that is found again. */
+/** `flotilla demo`: start-up, a store crash and restart, clean shutdown, and persistence. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,7 +14,7 @@ import { STORE_ENVIRONMENT } from '../../tools/store-environment.ts'
 import { FLOTILLA } from '../support/places.ts'
 
 const PROGRAM = [process.execPath, ...FLOTILLA]
-/** The environment of the test must not lead the demo to another broker. */
+/** Keeps the test's environment from pointing the demo at another broker. */
 const ENVIRONMENT = { FLOTILLA_NATS: '' }
 const START_MS_MAX = 60_000
 const STOP_MS_MAX = 30_000
@@ -40,7 +40,7 @@ async function running(child: ManagedProcess): Promise<void> {
   })
 }
 
-/** As the table says it. */
+/** Parsed from the printed table. */
 function pidOf(child: ManagedProcess, store: string): number {
   const line = child.lines.find((candidate) => candidate.startsWith(`  ${store} `) && candidate.includes(' pid '))
   return Number(/pid (\d+)/.exec(line ?? '')?.[1])
@@ -65,11 +65,11 @@ async function put(port: number, key: string, value: string): Promise<number> {
   return (await http(`127.0.0.1:${port}`, { method: 'PUT', path: `/kv/${key}`, body: value })).status
 }
 
-test('the life of a demo', async () => {
+test('demo lifecycle', async () => {
   const port = await freePorts()
   const first = demo(port)
   await running(first)
-  // Each step as it happened.
+  // Each start-up step was reported.
   const told = first.lines.join('\n')
   assert.match(told, /^starting three stores, .*\n {2}broker .*(?:\n {2}s[123] .*process \d+){3}\n/)
   for (const store of ['s1', 's2', 's3'])
@@ -88,7 +88,7 @@ test('the life of a demo', async () => {
     new RegExp(`^error: UNAVAILABLE: port ${port} .*\n {2}try: flotilla demo --port`, 'm'),
   )
 
-  // Nobody has asked for any of it: what is used first while a store is away must not wait for that store.
+  // None of these features has been used yet. Their first use must not wait for the dead store.
   await poll('every format is in use', START_MS_MAX, async () => {
     const { body } = await http(`127.0.0.1:${port}`, { method: 'GET', path: '/events?type=formats_raised' })
     return body.toString('utf8').includes(`"format":${FORMAT_READ}`)
@@ -99,7 +99,7 @@ test('the life of a demo', async () => {
   )
   await poll('writes without s2', START_MS_MAX, async () => (await put(port, 'without', 's2')) === 204)
   assert.equal(await get(port + 2, 'greeting'), '200 hello')
-  // Each shard elects by itself: until this one has, a write may still be sent to s2, and its outcome is unknown.
+  // Shards elect independently. Until this one has, a write may go to s2 and have an unknown outcome.
   await poll('writes of that key without s2', START_MS_MAX, async () => (await put(port, 'brief', 'plain')) === 204)
   const brief = await http(`127.0.0.1:${port}`, { method: 'PUT', path: '/kv/brief?ttl=60', body: 'x' })
   assert.equal(brief.status, 204, brief.body.toString('utf8'))
@@ -143,7 +143,7 @@ test('stores do not outlive a demo that was killed', async () => {
   await poll('the end of the stores', STOP_MS_MAX, () => !pids.some(isAlive))
 })
 
-test('a directory that is none is one clear sentence and exit code 1', async () => {
+test('a data path that is not a directory exits with 1 and a one-line error', async () => {
   const file = path.join(directory, 'file')
   writeFileSync(file, '')
   const child = demo(await freePorts(), file)
@@ -151,7 +151,7 @@ test('a directory that is none is one clear sentence and exit code 1', async () 
   assert.match(child.lines.join('\n'), /^error: INVALID_ARGUMENT: .*file\/s1 .*\n {2}try: flotilla demo --dir PATH$/m)
 })
 
-test('a directory where nothing can be made is one clear sentence and exit code 1, at once', async () => {
+test('an unwritable directory exits immediately with 1 and a one-line error', async () => {
   const child = demo(await freePorts(), '/proc/flotilla/data')
   assert.deepEqual(await child.ended(START_MS_MAX), { code: 1, signal: null })
   assert.match(
@@ -160,7 +160,7 @@ test('a directory where nothing can be made is one clear sentence and exit code 
   )
 })
 
-test('data of a store that runs elsewhere is one clear sentence and exit code 1', async () => {
+test('a directory in use by another store exits with 1 and a one-line error', async () => {
   const port = await freePorts()
   const dir = path.join(directory, 'locked')
   const holder = demo(port, dir)
@@ -175,7 +175,7 @@ test('data of a store that runs elsewhere is one clear sentence and exit code 1'
   assert.equal((await holder.ended(STOP_MS_MAX)).code, 0)
 })
 
-test('a second demo on the same broker says what is there, harms nobody, and runs beside it under another name', async () => {
+test('a second demo on the same broker is rejected harmlessly, and works under another name', async () => {
   const broker = await startBrokerProcess(ANY_BROKER)
   const started: ManagedProcess[] = []
   const start = async (dir: string, ...more: string[]): Promise<{ port: number; child: ManagedProcess }> => {
@@ -194,7 +194,7 @@ test('a second demo on the same broker says what is there, harms nobody, and run
     assert.match(words, /^error: STORE_LOCKED: .*\bdemo\b.*process \d+/m)
     assert.match(words, /^ {2}try: flotilla demo --cluster demo-2 --dir \S+second --port \d+$/m)
     assert.equal(await put(first.port, 'whose', 'still first'), 204)
-    // As it was told to, in the directory that it had.
+    // Follow the hint, reusing the same directory.
     const third = await start('second', '--cluster', 'demo-2')
     await running(third.child)
     assert.equal(await put(third.port, 'whose', 'third'), 204)

@@ -1,4 +1,7 @@
-/** The disk of one store that keeps no reserve fills up: it acknowledges nothing more, ends and says why; the others go on, and with room again it is back. */
+/**
+ * A store without a disk reserve runs out of space: it stops acknowledging and exits with the reason. The cluster
+ * continues, and the store recovers once space is freed.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,7 +15,7 @@ import { withCluster } from '../support/process-cluster.ts'
 const DISK_MIB = 24
 const BALLAST_MIB = 14
 
-/** A small disk of its own, or undefined where this user may not mount one. */
+/** A small tmpfs, or undefined without permission to mount. */
 function mountDisk(): string | undefined {
   if (process.platform !== 'linux') return undefined
   const disk = mkdtempSync(path.join(tmpdir(), 'flotilla-disk-'))
@@ -22,7 +25,7 @@ function mountDisk(): string | undefined {
   return undefined
 }
 
-test('a full disk stops its store and nobody else; freed, it is back with everything', async (context) => {
+test('a full disk stops only its store, which recovers all data once space is freed', async (context) => {
   const disk = mountDisk()
   if (disk === undefined) {
     context.skip('SKIPPED: this user may not mount a tmpfs, so no disk can be filled')

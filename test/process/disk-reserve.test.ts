@@ -1,4 +1,7 @@
-/** All stores share a small disk that is nearly full: what grows data is refused, everything else goes on, nobody ends, and with room again writes are back. */
+/**
+ * All stores share a nearly full disk. Writes that add data are rejected until space is freed, and everything else
+ * keeps working.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,10 +12,10 @@ import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
-/** A tenth of the disk is kept; this is less, and enough for the logs of a few small requests. */
+/** Below the 10% reserve, but enough to log a few small requests. */
 const LEFT_BYTES = 7 * 1024 * 1024
 
-test('below the reserve of their disk stores refuse what grows data, serve the rest, and live on', async (context) => {
+test('below the disk reserve, stores reject writes that add data and serve the rest', async (context) => {
   const disk = SmallDisk.mount(mkdtempSync(path.join(tmpdir(), 'flotilla-reserve-')))
   if (disk === undefined) {
     context.skip(`SKIPPED: ${NO_SMALL_DISK}`)

@@ -1,4 +1,4 @@
-/** `flotilla export` and `import` on a real cluster: every byte survives, and nothing is lost or repeated, wherever they are interrupted. */
+/** `flotilla export` and `import` on a real cluster: binary round trips and resumption after interruptions. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -86,7 +86,7 @@ async function clear(): Promise<void> {
   assert.equal(answer.status, 200, answer.body.toString('utf8'))
 }
 
-/** Takes a revision in each shard: what two calls differ by is one more than the writes between them. */
+/** Samples each shard's revision with a write, to count the writes between two calls. */
 async function revisions(): Promise<number[]> {
   const shards = await cluster.dataShards()
   return await Promise.all(
@@ -117,7 +117,7 @@ after(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test('what was imported is exported, byte for byte, in key order, each key once', async () => {
+test('export returns the imported records exactly, once and in key order', async () => {
   const earlier = await revisions()
   const imported = await succeeded(['import', at('data.ndjson')])
   assert.deepEqual(JSON.parse(imported.stdout), { file: at('data.ndjson'), lines: KEYS, keys: KEYS, skipped: 0 })
@@ -152,7 +152,7 @@ test('a prefix exports its keys and nothing else', async () => {
   assert.deepEqual(contentsOf(stdout), expected)
 })
 
-test('an export cut off at any byte goes on to the same file', async () => {
+test('an export truncated at any byte resumes to an identical file', async () => {
   const file = at('cut.ndjson')
   await succeeded(['export', '--file', file])
   const complete = readFileSync(file)
@@ -168,7 +168,7 @@ test('an export cut off at any byte goes on to the same file', async () => {
   }
 })
 
-test('an export that is killed goes on, also while a store is away', async () => {
+test('a killed export resumes, even with a store down', async () => {
   const file = at('killed.ndjson')
   for (let attempt = 0; attempt < 3; attempt++) {
     const words = ['-e', endpoints(), 'export', '--file', file, '--resume']
@@ -185,7 +185,7 @@ test('an export that is killed goes on, also while a store is away', async () =>
   assert.ok(readFileSync(file).equals(readFileSync(at('complete.ndjson'))))
 })
 
-test('a file that exists, or is of another export, is not touched', async () => {
+test('an existing file or another export is not modified', async () => {
   const file = at('other.ndjson')
   writeFileSync(file, 'mine\n')
   const exists = await flotilla(['export', '--file', file])
@@ -221,7 +221,7 @@ test('an import that is interrupted after every batch loses and repeats nothing'
   assert.deepEqual(contentsOf((await succeeded(['export'])).stdout), contentsOf(whole))
 })
 
-test('an import that is killed at any moment loses nothing, and repeats at most the batch that was on its way', async () => {
+test('a killed import loses nothing and repeats at most the batch in flight', async () => {
   await clear()
   const earlier = await revisions()
   const file = at('data.ndjson')
@@ -240,12 +240,12 @@ test('an import that is killed at any moment loses nothing, and repeats at most 
   }
   await succeeded(['import', file, '--resume'])
   const writes = writesBetween(earlier, await revisions())
-  // A store may still be at work on a batch while the next import compares it.
+  // A store may still be applying a batch while the next import compares it.
   assert.ok(writes >= KEYS && writes <= KEYS + 3 * 500, `${writes} writes for ${KEYS} keys`)
   assert.deepEqual(contentsOf((await succeeded(['export'])).stdout), contentsOf(whole))
 })
 
-test('from standard input, leaving alone what is there; lines that are none are refused by number', async () => {
+test('imports standard input, can keep existing keys, and reports invalid lines by number', async () => {
   const lines = '{"key":"in/1","value":"new"}\n\n{"key":"in/2","value":"two"}\n{"key":"in/1","value":"last"}\n'
   await succeeded(['put', 'in/2', 'old'])
   const kept = await succeeded(['import', '-', '--if-absent'], { stdin: lines })

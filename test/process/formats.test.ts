@@ -1,6 +1,6 @@
 /**
- * An upgrade from the last release that knows one format only: what is new waits for the last store, until then each store can go back, and from then on the older release refuses the
- * directories by name.
+ * The cluster format upgrade. New features wait for the last old store, and stores can be downgraded until then.
+ * Afterwards, the old build rejects the data directories.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { FatalPollError, poll } from '../../tools/dev/cluster/poll.ts'
 import { EarlierBuild, reasonToSkip } from '../support/earlier-build.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
-/** The last commit before there were several; release 0.1.0 cannot return at all, because of the format of its data engine. */
+/** The last commit with a single format. Release 0.1.0 cannot be downgraded to, because of its engine format. */
 const WITH_ONE_FORMAT = '36f22d7'
 const WAIT_MS = 30_000
 
@@ -41,7 +41,10 @@ async function leadAll(cluster: ProcessCluster, store: string): Promise<void> {
   }
 }
 
-/** An upgraded leader hears from the placement driver who is in the way, which may take a heartbeat. Until then only a refusal that may be repeated will do. */
+/**
+ * An upgraded leader may need a heartbeat to learn which store blocks the upgrade. Until then, its error must be
+ * retryable.
+ */
 async function isRefusedForS3(ask: () => Promise<HttpAnswer>): Promise<void> {
   await poll('the older store is named', WAIT_MS, async () => {
     const answer = await ask()
@@ -53,7 +56,7 @@ async function isRefusedForS3(ask: () => Promise<HttpAnswer>): Promise<void> {
   })
 }
 
-test('lifetimes and transactions wait for the last store of an older release, which cannot return afterwards', {
+test('TTLs and transactions wait for the last old store, and a downgrade is then rejected', {
   skip: reasonToSkip(WITH_ONE_FORMAT),
 }, async () => {
   const older = new EarlierBuild(WITH_ONE_FORMAT)
@@ -75,7 +78,7 @@ test('lifetimes and transactions wait for the last store of an older release, wh
       }
       assert.deepEqual(await valuesOfBoth(cluster), ['404', '404'])
 
-      // Back, and forth again.
+      // Downgrade, then upgrade again.
       await change(cluster, 's2')
       assert.equal((await cluster.http('s2', { method: 'PUT', path: '/kv/plain', body: 'x' })).status, 204)
       for (const id of ['s2', 's3']) await change(cluster, id)

@@ -1,4 +1,4 @@
-/** One real store whose gateway asks for tokens: the command line and the client bring them, and they are exchanged at SIGHUP without a restart. */
+/** Token authentication and TLS on a real store, with the CLI and the client, including reload on SIGHUP. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -32,7 +32,7 @@ async function statusOf(url: string, token?: string): Promise<number> {
   return (await fetch(url, { headers })).status
 }
 
-test('a store asks for tokens, and takes new ones at SIGHUP', async () => {
+test('a store requires tokens and reloads them on SIGHUP', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-access-'))
   const file = path.join(directory, 'flotilla.yaml')
   const [old, fresh, shop] = [await newToken(), await newToken(), await newToken()]
@@ -98,7 +98,7 @@ test('a store asks for tokens, and takes new ones at SIGHUP', async () => {
     assert.equal(await statusOf(`${url}/admin/status`, old.token), 401)
     assert.equal(await statusOf(`${url}/kv/shop/a`, shop.token), 200)
 
-    // What is wrong, or would open the door while the old address listens, changes nothing.
+    // A reload is ignored if it is invalid or would disable authentication on the current address.
     for (const change of [{ tokens: ['hush-hush'] }, { listen: '127.0.0.1:1', tokens: [] }]) {
       configure(fresh, change)
       const before = store.lines.length
@@ -120,7 +120,7 @@ test('a store asks for tokens, and takes new ones at SIGHUP', async () => {
   }
 })
 
-/** A page that is named may ask and read the answers, refusals too; another may not even learn what was refused. */
+/** CORS: an allowed origin can read responses, including errors. Other origins can read nothing. */
 async function assertOrigins(url: string, token: string): Promise<void> {
   const asked = (origin: string, init: RequestInit = {}): Promise<Response> =>
     fetch(`${url}/kv/shop/a`, { ...init, headers: { origin, 'sec-fetch-site': 'cross-site', ...init.headers } })
@@ -162,7 +162,7 @@ function serverName(listen: string): Promise<string> {
   })
 }
 
-test('a store with TLS lets in who shows a certificate, and takes new certificates at SIGHUP', async () => {
+test('a store with TLS verifies client certificates and reloads certificates on SIGHUP', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-tls-'))
   const inside = (name: string): string => path.join(directory, name)
   for (const [name, { cert, key }] of Object.entries({ gateway: SERVER, client: CLIENT })) {
@@ -213,7 +213,7 @@ test('a store with TLS lets in who shows a certificate, and takes new certificat
     writeFileSync(inside('gateway.key'), RENEWED.key)
     store.signal('SIGHUP')
     await poll('the new certificate is shown', START_MS_MAX, async () => (await serverName(listen)) === 'renewed')
-    // A key that belongs to another certificate, and a door without a lock.
+    // Reject a mismatched key and a reload that removes protection.
     writeFileSync(inside('gateway.key'), CLIENT.key)
     for (const gateway of [config.gateway, { listen }, { listen, tls: { ...config.gateway.tls, caFile: undefined } }]) {
       writeFileSync(file, JSON.stringify({ ...config, gateway }))

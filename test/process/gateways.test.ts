@@ -1,4 +1,4 @@
-/** Gateways without a store, as real processes beside a cluster: they serve what stores serve, whatever becomes of stores, shards and broker, and disturb nothing. */
+/** Standalone gateways as real processes, under store, shard and broker changes. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -22,14 +22,14 @@ async function whenReady(address: string, ready: boolean): Promise<string> {
   })
 }
 
-/** Waits for what the placement driver does to the shard by itself; `plan` says what to ask for, from how the shard is then. */
+/** Retries while automatic operators conflict. `plan` builds each request from the current shard. */
 async function operate(cluster: ProcessCluster, address: string, shard: number, plan: Plan): Promise<void> {
   const ended = await poll(`an operator on shard ${shard}`, WAIT_MS, async () => {
     const now = (await cluster.dataShards('s1')).find(({ id }) => id === shard)
     const [what, body] = plan(now?.replicas.map(({ store }) => store) ?? [])
     const path = `/admin/shards/${shard}/${what}?wait=40s`
     const answer = await http(address, { method: 'POST', path, body: JSON.stringify(body), hangMs: WAIT_MS })
-    // 400: the placement driver has moved a replica since the look.
+    // 400 means that the placement driver has moved a replica since it was read.
     if (answer.status === 409 || answer.status === 400) throw new Error(`${answer.status} ${answer.body}`)
     return answer
   })
@@ -38,7 +38,7 @@ async function operate(cluster: ProcessCluster, address: string, shard: number, 
 
 type Plan = (stores: readonly string[]) => readonly [what: string, body: object]
 
-test('gateways and stores see each other’s writes at once, and a gateway is no store', async () => {
+test('gateways and stores see each other’s writes, and a gateway is not listed as a store', async () => {
   await withCluster({ broker: ANY_BROKER }, async (cluster) => {
     const first = await cluster.startGateway('g1')
     const second = await cluster.startGateway('g2')
@@ -69,7 +69,7 @@ async function change(cluster: ProcessCluster, address: string): Promise<void> {
   await operate(cluster, address, shard.id, (stores) => ['move', { from: stores[0], to: free(stores) }])
 }
 
-test('gateways go on through dead leaders, splits, merges, moves, restarts of every store and of the broker', async () => {
+test('gateways survive leader crashes, splits, merges, moves, and store and broker restarts', async () => {
   await withCluster({ broker: ANY_BROKER, stores: 4 }, async (cluster) => {
     const gateways = [await cluster.startGateway('g1'), await cluster.startGateway('g2')]
     const [{ address }] = gateways as [(typeof gateways)[0]]
@@ -111,7 +111,7 @@ test('gateways go on through dead leaders, splits, merges, moves, restarts of ev
   })
 })
 
-test('a gateway takes new tokens at SIGHUP, and ends at SIGTERM without failing a request', async () => {
+test('a gateway reloads tokens on SIGHUP and drains on SIGTERM without failing a request', async () => {
   await withCluster({ broker: ANY_BROKER }, async (cluster) => {
     const gateways = [await cluster.startGateway('g1'), await cluster.startGateway('g2')]
     const [leaving] = gateways as [GatewayProcess]

@@ -1,6 +1,6 @@
 /**
- * Two processes under one store id, on real stores and brokers: at most one of them ever takes part, the store that lives serves on as if nothing had happened, and
- * the other one ends with a sentence that names both. Copies of directories are made with the store stopped, killed or frozen.
+ * Two real processes with one store id. At most one participates, the live store is unaffected, and the other exits
+ * with an error that names both. Directories are copied while the store is stopped, killed or paused.
  */
 import assert from 'node:assert/strict'
 import { cpSync, renameSync, rmSync } from 'node:fs'
@@ -37,7 +37,7 @@ async function startTwin(cluster: ProcessCluster, directory = `${cluster.directo
   return { process: cluster.startTwin('s1', settings), address, directory }
 }
 
-/** As a snapshot of the volume would be: of one moment. */
+/** A point-in-time copy, like a volume snapshot. */
 function copyOf(cluster: ProcessCluster): string {
   const copy = `${cluster.directory('s1')}-copy`
   cluster.pause('s1')
@@ -46,12 +46,12 @@ function copyOf(cluster: ProcessCluster): string {
   return copy
 }
 
-/** How far the data in a directory has come. */
+/** The directory generation. */
 function stampOf(directory: string): number {
   return readStamps(new FileRecord(directory, 'stamps').read())?.stamp ?? 0
 }
 
-/** The twin ended by itself, and said why; both directories are named. */
+/** The duplicate must have exited with an error that names both directories. */
 async function expectRefused(cluster: ProcessCluster, twin: Twin, reason: RegExp): Promise<void> {
   const exit = await twin.process.ended(60_000)
   const said = twin.process.lines.find((line) => reason.test(line))
@@ -74,7 +74,7 @@ function isReady(address: string): Promise<boolean> {
   )
 }
 
-/** Leaders stay where they are from now on, unless something happens to them. */
+/** Stops leader balancing, so that any later leader change indicates a disruption. */
 async function pauseBalance(cluster: ProcessCluster): Promise<void> {
   const path = '/admin/schedulers/balance-leaders/pause'
   const { status } = await cluster.http('s2', { method: 'POST', path, body: JSON.stringify({ seconds: 3_600 }) })
@@ -85,7 +85,7 @@ async function pauseBalance(cluster: ProcessCluster): Promise<void> {
   })
 }
 
-test('a start under the id of a running store is refused, again and again, and nobody else notices', async () => {
+test('repeated starts with the id of a running store are rejected without disruption', async () => {
   await withCluster({ broker: ANY_BROKER, expectedErrors: ENDINGS }, async (cluster) => {
     const load = cluster.load('beside a twin', { keys: await cluster.keysPerShard(2), clients: 6 })
     await load.succeed(100)
@@ -106,7 +106,7 @@ test('a start under the id of a running store is refused, again and again, and n
   })
 })
 
-test('of a lone store and its copy, whichever comes second is refused', async () => {
+test('of a single store and its copy, the second to start is rejected', async () => {
   await withCluster({ broker: ANY_BROKER, stores: 1, expectedErrors: ENDINGS }, async (cluster) => {
     assert.equal(await put(cluster.address('s1'), 'a', 'one'), 204)
     await cluster.stop('s1')
@@ -123,7 +123,7 @@ test('of a lone store and its copy, whichever comes second is refused', async ()
   })
 })
 
-test('a store that goes on where its frozen machine stopped prevails when that one wakes up', async () => {
+test('an up-to-date copy of a paused store wins when the original resumes', async () => {
   await withCluster({ broker: ANY_BROKER, stores: 1, expectedErrors: ENDINGS }, async (cluster) => {
     assert.equal(await put(cluster.address('s1'), 'a', 'one'), 204)
     const copy = copyOf(cluster)
@@ -139,7 +139,7 @@ test('a store that goes on where its frozen machine stopped prevails when that o
   })
 })
 
-test('a frozen store prevails over a copy that was made before it went on', async () => {
+test('a paused store wins against an outdated copy', async () => {
   await withCluster({ broker: ANY_BROKER, stores: 1, expectedErrors: ENDINGS }, async (cluster) => {
     const address = cluster.address('s1')
     const copy = copyOf(cluster)
@@ -154,7 +154,7 @@ test('a frozen store prevails over a copy that was made before it went on', asyn
   })
 })
 
-/** Until it has come further than `copy` can get by beginning. */
+/** Waits until the generation exceeds any that `copy` can reach by starting. */
 async function goOn(cluster: ProcessCluster, copy: string): Promise<void> {
   await poll('the stamp grows', 60_000, async () => {
     assert.equal(await put(cluster.address('s1'), 'going-on', 'x'), 204)
@@ -162,7 +162,7 @@ async function goOn(cluster: ProcessCluster, copy: string): Promise<void> {
   })
 }
 
-test('what an older copy of a directory holds takes no part, and is made anew from the other stores', async () => {
+test('replicas in a rolled-back directory do not participate and are rebuilt from peers', async () => {
   const expectedErrors = [...ENDINGS, /corruption_detected/, /does not start/]
   await withCluster({ broker: ANY_BROKER, expectedErrors }, async (cluster) => {
     const load = cluster.load('put back', { keys: await cluster.keysPerShard(2), clients: 4 })
@@ -182,7 +182,7 @@ test('what an older copy of a directory holds takes no part, and is made anew fr
     })
     await load.succeed(50)
     await poll('s1 has deleted them', 120_000, () => isReady(cluster.address('s1')))
-    // What comes in their place stays, whatever the directory was once.
+    // The rebuilt replicas are kept, despite the earlier rollback.
     await cluster.kill9('s1')
     await cluster.restart('s1')
     assert.deepEqual(cluster.logged('s1', 'corruption_detected'), [])
@@ -191,7 +191,7 @@ test('what an older copy of a directory holds takes no part, and is made anew fr
   })
 })
 
-test('without a broker a store waits until it can ask, and says so', async () => {
+test('without a broker, a store waits to claim its id and reports why', async () => {
   await withCluster({ broker: ANY_BROKER, stores: 1, expectedErrors: [...ENDINGS, /.*/] }, async (cluster) => {
     assert.equal(await put(cluster.address('s1'), 'a', 'one'), 204)
     const copy = copyOf(cluster)

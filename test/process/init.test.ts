@@ -1,4 +1,4 @@
-/** `flotilla init` as somebody new uses it: three files as it proposes them, three `flotilla start`, and a cluster that serves through each. */
+/** The configuration files that `flotilla init` generates start a working cluster. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,7 +15,7 @@ const READY_MS = 60_000
 const STOP_MS = 40_000
 
 async function isReady(address: string): Promise<boolean> {
-  // Nobody listens yet.
+  // Not listening yet.
   return await http(address, { method: 'GET', path: '/readyz' }).then(
     ({ status }) => status === 200,
     () => false,
@@ -42,11 +42,11 @@ async function init(...words: readonly string[]) {
   return JSON.parse(stdout) as { readonly file: string; readonly address: string; readonly others: readonly string[] }
 }
 
-test('the three files that it proposes make a cluster', async (t) => {
+test('three generated files form a cluster', async (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'flotilla-init-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const nats = `nats://127.0.0.1:${await freePort()}`
-  // Of its own, whatever the proposal counts on: other tests run beside this one.
+  // Override the default, because other tests run concurrently.
   const own = async (id: string): Promise<string[]> => [
     ...['--dir', path.join(folder, id)],
     ...['--listen', `127.0.0.1:${await freePort()}`],
@@ -84,7 +84,7 @@ test('the three files that it proposes make a cluster', async (t) => {
   )
 })
 
-test('the file that it makes without a word about others starts one store that serves alone', async (t) => {
+test('the default file starts a single-store cluster', async (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'flotilla-init-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const { file, address } = await init(

@@ -6,7 +6,7 @@ import { http } from '../../tools/dev/cluster/http.ts'
 import { delay, poll } from '../../tools/dev/cluster/poll.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
-/** The goal is 2 s; a full machine may need much longer, and a broken failover never ends. */
+/** Detects a failover that never completes. It is generous, because the machine may be busy. */
 const FAILOVER_MS_MAX = 20_000
 
 /** Milliseconds until a write has succeeded on every shard through a store that still runs. */
@@ -64,7 +64,7 @@ for (const { kind, skip } of BROKER_KINDS) {
   })
 }
 
-test('a store that was away for long is brought back by snapshots, and its data is as good as theirs', async () => {
+test('a store catches up from Raft snapshots after a long outage', async () => {
   const config = { raft: { compactEntries: 50 } }
   await withCluster({ broker: ANY_BROKER, config, shards: 2 }, async (cluster) => {
     const keys = await cluster.keysPerShard(5)
@@ -84,7 +84,7 @@ test('a store that was away for long is brought back by snapshots, and its data 
           values.set(`${key}.bulk`, value)
         }),
       )
-      // Logs are shortened once their entries are flushed, which happens about once a second.
+      // Logs are compacted after a flush, which happens about once a second.
       await delay(1_100)
     }
     const load = cluster.load('snapshot', { keys, clients: 6 })
@@ -125,14 +125,14 @@ test('kill -9 of all stores at once under load loses nothing that was acknowledg
   })
 })
 
-test('a leader that is paused longer than an election time-out answers nothing stale when it goes on', async () => {
+test('a leader paused beyond the election timeout serves no stale read when it resumes', async () => {
   await withCluster({ broker: ANY_BROKER }, async (cluster) => {
     const keys = await cluster.keysPerShard(5)
     const load = cluster.load('paused', { keys, clients: 10 })
     for (let round = 0; round < 2; round++) {
       await load.succeed(150)
       const victim = await cluster.busiestLeader()
-      // Reads that reach it while it is paused are answered the moment it goes on, when it still believes that it leads.
+      // These reads are processed as soon as it resumes, while it still considers itself leader.
       cluster.pause(victim)
       await delay(3_000)
       cluster.continue(victim)

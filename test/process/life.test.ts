@@ -1,4 +1,4 @@
-/** Stores start, serve, stop and come back; nobody else can have their directories. */
+/** Store start-up, shutdown, restart and directory locking. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
@@ -16,7 +16,7 @@ async function expectValue(cluster: ProcessCluster, id: string, key: string, val
 }
 
 for (const { kind, skip } of BROKER_KINDS) {
-  test(`every store serves all data, and finds it again after an orderly restart (${kind})`, { skip }, async () => {
+  test(`every store serves all data before and after a graceful restart (${kind})`, { skip }, async () => {
     await withCluster({ broker: kind }, async (cluster) => {
       const keys = await cluster.keysPerShard(3)
       for (const [position, key] of keys.entries()) {
@@ -51,7 +51,7 @@ for (const { kind, skip } of BROKER_KINDS) {
   })
 }
 
-test('the second process on one data directory says who has it, and exits with 1', async () => {
+test('a second process on a data directory names the lock holder and exits with 1', async () => {
   await withCluster({ broker: ANY_BROKER, expectedErrors: [/is in use by process/] }, async (cluster) => {
     const twin = cluster.startTwin('s1')
     const exit = await twin.ended(30_000)
@@ -66,7 +66,7 @@ test('the second process on one data directory says who has it, and exits with 1
   })
 })
 
-test('a store whose directory was wiped is refused with the reason; the cluster goes on without it', async () => {
+test('a store with a wiped directory is rejected, and the cluster continues', async () => {
   const refusal = /flotilla store forget s3/
   await withCluster({ broker: ANY_BROKER, expectedErrors: [refusal] }, async (cluster) => {
     const keys = await cluster.keysPerShard(2)
@@ -85,7 +85,7 @@ test('a store whose directory was wiped is refused with the reason; the cluster 
   })
 })
 
-test('a gateway port that is in use ends the start with a sentence that names it', async () => {
+test('start-up fails with an error that names a gateway port in use', async () => {
   await withCluster({ broker: ANY_BROKER, expectedErrors: [/in use/] }, async (cluster) => {
     const exit = await cluster.stop('s1')
     assert.equal(exit.code, 0)

@@ -1,11 +1,11 @@
-/** Takes a lock at the address that it is given, and says in lines what becomes of it. For tests that stop it. */
+/** Acquires a lock at the given address and prints its state changes, for tests that pause the holder. */
 import { connect } from '../../src/index.ts'
 
 const [address = '', key = '', ttl = ''] = process.argv.slice(2)
 const db = await connect(address)
 const lock = await db.lock(key, { ttl: Number(ttl) })
 console.log(`held ${lock.token}`)
-// What it does whenever it runs: the first thing after it stood still, too.
+// The holder's periodic work, which also runs first after a pause.
 const work = setInterval(() => {
   if (lock.isHeld) return
   clearInterval(work)

@@ -1,4 +1,4 @@
-/** A lock of a real process: it survives the store that keeps it, and a process that stood still while another one took it knows that before it does anything else. */
+/** A lock survives a store crash, and a paused holder detects the loss of its lock before doing more work. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { test } from 'node:test'
@@ -11,10 +11,10 @@ import { withCluster } from '../support/process-cluster.ts'
 const HOLDER = program('test/process/lock-holder')
 const TTL = 6
 const WAIT_MS = 60_000
-/** To start a process, and for machines with too much to do. */
+/** Allows for process start-up on a busy machine. */
 const AWAKE_MS_MAX = 5_000
 
-test('a lock survives its store, and is lost by a process that stands still', async () => {
+test('a lock survives a store crash, and a paused holder loses it', async () => {
   await withCluster({ broker: ANY_BROKER }, async (cluster) => {
     const [key = ''] = await cluster.keysPerShard(1)
     const holder = spawn(process.execPath, [...HOLDER, cluster.broker.url, key, String(TTL)], {

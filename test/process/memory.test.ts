@@ -1,7 +1,4 @@
-/**
- * Many connections for a while: memory stays within bounds, nothing is complained of. 30 seconds by default; FLOTILLA_LONG=1 makes it two
- * minutes.
- */
+/** Memory stays bounded under many connections. Runs for 30 seconds, or two minutes with FLOTILLA_LONG=1. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'

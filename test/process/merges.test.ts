@@ -1,4 +1,4 @@
-/** Neighbours of real processes that have become small merge by themselves once a setting says that they were left in peace for long enough, and clients see no error. */
+/** Small adjacent shards merge automatically after the configured cooldown, without client errors. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
@@ -26,11 +26,11 @@ async function admin<Document>(cluster: ProcessCluster, method: string, path: st
   return JSON.parse(answer.body.toString()) as Document
 }
 
-test('what was split merges by itself when the setting lets it, down to the one shard that the cluster was founded with', async () => {
+test('split shards merge automatically after the cooldown, down to the bootstrap count', async () => {
   await withCluster({ broker: ANY_BROKER, shards: 1 }, async (cluster) => {
-    // So few requests that no shard is too busy to be merged, however quick the machine is.
+    // A light load, so that no shard is too busy to merge on a fast machine.
     const load = cluster.load('merges', { keys: ['1', 'b', 'q', 'z'], clients: 4, thinkMsMax: 200 })
-    // It would now and then be at the shard that is to be split.
+    // Its operators could conflict with the splits.
     await admin(cluster, 'POST', 'schedulers/balance-leaders/pause', { seconds: 3_600 })
     for (const key of ['y', 'p', 'a']) {
       const [first] = await cluster.dataShards()
@@ -41,7 +41,7 @@ test('what was split merges by itself when the setting lets it, down to the one 
     await poll('four shards', WAIT_MS, async () => (await cluster.dataShards()).length === 4)
     await admin(cluster, 'PATCH', 'config', { placement: { merge: { afterSplit: '1s' } } })
     await poll('one shard', WAIT_MS, async () => (await cluster.dataShards()).length === 1)
-    // The map knows of the last one before the operator has ended.
+    // The map shows the last merge before its operator has finished.
     const merges = await poll('three merges that have ended', WAIT_MS, async () => {
       const { operators } = (await cluster.json('s1', '/admin/operators')) as { operators: readonly Operator[] }
       const ended = operators.filter(({ kind, state }) => kind === 'merge' && state !== 'running')

@@ -1,4 +1,4 @@
-/** `flotilla mirror` between two real clusters: while the first is written, while the mirror and a store are killed, and the other way round after a switch. */
+/** `flotilla mirror` between two real clusters: concurrent writes, crashes, and reversal after a switchover. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,7 +16,7 @@ const WAIT_MS = 30_000
 
 let first: ProcessCluster
 let second: ProcessCluster
-/** Where a test fails, its mirror would go on. */
+/** Tracked, so that a failed test does not leave a mirror running. */
 const children: ChildProcess[] = []
 
 before(async () => {
@@ -41,7 +41,7 @@ function mirror(from: ProcessCluster, to: ProcessCluster, ...words: readonly str
   return run(['mirror', gatewaysOf(from), gatewaysOf(to), ...words])
 }
 
-/** Everything but what mirrors note. */
+/** All records except mirror checkpoints. */
 async function contentsOf(cluster: ProcessCluster): Promise<Map<string, string>> {
   const { stdout, exitCode, stderr } = await flotilla(cluster, 'export')
   assert.equal(exitCode, 0, stderr)
@@ -55,7 +55,7 @@ async function contentsOf(cluster: ProcessCluster): Promise<Map<string, string>>
   return new Map(entries.filter(([key]) => !key.startsWith(':flotilla/')))
 }
 
-/** A mirror as a process of its own, and the last that it has said. */
+/** A mirror process and its latest status. */
 class Running {
   readonly child: ChildProcess
   readonly exited: Promise<unknown>
@@ -96,7 +96,7 @@ class Running {
   }
 }
 
-test('a second site follows through kills, and takes over', async () => {
+test('a standby cluster keeps replicating through crashes, and takes over', async () => {
   const lines = Array.from({ length: KEYS }, (_, i) =>
     JSON.stringify({
       ...(i % 10 === 0
@@ -155,7 +155,7 @@ test('a second site follows through kills, and takes over', async () => {
   assert.deepEqual(await contentsOf(first), await contentsOf(second))
 })
 
-test('circles, and writers who did not move, are refused', async () => {
+test('replication cycles and writes to the target are rejected', async () => {
   const self = await mirror(first, first, '--replace')
   assert.equal(self.exitCode, 2, self.stderr)
   assert.match(self.stderr, /<from> and <to>/)

@@ -13,7 +13,7 @@ const COMMITS = process.env.FLOTILLA_PREVIOUS ? [process.env.FLOTILLA_PREVIOUS] 
 
 async function operate(cluster: ProcessCluster, via: string, route: string, body: object): Promise<void> {
   const answer = await cluster.http(via, { method: 'POST', path: `${route}?wait=20s`, body: JSON.stringify(body) })
-  // One that is still on its way, or conflicts with what the placement driver does itself, has been understood.
+  // An operator that is still running or conflicts with another has also been decoded correctly.
   assert([200, 202, 409].includes(answer.status), `${route} at ${via}: ${answer.body.toString('utf8')}`)
 }
 
@@ -36,7 +36,7 @@ async function upgradeFrom(commit: string): Promise<void> {
         await cluster.stop(id)
         upgraded.add(id)
         await cluster.restart(id)
-        // Both builds ask each other for what clusters ask of their stores.
+        // Exercise administrative requests between the two builds.
         for (const via of cluster.ids) {
           const [shard] = (await cluster.dataShards(via)).filter(({ leader }) => leader !== null)
           assert(shard !== undefined, `${via} knows no shard with a leader`)
@@ -46,7 +46,7 @@ async function upgradeFrom(commit: string): Promise<void> {
         const [first] = await cluster.dataShards(id)
         assert(first !== undefined)
         const own = keys.find((key) => (first.start ?? '') < key && (first.end == null || key < first.end))
-        // The first shard loses its end each time: the next key must come before the last one.
+        // Each split shortens the first shard, so split keys must descend.
         const cut = `${own}.${9 - upgraded.size}`
         if (own !== undefined) await operate(cluster, id, `/admin/shards/${first.id}/split`, { key: cut })
         await load.succeed(100)

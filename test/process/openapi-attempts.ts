@@ -1,16 +1,13 @@
-/**
- * What to ask each route of a live cluster of four stores: something that it does, or with `dry_run` would do, and something that it refuses. Data for
- * `openapi-live.test.ts`; sends nothing but what it needs to know of the cluster.
- */
+/** A valid and an invalid request for each route of a live four-store cluster, for `openapi-live.test.ts`. */
 import assert from 'node:assert/strict'
 import type { ProcessCluster } from '../support/process-cluster.ts'
 
 export interface Attempt {
   readonly path: string
   readonly status: number
-  /** Of the problem, where it is refused. */
+  /** The expected error code. */
   readonly code?: string
-  /** Another method than that of the route. */
+  /** Overrides the route's method. */
   readonly method?: string
   /** Text, or a document. */
   readonly body?: string | object
@@ -26,7 +23,7 @@ const INVALID = { status: 400, code: 'INVALID_ARGUMENT' }
 const NO_STORE = { status: 404, code: 'STORE_NOT_FOUND' }
 const NO_SHARD = { status: 404, code: 'SHARD_NOT_FOUND' }
 
-/** Where every request of its method is a good one: another method. */
+/** Uses an unsupported method, for routes that have no other invalid request. */
 function always(path: string, status = 200): Pair {
   return { good: { path, status }, bad: { path, method: 'PROPFIND', status: 405, code: 'METHOD_NOT_ALLOWED' } }
 }
@@ -49,7 +46,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
   assert.ok(follower !== undefined && without !== undefined)
   const opened = await cluster.http('s1', { method: 'POST', path: '/snapshots', body: '{}' })
   const snapshot = JSON.parse(opened.body.toString('utf8')) as { id: string }
-  // One that has ended, to be shown.
+  // Create a finished operator to query.
   const taken = await cluster.http('s1', { method: 'POST', path: '/admin/snapshot?wait=20s', body: '{}' })
   const operator = JSON.parse(taken.body.toString('utf8')) as { id: string }
   const hand = (what: string, good: object, bad: object): Pair =>
@@ -208,7 +205,10 @@ function dataAttempts(suffix: '' | '64', key: string, malformed: string): Record
   }
 }
 
-/** What changes a store, under both of its names. `stranger` is registered and forgotten again; `member` is drained and taken back. */
+/**
+ * Store administration under both route names. `stranger` is registered and forgotten; `member` is drained and
+ * undrained.
+ */
 function storeAttempts(route: string, name: string, stranger: string, member: string): Record<string, Pair> {
   const at = (id: string, rest = ''): string => `/admin/${route}/${id}${rest}`
   const change = (what: string): Pair =>
@@ -228,7 +228,7 @@ function storeAttempts(route: string, name: string, stranger: string, member: st
     [`drain${name}`]: pair(at(member, '/drain?wait=20s'), {}, at('s9', '/drain'), NO_STORE),
     [`decommission${name}`]: change('decommission'),
     [`recommission${name}`]: pair(at(member, '/recommission?wait=20s'), {}, at('s9', '/recommission'), NO_STORE),
-    // Another word for the same; there is nothing left to take back.
+    // An alias. The store is already undrained.
     [`undrain${name}`]: pair(
       at(member, '/undrain'),
       { status: 409, code: 'OPERATOR_CONFLICT' },

@@ -1,6 +1,6 @@
 /**
- * Every route of `/openapi.json` on a live cluster: one request that it takes and one that it refuses, with status, content type and body as the document says. A
- * route that is not listed here fails.
+ * Validates a successful and a rejected request per route against `/openapi.json` on a live cluster. A route without
+ * test requests fails.
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -25,7 +25,7 @@ interface Api {
   readonly components: { readonly schemas: Readonly<Record<string, Json>> }
 }
 
-/** What a gateway without a store answers to what only a store could tell. */
+/** The response of a standalone gateway on store-only routes. */
 const UNTOLD = { status: 404, code: 'ROUTE_NOT_FOUND' }
 const WITHOUT_STORE: readonly string[] = ['listCalls', 'showCallStats']
 
@@ -38,9 +38,9 @@ const FACES = [
   },
 ]
 
-describe('the description of the routes', () => {
+describe('the OpenAPI document', () => {
   for (const { name, addressIn, untold } of FACES) {
-    it(`is true of ${name} in a live cluster, route by route`, async () => {
+    it(`matches every route of ${name} in a live cluster`, async () => {
       buildConsole()
       await withCluster({ stores: 4, shards: 3, broker: ANY_BROKER }, async (cluster) => {
         assert.deepEqual(await faultsAt(cluster, await addressIn(cluster), untold), [])
@@ -82,7 +82,7 @@ function send(address: string, method: string, { path, body, headers }: Attempt)
   return http(address, {
     method,
     path,
-    // One event of those that go on for ever.
+    // Read only one event from an endless stream.
     isEnough: (text) => IS_EVENT.test(text),
     ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) }),
     ...(headers === undefined ? {} : { headers }),

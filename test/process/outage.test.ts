@@ -1,6 +1,6 @@
 /**
- * What people are told when stores are dead: by HTTP, the command line, metrics and the console, which must say the same, in time, and nothing that is not
- * so. Pictures of the console are in `.artifacts/console`.
+ * The HTTP API, CLI, metrics and console report store outages promptly, correctly and consistently. Screenshots go to
+ * `.artifacts/console`.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -55,13 +55,13 @@ interface Status {
 
 const SHARDS = 4
 const ALL = Array.from({ length: SHARDS + 1 }, (_, i) => i + 1)
-/** Elections, and sizes that settle, on a machine that has other things to do. */
+/** Allows for elections and size estimates on a busy machine. */
 const PATIENCE_MS = 60_000
 /** An idle machine needs a quarter of this. */
 const ANSWER_MS_MAX = 8_000
 
 let cluster: ProcessCluster
-/** Of all shards, while everybody was there. */
+/** The total over all shards before the outage. */
 let whole: { readonly bytes: number; readonly keys: number }
 
 before(async () => {
@@ -90,7 +90,7 @@ async function figures<Item>(what: 'shards' | 'stores'): Promise<readonly Item[]
   return answer[what]
 }
 
-/** Whatever the cluster is like, somebody who looks at it is answered. */
+/** Status requests must get a response in any cluster state. */
 async function timed(path: string): Promise<unknown> {
   const startedMs = performance.now()
   const document = await cluster.json('s1', path)
@@ -117,17 +117,17 @@ async function assertSilent(ids: readonly string[]): Promise<void> {
   }
 }
 
-test('the console shows a whole cluster', async (t) => {
+test('the console shows a healthy cluster', async (t) => {
   await look(t, 'whole', async (page) => {
     await page.locator('.health', { hasText: 'Healthy' }).waitFor({ state: 'attached' })
     await page.getByText(bytes(whole.bytes), { exact: true }).first().waitFor()
   })
 })
 
-test('a store that has just died is not up, and has no load; the rest of the cluster is served', async () => {
+test('a store that has just died is shown as down and without load', async () => {
   assert.equal((await flotilla('status')).exitCode, 0)
   await cluster.kill9('s3')
-  // The placement driver takes it for alive for some seconds more.
+  // The placement driver considers it live for a few more seconds.
   await assertSilent(['s3'])
   const status = await poll('every shard has a leader again', PATIENCE_MS, async () => {
     const now = (await timed('/admin/status')) as Status
@@ -155,7 +155,7 @@ test('the console shows one dead store', async (t) => {
   })
 })
 
-test('two of three stores are dead: nothing is 0 that is not known, no data seem lost, and all say the same', async () => {
+test('with two of three stores down, all views agree and unknown values are not shown as 0', async () => {
   await cluster.kill9('s2')
   const status = await poll('no shard has a leader', PATIENCE_MS, async () => {
     const now = (await timed('/admin/status')) as Status
@@ -188,7 +188,7 @@ test('two of three stores are dead: nothing is 0 that is not known, no data seem
     sum(rows.slice(1), (row) => Number(row.split(',').at(column))),
     whole.bytes,
   )
-  // Long work outlives elections, but not the time that somebody has set.
+  // Long-running commands retry through elections, but respect an explicit timeout.
   const startedMs = performance.now()
   const exported = await flotilla('export --timeout 3s')
   assert.deepEqual([exported.exitCode, exported.stdout], [5, ''])
@@ -222,7 +222,7 @@ const WAYS = [
   { name: 'phone-dark', options: { phone: true, dark: true } },
 ] as const
 
-/** Looks at every page about the cluster, in every way; `overview` checks the first one. */
+/** Checks every cluster page in every display mode. `overview` checks the first page. */
 async function look(
   t: { readonly skip: (why: string) => void },
   name: string,

@@ -6,7 +6,7 @@ import { type HttpAnswer, http, problem } from '../../tools/dev/cluster/http.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
-/** What a request may be late where the machine is full; on an idle one it is a few hundred milliseconds. */
+/** The allowed lateness on a busy machine. An idle one needs a few hundred milliseconds. */
 const LATE_MS_MAX = 4_000
 
 async function timed(address: string, method: string, key: string, timeoutMs: number) {
@@ -17,7 +17,7 @@ async function timed(address: string, method: string, key: string, timeoutMs: nu
   return { answer, tookMs: performance.now() - startedMs }
 }
 
-test('two of three stores down: nothing hangs, nothing is pretended, and one of them is enough to go on', async () => {
+test('with two of three stores down requests fail in time, and one restart restores service', async () => {
   await withCluster({ broker: ANY_BROKER }, async (cluster) => {
     const keys = await cluster.keysPerShard(4)
     const load = cluster.load('quorum', { keys, clients: 6, timeoutMs: 3_000 })

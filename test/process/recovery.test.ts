@@ -1,6 +1,6 @@
 /**
- * The operator's worst day on real processes, as docs/operations/recovery.md leads through it: data directories are deleted until no shard has a majority, and what is left serves again. A store that
- * comes back with what it had stays out.
+ * Recovery from permanent quorum loss on real processes, following docs/operations/recovery.md. A lost store that
+ * returns with its old data is fenced.
  */
 import assert from 'node:assert/strict'
 import { cpSync, renameSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { type Ran, run } from '../tools/run.ts'
 const WAIT_MS = 60_000
 const GIVEN_UP = /store s\d .*permanently fenced/
 
-/** A store that is there on each of these days. */
+/** The store that survives in every scenario. */
 function survivorOf({ ids }: ProcessCluster): string {
   return ids.length === 3 ? 's1' : 's5'
 }
@@ -32,7 +32,7 @@ async function fill(cluster: ProcessCluster): Promise<Map<string, string>> {
   return values
 }
 
-/** What the survivor has itself, read without any quorum. Nobody has the rest, so it is not waited for long. */
+/** Reads the survivor's local data without a quorum, with a short timeout for the lost ranges. */
 async function left(cluster: ProcessCluster): Promise<Map<string, string>> {
   const { stdout } = await flotilla(cluster, 'export', '--stale', '--timeout', '3s')
   const items = stdout
@@ -47,7 +47,7 @@ async function lose(cluster: ProcessCluster, ...ids: readonly string[]): Promise
   for (const id of ids) cluster.wipe(id)
 }
 
-test('two of three directories are deleted: the third store goes on with all it had, and an old store stays out', async () => {
+test('after losing two of three stores, the survivor keeps its data and a lost store is fenced', async () => {
   await withCluster({ broker: ANY_BROKER, expectedErrors: [GIVEN_UP] }, async (cluster) => {
     const values = await fill(cluster)
     await poll('s1 has everything', WAIT_MS, async () => (await left(cluster)).size === values.size)
@@ -85,7 +85,7 @@ test('two of three directories are deleted: the third store goes on with all it 
     const events = (await cluster.json('s1', '/events?type=shard_renewed')) as { events: unknown[] }
     assert.equal(events.events.length, 5)
 
-    // Somebody finds the old disk, and starts it. It neither serves nor changes anything.
+    // Start a lost store from its old disk. It must neither serve nor change anything.
     renameSync(copy, cluster.directory('s2'))
     const exit = await cluster.start('s2').ended(WAIT_MS)
     assert.equal(exit.code, 1)
@@ -102,7 +102,7 @@ test('two of three directories are deleted: the third store goes on with all it 
   })
 })
 
-test('three of five directories are deleted, and with them the placement driver: what is left serves, and the rest begins again where that is wanted', async () => {
+test('after losing three of five stores and the placement group, surviving shards serve and lost ones can restart empty', async () => {
   await withCluster({ broker: ANY_BROKER, stores: 5, shards: 8 }, async (cluster) => {
     const values = await fill(cluster)
     await lose(cluster, 's1', 's2', 's3')

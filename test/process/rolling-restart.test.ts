@@ -1,6 +1,6 @@
 /**
- * A rolling restart of every store under load, as an upgrade does it: no request may fail, over HTTP or through the native client. The HTTP clients are as
- * simple as clients get: kept connections, a list of gateways, and the next of them only where a connection was refused. Nothing is tried twice.
+ * No request may fail during a rolling restart under load, over HTTP or NATS. The HTTP clients are minimal: they use
+ * keep-alive, switch gateways only on a refused connection, and never retry.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ for (const { kind, skip } of BROKER_KINDS) {
     await withCluster({ broker: kind }, async (cluster) => {
       const keys = await cluster.keysPerShard(2)
       const client = await connect(cluster.broker.url)
-      // Some clients are never idle; some pause between requests, so that many of their connections are silent when a store begins to stop.
+      // Some clients pause between requests, so that there are idle connections when a store starts to drain.
       const busy = cluster.load('busy', { keys: keys.map((key) => `${key}.busy`), clients: 6 })
       const slow = cluster.load('slow', { keys: keys.map((key) => `${key}.slow`), clients: 4, thinkMsMax: 300 })
       const native = new Workload('native', new ClientTarget(client), {

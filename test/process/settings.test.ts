@@ -1,4 +1,4 @@
-/** Settings of the cluster on real processes under load: they take effect on every store without a restart, and are there again after one of all. */
+/** Cluster settings take effect on every store under load, and persist across a full restart. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
@@ -30,7 +30,7 @@ async function stateOf(cluster: ProcessCluster, via: string, id: string): Promis
   return ((await cluster.json(via, `/admin/stores/${id}`)) as { state: string }).state
 }
 
-test('limits, log level and driver settings change on every store under load, and outlive all of them', async () => {
+test('limits, log level and placement settings change on every store and survive a full restart', async () => {
   await withCluster({ broker: ANY_BROKER, expectedErrors: [/store_down/] }, async (cluster) => {
     const load = cluster.load('settings', { keys: await cluster.keysPerShard(3), clients: 6 })
     await load.succeed(50)
@@ -46,7 +46,7 @@ test('limits, log level and driver settings change on every store under load, an
       'gateway.limits.valueBytes': 2_048,
       'observability.log.level': 'debug',
     }
-    // No waiting: the answer said that every store goes by them.
+    // No wait is needed: the response confirmed that every store has applied them.
     for (const id of cluster.ids) {
       assert.deepEqual(await valuesOf(cluster, id), changed, id)
       assert.equal(await putBytes(cluster, id, 3_000), 413, id)

@@ -1,4 +1,4 @@
-/** `flotilla start` under people and programs that treat it carelessly. */
+/** `flotilla start` and `flotilla demo` survive a closed output pipe. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,7 +13,7 @@ import { FLOTILLA } from '../support/places.ts'
 
 const READY_MS = 60_000
 
-/** As `flotilla ... 2>&1 | head -1` treats it: what comes after the first words finds nobody. Answers them. */
+/** Returns the first output and closes the pipes, like `flotilla ... 2>&1 | head -1`. */
 async function startUnread(context: TestContext, words: readonly string[]): Promise<[ChildProcess, string]> {
   const child = spawn('sh', ['-c', 'exec "$0" "$@" 2>&1', process.execPath, ...FLOTILLA, ...words], {
     stdio: ['ignore', 'pipe', 'ignore'],
@@ -41,7 +41,7 @@ async function stopped(child: ChildProcess): Promise<void> {
   assert.deepEqual(await ended, [0, null])
 }
 
-test('a store outlives whoever reads its log', async (context) => {
+test('a store keeps running after its log pipe closes', async (context) => {
   const address = `127.0.0.1:${await freePort()}`
   const settings = {
     'cluster.bootstrap.stores': 's1',
@@ -55,7 +55,7 @@ test('a store outlives whoever reads its log', async (context) => {
   await stopped(store)
 })
 
-test('a demo speaks before it does anything, and outlives whoever listens', async (context) => {
+test('a demo prints output immediately and keeps running after its pipe closes', async (context) => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-unread-'))
   context.after(() => rmSync(directory, { recursive: true, force: true }))
   const port = await freePorts()

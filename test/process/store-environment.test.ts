@@ -1,6 +1,6 @@
 /**
- * What has to be settled before the program runs. However a store is started, Node writes its files on more threads than the usual four, of which a compaction holds one
- * (Linux tells what a process really has), and V8 does not shrink its heap.
+ * Runtime settings that must be in place before start-up. A store needs more than libuv's default four threads, because
+ * a compaction occupies one, and V8's memory reducer must be off. Thread counts are read from /proc.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -14,10 +14,10 @@ import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { STORE_ENVIRONMENT } from '../../tools/store-environment.ts'
 import { ROOT } from '../support/places.ts'
 
-/** As people run it: loaders of sources use threads of their own before the program begins. */
+/** Uses the build, because source loaders start the thread pool before the program runs. */
 const PROGRAM = path.join(ROOT, 'dist/tools/flotilla.js')
 const THREADS = Number(STORE_ENVIRONMENT.UV_THREADPOOL_SIZE)
-/** Of the threads on which Node writes files; older versions give them no name. */
+/** The name of libuv worker threads. Older Node versions leave them unnamed. */
 const THREAD_NAME = 'libuv-worker'
 const WARNING = /UV_THREADPOOL_SIZE=8/
 const isNamed = Number.parseInt(process.versions.node, 10) >= 22
@@ -55,7 +55,7 @@ function threadNames(pid: number | undefined): string[] {
   return readdirSync(folder).map((thread) => readFileSync(path.join(folder, thread, 'comm'), 'utf8').trim())
 }
 
-test('a store has enough threads for its files, or says what it needs', { skip }, async (t) => {
+test('a store has enough I/O threads, or warns about it', { skip }, async (t) => {
   const bare = await startStore(t, { UV_THREADPOOL_SIZE: undefined })
   if (isNamed) {
     assert.equal(threadNames(bare.pid).filter((name) => name === THREAD_NAME).length, THREADS)
@@ -71,10 +71,10 @@ test('a store has enough threads for its files, or says what it needs', { skip }
 const onNode20 = { skip: isNamed ? 'from Node 22 on a store turns the memory reducer off while it runs' : false }
 
 test(
-  'on Node 20 the memory reducer of a store never looks at the heap, unless it is asked for',
+  'on Node 20, the memory reducer is off unless explicitly enabled',
   onNode20,
   async (t) => {
-    // Left to these flags it would look, and say so, while the program is still being loaded.
+    // With these flags, an enabled reducer would run and log during start-up.
     const eager = ['--trace-gc-verbose', '--gc-memory-reducer-start-delay-ms=1']
     const asked = await startStore(t, {}, [...eager, '--memory-reducer'])
     assert.ok(asked.lines.some((line) => line.includes('Memory reducer')))

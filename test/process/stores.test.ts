@@ -1,4 +1,4 @@
-/** Stores of real processes that join, leave and are lost for good, under load: replicas go where they should by themselves, and clients see no error. */
+/** Stores join, leave and fail under load. Replicas move automatically, without client errors. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
@@ -6,7 +6,7 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
 const WAIT_MS = 90_000
-/** Three stores found the cluster, and the fourth joins. */
+/** Three stores bootstrap the cluster, and the fourth joins. */
 const OPTIONS = {
   broker: ANY_BROKER,
   stores: 4,
@@ -16,7 +16,7 @@ const OPTIONS = {
   },
 } as const
 
-/** A configuration whose founders do not name the store says so, in case that is a mistake. */
+/** A store that is not among the initial members warns, in case that is a mistake. */
 const JOINS = /store\.id .*cluster\.bootstrap\.stores/
 
 async function replicasOn(cluster: ProcessCluster, id: string): Promise<number> {
@@ -30,7 +30,7 @@ async function json<Document>(cluster: ProcessCluster, path: string, method = 'G
   return JSON.parse(answer.body.toString()) as Document
 }
 
-/** Starts an operator and answers how it ended. */
+/** Runs an operator and returns its final state. */
 async function operate(cluster: ProcessCluster, path: string): Promise<string> {
   const { id } = await json<{ id: string }>(cluster, path, 'POST')
   return await poll(`${path} ends`, WAIT_MS, async () => {
@@ -56,7 +56,7 @@ test('replicas spread to a store that joins, which is then drained, decommission
   })
 })
 
-test('a store that has lost its volume comes back under its own id, once it was decommissioned and forgotten', async () => {
+test('a store that lost its volume rejoins under its id after being decommissioned and forgotten', async () => {
   const expectedErrors = [JOINS, /store_down/, /flotilla store forget/]
   await withCluster({ ...OPTIONS, expectedErrors }, async (cluster) => {
     const load = cluster.load('volume', { keys: await cluster.keysPerShard(3), clients: 8 })
@@ -69,7 +69,7 @@ test('a store that has lost its volume comes back under its own id, once it was 
     assert.equal(await operate(cluster, 'stores/s2/decommission'), 'finished')
     await json(cluster, 'nodes/s2', 'DELETE')
     await cluster.restart('s2')
-    // Only now there is room for everything that was on the fourth.
+    // Only now can the other stores take all replicas of the fourth.
     assert.equal(await operate(cluster, 'stores/s4/decommission'), 'finished')
     assert.equal(await replicasOn(cluster, 's2'), (await cluster.shards()).length)
     await load.succeed(100)
@@ -77,7 +77,7 @@ test('a store that has lost its volume comes back under its own id, once it was 
   })
 })
 
-test('a store that is killed for good is replaced on the others', async () => {
+test('the replicas of a permanently dead store are replaced', async () => {
   await withCluster({ ...OPTIONS, expectedErrors: [JOINS, /store_down/] }, async (cluster) => {
     const load = cluster.load('lost', { keys: await cluster.keysPerShard(3), clients: 8 })
     await load.succeed(100)

@@ -1,6 +1,6 @@
 /**
- * Somebody who may speak to the broker and is no part of the cluster: what it publishes on the cluster's subjects neither ends a store nor changes what is stored. (Whoever forges
- * whole frames of a member is beyond what stores can see; broker credentials keep such people out.)
+ * Garbage that a non-member publishes on the cluster's subjects neither crashes a store nor changes data. Forged frames
+ * of a member are out of scope here; broker credentials and the cluster key prevent them.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,7 +12,7 @@ import { withCluster } from '../support/process-cluster.ts'
 const ROUNDS = 40
 const FRAMES_PER_ROUND = 20
 
-/** Small, fast, and the same every time. */
+/** A small deterministic generator. */
 function generator(seed: number): (bound: number) => number {
   let state = seed
   return (bound) => {
@@ -25,7 +25,7 @@ function randomBytes(below: (bound: number) => number, lengthMax: number): Uint8
   return Uint8Array.from({ length: below(lengthMax) }, () => below(256))
 }
 
-/** A frame whose form is right, from an address that the cluster does not know, with a body that means nothing. */
+/** A well-formed frame from an unknown address, with a meaningless body. */
 function foreignFrame(below: (bound: number) => number, genuine: Uint8Array): Uint8Array {
   const body = below(3) === 0 ? genuine.slice(below(genuine.length)) : randomBytes(below, 300)
   const id = below(1000)
@@ -48,7 +48,7 @@ function damaged(below: (bound: number) => number, genuine: Uint8Array): Uint8Ar
   return below(2) === 0 ? cut : Uint8Array.from([...genuine, ...randomBytes(below, 50), 0])
 }
 
-/** Subjects and frames of the cluster, as anybody with access to the broker sees them. */
+/** Captures the cluster's subjects and frames from the broker. */
 function listen(stranger: NatsConnection): Map<string, Uint8Array> {
   const seen = new Map<string, Uint8Array>()
   stranger.subscribe('flotilla.>', {
@@ -60,7 +60,7 @@ function listen(stranger: NatsConnection): Map<string, Uint8Array> {
 }
 
 for (const { kind, skip } of BROKER_KINDS) {
-  test(`garbage of strangers on the cluster's subjects changes nothing (${kind})`, { skip }, async () => {
+  test(`garbage on the cluster's subjects has no effect (${kind})`, { skip }, async () => {
     await withCluster({ broker: kind }, async (cluster) => {
       const below = generator(20_260_131)
       const keys = await cluster.keysPerShard(3)

@@ -1,6 +1,6 @@
 /**
- * A watch on real processes, by a program that comes back again and again, over HTTP and over NATS in turn: while the shard splits, moves and merges and stores are killed, it misses nothing
- * and hears nothing twice.
+ * A watch that resumes repeatedly, alternating between HTTP and NATS, delivers each change exactly once during splits,
+ * moves, merges and crashes.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,10 +15,10 @@ import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
 const WAIT_MS = 90_000
 const KEYS = ['a', 'f', 'k', 'p', 'u', 'z']
-/** Then the program ends its watch, in the middle of whatever it was told, and begins anew behind it. */
+/** After this, the watcher disconnects, possibly mid-batch, and resumes from its token. */
 const EVENTS_AT_ONCE = 15
 
-/** Writes one key after the other until it is told to stop, and keeps what certainly happened. */
+/** Writes sequentially until stopped, and records the acknowledged writes. */
 class Writer {
   readonly applied = new AppliedChanges()
   isStopped = false
@@ -31,7 +31,7 @@ class Writer {
         const { revision } = await client.put(key, `${i}`, { timeout: 9_000 })
         assert.equal(this.applied.applied([{ key, revision, isDeletion: false }], this.writes++), undefined)
       } catch (error) {
-        // A store that was killed in the middle of it; or nobody led for a moment.
+        // A store was killed during the write, or the shard had no leader.
         if (!(error instanceof FlotillaError)) throw error
       }
       await delay(3)
@@ -63,7 +63,9 @@ class Reader {
   }
 }
 
-/** Asks until the operator finished; `plan` says each time what to ask for, because the placement driver moves replicas too. */
+/**
+ * Retries until the operator finishes. `plan` is evaluated each time, because the placement driver also moves replicas.
+ */
 async function change(cluster: ProcessCluster, path: string, plan: () => object | Promise<object>): Promise<void> {
   await poll(path, WAIT_MS, async () => {
     const question = { method: 'POST', path: `/admin/${path}?wait=30s`, body: JSON.stringify(await plan()) }
@@ -87,7 +89,7 @@ async function aMove(cluster: ProcessCluster, shard: number): Promise<{ readonly
   return { from, to }
 }
 
-test('a program that comes back again and again hears each change once, through splits, moves, merges and killed stores', async () => {
+test('a repeatedly resumed watch delivers each change once through splits, moves, merges and crashes', async () => {
   await withCluster({ broker: ANY_BROKER, stores: 4, shards: 1 }, async (cluster) => {
     const overHttp = await connect(cluster.ids.map((id) => `http://${cluster.address(id)}`).join(','))
     const overNats = await connect(cluster.broker.url)
@@ -112,7 +114,7 @@ test('a program that comes back again and again hears each change once, through 
       await delay(1_000)
       writer.isStopped = true
       await writing
-      // The last word on each key is one that somebody knows of.
+      // Make the last write to each key an acknowledged one.
       for (const key of KEYS) {
         const { revision } = await poll(`${key} is written`, WAIT_MS, () => overNats.put(key, 'last'))
         writer.applied.applied([{ key, revision, isDeletion: false }], writer.writes)
@@ -126,11 +128,11 @@ test('a program that comes back again and again hears each change once, through 
       }).catch(() => assert.fail(problem))
       assert.ok(reader.times > 10 && writer.writes > 150, `${reader.times} watches of ${writer.writes} writes`)
       reader.isStopped = true
-      // It notices with the next event.
+      // The watcher stops at its next event.
       await overNats.put('a', 'end')
       await reading
     } finally {
-      // After a failure too: what goes on asking keeps the process alive.
+      // Also on failure, because an active watch keeps the process alive.
       writer.isStopped = reader.isStopped = true
       await Promise.all([overHttp.close(), overNats.close()])
       await Promise.allSettled([reading, writing])
