@@ -70,15 +70,11 @@ test('a store has enough I/O threads, or warns about it', { skip }, async (t) =>
 
 const onNode20 = { skip: isNamed ? 'from Node 22 on a store turns the memory reducer off while it runs' : false }
 
-test(
-  'on Node 20, the memory reducer is off unless explicitly enabled',
-  onNode20,
-  async (t) => {
-    // With these flags, an enabled reducer would run and log during start-up.
-    const eager = ['--trace-gc-verbose', '--gc-memory-reducer-start-delay-ms=1']
-    const asked = await startStore(t, {}, [...eager, '--memory-reducer'])
-    assert.ok(asked.lines.some((line) => line.includes('Memory reducer')))
-    const store = await startStore(t, {}, eager)
-    assert.ok(!store.lines.some((line) => line.includes('Memory reducer')))
-  },
-)
+test('on Node 20, the memory reducer is off unless explicitly enabled', onNode20, async (t) => {
+  // With these flags, an enabled reducer would run and log during start-up.
+  const eager = ['--trace-gc-verbose', '--gc-memory-reducer-start-delay-ms=1']
+  const asked = await startStore(t, {}, [...eager, '--memory-reducer'])
+  assert.ok(asked.lines.some((line) => line.includes('Memory reducer')))
+  const store = await startStore(t, {}, eager)
+  assert.ok(!store.lines.some((line) => line.includes('Memory reducer')))
+})

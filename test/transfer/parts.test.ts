@@ -128,15 +128,14 @@ test('an oversized batch is halved, and each key is processed once and in order'
   await assert.rejects(inParts(keys, 10, never), /too much/)
 })
 
-test('the guard settles when its own write was attributed to the previous process', async () => {
+test('the guard settles when its own write was attributed to the previous process', async (t) => {
   const range = { start: '', end: undefined }
   const tokenAt = (revision: number): string => encodeToken(range, [{ start: '', revision }])
   let connections = 0
   const client = {
-    async *lines({ signal }: { signal: AbortSignal }) {
-      const change = ['event: put', 'data: {"key":"k","revision":5}', '']
-      const progress = [`id: ${tokenAt(5)}`, 'event: progress', 'data: {}', '']
-      yield* connections++ === 0 ? [...change, ...progress] : progress
+    async *events(_path: string, _after: string | undefined, signal: AbortSignal) {
+      if (connections++ === 0) yield { type: 'put', data: '{"key":"k","revision":5}' }
+      yield { id: tokenAt(5), type: 'progress', data: '{}' }
       await once(signal, 'abort')
     },
   }
@@ -154,13 +153,13 @@ test('the guard settles when its own write was attributed to the previous proces
   } as unknown as ClusterConnection
   const doubted: string[] = []
   const guard = new TargetGuard({ target, span: range, onStale: (key) => doubted.push(key) })
+  t.after(() => guard.close())
   await guard.resume(tokenAt(1), [keyDigest('k')])
   assert.deepEqual(doubted, ['k'])
   guard.wrote([{ op: 'put', key: 'k', value: 'x', ifRevision: 0 }], [{ ok: true, revision: 5 }])
   await guard.settle()
   assert.ok(guard.isSettled)
   assert.ok(connections > 1)
-  guard.close()
 })
 
 test('the terminal report is one line', () => {
