@@ -1,7 +1,6 @@
 /**
- * Keeps a gateway without a store in touch with its cluster. Stores are told the map and the settings of the cluster with every heartbeat; nobody tells a
- * gateway, so it asks the placement driver for both, every second. Whether anybody answers is what it is ready by. It carries
- * no request of a user; the router does.
+ * Polls the placement driver every second for the shard map and cluster settings, on behalf of a standalone gateway.
+ * Stores receive both in heartbeat responses. The gateway's readiness depends on whether any store responds.
  */
 import type { StoreId } from '../../shard-map/index.ts'
 import { type Clock, present, type Timer } from '../base/index.ts'
@@ -12,9 +11,9 @@ import type { SettingsCache } from '../store/index.ts'
 import { type DiscoveredCluster, type Transport, TransportError } from '../transport/index.ts'
 
 const LOOK_MS = 1_000
-/** The driver may be between two leaders; the next look asks again. */
+/** Short, because the placement group may be electing a leader and the next poll retries. */
 const ASK_MS_MAX = 1_000
-/** As stores judge it: a moment without a broker, or without an answer, is nothing. */
+/** As on stores, brief interruptions do not affect readiness. */
 const DISCONNECTED_MS_MAX = 2_000
 const SILENCE_MS_MAX = 3_000
 /** If the placement driver is this slow, other stores are probed, so that its loss is not taken for isolation. */
@@ -26,7 +25,7 @@ export interface ContactOptions {
   readonly transport: Transport
   /** Finds stores through the broker; rejects with TransportError when there are none. */
   readonly discover: () => Promise<DiscoveredCluster>
-  /** Whom to ask before any store was found. */
+  /** The stores to contact before discovery has found any. */
   readonly likely: readonly StoreId[]
 }
 
@@ -35,7 +34,7 @@ export class ClusterContact {
   #stores: readonly StoreId[]
   #next = 0
   #hasMap = false
-  /** What is in the way of a map. */
+  /** The reason why there is no shard map yet. */
   #trouble = 'no store has been found yet'
   #frames = 0
   #heardMs = Number.NEGATIVE_INFINITY
@@ -48,12 +47,12 @@ export class ClusterContact {
     this.#stores = options.likely
   }
 
-  /** Another store each time. */
+  /** Rotates over the known stores. */
   anyStore(): StoreId {
     return present(this.#stores[this.#next++ % this.#stores.length], 'a store to ask')
   }
 
-  /** Looks at once, and then every second. */
+  /** Polls immediately, and then every second. */
   start(admin: AdminRouter, settings: SettingsCache): void {
     const look = async (): Promise<void> => {
       await this.#look(admin, settings)
@@ -67,7 +66,7 @@ export class ClusterContact {
     this.#timer?.cancel()
   }
 
-  /** Why the gateway cannot serve, in sentences; empty when it can. */
+  /** Returns the reasons why the gateway is not ready; empty if it is ready. */
   reasons(): string[] {
     const nowMs = this.#options.clock.nowMs()
     this.#listen(nowMs)
@@ -79,7 +78,7 @@ export class ClusterContact {
     return silentMs > SILENCE_MS_MAX ? [`no store has answered for ${Math.round(silentMs / 1000)} s`] : []
   }
 
-  /** Only stores speak to a gateway, so whatever arrived came from one. */
+  /** Only stores send to a gateway, so any received frame counts as contact. */
   #listen(nowMs: number): void {
     const { transport } = this.#options
     if (transport.state === 'open') this.#disconnectedSinceMs = undefined
@@ -117,7 +116,7 @@ export class ClusterContact {
     }
   }
 
-  /** The router keeps what it hears. While nobody acts as the placement driver, a store is asked instead. */
+  /** Refreshes the router's map, from a store if the placement group has no leader. */
   async #askForMap(admin: AdminRouter): Promise<void> {
     try {
       await admin.map({ timeoutMs: ASK_MS_MAX })
@@ -137,11 +136,11 @@ export class ClusterContact {
       const document = await admin.operate({ what: 'show-settings' }, { timeoutMs: ASK_MS_MAX })
       const kept = document as { readonly version: number; readonly settings: Readonly<Record<string, JsonValue>> }
       const config = { version: kept.version, settings: new Map(Object.entries(kept.settings)) }
-      // A lower one than was known before the question is that of a cluster that was founded anew under the same name.
+      // A version below the one known before the request means that the cluster was bootstrapped again.
       if (config.version < known) settings.begin(config)
       else settings.learn(config)
     } catch (error) {
-      // Nobody acts as the placement driver now, and so nobody changes settings.
+      // Settings cannot change while the placement group has no leader.
       if (!(error instanceof FlotillaError)) throw error
     }
   }

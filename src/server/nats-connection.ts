@@ -4,7 +4,7 @@ import type { Config } from './config/index.ts'
 import { withoutUndefined } from './nats-credentials.ts'
 import { systemClock, systemRandom } from './system.ts'
 
-/** How a process of the cluster reaches the others, by its configuration; who it is there, the opener of the transport says. */
+/** Builds the broker connection options from the configuration. The caller adds the process's identity. */
 export function natsConnection(
   { cluster, transport }: Config,
   logger: Logger,
