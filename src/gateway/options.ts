@@ -15,6 +15,8 @@ import type { SlowPort } from './slow-request.ts'
 export interface Readiness {
   readonly ready: boolean
   readonly reasons: readonly string[]
+  /** The reasons of a store, with machine-readable codes. */
+  readonly causes?: readonly { readonly code: string; readonly message: string; readonly shard?: number }[]
 }
 
 /** Told once per finished request. `route` is the template, not the path, so that it can be a label. */

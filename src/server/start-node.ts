@@ -137,8 +137,10 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
     network,
     feeds,
     readiness: () => {
-      const reasons = phase.isStopping ? ['the store is stopping'] : node.notReady()
-      return { ready: reasons.length === 0, reasons }
+      const causes = phase.isStopping
+        ? [{ code: 'not-running', message: 'the store is stopping' }]
+        : node.store.readiness.causes()
+      return { ready: causes.length === 0, reasons: causes.map(({ message }) => message), causes }
     },
     clock,
     random: systemRandom,

@@ -246,11 +246,7 @@ function notReady(world: World): string[] {
   return world.stores.flatMap((store) => {
     if (store.isLost) return []
     if (store.node === undefined) return [`${store.id} is not up`]
-    return unsettled(store.node)
-      .filter(
-        (reason) => !(store.disk.isDamaged && /is damaged on this store|do not exist yet|no replica here/.test(reason)),
-      )
-      .map((reason) => `${store.id}: ${reason}`)
+    return unsettled(store.node, store.disk.isDamaged).map((reason) => `${store.id}: ${reason}`)
   })
 }
 

@@ -7,8 +7,12 @@ import type { Node } from '../server/index.ts'
 /** Two heartbeats in a row may be lost. */
 const UNANSWERED_MS_MAX = 5_000
 
-export function unsettled({ store }: Node): string[] {
-  const reasons = store.readiness.reasons()
+/** With `hasCorruptDisk`, corrupt and missing replicas are expected. */
+export function unsettled({ store }: Node, hasCorruptDisk = false): string[] {
+  const reasons = store.readiness
+    .causes()
+    .filter(({ code }) => !(hasCorruptDisk && (code === 'corrupt' || code === 'no-replica')))
+    .map(({ message }) => message)
   const { map, replicas, damaged, unansweredMs } = store
   // A learner comes into being while its shard is served elsewhere, and a map may lag behind a merge.
   const missing = map.map.shards.filter(
@@ -18,7 +22,8 @@ export function unsettled({ store }: Node): string[] {
       !damaged.has(shard.id) &&
       shard.replicas.some((replica) => replica.store === store.id && replica.role !== 'learner'),
   )
-  if (missing.length > 0) reasons.push(`${missing.length} replicas that belong here do not exist yet`)
+  if (missing.length > 0 && !hasCorruptDisk)
+    reasons.push(`${missing.length} replicas that belong here do not exist yet`)
   for (const { group, leaderStore } of replicas.values()) {
     const name = group === PLACEMENT_SHARD ? 'the placement group' : `shard ${group}`
     if (leaderStore === undefined) reasons.push(`${name} has no leader`)

@@ -69,13 +69,14 @@ for (const where of ['an old segment', 'the newest segment'] as const) {
       if (where === 'an old segment') assert(position < of - 1, `segment ${position} of ${of} is not old`)
       else assert.equal(position, of - 1, 'the newest segment')
       cluster.start(VICTIM)
-      const reasons = await poll(`${VICTIM} serves and says what it lacks`, 60_000, async () => {
+      const causes = await poll(`${VICTIM} serves and says what it lacks`, 60_000, async () => {
         const answer = await cluster.http(VICTIM, { method: 'GET', path: '/readyz' })
         assert.equal(answer.status, 503)
-        const named = problem(answer)?.reasons ?? []
+        const named = problem(answer)?.causes ?? []
         return named.length === 1 && named
       })
-      assert.match(reasons[0] ?? '', new RegExp(`shard ${hit.id} is damaged on this store: .*segment`))
+      assert.deepEqual([causes[0]?.code, causes[0]?.shard], ['corrupt', hit.id])
+      assert.match(causes[0]?.message ?? '', /segment/)
       const told = cluster.logged(VICTIM, 'corruption_detected')
       assert.deepEqual(
         told.map((line) => (JSON.parse(line) as { group: number }).group),

@@ -52,7 +52,7 @@ test('with two of three stores down requests fail in time, and one restart resto
     assert(stale.status === 200 || stale.status === 404, `${stale.status}`)
     await poll('the store says that it is alone', 15_000, async () => {
       const ready = await http(address, { method: 'GET', path: '/readyz' })
-      return ready.status === 503 && /no other store has answered/.test(JSON.stringify(problem(ready)?.reasons))
+      return ready.status === 503 && problem(ready)?.causes?.some(({ code }) => code === 'isolated')
     })
     await cluster.restart('s2')
     await load.succeed(200)

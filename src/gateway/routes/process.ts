@@ -18,9 +18,9 @@ export function showLive(exchange: Exchange): void {
 
 export function showReady(options: GatewayOptions): Handler {
   return (exchange) => {
-    const { ready, reasons } = options.readiness()
+    const { ready, reasons, causes } = options.readiness()
     if (ready) exchange.sendJson(200, { ready, reasons })
-    else sendNotReady(exchange, options, reasons)
+    else sendNotReady(exchange, options, reasons, { causes })
   }
 }
 
@@ -30,10 +30,10 @@ const CLUSTER_MS_MAX = 2_500
 /** This store as `/readyz` has it, and the cluster as `/admin/status` has it. The status says only whether this store can serve. */
 export function showHealth(options: GatewayOptions): Handler {
   return async (exchange) => {
-    const { ready, reasons } = options.readiness()
+    const { ready, reasons, causes } = options.readiness()
     const cluster = await clusterHealth(exchange, options)
     if (!ready) {
-      sendNotReady(exchange, options, reasons, cluster)
+      sendNotReady(exchange, options, reasons, { causes, ...cluster })
       return
     }
     const status = cluster.ok === false ? 'degraded' : 'healthy'

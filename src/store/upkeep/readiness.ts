@@ -38,6 +38,21 @@ export interface ReadinessOptions {
   readonly checkQuorum: boolean
 }
 
+export interface ReadinessCause {
+  readonly code:
+    | 'not-running'
+    | 'corrupt'
+    | 'isolated'
+    | 'no-map'
+    | 'unregistered'
+    | 'no-replica'
+    | 'no-leader'
+    | 'catching-up'
+  readonly message: string
+  /** 0 for corrupt data that belongs to no known group. */
+  readonly shard?: number
+}
+
 const CHECK_MS = 1_000
 /** The check interval during catch-up after a start, when an operator or a rolling restart is waiting. */
 const EAGER_CHECK_MS = 50
@@ -98,17 +113,25 @@ export class Readiness {
 
   /** Returns the reasons why this store is not ready; empty if it is ready. */
   reasons(): string[] {
+    return this.causes().map(({ message }) => message)
+  }
+
+  causes(): ReadinessCause[] {
     const { state, damaged, map } = this.#options
-    const reasons: string[] = []
-    if (state() !== 'running') reasons.push(`the store is ${state()}`)
-    for (const [group, reason] of damaged)
-      reasons.push(`${nameOf(group)} is damaged on this store: ${reason}${this.#hintWithoutPeers(group)}`)
+    const causes: ReadinessCause[] = []
+    if (state() !== 'running') causes.push({ code: 'not-running', message: `the store is ${state()}` })
+    for (const [shard, reason] of damaged) {
+      const message = `${nameOf(shard)} is damaged on this store: ${reason}${this.#hintWithoutPeers(shard)}`
+      causes.push({ code: 'corrupt', shard, message })
+    }
     const cut = this.#whyCutOff(this.#options.clock.nowMs())
-    if (cut !== undefined) reasons.push(cut)
-    if (!isBootstrapped(map())) reasons.push('no shard map yet: the placement driver has not answered')
-    else if (!this.#hasJoined()) reasons.push('the placement driver has not registered this store yet')
-    else if (!this.#isCaughtUp) reasons.push(...this.#whatIsAwaited())
-    return reasons
+    if (cut !== undefined) causes.push({ code: 'isolated', message: cut })
+    if (!isBootstrapped(map()))
+      causes.push({ code: 'no-map', message: 'no shard map yet: the placement driver has not answered' })
+    else if (!this.#hasJoined())
+      causes.push({ code: 'unregistered', message: 'the placement driver has not registered this store yet' })
+    else if (!this.#isCaughtUp) causes.push(...this.#pendingReplicas())
+    return causes
   }
 
   /** The cluster does not use a store until it is registered. */
@@ -178,15 +201,18 @@ export class Readiness {
     )
   }
 
-  #whatIsAwaited(): string[] {
+  #pendingReplicas(): ReadinessCause[] {
     const awaited = this.#awaited()
-    const reasons = awaited.slice(0, NAMED_MAX).map(({ id }) => {
-      const replica = this.#options.replicas.get(id)
-      if (replica === undefined) return `${nameOf(id)} has no replica here yet`
-      return `${nameOf(id)} ${replica.leaderStore === undefined ? 'has no leader yet' : 'has not caught up here yet'}`
+    const causes = awaited.slice(0, NAMED_MAX).map(({ id: shard }): ReadinessCause => {
+      const replica = this.#options.replicas.get(shard)
+      const name = nameOf(shard)
+      if (replica === undefined) return { code: 'no-replica', shard, message: `${name} has no replica here yet` }
+      if (replica.leaderStore === undefined) return { code: 'no-leader', shard, message: `${name} has no leader yet` }
+      return { code: 'catching-up', shard, message: `${name} has not caught up here yet` }
     })
-    if (awaited.length > NAMED_MAX) reasons.push(`${awaited.length - NAMED_MAX} more shards are not ready`)
-    return reasons
+    if (awaited.length > NAMED_MAX)
+      causes.push({ code: 'catching-up', message: `${awaited.length - NAMED_MAX} more shards are not ready` })
+    return causes
   }
 
   /**

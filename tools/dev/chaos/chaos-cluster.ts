@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { SeededRandom } from '../../../src/base/index.ts'
 import type { BrokerProcess } from '../cluster/broker-process.ts'
-import { problem } from '../cluster/http.ts'
+import { problem, type ReadinessCause } from '../cluster/http.ts'
 import { NetworkNamespace } from '../cluster/network-namespace.ts'
 import { FatalPollError, poll } from '../cluster/poll.ts'
 import { type ClusterOptions, ProcessCluster } from '../cluster/process-cluster.ts'
@@ -140,23 +140,22 @@ export class ChaosCluster {
       const reasons = await this.reasonsOf(id)
       const left = reasons.filter((reason) => !this.isKnownDamage(id, reason))
       const isLonely =
-        this.#troubled.size > 1 &&
-        left.every((reason) => /has no leader|no shard map yet|no other store has answered/.test(reason))
-      if (left.length > 0 && !isLonely) throw new Error(left.join('; '))
+        this.#troubled.size > 1 && left.every(({ code }) => ['no-leader', 'no-map', 'isolated'].includes(code))
+      if (left.length > 0 && !isLonely) throw new Error(JSON.stringify(left))
       return true
     })
   }
 
   /** The store's readiness reasons. Throws if it does not respond. */
-  async reasonsOf(id: string): Promise<readonly string[]> {
+  async reasonsOf(id: string): Promise<readonly ReadinessCause[]> {
     const answer = await this.cluster.http(id, { method: 'GET', path: '/readyz', hangMs: 5_000 })
     if (answer.status === 200) return []
-    return problem(answer)?.reasons ?? [`status ${answer.status}`]
+    return problem(answer)?.causes ?? [{ code: 'unknown', message: `status ${answer.status}` }]
   }
 
-  isKnownDamage(id: string, reason: string): boolean {
+  isKnownDamage(id: string, cause: ReadinessCause): boolean {
     if (this.damaged?.store !== id) return false
-    return this.damaged.shards.some((shard) => shard === damagedShard(reason))
+    return cause.code === 'corrupt' && this.damaged.shards.some((shard) => shard === cause.shard)
   }
 
   /** Writes a few megabytes of unchecked data to advance the logs. Failures are ignored. */
@@ -200,14 +199,6 @@ export class ChaosCluster {
     for (const network of this.#networks.values()) network.remove()
     this.smallDisk?.unmount()
   }
-}
-
-/** The corrupt group named by a readiness reason; 0 for an unknown group. */
-export function damagedShard(reason: string): number | undefined {
-  const [, name, shard] =
-    /^(the placement group|data of an unknown group|shard (\d+)) is damaged on this store/.exec(reason) ?? []
-  if (name === 'the placement group') return 1
-  return name === undefined ? undefined : Number(shard ?? 0)
 }
 
 function ignoreRefusal(): undefined {

@@ -7,7 +7,7 @@ import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/base/index.ts'
 import { poll } from '../cluster/poll.ts'
-import { type ChaosCluster, damagedShard } from './chaos-cluster.ts'
+import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
 import { hold } from './fault.ts'
 import { NO_SMALL_DISK } from './small-disk.ts'
@@ -106,10 +106,7 @@ function flipBit(scene: ChaosCluster, id: string, random: SeededRandom): string 
 async function learnDamage(scene: ChaosCluster, id: string): Promise<void> {
   await poll(`${id} answers after the damage`, 60_000, async () => {
     const reasons = await scene.reasonsOf(id)
-    const shards = reasons.flatMap((reason) => {
-      const shard = damagedShard(reason)
-      return shard === undefined ? [] : [shard]
-    })
+    const shards = reasons.flatMap(({ code, shard = 0 }) => (code === 'corrupt' ? [shard] : []))
     scene.damaged = { store: id, shards }
     return true
   })

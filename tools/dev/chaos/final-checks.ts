@@ -201,7 +201,8 @@ export async function readinessIsTrue(scene: ChaosCluster): Promise<void> {
     try {
       const reasons = await scene.reasonsOf(id)
       const unexplained = reasons.filter((reason) => !scene.isKnownDamage(id, reason))
-      if (unexplained.length > 0) scene.fail(`${id} serves and says that it is not ready: ${unexplained.join('; ')}`)
+      if (unexplained.length > 0)
+        scene.fail(`${id} serves and says that it is not ready: ${JSON.stringify(unexplained)}`)
     } catch (error) {
       if (!(error instanceof NoAnswer)) throw error
       scene.fail(`${id} does not answer /readyz: ${error.message}`)

@@ -101,6 +101,13 @@ export interface Problem {
   readonly status: number
   readonly revision?: number | null
   readonly reasons?: readonly string[]
+  readonly causes?: readonly ReadinessCause[]
+}
+
+export interface ReadinessCause {
+  readonly code: string
+  readonly message: string
+  readonly shard?: number
 }
 
 /** Undefined unless the response is a problem document. */
