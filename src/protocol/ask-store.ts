@@ -5,8 +5,8 @@ import { encodeRequest } from './request-codec.ts'
 import type { Reply, Request } from './requests.ts'
 
 /**
- * Asks a store and reads its answer. `done` is called once, never before this call returned: with the reply, or with undefined when there was none that can be read;
- * `failure` says why where nothing came at all. The request leaves with the transport's next frame, which `flush` sends at once.
+ * Sends a request to a store and decodes the reply. `done` is called once, asynchronously. It receives undefined if
+ * there is no decodable reply, and a `failure` if nothing arrived. Call the transport's `flush` to send immediately.
  */
 export function askStore(
   transport: Transport,

@@ -1,12 +1,12 @@
 /**
- * The bytes of one change of one key, as a store keeps it for those who watch, and as it travels to them: written once, where it is applied.
+ * Encodes one change to a key. It is encoded once, when applied, and used both in the change history and on the wire.
  *
- *   0   1  flags: 1 deletion, 2 it was due, 4 with what was there before
- *   1   2  length of key
+ *   0   1  flags: 1 deletion, 2 expired, 4 has a previous value
+ *   1   2  length of the key
  *   3   8  revision
- *   11  4  length of value
- *   15  4  length of the value before (flag 4 only)
- *          key, value, value before
+ *   11  4  length of the value
+ *   15  4  flag 4 only: length of the previous value
+ *          key, value, previous value
  */
 import type { Key } from '../../shard-map/index.ts'
 import { EMPTY_BYTES, joinWords, LIMITS } from '../base/index.ts'
@@ -15,11 +15,11 @@ import { ByteReader, ByteWriter } from '../machine/index.ts'
 export interface Change {
   readonly key: Key
   readonly revision: number
-  /** Undefined: the key was deleted. */
+  /** Undefined for a deletion. */
   readonly value: Uint8Array | undefined
-  /** Time deleted it, not a writer. */
+  /** True if the key was deleted by its TTL. */
   readonly isExpired: boolean
-  /** Undefined where nobody wanted it, or the key did not exist. */
+  /** Undefined if previous values were not requested, or the key did not exist. */
   readonly previous: Uint8Array | undefined
 }
 
@@ -47,16 +47,16 @@ export function encodeChange({ key, revision, value, isExpired, previous }: Chan
   return writer.finish()
 }
 
-/** Goes through the bytes of many changes without making anything of them, for callers that look for those of some keys. One object serves for all. */
+/** A reusable cursor for filtering encoded changes by key without decoding them. */
 export class ChangeScan {
   revision = 0
-  /** Where the next change begins. */
+  /** The offset of the next change. */
   end = 0
   #bytes: Uint8Array = EMPTY_BYTES
   #keyStart = 0
   #keyEnd = 0
 
-  /** Invariant: at `at` begins what `encodeChange` gave. */
+  /** `at` must be the start of a valid encoded change. */
   read(bytes: Uint8Array, at: number): void {
     const flags = bytes[at] as number
     const keyBytes = ((bytes[at + 1] as number) << 8) | (bytes[at + 2] as number)
@@ -79,7 +79,7 @@ function u32(bytes: Uint8Array, at: number): number {
   return high * 0x1_0000 + (((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number))
 }
 
-/** All changes in the bytes, with values that are parts of them; undefined when they are damaged. */
+/** Decodes a sequence of changes without copying values. Returns undefined for malformed input. */
 export function decodeChanges(bytes: Uint8Array): Change[] | undefined {
   const reader = new ByteReader(bytes)
   const changes: Change[] = []

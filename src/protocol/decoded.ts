@@ -1,6 +1,6 @@
 /**
- * What every decoder of this folder answers. Bytes that cannot be read are a value, not an exception: they come from a newer
- * version, a broken peer or a stranger, and none of them may stop a process.
+ * The result of a decoder. Invalid input is a value, not an exception, because a newer or faulty peer must not be able
+ * to stop the process.
  */
 export interface DecodeError {
   readonly message: string

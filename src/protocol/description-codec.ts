@@ -1,16 +1,17 @@
 /**
- * Descriptions of stores, shards and of the placement driver's knowledge, as MessagePack lists inside replies.
+ * Encodes store, shard and placement status replies as MessagePack arrays.
  *
- *   describe          [[store, replicas, leaders, bytes, load, [store id, lag, ...], uptimeSeconds, [not ready because, ...], disk or null, whether it is sized],
- *                      [[shard, leader or null, term, commitIndex, appliedIndex, [replica, ...], bytes, keys, load,
- *                        shard it is merged into or null, [shard id that it took in, ...], whether it is sized], ...],
- *                      [followed, ...]]
+ *   describe          [store, [led, ...], [followed, ...]]
+ *   store             [store, replicas, leaders, bytes, load, [store id, lag, ...], uptimeSeconds,
+ *                      [not-ready reason, ...], disk or null, isSized]
+ *   led               [shard, leader or null, term, commitIndex, appliedIndex, [replica, ...], bytes, keys, load,
+ *                      merge target or null, [absorbed shard id, ...], isSized]
  *   followed          [shard id, term, commitIndex, appliedIndex, bytes or null, keys or null, leaderlessMs]
  *   replica           [store id, role, matchIndex or null, state or null]
  *   load              [readsPerSecond, writesPerSecond]
- *   disk              [capacityBytes, availableBytes, reserveBytes, state]; older stores do not send it
- *   placement-status  [term, leader, map, [shard id, leader, ...],
- *                      [[store id, liveness, lastHeartbeatAgoMs, replicas, bytes, load, uptimeSeconds, disk or null], ...]]
+ *   disk              [capacityBytes, availableBytes, reserveBytes, state]; omitted by older stores
+ *   placement-status  [term, leader, map, [shard id, leader, ...], [store status, ...]]
+ *   store status      [store id, liveness, lastHeartbeatAgoMs, replicas, bytes, load, uptimeSeconds, disk or null]
  */
 import {
   mapFromPlain,
@@ -33,7 +34,7 @@ import type {
   StoreDescription,
 } from './requests.ts'
 
-/** Places in these lists are what is sent: they may only grow. */
+/** Append only: values are encoded as indexes into these lists. */
 const ROLES = ['voter', 'learner'] as const
 const STATES = ['probe', 'replicate', 'snapshot'] as const
 const LIVENESS = ['up', 'suspect', 'down'] as const
@@ -88,7 +89,7 @@ function shardDescriptionToPlain(description: ShardDescription): readonly unknow
   ]
 }
 
-/** Undefined, or marked as failed, when it is none. */
+/** On invalid input, returns undefined or fails the reader. */
 export function readDescription(fields: FieldReader): (Reply & { kind: 'describe' }) | undefined {
   const store = fields.nested(readStoreDescription)
   const shards = defined(fields.list(readShardDescription))
@@ -166,7 +167,7 @@ export function placementStatusToPlain(status: PlacementStatus): readonly unknow
   ]
 }
 
-/** Undefined, or marked as failed, when it is none. */
+/** On invalid input, returns undefined or fails the reader. */
 export function readPlacementStatus(fields: FieldReader): (Reply & { kind: 'placement-status' }) | undefined {
   const term = fields.count()
   const leader = fields.text()

@@ -1,6 +1,10 @@
 /**
- * Errors as MessagePack lists inside replies; the layout is in reply-codec. A code that this version does not know is shown as
- * UNAVAILABLE: what became of the write and whether to retry stay as the other side said.
+ * Encodes an error as a MessagePack array:
+ *
+ *   [code, message, outcome, retryable, shard, leader, hint, revision, index, [shard, ...], lock, reason]
+ *
+ * Absent fields are null, except `revision`: there, false is an absent field and null an absent key. An unknown code
+ * decodes as UNAVAILABLE with the sender's `outcome` and `retryable`. An unknown reason is dropped.
  */
 import { type Shard, shardFromPlain, shardToPlain } from '../../shard-map/index.ts'
 import { isErrorCode } from './error-table.ts'
@@ -9,7 +13,7 @@ import type { FieldReader } from './field-reader.ts'
 import { defined } from './heartbeat-codec.ts'
 import { lockToPlain, readLock } from './lock-codec.ts'
 
-/** Places in this list are what is sent: it may only grow. */
+/** Append only: an outcome is encoded as its index. */
 const OUTCOMES = ['none', 'applied', 'unknown'] as const
 
 export function errorToPlain(error: ErrorValue): readonly unknown[] {
@@ -74,7 +78,7 @@ function readRevision(fields: FieldReader): number | null | undefined {
   return undefined
 }
 
-/** Shards of a map, from a field that was taken out already. */
+/** Decodes shard descriptors from a field that the caller has already consumed. */
 export function readShards(fields: FieldReader, plain: unknown): readonly Shard[] {
   if (!Array.isArray(plain)) {
     fields.fail()

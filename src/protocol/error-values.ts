@@ -1,12 +1,12 @@
 /**
- * Makes the errors that several folders need, so that the same failure says the same everywhere. Each carries its cure. `retryable` means:
- * sending the same request again is safe and may succeed. It is never true of a write whose outcome is unknown.
+ * Constructors for common errors. `retryable` means that resending the request is safe and may succeed, so it is false
+ * for a write whose outcome is unknown.
  */
 import type { Shard, ShardId, StoreId } from '../../shard-map/index.ts'
 import { ERROR_TABLE } from './error-table.ts'
 import type { ErrorCode, ErrorValue, Outcome } from './errors.ts'
 
-/** Any error, with the table's defaults for what `details` leaves out. */
+/** Creates an error. The hint and retry policy default to those of `ERROR_TABLE`. */
 export function errorValue(
   code: ErrorCode,
   message: string,
@@ -30,7 +30,7 @@ export function notLeader(shard: ShardId, leader: StoreId | undefined): ErrorVal
   return errorValue('NOT_LEADER', message, { shard, ...(leader === undefined ? {} : { leader }) })
 }
 
-/** `shards` now cover what was asked for. */
+/** `shards` are the current owners of the requested keys. */
 export function staleEpoch(shard: ShardId, shards: readonly Shard[]): ErrorValue {
   return errorValue('STALE_EPOCH', `shard ${shard} has changed its range`, { shard, shards })
 }
@@ -39,12 +39,12 @@ export function overloaded(what: string, shard?: ShardId): ErrorValue {
   return errorValue('OVERLOADED', what, shard === undefined ? {} : { shard })
 }
 
-/** `outcome` is `unknown` for a write that was sent and not answered. */
+/** `outcome` must be `unknown` for a write that was sent and got no reply. */
 export function timeout(message: string, outcome: Outcome, shard?: ShardId): ErrorValue {
   return errorValue('TIMEOUT', message, { outcome, ...(shard === undefined ? {} : { shard }) })
 }
 
-/** `revision` is the key's current one, undefined when it is absent; `index` the operation of an atomic batch. */
+/** `revision` is the key's current revision, if it exists. `index` identifies the operation in an atomic batch. */
 export function preconditionFailed(shard: ShardId, revision: number | undefined, index?: number): ErrorValue {
   const message = revision === undefined ? 'the key does not exist' : `the key is at revision ${revision}`
   return errorValue('PRECONDITION_FAILED', message, {
@@ -58,7 +58,7 @@ export function draining(outcome: Outcome = 'none'): ErrorValue {
   return errorValue('DRAINING', 'the store is stopping', { outcome })
 }
 
-/** A bug. The message must not show the inside of the program. */
+/** Reports a bug. The message must not reveal internal details. */
 export function internal(message: string, outcome: Outcome): ErrorValue {
   return errorValue('INTERNAL', message, { outcome })
 }

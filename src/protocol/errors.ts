@@ -2,8 +2,7 @@ import type { Shard } from '../../shard-map/index.ts'
 import type { LockConflict } from '../machine/index.ts'
 
 /**
- * Every way a request can fail, as a value with a stable code, what became of the write, and the cure where there is one. The
- * gateway maps codes to HTTP in one table; nobody else invents codes.
+ * The stable codes of request errors. Run `flotilla explain CODE` or see docs/reference/errors.md for their meanings.
  */
 export type ErrorCode =
   | 'INVALID_ARGUMENT'
@@ -40,7 +39,7 @@ export type ErrorCode =
   | 'CLOSED'
   | 'STORE_LOCKED'
   | 'UNAVAILABLE'
-  // Between stores and routers only; a router cures them and never shows them.
+  // Internal to stores and routers. A router handles these by retrying.
   | 'NOT_LEADER'
   | 'STALE_EPOCH'
 
@@ -54,10 +53,10 @@ export const ERROR_REASONS = ['upgrade-required', 'too-many-shards'] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]
 
-/** Whether the write happened: certainly not, certainly, or nobody can say yet. */
+/** The effect of a failed write: it was not applied, it was applied, or it may have been applied. */
 export type Outcome = 'none' | 'applied' | 'unknown'
 
-/** An error as it crosses the wire. */
+/** An error as plain data, as sent over the wire. */
 export interface ErrorValue {
   readonly code: ErrorCode
   readonly message: string
@@ -65,21 +64,30 @@ export interface ErrorValue {
   readonly retryable: boolean
   readonly reason?: ErrorReason
   readonly shard?: number
-  /** The store that leads the shard, where the answerer knows. */
+  /** The store that leads the shard, if known. */
   readonly leader?: string
-  /** What to do about it, for people. */
+  /** A human-readable suggestion for fixing the error. */
   readonly hint?: string
   /** PRECONDITION_FAILED: the key's current revision, null when absent. */
   readonly revision?: number | null
-  /** PRECONDITION_FAILED of an atomic batch: which operation. TRANSACTION_CONFLICT: which of the things that were read. */
+  /** The failed operation of an atomic batch (PRECONDITION_FAILED), or the invalidated read (TRANSACTION_CONFLICT). */
   readonly index?: number
-  /** STALE_EPOCH: the shards that now cover what was asked. */
+  /** STALE_EPOCH: the current owners of the requested keys. */
   readonly shards?: readonly Shard[]
-  /** NOT_READY: who holds a key. For routers, which see to it that he does not do so for ever. */
+  /** NOT_READY: the blocking lock, which the router then resolves. */
   readonly lock?: LockConflict
 }
 
-/** The rejection of every public promise. */
+/**
+ * The error with which client requests reject. Branch on `code` and `outcome`, because messages can change.
+ *
+ * @example
+ * try {
+ *   await client.put('user/1', 'Ada', { ifRevision: 0 })
+ * } catch (error) {
+ *   if (!(error instanceof FlotillaError) || error.code !== 'PRECONDITION_FAILED') throw error
+ * }
+ */
 export class FlotillaError extends Error implements ErrorValue {
   override readonly name = 'FlotillaError'
   readonly code: ErrorCode

@@ -1,6 +1,6 @@
 /**
- * Takes plain lists apart, field by field, without believing anything. The first field that is not what was asked for sets `failed`;
- * from then on every answer is empty, so a reader checks once, at its end. For what is seldom sent; hot messages use ByteReader.
+ * A validating reader for the fields of an untrusted MessagePack array. An invalid field sets `failed` and yields an
+ * empty value, so a decoder needs only one check at its end. Frequent messages use `ByteReader` instead.
  */
 import { isUnreadable, type Unreadable } from '../../shard-map/index.ts'
 
@@ -10,7 +10,7 @@ export class FieldReader {
   #failed = false
   #foreign = false
 
-  /** `plain` should be a list; fields beyond those that are read are from a newer version, and ignored. */
+  /** Fails unless `plain` is an array. Unread trailing fields are ignored, for forward compatibility. */
   constructor(plain: unknown) {
     this.#fields = Array.isArray(plain) ? plain : []
     if (!Array.isArray(plain)) this.#failed = true
@@ -20,7 +20,7 @@ export class FieldReader {
     return this.#failed
   }
 
-  /** Whether it failed because of a choice that only a newer release knows. */
+  /** Whether the failure was an enumeration value from a newer release. */
   get foreign(): boolean {
     return this.#foreign
   }
@@ -29,12 +29,12 @@ export class FieldReader {
     this.#failed = true
   }
 
-  /** The next field as it is; undefined beyond the last. */
+  /** Returns the next field without validation, or undefined after the last. */
   any(): unknown {
     return this.#fields[this.#next++]
   }
 
-  /** A whole number, not negative. */
+  /** Reads a non-negative integer. */
   count(): number {
     const value = this.any()
     if (Number.isSafeInteger(value) && (value as number) >= 0) return value as number
@@ -42,7 +42,7 @@ export class FieldReader {
     return 0
   }
 
-  /** A finite number, not negative. */
+  /** Reads a finite, non-negative number. */
   measure(): number {
     const value = this.any()
     if (typeof value === 'number' && Number.isFinite(value) && value >= 0) return value
@@ -64,7 +64,7 @@ export class FieldReader {
     return ''
   }
 
-  /** A field that may be null; null and undefined are both "not there". */
+  /** Reads a field that may be null or missing. */
   optional<T>(read: () => T): T | undefined {
     const value = this.#fields[this.#next]
     if (value !== null && value !== undefined) return read()
@@ -72,7 +72,7 @@ export class FieldReader {
     return undefined
   }
 
-  /** One of a closed list, sent as its place. */
+  /** Reads an enumeration value that is encoded as an index into `choices`. */
   choice<const T extends readonly [unknown, ...unknown[]]>(choices: T): T[number] {
     const place = this.count()
     if (place >= choices.length) {
@@ -82,7 +82,7 @@ export class FieldReader {
     return choices[place] ?? choices[0]
   }
 
-  /** A list, each item read by `read`, whose failures count as this reader's. */
+  /** Reads an array of arrays. A failure in an item fails this reader. */
   list<T>(read: (item: FieldReader) => T): T[] {
     const value = this.any()
     const items: T[] = []
@@ -94,12 +94,12 @@ export class FieldReader {
     return items
   }
 
-  /** A nested list, read by `read`. */
+  /** Reads one nested array. */
   nested<T>(read: (fields: FieldReader) => T): T {
     return this.#within(new FieldReader(this.any()), read)
   }
 
-  /** A flat list of scalars, one call of `read` for each `width` of them. */
+  /** Reads a flat array in which each item takes `width` fields. */
   flat<T>(width: number, read: (fields: FieldReader) => T): T[] {
     const value = this.any()
     const items: T[] = []
@@ -113,7 +113,7 @@ export class FieldReader {
     return items
   }
 
-  /** A value that the shard map reads; undefined after a failure. */
+  /** Reads a value with a `shard-map` decoder. Returns undefined on failure. */
   model<T extends object>(read: (plain: unknown) => T | Unreadable): T | undefined {
     const value = read(this.any())
     if (!isUnreadable(value)) return value

@@ -1,11 +1,11 @@
 import { EMPTY_MAP, type ShardId, type ShardMap, type StoreId } from '../../shard-map/index.ts'
 
-/** Leaders of shards that the map does not have: of those that are younger than it, and of those that went while others came. */
+/** The number of leader entries tolerated for shards that are not in the map, because they are new or merged. */
 const STRANGERS_MAX = 64
 
 /**
- * The shard map and who leads what, as a store or a router has heard of them last. Both may be behind; epochs tell. A store fills it from the answers to its
- * heartbeats, and on members of the placement group from what they apply; a router from the answers of stores.
+ * A possibly stale cache of the shard map and shard leaders. Stores fill it from heartbeat responses or their replica
+ * of group 1, and routers from the replies of stores.
  */
 export class HeardMap {
   #map: ShardMap = EMPTY_MAP
@@ -19,28 +19,28 @@ export class HeardMap {
     return this.#leaders
   }
 
-  /** Takes the map if it is newer. True when it was. */
+  /** Adopts the map if it is newer, and returns whether it was. */
   update(map: ShardMap): boolean {
     if (map.version <= this.#map.version) return false
     const isFewer = map.shards.length < this.#map.shards.length
     this.#map = map
-    // As many shards as before may be others: one was merged away and another one split.
+    // A merge and a split together leave the shard count unchanged, so also check for surplus entries.
     if (isFewer || Object.keys(this.#leaders).length > map.shards.length + STRANGERS_MAX) this.#forgetMerged()
     return true
   }
 
-  /** Takes shards as stores know them now. The version stays, so that the placement driver's next map is still newer. */
+  /** Installs a patched view with the same version, so that the placement driver's next map still supersedes it. */
   mend(map: ShardMap): void {
     this.#map = { ...map, version: this.#map.version }
   }
 
-  /** What was heard was of another cluster. */
+  /** Clears the cache after the cluster was bootstrapped again. */
   forget(): void {
     this.#map = EMPTY_MAP
     this.#leaders = {}
   }
 
-  /** Only after merges: it looks at every shard. Leaders of shards that the map does not know yet are soon heard again. */
+  /** Scans all shards, so it runs only after merges. Dropped leaders of new shards are soon learned again. */
   #forgetMerged(): void {
     const leaders: Record<ShardId, StoreId> = {}
     const { placement, shards } = this.#map
@@ -55,7 +55,7 @@ export class HeardMap {
     Object.assign(this.#leaders, leaders)
   }
 
-  /** Undefined: who was believed to lead the shard does not. */
+  /** Sets a shard's leader, or clears it if `store` is undefined. */
   learnLeader(shard: ShardId, store: StoreId | undefined): void {
     if (store === undefined) delete this.#leaders[shard]
     else this.#leaders[shard] = store

@@ -1,18 +1,19 @@
 /**
- * What stores tell the placement driver, and its answer, as MessagePack lists.
+ * Encodes store heartbeats and the placement driver's responses as MessagePack arrays. Keys are Latin-1 strings.
  *
- *   heartbeat  [store, sequence, full, mapVersion, replicas, bytes, uptimeSeconds, [led, ...], [shard id no longer led, ...],
- *               snapshots, capacityBytes, availableBytes, [damaged shard id, ...], configVersion, reserveBytes, diskState, formats,
- *               time, what a write of the log takes in ms or null]
- *   formats    [newest format it reads, format its directory is marked with, format it wants or null]
- *   time       [whether it is used] or [whether it is used, low, high]
- *   led        [shard, term, bytes, keys, readsPerSecond, writesPerSecond, [key, hits, ...], [key, readsPerSecond, writesPerSecond, ...],
- *               [silent store, silentMs, ...], [store far behind, ...], shard that it has stopped to go into or null, whether size and load are tentative]
- *   answer     [resend, map or null, [shard id, leader, ...], config or null, snapshot bytes per second or null,
- *               [format to mark the directory with, obstacle or null], the cluster's time or null]
+ *   heartbeat  [store, sequence, full, mapVersion, replicas, bytes, uptimeSeconds, [led, ...],
+ *               [id of a shard no longer led, ...], snapshots, capacityBytes, availableBytes,
+ *               [corrupt shard id, ...], configVersion, reserveBytes, diskState, formats, time, syncMs or null]
+ *   formats    [newest supported, marked in the directory, requested or null]
+ *   time       [isUsed] or [isUsed, low, high]
+ *   led        [shard, term, bytes, keys, readsPerSecond, writesPerSecond, [key, hits, ...],
+ *               [key, readsPerSecond, writesPerSecond, ...], [unresponsive store, silentMs, ...],
+ *               [lagging store, ...], merge target or null, isTentative]
+ *   response   [resend, map or null, [shard id, leader, ...], config or null, snapshot bytes per second or null,
+ *               [format to mark, blocking reason or null], cluster time or null]
  *   config     [version, [[name, value], ...]]
  *
- * What follows the first nine fields of a heartbeat, and the first six of a led shard, and the config of an answer and what comes behind it, older stores do not send. Keys are latin-1 text.
+ * Older stores may send only the first nine fields of a heartbeat, six of a led shard, and three of a response.
  */
 
 import type { StoreId } from '../../shard-map/index.ts'
@@ -90,7 +91,7 @@ function readFormats(fields: FieldReader): StoreFormats {
   return { reads: fields.count(), marked: fields.count(), wanted: fields.optional(() => fields.count()) }
 }
 
-/** Undefined, or marked as failed, when it is none. */
+/** On invalid input, returns undefined or fails the reader. */
 export function readHeartbeat(fields: FieldReader): StoreHeartbeat | undefined {
   const info = fields.model(storeFromPlain)
   if (info === undefined) return undefined
@@ -139,7 +140,7 @@ export function readHeartbeat(fields: FieldReader): StoreHeartbeat | undefined {
   }
 }
 
-/** A flat list that older versions do not send. */
+/** Reads a flat array that older releases omit. */
 function optionalList<T>(fields: FieldReader, width: number, read: (fields: FieldReader) => T): T[] {
   return fields.optional(() => fields.flat(width, read)) ?? []
 }
@@ -172,7 +173,7 @@ export function configToPlain({ version, settings }: ClusterConfig): readonly un
   return [version, [...settings]]
 }
 
-/** The settings of a cluster; marked as failed when they are none. */
+/** Reads cluster settings, failing the reader on invalid input. */
 export function readConfig(fields: FieldReader): ClusterConfig {
   const version = fields.count()
   const plain = fields.any()
@@ -189,7 +190,7 @@ export function readLeaders(fields: FieldReader): Record<number, StoreId> {
   return Object.fromEntries(fields.flat(2, (pair) => [pair.count(), pair.text()] as const))
 }
 
-/** Items without the holes that a failed reader leaves; the failure itself is on the reader. */
+/** Removes items that failed to decode. The reader has already recorded the failure. */
 export function defined<T>(items: readonly (T | undefined)[]): T[] {
   return items.filter((item) => item !== undefined)
 }

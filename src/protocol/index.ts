@@ -1,4 +1,4 @@
-/** Everything that crosses a wire: requests, replies, errors with their cures, and the bytes of all of them. */
+/** The internal wire protocol: requests, replies, Raft messages, errors and their codecs. Decoders never throw. */
 export { askStore } from './ask-store.ts'
 export { type Change, ChangeScan, decodeChanges, encodeChange } from './change-codec.ts'
 export type { Decoded, DecodeError } from './decoded.ts'

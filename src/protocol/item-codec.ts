@@ -1,9 +1,9 @@
-/** The bytes of records in answers: 4 number of items, each: 2 length of key, 8 revision, 4 length of value, key, value. */
+/** Encodes the records in a reply: 4 count, then for each 2 key length, 8 revision, 4 value length, key, value. */
 import { extended, LIMITS } from '../base/index.ts'
 import type { ByteReader, ByteWriter } from '../machine/index.ts'
 import type { Item } from './item.ts'
 
-/** How long one of them has left, where that is told: behind all of them, 4 for each. */
+/** If remaining TTLs are requested, they follow the last item, with this many bytes each. */
 export const LIFETIME_BYTES = 4
 
 export function itemsBytes(items: readonly Item[]): number {
@@ -20,7 +20,7 @@ export function writeItems(writer: ByteWriter, items: readonly Item[]): ByteWrit
   return writer
 }
 
-/** Values are parts of the input. */
+/** Values are views of the input. */
 export function readItems(reader: ByteReader): Item[] {
   const count = reader.u32()
   const items: Item[] = []
@@ -35,7 +35,7 @@ export function readItems(reader: ByteReader): Item[] {
   return items
 }
 
-/** 0 for those that stay, otherwise the seconds and one. */
+/** Writes each item's remaining seconds plus one, or 0 if it has no TTL. */
 export function writeLifetimes(writer: ByteWriter, items: readonly Item[]): void {
   for (const { expiresInSeconds } of items) writer.u32(expiresInSeconds === undefined ? 0 : expiresInSeconds + 1)
 }

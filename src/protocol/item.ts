@@ -1,6 +1,6 @@
 import type { Key } from '../../shard-map/index.ts'
 
-/** One record in an answer; `value` is empty where only keys were asked for. */
+/** A record in a reply. `value` is empty for a keys-only request. */
 export interface Item {
   readonly key: Key
   readonly value: Uint8Array

@@ -1,27 +1,22 @@
 /**
- * The bytes of key-value results, inside replies to writes.
+ * Encodes the result of a command in a write reply: one type byte, then the fields below. Operation and range results
+ * are defined in `src/machine/kv/result-codec.ts`, and holders in `src/machine/kv/txn/lock-codec.ts`.
  *
- *   1  result: 0 operations, 1 aborted, 2 delete-range, 3 stale-epoch, 4 malformed; and of writes that may be repeated: 5 range-deleted, 6 key-reused, 7 late; and of transactions: 8 conflict; and of those over several shards: 9 prepared,
- *      10 decided, 11 finished, 12 busy, 13 locks-full, 14 locked
- *
- *   operations    2  number of results, each:
- *                    1  0 put               8 revision
- *                       1 delete            1 deleted, 8 revision
- *                       2 get, absent
- *                       3 get, found        8 revision, 4 length of value, value
- *                       4 condition failed, key absent
- *                       5 condition failed  8 revision
- *                       6 touch             1 found, 8 revision (0 when it was not)
- *   aborted       2  index, 1 key exists, 8 revision (0 when it does not)
- *   delete-range  4  deleted, 1 more
- *   malformed     2  length of reason, reason (latin-1)
- *   range-deleted 4  deleted, 1 something is left, 2 length of where it begins, begin
- *   late          8  the shard's time
- *   conflict      2  index
- *   prepared      8  number, results as of operations
- *   decided       1  whether it is committed, 8 the shard's time, results as of operations
- *   finished      1  whether it was held, 4 number of records written, each: 8 revision, 2 length of key, key
- *   busy, locked  2  length of key, key, holder (`lock-codec.ts` in `src/machine/kv/`)
+ *   0   operations     operation results
+ *   1   aborted        2 index, 1 key exists, 8 revision or 0
+ *   2   delete-range   4 deleted, 1 more
+ *   3   stale-epoch
+ *   4   malformed      2 length, reason (Latin-1)
+ *   5   range-deleted  range result
+ *   6   key-reused
+ *   7   late           8 shard time
+ *   8   conflict       2 index
+ *   9   prepared       8 prepare revision, operation results
+ *   10  decided        1 committed, 8 shard time, operation results
+ *   11  finished       1 was held, 4 count, each: 8 revision, 2 length, key
+ *   12  busy           2 length, key, holder
+ *   13  locks-full
+ *   14  locked         2 length, key, holder
  */
 import { appended, unreachable } from '../base/index.ts'
 import {
@@ -158,7 +153,7 @@ function writePartResult(writer: ByteWriter, result: PartResult): void {
   }
 }
 
-/** Marks the reader as failed when there is no result; what it answers then means nothing. */
+/** On invalid input, fails the reader and returns a meaningless value. */
 export function readKvResult(reader: ByteReader): KvResult {
   switch (reader.u8()) {
     case 0:

@@ -1,38 +1,39 @@
 /**
- * What processes tell of one another so that two never act under one store id: who lives under it, and how far its data has come. Sent as a word to a store's address
- * (`Transport.say`) and as the answer to `identify`.
+ * Store instance announcements, which prevent two processes from acting under one store id. They are published to the
+ * store's address and returned by `identify`. The encoding is the format byte 1 and a MessagePack array, to which later
+ * releases may append fields:
  *
- * A word is 1 (its format) and a MessagePack list: [store, incarnation, session, stamp, has data, host, directory, pid, milliseconds since 1970]. Later versions may append fields.
+ *   [store, incarnation, session, directory generation, has data, host, directory, pid, start time in Unix ms]
  */
 import type { StoreId } from '../../shard-map/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { FieldReader } from './field-reader.ts'
 
-/** Where a process runs, for people. */
+/** Identifies a process in diagnostics. */
 export interface Whereabouts {
   readonly host: string
-  /** Empty for a store that keeps everything in memory. */
+  /** Empty for an in-memory store. */
   readonly directory: string
   readonly pid: number
-  /** When it began, on its own wall clock. */
+  /** The start time on the process's own wall clock. */
   readonly sinceMs: number
 }
 
-/** One process under a store's id, as it tells of itself, or as another store remembers it. */
+/** One process that runs under a store id. */
 export interface Life {
   readonly store: StoreId
   readonly incarnation: string
-  /** By which its frames are known; made from the stamp with which it began (see `transport/session.ts`). */
+  /** Identifies the process's frames. Derived from its initial directory generation; see `transport/session.ts`. */
   readonly session: number
-  /** The highest that its data directory had. It grows while the store takes part in anything, so an older copy has a lower one. */
+  /** The directory generation. It increases while the store runs, so a stale copy of the directory has a lower one. */
   readonly stamp: number
-  /** Whether it has replicas, or had any. */
+  /** Whether the store has ever had replicas. */
   readonly hasData: boolean
   readonly whereabouts: Whereabouts
 }
 
 const FORMAT = 1
-/** A path of a thousand characters helps nobody. */
+/** Longer host names and paths have no diagnostic value. */
 const TEXT_CHARS_MAX = 1_000
 
 export function encodeWord(life: Life): Uint8Array {
@@ -40,7 +41,7 @@ export function encodeWord(life: Life): Uint8Array {
   return new ByteWriter(1 + packed.length).u8(FORMAT).bytes(packed).finish()
 }
 
-/** Undefined for what is no word, or one that this release does not know. */
+/** Returns undefined for invalid input or an unknown format. */
 export function decodeWord(bytes: Uint8Array): Life | undefined {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== FORMAT) return undefined

@@ -1,11 +1,11 @@
 /**
- * What stores and routers tell one another of locks, as MessagePack lists. Keys and ids are text with a code unit for each byte.
+ * Encodes locks and transaction-record lookups as MessagePack arrays. Keys and ids are Latin-1 strings.
  *
- *   lock (in errors, and in answers to `locks`)   [key, attempt, home key, deadline, part, number]
- *   decision                                      [shard, range epoch, home key, attempt]
- *       its answer                                [the shard's time, null or true when committed, [[part, number, start, end or null], ...]]
- *   locks                                         [shard, range epoch]
- *       its answer                                [[lock, ...]]
+ *   lock              [key, attempt id, primary key, deadline, participant, prepare revision]
+ *   decision request  [shard, range epoch, primary key, attempt id]
+ *   decision reply    [shard time, committed or null, [[participant, prepare revision, start, end or null], ...]]
+ *   locks request     [shard, range epoch]
+ *   locks reply       [[lock, ...]]
  */
 import { LIMITS } from '../base/index.ts'
 import {
@@ -17,7 +17,7 @@ import {
 import type { FieldReader } from './field-reader.ts'
 import type { DecisionRequest, LocksRequest, Reply } from './requests.ts'
 
-/** A part's number on the wire and in logs has 16 bits. */
+/** Participant indexes have 16 bits in commands. */
 const PART_MAX = 0xffff
 const MOMENT_MAX = 2 ** 48 - 1
 
@@ -84,7 +84,7 @@ function readAttemptId(fields: FieldReader): string {
   return id
 }
 
-/** A key, or the successor of the longest one. */
+/** Reads a range bound, which may be the successor of the longest key. */
 function readBound(fields: FieldReader): string {
   const key = fields.text()
   if (key.length > LIMITS.keyBytesMax + 1) fields.fail()

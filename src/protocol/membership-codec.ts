@@ -1,5 +1,5 @@
 /**
- * The bytes of a group's membership, inside InstallSnapshot messages and in a store's own records.
+ * Encodes a group's membership, for InstallSnapshot messages and state records.
  *
  *   1  autoLeave
  *   2  number of voters, each 6; the same for outgoing voters, learners, next learners
@@ -9,7 +9,7 @@ import { ByteReader, ByteWriter } from '../machine/index.ts'
 import type { MembershipState } from '../raft/index.ts'
 import { type Decoded, decoded, undecodable } from './decoded.ts'
 
-/** No sane group comes near; it bounds what a damaged count can cost. */
+/** Bounds allocation for a corrupt count. No real group has this many replicas. */
 const REPLICAS_MAX = 1024
 
 export function membershipBytes(membership: MembershipState): number {
@@ -25,7 +25,7 @@ export function writeMembership(writer: ByteWriter, membership: MembershipState)
   writeReplicas(writer, membership.learnersNext)
 }
 
-/** Marks the reader as failed unless the lists are ascending, which is their invariant. */
+/** Fails the reader unless each list is ascending. */
 export function readMembership(reader: ByteReader): MembershipState {
   const autoLeave = reader.flag()
   const voters = readReplicas(reader)
@@ -44,7 +44,7 @@ export function encodeMembership(membership: MembershipState): Uint8Array {
 export function decodeMembership(bytes: Uint8Array): Decoded<MembershipState> {
   const reader = new ByteReader(bytes)
   const membership = readMembership(reader)
-  return reader.isComplete ? decoded(membership) : undecodable(`damaged membership of ${bytes.length} bytes`)
+  return reader.isComplete ? decoded(membership) : undecodable(`malformed membership of ${bytes.length} bytes`)
 }
 
 function writeReplicas(writer: ByteWriter, replicas: readonly number[]): void {

@@ -1,14 +1,26 @@
 /**
- * The requests that people make of the placement driver, as MessagePack lists that begin with their place in WHATS.
+ * Encodes admin requests to the placement driver as MessagePack arrays: an index into `WHATS`, then these fields.
  *
- *   start [request, dry run]      request [kind, shard, ...]: move from, to   add-replica store, role   remove-replica, transfer-leader store
- *                                 split key or null, policy or null   merge shard or null
- *   list-operators, list-schedulers, hot, heat-map, show-settings, settings-history []   show-operator, cancel-operator [operator]
- *   drain, decommission, recommission [store, dry run]   forget-store [store]   explain-store [store]   explain-shard [shard]
- *   register-store [store, address, [label, value, ...]]   label-store [store, [[label, value or null], ...]]
- *   heat-steps [after]   snapshot [shard or null, dry run]   compact [shard, dry run]   rebalance [dry run]   pause-scheduler [scheduler, seconds or null]   configure [[[name, value], ...], version or null, by or null]
+ *   start                               [kind, shard, ...], dry run
+ *     move                              from, to
+ *     add-replica                       store, role
+ *     remove-replica, transfer-leader   store
+ *     split                             key or null, policy or null
+ *     merge                             shard or null
+ *   show-operator, cancel-operator      operator
+ *   drain, decommission, recommission   store, dry run
+ *   forget-store, explain-store         store
+ *   explain-shard                       shard
+ *   register-store                      store, address, [label, value, ...]
+ *   label-store                         store, [[label, value or null], ...]
+ *   heat-steps                          after
+ *   snapshot                            shard or null, dry run
+ *   compact                             shard, dry run
+ *   rebalance                           dry run
+ *   pause-scheduler                     scheduler, seconds or null
+ *   configure                           [[name, value], ...], version or null, by or null
  *
- * The answer is [true, document] or [false, error].
+ * Other requests have no fields. The response is [true, body] or [false, error].
  */
 import { type HandRequest, SCHEDULERS } from '../../shard-map/index.ts'
 import { LIMITS, unreachable } from '../base/index.ts'
@@ -18,7 +30,7 @@ import type { FieldReader } from './field-reader.ts'
 import type { OperateAnswer, OperateRequest } from './operate.ts'
 import { readKey } from './shard-request-codec.ts'
 
-/** The order is the format: append only. */
+/** Append only: a request type is encoded as its index. */
 const WHATS = [
   'start',
   'list-operators',
@@ -102,7 +114,7 @@ export function operateToPlain(request: OperateRequest): readonly unknown[] {
   }
 }
 
-/** Undefined, or marked as failed, when it is none. */
+/** On invalid input, returns undefined or fails the reader. */
 export function readOperate(fields: FieldReader): OperateRequest | undefined {
   const what = fields.choice(WHATS)
   switch (what) {

@@ -3,8 +3,8 @@ import type { JsonValue } from '../machine/index.ts'
 import type { ErrorValue } from './errors.ts'
 
 /**
- * What people ask of the placement driver, through whichever gateway they reached. The answer is the JSON document that they are shown: its
- * shapes are those of the public contract, and nobody on the way looks into it.
+ * Admin requests that gateways forward to the placement driver. The response is a JSON body of the public API, which
+ * routers pass through unchanged.
  */
 export type OperateRequest =
   | { readonly what: 'start'; readonly request: HandRequest; readonly dryRun: boolean }
@@ -13,7 +13,7 @@ export type OperateRequest =
   | { readonly what: 'cancel-operator'; readonly operator: string }
   | { readonly what: 'drain'; readonly store: StoreId; readonly dryRun: boolean }
   | { readonly what: 'decommission'; readonly store: StoreId; readonly dryRun: boolean }
-  /** Takes a store back that is draining or being decommissioned. */
+  /** Returns a draining or decommissioning store to service. */
   | { readonly what: 'recommission'; readonly store: StoreId; readonly dryRun: boolean }
   | {
       readonly what: 'register-store'
@@ -26,32 +26,32 @@ export type OperateRequest =
   | { readonly what: 'label-store'; readonly store: StoreId; readonly labels: Readonly<Record<string, string | null>> }
   | { readonly what: 'rebalance'; readonly dryRun: boolean }
   | { readonly what: 'list-schedulers' }
-  /** `seconds` undefined: it runs again. */
+  /** An undefined `seconds` resumes the scheduler. */
   | { readonly what: 'pause-scheduler'; readonly scheduler: SchedulerName; readonly seconds: number | undefined }
   | { readonly what: 'explain-shard'; readonly shard: ShardId }
   | { readonly what: 'explain-store'; readonly store: StoreId }
   | { readonly what: 'hot' }
   | { readonly what: 'heat-map' }
-  /** The steps of the heat map after that one, for the other members of group 1. */
+  /** Used by followers of group 1 to copy the heat map steps after `after`. */
   | { readonly what: 'heat-steps'; readonly after: number }
-  /** Snapshots now, of one shard or of everything; or the log of one shard shortened now. */
+  /** Flushes one shard or the whole cluster. `compact` also truncates the shard's log. */
   | { readonly what: 'snapshot'; readonly shard: ShardId | undefined; readonly dryRun: boolean }
   | { readonly what: 'compact'; readonly shard: ShardId; readonly dryRun: boolean }
-  /** The settings of the cluster, by dotted name, and their version. */
+  /** Returns the cluster settings by dotted name, with their version. */
   | { readonly what: 'show-settings' }
-  /** Who changed which of them lately. */
+  /** Returns recent settings changes and their authors. */
   | { readonly what: 'settings-history' }
-  /** Checked by the sender; null removes one. Answered when every store that lives has taken it, or a moment has passed. */
+  /** Changes validated settings; null removes one. Returns when all live stores have acknowledged or timed out. */
   | {
       readonly what: 'configure'
       readonly settings: readonly (readonly [name: string, value: JsonValue])[]
-      /** Refused with OPERATOR_CONFLICT when the settings are at another one. */
+      /** If the settings have another version, the request fails with OPERATOR_CONFLICT. */
       readonly expectedVersion?: number
-      /** Who wants it, for the history. */
+      /** The author, for the history. */
       readonly by?: string
     }
 
-/** A refusal is not an error of the way: the driver was reached and said no. */
+/** An error here is the driver's final rejection, as opposed to a routing error that the router may retry. */
 export type OperateAnswer =
   | { readonly ok: true; readonly document: unknown }
   | { readonly ok: false; readonly error: ErrorValue }

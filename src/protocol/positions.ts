@@ -1,25 +1,24 @@
 /**
- * How far somebody has seen the changes of a range of keys: for each part of it a revision, up to which it has seen everything. Revisions of one key only grow,
- * whatever becomes of its shard, so this holds through splits, merges and moves, and names no shard. Pure functions over lists that nobody changes; stores read
- * from such a position, routers carry it forward, and tokens spell it.
+ * Watch positions: a map from key ranges to the revision through which all changes have been delivered. A key's
+ * revisions increase across splits, merges and moves, so positions need no shard ids. Resume tokens encode them. All
+ * functions here are pure.
  */
 
 import type { Key } from '../../shard-map/index.ts'
 import type { KeyRange } from '../base/index.ts'
 
-/** Everything up to and including `revision` was seen, from `start` to where the next one begins. */
+/** Changes through `revision` have been delivered for the keys from `start` to the start of the next position. */
 export interface Position {
   readonly start: Key
   readonly revision: number
 }
 
-/** Ascending; the first begins where the range does, the last ends with it. Invariant: neighbours differ in their revisions. */
+/** Sorted positions that cover the watched range. Invariant: adjacent positions have different revisions. */
 export type Positions = readonly Position[]
 
-/** In place of a revision: nothing of this part was seen, not even what was there before. */
+/** The revision of a range whose initial scan has not been delivered yet. */
 export const UNREAD = -1
 
-/** A part of the keys; without `end` it has none. */
 export type KeySpan = KeyRange
 
 export function positionAt(positions: Positions, key: Key): number {
@@ -46,7 +45,7 @@ export function lowestWithin(positions: Positions, { start, end }: KeySpan): num
   return lowest
 }
 
-/** Everything up to `revision` has been seen in the span, too. `rangeEnd`: where the last position ends. */
+/** Advances the span to at least `revision`. `rangeEnd` is the end of the last position. */
 export function raiseWithin(
   positions: Positions,
   span: KeySpan,
@@ -55,13 +54,13 @@ export function raiseWithin(
 ): Positions {
   const [only] = positions
   const isWhole = span.end === undefined || (rangeEnd !== undefined && span.end >= rangeEnd)
-  // So it is for nearly all, thousands of times a second.
+  // Fast path for the common case of a single position.
   if (positions.length === 1 && only !== undefined && isWhole && span.start <= only.start)
     return only.revision >= revision ? positions : [{ start: only.start, revision }]
   return changeWithin(positions, span, (before) => Math.max(before, revision), rangeEnd)
 }
 
-/** The positions with another revision in each part of the span. */
+/** Returns the positions with the revisions inside the span replaced. */
 export function changeWithin(
   positions: Positions,
   { start, end: spanEnd }: KeySpan,
@@ -88,7 +87,7 @@ export function changeWithin(
   return changed
 }
 
-/** The part of the positions that lies in the span. */
+/** Clips the positions to the span. */
 export function positionsWithin(positions: Positions, { start, end }: KeySpan): Positions {
   const within: Position[] = []
   for (let i = 0; i < positions.length; i++) {
@@ -100,7 +99,7 @@ export function positionsWithin(positions: Positions, { start, end }: KeySpan): 
   return within
 }
 
-/** What two spans have in common; undefined when that is nothing. */
+/** The intersection of two spans, or undefined if it is empty. */
 export function commonSpan(one: KeySpan, other: KeySpan): KeySpan | undefined {
   const start = one.start > other.start ? one.start : other.start
   const end = one.end === undefined || (other.end !== undefined && other.end < one.end) ? other.end : one.end

@@ -1,13 +1,13 @@
 /**
- * The bytes of Raft messages, one transport item each. Fixed fields, big-endian; an index, a term, a group or a replica takes
- * six bytes. The payloads of entries are opaque and neither looked at nor encoded again: here they cost one copy on the way out
- * and none on the way in.
+ * Encodes each Raft message as one transport item with fixed, big-endian fields. Entry payloads are opaque; they are
+ * copied once when encoding and not at all when decoding.
  *
  *   0   1  format: 1                             AppendEntries         26  6  prevLogIndex
  *   1   1  message type (order of MESSAGE_TYPES)                       32  6  prevLogTerm
  *   2   6  group                                                       38  6  leaderCommit
  *   8   6  from                                                        44  4  number of entries
- *   14  6  to                                                          48     entries: 4 length, 1 type, 6 term, payload;
+ *   14  6  to                                                          48     entries: 4 length, 1 type, 6 term,
+ *   payload;
  *   20  6  term                                                               their indexes follow prevLogIndex
  *
  *   RequestVote, PreVote  26 6 lastLogIndex, 32 6 lastLogTerm, 38 1 leadershipTransfer
@@ -30,7 +30,7 @@ const HEADER_BYTES = 26
 const ENTRY_HEADER_BYTES = 11
 const PROPOSAL_HEADER_BYTES = 5
 
-/** The order is the format: append only. */
+/** Append only: a type is encoded as its index. */
 const MESSAGE_TYPES = [
   'RequestVote',
   'PreVote',
@@ -50,7 +50,7 @@ const MESSAGE_TYPES = [
 
 const TYPE_CODES = Object.fromEntries(MESSAGE_TYPES.map((type, code) => [type, code])) as Record<MessageType, number>
 
-/** The order is the format: append only. */
+/** Append only: a type is encoded as its index. */
 const ENTRY_TYPES = ['normal', 'membership', 'membership-v1', 'shard'] as const satisfies readonly EntryType[]
 
 /** A Raft message and the group it belongs to. */
@@ -156,13 +156,13 @@ function writeBody(writer: ByteWriter, message: Message): void {
 function writeEntries(writer: ByteWriter, entries: readonly Entry[], firstIndex: number): void {
   let index = firstIndex
   for (const entry of entries) {
-    if (entry.index !== index) assert(false, `entry ${entry.index} where ${index} belongs`)
+    if (entry.index !== index) assert(false, `expected entry ${index}, but got ${entry.index}`)
     writer.u32(entry.data.length).u8(ENTRY_TYPES.indexOf(entry.type)).u48(entry.term).bytes(entry.data)
     index++
   }
 }
 
-/** Payloads are parts of the input. What a message means is not judged here, only whether it is one. */
+/** Validates only the encoding. Entry payloads are views of the input. */
 export function decodeRaftMessage(bytes: Uint8Array): Decoded<GroupMessage> {
   const reader = new ByteReader(bytes)
   const format = reader.u8()
@@ -175,7 +175,7 @@ export function decodeRaftMessage(bytes: Uint8Array): Decoded<GroupMessage> {
   const to = reader.u48()
   const term = reader.u48()
   const message = readMessage(reader, type, from, to, term)
-  return reader.isComplete ? decoded({ group, message }) : undecodable(`damaged ${type} of ${bytes.length} bytes`)
+  return reader.isComplete ? decoded({ group, message }) : undecodable(`malformed ${type} of ${bytes.length} bytes`)
 }
 
 function readMessage(reader: ByteReader, type: MessageType, from: number, to: number, term: number): Message {
@@ -225,7 +225,7 @@ function readMessage(reader: ByteReader, type: MessageType, from: number, to: nu
     case 'HeartbeatReply':
       return { type, from, to, term, readId: reader.u53() }
     case 'ReadIndex':
-      // The message itself has no term. Where others have theirs stands that of its sender.
+      // ReadIndex has no term of its own, so the header field carries the voucher.
       return { type, from, to, term: 0, readId: reader.u53(), senderTerm: term }
     case 'InstallSnapshot': {
       const index = reader.u48()

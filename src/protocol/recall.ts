@@ -1,9 +1,9 @@
 /**
- * What one store may ask another to remember, for people: through whichever gateway they ask, they are shown the whole cluster. Questions and answers are JSON; nobody on the way looks
- * into them, and the shard that remembers judges what it was asked.
+ * Diagnostics queries between stores, which let any gateway show the whole cluster. Queries and responses are opaque
+ * JSON, validated by the store that serves them.
  */
 
-/** The order is the format: append only. `write-parts`: how long a write waited for what, if it was slow. */
+/** Append only: a topic is encoded as its index. `write-parts` is the latency breakdown of a slow write. */
 export const RECALLED = ['write-parts', 'slow', 'events', 'history', 'network'] as const
 
 export type Recalled = (typeof RECALLED)[number]

@@ -1,11 +1,18 @@
 /**
- * The steps of a recovery and the surveys that stores answer, as MessagePack lists.
+ * Encodes recovery steps and replica inventories as MessagePack arrays. A step starts with its index in `STEPS`.
  *
- *   step    [place in STEPS, ...]
- *           survey [after]   give-up [[store, incarnation, ...], at]   settle [shard, replica]   yield [shard, replica, to, term, last index, last term]
- *           renew [shard, replica, term, index, last index, last term]   found [shard, replica, machine]   note [report]
- *   survey  [store, itself as a map has it, [store, incarnation, ...], [incarnation given up, ...], [replica, ...], has more, [shard, reason, ...], map version, settings (see heartbeat-codec), [report, ...]]
- *   replica [shard, replica, term, last index, last term, commit index, applied index, revision, leader or null, leaderless ms, merging or null, is bare]
+ *   survey     after
+ *   give-up    [store, incarnation, ...], time
+ *   settle     shard, replica
+ *   yield      shard, replica, to, term, last index, last term
+ *   renew      shard, replica, term, index, last index, last term
+ *   found      shard, replica, machine state
+ *   note       report
+ *
+ *   inventory  [store, store descriptor, [store, incarnation, ...], [fenced incarnation, ...], [replica, ...],
+ *               has more, [shard, reason, ...], map version, config (see `heartbeat-codec.ts`), [report, ...]]
+ *   replica    [shard, replica, term, last index, last term, commit index, applied index, revision,
+ *               leader or null, leaderless ms, merge target or null, is bare]
  */
 import { shardFromPlain, shardToPlain, storeFromPlain, storeToPlain } from '../../shard-map/index.ts'
 import { unreachable } from '../base/index.ts'
@@ -13,7 +20,7 @@ import type { FieldReader } from './field-reader.ts'
 import { configToPlain, readConfig } from './heartbeat-codec.ts'
 import type { GivenUpStore, RecoveryStep, ReplicaSurvey, StoreSurvey } from './recovery.ts'
 
-/** The order is the format: append only. */
+/** Append only: a step is encoded as its index. */
 const STEPS = [
   'survey',
   'give-up',
@@ -48,7 +55,7 @@ export function recoveryStepToPlain(step: RecoveryStep): readonly unknown[] {
   }
 }
 
-/** Undefined, or marked as failed, when it is none. */
+/** On invalid input, returns undefined or fails the reader. */
 export function readRecoveryStep(fields: FieldReader): RecoveryStep | undefined {
   const kind = fields.choice(STEPS)
   switch (kind) {
@@ -110,7 +117,7 @@ export function surveyToPlain(survey: StoreSurvey): readonly unknown[] {
   ]
 }
 
-/** Where something cannot be read, nothing of the survey is used. */
+/** A placeholder after a decoding failure, in which case the whole inventory is discarded. */
 const NO_STORE = { id: '', address: '', labels: {}, incarnation: '', version: '', state: 'registered' } as const
 
 export function readSurvey(fields: FieldReader): StoreSurvey {

@@ -2,17 +2,17 @@ import type { ReplicaId, Shard, ShardId, StoreId, StoreInfo } from '../../shard-
 import type { ClusterConfig } from '../machine/index.ts'
 
 /**
- * What is asked of stores after others were lost for good, and with them the quorums of shards (`flotilla recover`). Sent by `Recovery` in `src/router/recovery/`, which has the
- * argument for its safety. Every step may be asked again.
+ * The steps of unsafe recovery after permanent quorum loss (`flotilla recover`). All are idempotent. The coordinator
+ * and the safety argument are in `src/router/recovery/`.
  */
 export type RecoveryStep =
-  /** Answered with the store's survey, of the replicas of shards with a higher id than `after`. */
+  /** Returns a page of the store's replica inventory, for shard ids above `after`. */
   | { readonly kind: 'survey'; readonly after: ShardId }
-  /** From the answer on the store never again listens to these stores with this data, and tells them so. Durable. */
+  /** Durably fences these store incarnations: their messages are rejected from now on, and they are notified. */
   | { readonly kind: 'give-up'; readonly stores: readonly GivenUpStore[]; readonly atMs: number }
-  /** The replica takes all that its log has for committed. Done when it is applied. */
+  /** Force-commits the replica's whole log. Completes when it is applied. */
   | { readonly kind: 'settle'; readonly shard: ShardId; readonly replica: ReplicaId }
-  /** The replica votes for `to` in `term`, whose log ends as said. Done when that is durable; refused where it has reason not to. */
+  /** Durably votes for `to` in `term`, given the end of its log. The replica rejects a vote that would be unsafe. */
   | {
       readonly kind: 'yield'
       readonly shard: ShardId
@@ -23,8 +23,9 @@ export type RecoveryStep =
       readonly lastTerm: number
     }
   /**
-   * The group begins anew from what this replica has, as its only voter: `shard` says with which range, epoch and learners. All others that have a replica have voted for it in
-   * `term`. Its log goes on behind `index`; refused unless it ends as said.
+   * Forces a new configuration with this replica as the sole voter; `shard` gives the range, epoch and learners. All
+   * other survivors must have voted for it in `term`. The log continues after `index`. The step is rejected if the log
+   * does not end as stated.
    */
   | {
       readonly kind: 'renew'
@@ -35,56 +36,55 @@ export type RecoveryStep =
       readonly lastIndex: number
       readonly lastTerm: number
     }
-  /** A group of which nothing is left begins with a replica here, whose machine saved `machine`. */
+  /** Bootstraps a group that has no surviving replica, from the saved state `machine`. */
   | { readonly kind: 'found'; readonly shard: Shard; readonly replica: ReplicaId; readonly machine: Uint8Array }
-  /** A text for people that stays with the store. */
+  /** Stores a human-readable recovery report. */
   | { readonly kind: 'note'; readonly report: string }
 
-/** A store that was lost for good, known by the data that it had. */
+/** A permanently lost store, identified by its incarnation. */
 export interface GivenUpStore {
   readonly store: StoreId
   readonly incarnation: string
 }
 
-/** What a living store has. */
+/** The replica inventory of a surviving store. */
 export interface StoreSurvey {
   readonly store: StoreId
   readonly info: StoreInfo
-  /** The stores that it knows of, with their data; empty where that was never heard. */
+  /** The stores known to this store. An incarnation is empty if it is unknown. */
   readonly known: readonly GivenUpStore[]
-  /** The data of stores that were given up. */
+  /** The incarnations of fenced stores. */
   readonly givenUp: readonly string[]
-  /** By shard id. */
+  /** Sorted by shard id. */
   readonly replicas: readonly ReplicaSurvey[]
-  /** There are others beyond the last of `replicas`. */
+  /** Whether more replicas follow this page. */
   readonly hasMore: boolean
-  /** Replicas that do not run, and why. */
+  /** Corrupt replicas, which are not running. */
   readonly damaged: readonly { readonly shard: ShardId; readonly reason: string }[]
-  /** Of the shard map that it heard last; 0 where it heard none since it started. */
+  /** The version of the cached shard map, or 0 if none was received since startup. */
   readonly mapVersion: number
-  /** The settings of the cluster that it goes by. */
+  /** The store's copy of the cluster settings. */
   readonly config: ClusterConfig
-  /** The reports of recoveries that it keeps, oldest first. */
+  /** Stored recovery reports, oldest first. */
   readonly reports: readonly string[]
 }
 
 export interface ReplicaSurvey {
-  /** As the replica has applied it. */
+  /** The descriptor as of the applied index. */
   readonly shard: Shard
   readonly replica: ReplicaId
   readonly term: number
   readonly lastIndex: number
   readonly lastTerm: number
-  /** What it knows to be committed. */
   readonly commitIndex: number
   readonly appliedIndex: number
-  /** Of the last change; 0 where changes have none. */
+  /** The revision of the last change, or 0 for a machine without revisions. */
   readonly revision: number
   readonly leader: StoreId | undefined
-  /** For how long it has known none; 0 while it knows one. */
+  /** The time since the replica last knew a leader, or 0 if it knows one. */
   readonly leaderlessMs: number
-  /** The neighbour that is to take the shard in, where it has stopped for that. */
+  /** The merge target, if the shard is frozen. */
   readonly merging: Shard | undefined
-  /** A snapshot is being put in place, or it has no state yet. */
+  /** True if the replica is uninitialised or is installing a snapshot. */
   readonly isBare: boolean
 }

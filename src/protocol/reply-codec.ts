@@ -1,25 +1,28 @@
 /**
- * The bytes of replies. As with requests, the answers to reads and writes are fixed fields and the others MessagePack lists.
+ * Encodes replies. Reads and writes use fixed binary fields, and most others use MessagePack arrays.
  *
  *   0  1  format: 1
- *   1  1  kind (order of KINDS)
+ *   1  1  kind, an index into `KINDS`
  *
- *   write, get, scan begin with   2 4 membership epoch   6 4 range epoch   10 8 raftMs   18 8 applyMs
- *   write   26 result (kv-result-codec)
- *   get     26 8 stalenessMs   34 2 number of values, each: 1 found, and if it is: 8 revision, 4 length, value
- *   scan    26 8 stalenessMs   34 1 more   35 items (see item-codec)
- *   changes, list: see watch-codec   pinned, view-items: see view-codec
- *   Only where the asker wants to know how long keys have left: `found` is 2 for one that goes by itself, and 4 bytes with its seconds follow the value; `more` has 2 added where one of the items
- *   does, and behind the items there are 4 bytes for each: 0 for those that stay, otherwise the seconds and one
+ *   write, get, scan   4 membership epoch, 4 range epoch, 8 raftMs, 8 applyMs, then:
+ *     write            result (`kv-result-codec.ts`)
+ *     get              8 stalenessMs, 2 count, each: 1 found, and if found: 8 revision, 4 length, value
+ *     scan             8 stalenessMs, 1 more, items (`item-codec.ts`)
  *
- *   error [code, message, outcome, retryable, shard, leader, hint, revision, index, [shard, ...]]
- *         null for what is not there; revision: false is not there, null is "the key is absent"
- *   shards [[shard, ...]]   middle [key or null]   merged [shard id]
- *   done []   allocate-ids [first]   describe-replica [anything]   map [map or null, [shard id, leader, ...]]
- *   recall [anything]   identity [life or null] (see life)   operate (see operate-codec)   describe, placement-status (see description-codec)   store-heartbeat (see heartbeat-codec)
- *   survey (see recovery-codec)   decision, locks (see lock-codec)
+ *   done               []
+ *   shards             [[shard, ...]]
+ *   middle             [key or null]
+ *   merged             [shard id]
+ *   allocate-ids       [first]
+ *   map                [map or null, [shard id, leader, ...]]
+ *   identity           [store instance or null]
+ *   describe-replica   [any value]
+ *   recall             [any value]
  *
- * Milliseconds are IEEE 754 doubles.
+ * Durations are IEEE 754 doubles. The other kinds are defined in the codecs imported below.
+ *
+ * Remaining TTLs are sent only on request. In a get, `found` is then 2 for a key with a TTL, and 4 bytes of seconds
+ * follow its value. In a scan, `more` has 2 added if any item has a TTL, and the TTLs follow the items.
  */
 import { mapFromPlain, mapToPlain, shardToPlain } from '../../shard-map/index.ts'
 import { appended, unreachable } from '../base/index.ts'
@@ -54,7 +57,7 @@ import {
 
 const FORMAT = 1
 
-/** The order is the format: append only. */
+/** Append only: a kind is encoded as its index. */
 const KINDS = [
   'write',
   'get',
@@ -149,7 +152,7 @@ export function encodeReply(reply: Reply): Uint8Array {
   }
 }
 
-/** A writer with room for `bytes` after the common beginning, which is written. */
+/** Writes the common header and returns a writer with room for `bytes` more. */
 function hot(reply: Reply & { kind: 'write' | 'get' | 'scan' }, bytes: number): ByteWriter {
   return new ByteWriter(HEADER_BYTES + bytes)
     .u8(FORMAT)
@@ -200,7 +203,7 @@ function cold(kind: Reply['kind'], fields: readonly unknown[]): Uint8Array {
   return new ByteWriter(2 + packed.length).u8(FORMAT).u8(CODES[kind]).bytes(packed).finish()
 }
 
-/** Values are parts of the input. */
+/** Values are views of the input. */
 export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
   const reader = new ByteReader(bytes)
   const format = reader.u8()
@@ -213,13 +216,13 @@ export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
     case 'get':
     case 'scan': {
       const reply = readHot(kind, reader)
-      return reader.isComplete ? decoded(reply) : undecodable(`damaged reply to a ${kind}`)
+      return reader.isComplete ? decoded(reply) : undecodable(`malformed reply to ${kind}`)
     }
     case 'changes':
     case 'list':
     case 'view-items': {
       const reply = readFixed(kind, reader)
-      return reader.isComplete ? decoded(reply) : undecodable(`damaged reply to ${kind}`)
+      return reader.isComplete ? decoded(reply) : undecodable(`malformed reply to ${kind}`)
     }
     default: {
       const unpacked = unpack(reader.rest())
@@ -228,7 +231,7 @@ export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
       const reply = readCold(kind, fields)
       if (!fields.failed && reply !== undefined) return decoded(reply)
       return undecodable(
-        `a reply ${kind} with ${fields.foreign ? 'a kind that only a newer release knows' : 'wrong fields'}`,
+        `the ${kind} reply has ${fields.foreign ? 'a variant from a newer release' : 'invalid fields'}`,
       )
     }
   }

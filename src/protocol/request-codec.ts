@@ -1,29 +1,29 @@
 /**
- * The bytes of requests. Those of every read and write are fixed fields, big-endian, because they are what a busy process does most;
- * the others are MessagePack lists behind the same two bytes.
+ * Encodes requests. Reads and writes are the hot path and use fixed, big-endian fields. Others use MessagePack arrays.
  *
  *   0  1  format: 1
- *   1  1  kind (order of KINDS); plus 128 where extensions come next (see request-extensions), and the rest moves by their length
+ *   1  1  kind, an index into `KINDS`; plus 128 if extensions follow (`request-extensions.ts`)
  *
- *   write   2 6 shard   8 4 range epoch   12 command
- *   get     2 6 shard   8 4 range epoch   12 1 consistency   13 2 number of keys, each: 2 length, key
- *   scan    2 6 shard   8 4 range epoch   12 1 consistency   13 1 flags: 1 has an end, 2 reverse, 4 keys only
- *           14 4 itemsMax   18 4 bytesMax   22 2 length of start   24 2 length of end   26 start, end
+ *   write   6 shard, 4 range epoch, command
+ *   get     6 shard, 4 range epoch, 1 consistency (0 linearizable, 1 stale), 2 count, each: 2 length, key
+ *   scan    6 shard, 4 range epoch, 1 consistency, 1 flags (1 has an end, 2 reverse, 4 keys only),
+ *           4 itemsMax, 4 bytesMax, 2 length of start, 2 length of end, start, end
  *
- *   map [since, true when confirmed]   describe [[shard, ...]]   describe-replica [shard]   transfer-leader [shard, store]
- *   store-heartbeat (see heartbeat-codec)   placement-status []   allocate-ids [count]
- *   read-shard [shard]   find-middle [shard, true by load]   changes of shards (see shard-request-codec)   operate (see operate-codec)
- *   learn-settings [version, [[name, value], ...]]   upkeep [group or null]   store-leaves [store, true when back]
- *   recall [what (order of RECALLED), query]
- *   store-room [store, state, [shard, bytes, ...]]   identify [store]   changes, list (see watch-codec)   recover (see recovery-codec)
- *   decision, locks (see lock-codec)
- *   drain, pin, view, read-view, scan-view (see view-codec)
+ *   map               [since, true if confirmed]       learn-settings  [version, [[name, value], ...]]
+ *   describe          [[shard, ...]]                   upkeep          [group or null]
+ *   describe-replica  [shard]                          store-leaves    [store, true if back]
+ *   transfer-leader   [shard, store]                   store-room      [store, state, [shard, bytes, ...]]
+ *   placement-status  []                               identify        [store]
+ *   allocate-ids      [count]                          recall          [index into RECALLED, query]
+ *   read-shard        [shard]                          find-middle     [shard, true if by load]
  *
- * Consistency: 0 linearizable, 1 stale.
+ * The other kinds are defined in the codecs imported below. A new release may only:
  *
- * What a version may change: it may append a kind, which older stores refuse, so that nobody sends it before all stores know it unless a refusal does no
- * harm; it may append fields to a list, which older stores do not read; it may add an extension, with a tag that says whether those who do not know it may go on
- * without. Nothing else: the fields of writes, gets and scans stay as they are, and their bytes are checked to the last one.
+ * - append a kind, which older stores reject; send it only if all stores support it or a rejection is harmless;
+ * - append fields to an array, which older stores ignore;
+ * - add an extension, whose tag says whether older stores may ignore it.
+ *
+ * The binary layouts cannot change, because decoders reject trailing bytes.
  */
 import { appended, DISK_STATES, extended, LIMITS, type TraceContext, unreachable } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
@@ -42,7 +42,7 @@ import { changesToPlain, listToPlain, readChangesRequest, readListRequest } from
 
 const FORMAT = 1
 
-/** The order is the format: append only. */
+/** Append only: a kind is encoded as its index. */
 const KINDS = [
   'write',
   'get',
@@ -100,7 +100,7 @@ export function encodeRequest(request: Request): Uint8Array {
   return encodeVouched(request, undefined)
 }
 
-/** `vouched` goes with a linearizable read; others go without. */
+/** Encodes a request, and attaches the voucher if it is a linearizable read. */
 export function encodeVouched(request: Request, vouched: Voucher | undefined): Uint8Array {
   const bytes = encodePlain(request)
   if (request.kind !== 'write' && request.kind !== 'get' && request.kind !== 'scan') return bytes
@@ -119,12 +119,12 @@ export function encodeVouched(request: Request, vouched: Voucher | undefined): U
   return writeExtensions(writer, extensions).bytes(bytes.subarray(HEADER_BYTES)).finish()
 }
 
-/** What a voucher may save a round. */
+/** Only linearizable reads can use a voucher. */
 export function isLinearizableRead(request: Request): request is Request & { readonly kind: 'get' | 'scan' } {
   return (request.kind === 'get' || request.kind === 'scan') && request.consistency === 'linearizable'
 }
 
-/** For whom an answer that says how long keys have left is of use, or not; other requests stay what they are. */
+/** Sets whether a read requests remaining TTLs. Other requests are returned unchanged. */
 export function withLifetimes(request: Request, wanted: boolean): Request {
   const isRead = request.kind === 'get' || request.kind === 'scan'
   return !isRead || asksForLifetimes(request) === wanted ? request : extended(request, { withLifetimes: wanted })
@@ -134,7 +134,7 @@ export function asksForLifetimes(request: Request): boolean {
   return (request.kind === 'get' || request.kind === 'scan') && request.withLifetimes === true
 }
 
-/** Only requests that reach data are traced. */
+/** Only data requests are traced. */
 export function withTrace(request: Request, trace: TraceContext): Request {
   return request.kind === 'write' || request.kind === 'get' || request.kind === 'scan'
     ? extended(request, { trace })
@@ -143,7 +143,7 @@ export function withTrace(request: Request, trace: TraceContext): Request {
 
 type Extensible = Request & { readonly kind: 'write' | 'get' | 'scan' }
 
-/** The request itself, which nobody else has yet. */
+/** Adds the extensions in place. The request must not be shared yet. */
 function extend(request: Extensible, extensions: Extensions): Request {
   const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable } = extensions
   const open: { -readonly [name in keyof Extensions]: Extensions[name] } = request
@@ -171,7 +171,7 @@ function encodePlain(request: Request): Uint8Array {
     case 'scan':
       return encodeScan(request)
     case 'map':
-      // Older stores read no further than the version, and answer from what they know.
+      // Older stores ignore the flag and respond from their cache.
       return cold(request.kind, request.isConfirmed === true ? [request.since, true] : [request.since])
     case 'change-membership':
     case 'split':
@@ -186,7 +186,7 @@ function encodePlain(request: Request): Uint8Array {
     case 'read-shard':
       return cold(request.kind, [request.shard])
     case 'find-middle':
-      // Older stores know of sizes only, and read no further than the shard.
+      // Older stores ignore the flag and split by size.
       return cold(request.kind, request.by === 'size' ? [request.shard] : [request.shard, true])
     case 'transfer-leader':
       return cold(request.kind, [request.shard, request.store])
@@ -272,7 +272,7 @@ function cold(kind: Request['kind'], fields: readonly unknown[]): Uint8Array {
   return new ByteWriter(2 + packed.length).u8(FORMAT).u8(CODES[kind]).bytes(packed).finish()
 }
 
-/** The command of a write is a part of the input and not looked into. */
+/** The command of a write is returned as an undecoded view of the input. */
 export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   const reader = new ByteReader(bytes)
   const format = reader.u8()
@@ -315,7 +315,7 @@ function decodeFields(reader: ByteReader, code: number): Decoded<Request> {
       const fields = new FieldReader(unpacked.value)
       const request = readCold(kind, fields)
       if (!fields.failed && request !== undefined) return decoded(request)
-      return fields.foreign ? unsupported(`this variant of ${kind}`) : undecodable(`a ${kind} with wrong fields`)
+      return fields.foreign ? unsupported(`this variant of ${kind}`) : undecodable(`the ${kind} request has invalid fields`)
     }
   }
 }
@@ -327,7 +327,7 @@ function unsupported(what: string): Decoded<never> {
 }
 
 function complete(reader: ByteReader, request: Request): Decoded<Request> {
-  return reader.isComplete ? decoded(request) : undecodable(`damaged ${request.kind}`)
+  return reader.isComplete ? decoded(request) : undecodable(`malformed ${request.kind}`)
 }
 
 function readGet(reader: ByteReader): Request {
@@ -353,7 +353,7 @@ function readScan(reader: ByteReader): Request {
   const bytesMax = reader.u32()
   const startBytes = reader.u16()
   const endBytes = reader.u16()
-  // A page that may hold nothing would never end a scan; the reader asserts that it holds something.
+  // With a zero limit the scan would make no progress, and the store would fail an assertion.
   if (itemsMax < 1 || bytesMax < 1) reader.fail()
   if (flags > 7 || startBytes > BOUND_BYTES_MAX || endBytes > BOUND_BYTES_MAX) reader.fail()
   if ((flags & SCAN_HAS_END) === 0 && endBytes > 0) reader.fail()
@@ -411,7 +411,7 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       return { kind }
     case 'allocate-ids': {
       const count = fields.count()
-      // In the log a number without bound would use up all that there are, on every replica at once.
+      // An unbounded count in the log would exhaust the id space on all replicas at once.
       return count > LIMITS.idsPerRequestMax ? undefined : { kind, count }
     }
     case 'operate': {

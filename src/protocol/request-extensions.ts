@@ -1,20 +1,18 @@
 /**
- * What a request may carry beside its own fields, so that a version can say more without being refused by one before it. Called by the request codec, which
- * sets a bit where there are extensions; most requests have none.
+ * Optional tag-length-value fields, which extend binary requests compatibly with older releases. The layout is 2 bytes
+ * of total length, then for each extension 1 tag, 1 length and the value.
  *
- *   0  2  bytes of all extensions that follow, each:
- *         1 tag   1 length   bytes
+ * A decoder skips a tag below 128 if the tag or its length is unknown. Tags from 128 change the meaning of the request,
+ * so a decoder must reject an unknown one.
  *
- * A tag below 128 may be left out by who does not know it: with a length that it does not expect, too. One from 128 on changes what the request means, and
- * who does not know it must refuse.
- *
- *   1  24  trace context
- *   2  14  voucher of a get or scan: 6 replica, 8 term
- *   3   4  reads of the shard that the store with the voucher answered itself
- *   4   0  a get or scan wants to know how long keys have left
- *   5  14  precedence of a get: 6 name, 8 revision
- *   6   0  a range delete wants to know where what is left begins
- *   7   0  a write may wait for the store's next one
+ *   tag  length
+ *   1    24      trace context
+ *   2    14      read voucher: 6 replica, 8 term
+ *   3    4       number of reads that the vouching follower served itself
+ *   4    0       return remaining TTLs
+ *   5    14      hot-key wait queue ticket of a get: 6 transaction id, 8 revision
+ *   6    0       return the resume key of a range delete
+ *   7    0       the write may be deferred until the store's next write
  */
 import type { TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
@@ -44,7 +42,7 @@ export interface Extensions {
   readonly isDeferrable?: true | undefined
 }
 
-/** What `writeExtensions` will write; 0 when there is nothing to write. */
+/** The encoded size, or 0 without extensions. */
 export function extensionBytes(extensions: Extensions): number {
   const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable } = extensions
   const bytes =
@@ -72,7 +70,7 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions): Byt
   return writer
 }
 
-/** Text: why the request must be refused. */
+/** Returns the extensions or an error message. */
 export function readExtensions(reader: ByteReader): Extensions | string {
   const items = new ByteReader(reader.bytes(reader.u16()))
   let trace: TraceContext | undefined
@@ -86,7 +84,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     const tag = items.u8()
     const bytes = items.bytes(items.u8())
     if (items.failed) break
-    if (tag >= TAG_ESSENTIAL) return `extension ${tag} is not known here`
+    if (tag >= TAG_ESSENTIAL) return `unsupported extension ${tag}`
     if (tag === TAG_TRACE && bytes.length === TRACE_CONTEXT_BYTES) trace = readTraceContext(new ByteReader(bytes))
     if (tag === TAG_VOUCHER && bytes.length === VOUCHER_BYTES) voucher = readVoucher(new ByteReader(bytes))
     if (tag === TAG_UNSEEN && bytes.length === UNSEEN_BYTES) unseen = new ByteReader(bytes).u32()
@@ -95,7 +93,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     if (tag === TAG_PLACE && bytes.length === 0) withPlace = true
     if (tag === TAG_DEFERRABLE && bytes.length === 0) isDeferrable = true
   }
-  if (reader.failed || items.failed) return 'damaged extensions'
+  if (reader.failed || items.failed) return 'malformed extensions'
   if (voucher !== undefined && unseen !== undefined) voucher = { replica: voucher.replica, term: voucher.term, unseen }
   return { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable }
 }

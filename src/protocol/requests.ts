@@ -21,40 +21,40 @@ import type { RecoveryStep, StoreSurvey } from './recovery.ts'
 import type { PinnedReply, ViewItemsReply, ViewRequest } from './view-requests.ts'
 
 /**
- * What routers, tools and stores ask of a store, and the answers. The union is closed; the codec beside it gives each its bytes.
- * A request names its shard and the epoch the sender believes in; a store that knows better answers STALE_EPOCH with the cure.
+ * The requests that stores serve, and their replies. A shard request carries the epoch known to its sender. If that is
+ * outdated, the store returns STALE_EPOCH with the current descriptors.
  */
 export type Consistency = 'linearizable' | 'stale'
 
 /**
- * Of a transaction that has read `revision` of the one key of a get, and wants to be the next that writes it: the key's leader answers when it is, or when somebody else was. Revision 0: it wants that no more.
+ * Joins the wait queue of a hot key, with a single-key get. The transaction has read `revision` and wants to write
+ * next. The leader responds when it is its turn or the key has changed. Revision 0 leaves the queue.
  */
 export interface Precedence {
-  /** By which the leader knows the transaction. */
+  /** Identifies the transaction in the queue. */
   readonly name: number
   readonly revision: number
 }
 
 /**
- * One step on the way from one set of replicas to another (Raft §6). A voter is never removed: it is demoted in a joint step and removed as
- * the learner it then is.
+ * One step of a membership change (Raft §6). A voter is first demoted by joint consensus and then removed as a learner.
  */
 export type MembershipStep =
-  /** `replica` is a number that the placement driver allocated and nobody has used. */
+  /** `replica` must be an unused id allocated by the placement driver. */
   | { readonly kind: 'add-learner'; readonly store: StoreId; readonly replica: ReplicaId }
-  /** Refused while one of `promote` is more than `lagEntriesMax` entries behind the leader. */
+  /** Rejected while a store in `promote` is more than `lagEntriesMax` entries behind. */
   | {
       readonly kind: 'enter-joint'
       readonly promote: readonly StoreId[]
       readonly demote: readonly StoreId[]
       readonly lagEntriesMax: number
-      /** Refused when fewer voters would be left: the replication factor, or less where the driver means to lower it. */
+      /** The minimum number of remaining voters, normally the replication factor. */
       readonly votersMin: number
     }
   | { readonly kind: 'leave-joint' }
   | { readonly kind: 'remove-learner'; readonly store: StoreId }
 
-/** Where a shard is cut: `key` becomes the first key of a new shard, whose replicas are numbered in the order of the shard's own. */
+/** A split point. `key` starts a new shard, whose replica ids are in the order of the parent's replicas. */
 export interface ShardCut {
   readonly key: Key
   readonly shard: ShardId
@@ -62,8 +62,8 @@ export interface ShardCut {
 }
 
 /**
- * A change of one shard, asked of its leader by the placement driver. `epoch` is the shard as the asker knows it: a leader whose shard has
- * gone on answers STALE_EPOCH with what it is now. Each may be asked again after an answer was lost: what is done already is answered as done.
+ * A change that the placement driver requests from a shard's leader. If `epoch` is outdated, the leader returns
+ * STALE_EPOCH. Requests are idempotent: a change that is already applied is reported as done.
  */
 export type ShardRequest =
   | {
@@ -74,57 +74,54 @@ export type ShardRequest =
     }
   /** Keys in ascending order. */
   | { readonly kind: 'split'; readonly shard: ShardId; readonly epoch: Epoch; readonly cuts: readonly ShardCut[] }
-  /**
-   * To the shard that will go, the right one of two neighbours: it stops, and waits to be taken in by `target`, whose epoch from now on must not
-   * change until then.
-   */
+  /** Freezes the right shard of a merge. The merge can commit only while `target` keeps its current epoch. */
   | { readonly kind: 'prepare-merge'; readonly shard: ShardId; readonly epoch: Epoch; readonly target: Shard }
-  /** To the left neighbour: takes in the prepared `source`, as its `prepare-merge` answered it. */
+  /** Makes the left shard absorb `source`, the descriptor returned by `prepare-merge`. */
   | { readonly kind: 'commit-merge'; readonly shard: ShardId; readonly epoch: Epoch; readonly source: Shard }
   /**
-   * To the left neighbour, before a rollback: from the answer on it can no longer take in `source`, which was prepared for `epoch`. Refused when
-   * it has done so.
+   * Ensures before a rollback that the left shard can no longer absorb `source` at `epoch`. Rejected if it already has.
    */
   | { readonly kind: 'fence-merge'; readonly shard: ShardId; readonly epoch: Epoch; readonly source: ShardId }
-  /** To the prepared shard: serves again. `target` is the left neighbour as its `fence-merge` answered it. */
+  /** Unfreezes the right shard. `target` is the descriptor returned by `fence-merge`. */
   | { readonly kind: 'rollback-merge'; readonly shard: ShardId; readonly epoch: Epoch; readonly target: Shard }
 
 /**
- * The word of the asking store with a linearizable read: after the read was asked for, its own voter `replica` of the shard's group was in `term`. A
- * leader of that term that makes a quorum with this voter needs no round to know that it still leads.
+ * States that the sender's voter `replica` was in `term` after a linearizable read started. A leader of that term that
+ * forms a quorum with this voter needs no ReadIndex round.
  */
 export interface Voucher {
   readonly replica: ReplicaId
   readonly term: number
-  /** Reads of the shard that the asking store has answered itself since it last passed one on: they count for the shard's load. */
+  /** Reads that the follower served itself since it last forwarded one. They count towards the shard's load. */
   readonly unseen?: number
 }
 
-/** The caller wants to know how long the keys have left. Older releases could not read an answer that says so unasked. */
+/** Requests remaining TTLs. This is opt-in because older releases cannot decode such replies. */
 export type WithLifetimes = boolean | undefined
 
 /**
- * What has changed in a shard since somebody looked. Any replica that keeps changes answers, at once when there is something, otherwise when there is or after `waitMs`; an
- * answer without changes is the word of the shard's leader, given after the question came. WATCH_COMPACTED: this replica does not have all of them, another one may.
+ * A long-poll request for a shard's changes after a position. Any replica with change history responds as soon as there
+ * are changes, or after `waitMs`. An empty reply is confirmed with the leader after the request arrived.
+ * WATCH_COMPACTED applies only to this replica; another may still have the history.
  */
 export interface ChangesRequest {
   readonly kind: 'changes'
   readonly shard: ShardId
   readonly rangeEpoch: number
-  /** A number that the asker gives to all questions that follow one another: a new one ends the one before. */
+  /** Identifies a sequence of polls. A new request with the same id supersedes the pending one. */
   readonly feed: number
-  /** What was there before each change is wanted, too. */
+  /** Whether to include previous values. */
   readonly withPrevious: boolean
-  /** The first change always fits. */
+  /** The first change is returned even if it exceeds this. */
   readonly bytesMax: number
   readonly waitMs: number
-  /** Of all keys that are asked for. Empty: only where the shard is now, as its leader has it. */
+  /** Covers all requested keys. If empty, the request only returns the leader's current revision. */
   readonly after: Positions
-  /** The keys that are asked for, ascending and apart from one another. */
+  /** The watched ranges, sorted and disjoint. */
   readonly spans: readonly KeySpan[]
 }
 
-/** A page of a shard's records, linearizable, with the revision that the shard was at: what changes after that is not in the page. */
+/** A linearizable page of a watch's initial scan. The reply has the shard revision that the page reflects. */
 export interface ListRequest {
   readonly kind: 'list'
   readonly shard: ShardId
@@ -135,17 +132,17 @@ export interface ListRequest {
   readonly bytesMax: number
 }
 
-/** What became of an attempt at a transaction over several shards, linearizable, from the shard of its home key. */
+/** A linearizable lookup of a transaction record in its primary shard. */
 export interface DecisionRequest {
   readonly kind: 'decision'
   readonly shard: ShardId
   readonly rangeEpoch: number
   readonly home: Key
-  /** The attempt's. */
+  /** The attempt id. */
   readonly id: string
 }
 
-/** What transactions hold in a shard, linearizable. */
+/** A linearizable listing of a shard's locks. */
 export interface LocksRequest {
   readonly kind: 'locks'
   readonly shard: ShardId
@@ -159,17 +156,17 @@ export type Request =
   | LocksRequest
   | ListRequest
   | ViewRequest
-  /** `command` is an encoded machine command; it enters the log as it is. */
+  /** `command` is an encoded state machine command, which is not decoded on its way to the log. */
   | {
       readonly kind: 'write'
       readonly shard: ShardId
       readonly rangeEpoch: number
       readonly command: Uint8Array
-      /** The span that what is done for it belongs to, where it is traced. */
+      /** The parent span, if the request is traced. */
       readonly trace?: TraceContext
-      /** A range delete wants to know where what is left of the range begins, so that it does not delete again what is written before that place. */
+      /** Requests the resume key of a range delete, so that the next slice spares keys written behind it. */
       readonly withPlace?: true | undefined
-      /** Nobody waits for the answer, so the leader may keep it for some milliseconds and propose it with the store's next write. */
+      /** No client waits for this write, so the leader may delay it for a few milliseconds to batch it. */
       readonly isDeferrable?: true | undefined
     }
   | {
@@ -199,34 +196,34 @@ export type Request =
       readonly withLifetimes?: WithLifetimes
     }
   /**
-   * The shard map if it is newer than `since`. Any store answers from what it knows; with `isConfirmed` only the placement driver does, and what it answers was
-   * true after the question was asked: where that is older than `since`, the cluster was founded anew.
+   * Returns the shard map if it is newer than `since`. Any store responds from its cache. With `isConfirmed`, the
+   * placement driver responds linearizably; a version below `since` then means that the cluster was bootstrapped again.
    */
   | { readonly kind: 'map'; readonly since: number; readonly isConfirmed?: true }
-  /** Live details of shards this store leads (all of them when `shards` is empty), and of the store itself. */
+  /** Describes the store and the given shards that it leads, or all of them if `shards` is empty. */
   | { readonly kind: 'describe'; readonly shards: readonly ShardId[] }
   /** Debug view of one replica on this store. */
   | { readonly kind: 'describe-replica'; readonly shard: ShardId }
   | { readonly kind: 'transfer-leader'; readonly shard: ShardId; readonly store: StoreId }
-  /** The shard as its leader has it, linearizable. */
+  /** A linearizable read of the shard descriptor. */
   | { readonly kind: 'read-shard'; readonly shard: ShardId }
-  /** A key that has about half of the shard's bytes, or of its requests, on either side. */
+  /** Finds a key that divides the shard's bytes or requests about evenly. */
   | { readonly kind: 'find-middle'; readonly shard: ShardId; readonly by: 'size' | 'load' }
-  /** To the placement driver's leader. */
+  /** Sent to the placement leader. */
   | { readonly kind: 'store-heartbeat'; readonly heartbeat: StoreHeartbeat }
   | { readonly kind: 'placement-status' }
   | { readonly kind: 'allocate-ids'; readonly count: number }
   | { readonly kind: 'operate'; readonly request: OperateRequest }
-  /** From the placement driver: what the cluster is to go by from now on. Older settings than the store has change nothing, but tell it who leads group 1. */
+  /** Pushes the cluster settings. An older version is ignored, but still identifies the placement leader. */
   | { readonly kind: 'learn-settings'; readonly config: ClusterConfig }
   /**
-   * To any store: the one that asks stops in an orderly way, or has come back from that. `done`, or DRAINING where the asked one stops, too; older stores
-   * refuse it.
+   * Announces the sender's graceful shutdown or return. The reply is DRAINING if the recipient is stopping too. Older
+   * stores reject it.
    */
   | { readonly kind: 'store-leaves'; readonly store: StoreId; readonly isBack: boolean }
   /**
-   * To any store: how the disk of the one that asks is. Said again and again while its reserve is touched, with what it has of the shards that the asked one leads, and once when
-   * that is over. Older stores refuse it.
+   * Reports the sender's disk state and its sizes of the shards that the recipient leads. Sent repeatedly while the
+   * disk is in its reserve, and once on recovery. Older stores reject it.
    */
   | {
       readonly kind: 'store-room'
@@ -235,15 +232,15 @@ export type Request =
       readonly bytes: readonly (readonly [shard: ShardId, bytes: number])[]
     }
   /**
-   * To any store, from a process that wants to run as `store` and does not speak under that name yet: who lives under it, as far as is known? Older stores refuse it,
-   * which is a sign of life, too.
+   * Sent by a starting process, from a temporary address, to find the known instance of `store`. Older stores reject
+   * it, which also proves that they are alive.
    */
   | { readonly kind: 'identify'; readonly store: StoreId }
-  /** To any store: make durable what is applied, and then shorten the log of the group `compact`. Done when that is so. */
+  /** Flushes applied writes, then compacts the log of the group `compact`, if given. */
   | { readonly kind: 'upkeep'; readonly compact: ShardId | undefined }
-  /** To any store: what it remembers. `query` is JSON. Older stores refuse it. */
+  /** A diagnostics query in JSON. Older stores reject it. */
   | { readonly kind: 'recall'; readonly what: Recalled; readonly query: unknown }
-  /** To any store, after others were lost for good. Older stores refuse it. */
+  /** A step of unsafe recovery. Older stores reject it. */
   | { readonly kind: 'recover'; readonly step: RecoveryStep }
 
 export interface RequestTiming {
@@ -252,26 +249,26 @@ export interface RequestTiming {
   readonly applyMs: number
 }
 
-/** A value that may be absent. */
+/** The value of an existing key. */
 export interface Found {
   readonly value: Uint8Array
   readonly revision: number
-  /** It goes by itself, and not sooner than that; absent for what stays, and where nobody asked. */
+  /** A lower bound of the remaining TTL. Absent if the key has none or it was not requested. */
   readonly expiresInSeconds?: number
 }
 
-/** Between `start` and `end`, everything up to `revision` has now been told: `changes` has what came after the position that was asked from, by revision. */
+/** All changes in a span after the requested position and through `revision`, in revision order. */
 export interface ChangesSection extends KeySpan {
   readonly revision: number
-  /** As `encodeChange` writes them, one after the other. */
+  /** Concatenated outputs of `encodeChange`. */
   readonly changes: Uint8Array
 }
 
 export interface ChangesReply {
   readonly kind: 'changes'
-  /** There are more already; otherwise the sections reach the replica's present. */
+  /** False if the sections reach the replica's applied state. */
   readonly more: boolean
-  /** To be taken one after the other. Empty where another question of the same feed came. */
+  /** Must be processed in order. Empty if a newer poll superseded this one. */
   readonly sections: readonly ChangesSection[]
 }
 
@@ -288,9 +285,12 @@ export type Reply =
   | PinnedReply
   | ViewItemsReply
   | { readonly kind: 'error'; readonly error: ErrorValue }
-  /** `decision` is undefined when there is none, and then `clockMs` is the shard's time from before that was looked for: at the attempt's deadline or past it there will never be one. */
+  /**
+   * `clockMs` is the shard's time before the lookup. Without a record at or after the deadline, the attempt can no
+   * longer commit.
+   */
   | { readonly kind: 'decision'; readonly clockMs: number; readonly decision: TransactionRecord | undefined }
-  /** Of each part of a transaction one of its keys. */
+  /** One locked key for each participant. */
   | { readonly kind: 'locks'; readonly locks: readonly LockConflict[] }
   | { readonly kind: 'write'; readonly result: KvResult; readonly timing: RequestTiming; readonly epoch: Epoch }
   | {
@@ -314,24 +314,24 @@ export type Reply =
       readonly kind: 'describe'
       readonly store: StoreDescription
       readonly shards: readonly ShardDescription[]
-      /** Of the shards that were asked for by id, those that this store has and does not lead. Older releases say nothing of them. */
+      /** The requested shards that this store follows. Omitted by older releases. */
       readonly followed?: readonly FollowedShard[]
     }
   | { readonly kind: 'describe-replica'; readonly replica: unknown }
   | { readonly kind: 'done' }
-  /** What has become of a shard: itself first, after a split the new ones. */
+  /** The shard's current descriptor, followed by any new shards of a split. */
   | { readonly kind: 'shards'; readonly shards: readonly Shard[] }
-  /** The shard that was asked about is gone for good: `into` has taken it in. */
+  /** The requested shard was absorbed by `into`. */
   | { readonly kind: 'merged'; readonly into: ShardId }
-  /** Undefined when the shard has no key to be cut at. */
+  /** `key` is undefined if the shard has no suitable split key. */
   | { readonly kind: 'middle'; readonly key: Key | undefined }
   | { readonly kind: 'store-heartbeat'; readonly answer: StoreHeartbeatAnswer }
   | { readonly kind: 'placement-status'; readonly status: PlacementStatus }
   | { readonly kind: 'allocate-ids'; readonly first: number }
   | { readonly kind: 'operate'; readonly answer: OperateAnswer }
-  /** Undefined when the store was never heard of, or only by releases that tell nothing of themselves. */
+  /** Undefined if the store is unknown, or ran only releases that do not announce their instances. */
   | { readonly kind: 'identity'; readonly life: Life | undefined }
-  /** JSON. */
+  /** A JSON response. */
   | { readonly kind: 'recall'; readonly document: unknown }
   | { readonly kind: 'survey'; readonly survey: StoreSurvey }
 
@@ -347,19 +347,19 @@ export interface ReplicaDescription {
   readonly state: 'probe' | 'replicate' | 'snapshot' | null
 }
 
-/** What is left to know of a shard that nobody leads: how it is on one of its members. */
+/** A follower's view of a shard, used when the shard has no leader. */
 export interface FollowedShard {
   readonly shard: ShardId
   readonly term: number
   readonly commitIndex: number
   readonly appliedIndex: number
-  /** Undefined until they have been estimated. */
+  /** Undefined until the size has been estimated. */
   readonly size: { readonly bytes: number; readonly keys: number } | undefined
-  /** For how long this member has known no leader; 0 while it knows one. */
+  /** The time since the replica last knew a leader, or 0 if it knows one. */
   readonly leaderlessMs: number
 }
 
-/** A shard as its leader sees it, or as the map has it where no leader answers: then all figures are 0 and mean nothing. */
+/** A leader's view of a shard. If no leader responds, the descriptor comes from the map and all statistics are 0. */
 export interface ShardDescription {
   readonly shard: Shard
   readonly leader: StoreId | undefined
@@ -370,13 +370,13 @@ export interface ShardDescription {
   readonly bytes: number
   readonly keys: number
   readonly load: Load
-  /** The neighbour that is to take this shard in, as it was when this one stopped for that; undefined while it serves. */
+  /** If the shard is frozen, the merge target's descriptor at prepare time. */
   readonly merging: Shard | undefined
-  /** The shards it has taken in last. */
+  /** The most recently absorbed shards. */
   readonly absorbed: readonly ShardId[]
-  /** False: `bytes` and `keys` have not been estimated yet. */
+  /** False until `bytes` and `keys` have been estimated. */
   readonly isSized?: boolean
-  /** Where no leader answers: the member that is furthest, of those that answer. */
+  /** If no leader responds, the most up-to-date member that does. */
   readonly lastKnown?: (FollowedShard & { readonly store: StoreId }) | undefined
 }
 
@@ -386,21 +386,21 @@ export interface StoreDescription {
   readonly leaders: number
   readonly bytes: number
   readonly load: Load
-  /** Entries each other store is behind, over the groups this store leads. */
+  /** The replication lag of each other store in entries, over the groups that this store leads. */
   readonly lag: Readonly<Record<StoreId, number>>
   readonly uptimeSeconds: number
-  /** Why the store is not ready; empty when it is. */
+  /** The reasons why the store is not ready, if any. */
   readonly notReady: readonly string[]
-  /** Undefined where nobody knows, and from older stores. */
+  /** Undefined if unknown, and from older stores. */
   readonly disk?: DiskFigures | undefined
-  /** False: it has just started, and `bytes` means nothing yet. */
+  /** False shortly after startup, until `bytes` has been estimated. */
   readonly isSized?: boolean
 }
 
-/** What a store tells the placement driver. Shards appear only when something about them changed since the last acknowledged heartbeat. */
+/** A store's report to the placement driver. It includes only shards that changed since the last acknowledged one. */
 export interface StoreHeartbeat {
   readonly info: StoreInfo
-  /** Counts this process's heartbeats from 1, so that the driver notices one it missed. */
+  /** Starts at 1 in each process, and lets the driver detect gaps. */
   readonly sequence: number
   /** Whether `led` is complete rather than a delta. */
   readonly full: boolean
@@ -412,56 +412,56 @@ export interface StoreHeartbeat {
   readonly noLongerLed: readonly ShardId[]
   /** Snapshots being sent or received. */
   readonly snapshots: number
-  /** Of the disk with the data; 0 where that is not known. */
+  /** The capacity of the data disk, or 0 if unknown. */
   readonly capacityBytes: number
   readonly availableBytes: number
-  /** Groups whose replica here does not run because its log or data cannot be read. */
+  /** Groups whose local replica is stopped because its log or data is corrupt. */
   readonly damaged: readonly ShardId[]
-  /** Of the cluster's settings that the store goes by. */
+  /** The version of the store's copy of the cluster settings. */
   readonly configVersion: number
-  /** Free space below which the store takes nothing in that grows data; 0 where that is not known. */
+  /** The free space below which the store rejects writes that add data, or 0 if unknown. */
   readonly reserveBytes?: number
   readonly diskState?: DiskState
-  /** Absent where an older release speaks. */
+  /** Omitted by older releases. */
   readonly formats?: StoreFormats | undefined
-  /** Absent where an older release speaks. */
+  /** Omitted by older releases. */
   readonly time?: StoreTime | undefined
-  /** What a write of its log took since the last heartbeat, on average; undefined where there was none, or an older release speaks. */
+  /** The mean log write latency since the last heartbeat. Undefined without writes, and from older releases. */
   readonly syncMs?: number | undefined
 }
 
-/** The cluster's time as a store knows it; see `ClusterTime`. */
+/** A store's estimate of cluster time; see `ClusterTime`. */
 export interface StoreTime {
-  /** Whether somebody there goes by it. */
+  /** Whether anything on the store currently depends on cluster time. */
   readonly isUsed: boolean
-  /** Undefined while it has not heard any. */
+  /** Undefined until the store has received the time. */
   readonly bounds: { readonly low: number; readonly high: number } | undefined
 }
 
-/** How far a store is with formats of log and data; see `FormatsInUse`. */
+/** A store's format versions; see `FormatsInUse`. */
 export interface StoreFormats {
-  /** The newest that its release reads. */
+  /** The newest format that its release supports. */
   readonly reads: number
-  /** What its directory says that it may hold: older releases refuse it. */
+  /** The format marked in its data directory. Releases without support for it reject the directory. */
   readonly marked: number
-  /** What somebody needs there and the cluster does not use yet. */
+  /** A format that a request needs and that is not enabled yet. */
   readonly wanted: number | undefined
 }
 
-/** What the leader of a shard tells of it, beside the shard itself. */
+/** The statistics that a leader reports for its shard. */
 export interface ShardFigures {
   readonly bytes: number
   readonly keys: number
   readonly load: Load
-  /** Members that have not answered for long, and those far behind. */
+  /** Members that have been unresponsive for a long time. */
   readonly silent: readonly SilentMember[]
   readonly behind: readonly StoreId[]
-  /** In key order, about equal in load, each named by its first key; empty unless the shard is among the busiest. */
+  /** The start keys of ranges with about equal load, in order. Empty unless the shard is among the busiest. */
   readonly samples: readonly KeySample[]
   readonly hotKeys: readonly HotKey[]
-  /** The shard has stopped to go into this one. */
+  /** The merge target, if the shard is frozen. */
   readonly mergingInto?: ShardId | undefined
-  /** Size or load may be far too low: the leader has not measured the shard yet, or has only begun to count its requests. */
+  /** True if size or load may be greatly underestimated, because the leader has only begun to measure them. */
   readonly isTentative?: boolean | undefined
 }
 
@@ -481,24 +481,24 @@ export interface HotKey extends Load {
 }
 
 export interface StoreHeartbeatAnswer {
-  /** The driver missed something and wants a full heartbeat next. */
+  /** The driver detected a gap and requests a full heartbeat. */
   readonly resend: boolean
   readonly map: ShardMap | undefined
   readonly leaders: Readonly<Record<number, StoreId>>
-  /** The cluster's settings, where they are newer than the store's. */
+  /** The cluster settings, if they are newer than the store's. */
   readonly config: ClusterConfig | undefined
-  /** What the store's snapshots may use, in each direction; undefined leaves it as it is. */
+  /** The Raft snapshot rate limit per direction. Undefined leaves it unchanged. */
   readonly snapshotBytesPerSecond: number | undefined
-  /** Absent where an older release speaks. */
+  /** Omitted by older releases. */
   readonly formats?: FormatsAnswer | undefined
-  /** The cluster's time; undefined where the driver does not know it for sure, or is of an older release. */
+  /** Cluster time. Undefined if the driver cannot vouch for it, and from older releases. */
   readonly timeMs?: number | undefined
 }
 
 export interface FormatsAnswer {
-  /** What the store's directory must say that it may hold, before more is stored anywhere, or before the store is registered. */
+  /** The format with which the store must mark its directory before an upgrade or its registration can proceed. */
   readonly mark: number
-  /** For people: why the cluster does not use yet what this store wants. */
+  /** A human-readable reason why the requested format is not enabled yet. */
   readonly obstacle: string | undefined
 }
 
@@ -515,7 +515,7 @@ export interface PlacementStatus {
     readonly bytes: number
     readonly load: Load
     readonly uptimeSeconds: number
-    /** As the store's last heartbeat said. */
+    /** From the store's last heartbeat. */
     readonly disk?: DiskFigures | undefined
   }[]
 }

@@ -1,22 +1,22 @@
 /**
- * The requests that change a shard, as MessagePack lists.
+ * Encodes shard changes as MessagePack arrays: shard, membership epoch, range epoch, then the field below.
  *
- *   change-membership [shard, membership epoch, range epoch, step]   split [shard, membership epoch, range epoch, [cut, ...]]
- *   step              add-learner [0, store, replica]   enter-joint [1, [store, ...], [store, ...], lagEntriesMax, votersMin]
- *                     leave-joint [2]                   remove-learner [3, store]
- *   cut               [key, shard, [replica, ...]]
- *   prepare-merge, rollback-merge [shard, membership epoch, range epoch, target]
- *   commit-merge      [shard, membership epoch, range epoch, source]
- *   fence-merge       [shard, membership epoch, range epoch, source id]
- *
- * Keys are latin-1 text, as in the shards of a map.
+ *   change-membership               one of these steps:
+ *     add-learner                   [0, store, replica]
+ *     enter-joint                   [1, [store, ...], [store, ...], lagEntriesMax, votersMin]
+ *     leave-joint                   [2]
+ *     remove-learner                [3, store]
+ *   split                           [[Latin-1 key, shard, [replica, ...]], ...]
+ *   prepare-merge, rollback-merge   target
+ *   commit-merge                    source
+ *   fence-merge                     source id
  */
 import { type Epoch, type Key, shardFromPlain, shardToPlain } from '../../shard-map/index.ts'
 import { LIMITS, unreachable } from '../base/index.ts'
 import type { FieldReader } from './field-reader.ts'
 import type { MembershipStep, ShardCut, ShardRequest } from './requests.ts'
 
-/** Places in this list are what is sent: it may only grow. */
+/** Append only: a step is encoded as its index. */
 const STEPS = [
   'add-learner',
   'enter-joint',
@@ -59,7 +59,7 @@ function stepToPlain(step: MembershipStep): readonly unknown[] {
   }
 }
 
-/** Undefined, or marked as failed, when it is none. */
+/** On invalid input, returns undefined or fails the reader. */
 export function readShardRequest(kind: ShardRequest['kind'], fields: FieldReader): ShardRequest | undefined {
   const shard = fields.count()
   const epoch: Epoch = { membership: fields.count(), range: fields.count() }
@@ -112,7 +112,7 @@ function readCut(fields: FieldReader): ShardCut {
   return { key: readKey(fields), shard: fields.count(), replicas: fields.flat(1, (ids) => ids.count()) }
 }
 
-/** A key, which may be empty: its users refuse that. */
+/** Accepts an empty key, which the request handler rejects. */
 export function readKey(fields: FieldReader): Key {
   return readText(fields, LIMITS.keyBytesMax)
 }

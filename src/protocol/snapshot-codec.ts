@@ -1,15 +1,15 @@
 import { pack, unpack } from '../machine/index.ts'
 
 /**
- * The items of a snapshot transfer on the bulk lane. Each is a MessagePack array that begins with its kind:
+ * Encodes the items of a Raft snapshot transfer on the bulk lane, as MessagePack arrays.
  *
- *   [1, transfer, group, from, to, term, index, indexTerm, state record]                    begin
- *   [2, transfer, sequence, bytes]                                                          chunk, sequence from 0
- *   [3, transfer, chunks]                                                                   end
- *   [4, transfer, sequence]                                                                 acknowledged: stored, send more
- *   [5, transfer, reason]                                                                   given up, by either side
+ *   [1, transfer, group, from, to, term, index, indexTerm, state record]   begin
+ *   [2, transfer, sequence, bytes]                                         chunk; the sequence starts at 0
+ *   [3, transfer, chunks]                                                  end
+ *   [4, transfer, sequence]                                                acknowledge a stored chunk
+ *   [5, transfer, reason]                                                  abort, from either side
  *
- * `transfer` is chosen by the sender, unique for its process. Chunks are opaque: the data store checks them.
+ * `transfer` is unique within the sending process. Chunks are opaque here; the data store validates them.
  */
 export type SnapshotItem =
   | {
@@ -45,7 +45,7 @@ export function encodeSnapshotItem(item: SnapshotItem): Uint8Array {
 
 const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
 
-/** The item, or undefined when the bytes are none. */
+/** Returns undefined for invalid input. */
 export function decodeSnapshotItem(bytes: Uint8Array): SnapshotItem | undefined {
   const unpacked = unpack(bytes)
   if (!unpacked.ok) return undefined

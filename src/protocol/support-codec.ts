@@ -1,39 +1,37 @@
 /**
- * The bytes by which two stores keep the support of one another, in the lane `control`. Stores that do not know of them drop them, and their groups go on by heartbeats.
+ * Encodes store-liveness and fortification messages on the control lane. Older stores drop them, and their groups keep
+ * using Raft heartbeats. Each item starts with the format byte 1 and a kind byte.
  *
- *   exchange   0  1  format: 1     watch, watching   0  1  format: 1
- *              1  1  kind: 1                         1  1  kind: 2, 3
- *              2  .. ask, answer, ended              2  .. series (only in watching), members
- *
- *   frames     0  1  format: 1
- *              1  1  kind: 4
- *              2  1  in one message
+ *   1  exchange   support request, support grant, de-fortification notices
+ *   2  watch      groups to fortify
+ *   3  watching   support epoch, fortified groups
+ *   4  frames     1 frames per broker message
  */
 import { ByteReader, ByteWriter } from '../machine/index.ts'
 
-/** Asks for support for `forMs` from the moment that this arrives. */
+/** Requests support for `forMs` from the time of receipt. */
 export interface SupportAsk {
-  /** The process that asks, of all those that the store ever had. */
+  /** The instance id of the requesting process. */
   readonly life: number
   readonly id: number
   readonly forMs: number
 }
 
-/** Support is given, as was asked for by `id` of `life`. While `series` stays the same it was never interrupted. */
+/** Grants request `id` of instance `life`. `series` is the support epoch, which changes after any interruption. */
 export interface SupportAnswer {
   readonly life: number
   readonly id: number
   readonly series: number
 }
 
-/** What `replica` agreed on in `term`, as leader or as one that watches, is over. */
+/** A de-fortification notice from `replica`, as leader or follower in `term`. */
 export interface Ended {
   readonly group: number
   readonly replica: number
   readonly term: number
 }
 
-/** `leader` leads `group` in `term`, and `member` has acknowledged everything up to `index`, which is committed. */
+/** `leader` leads `group` in `term`. `index` is committed, and `member` has acknowledged it. */
 export interface WatchedGroup {
   readonly group: number
   readonly leader: number
@@ -49,11 +47,11 @@ export type SupportItem =
       readonly answer: SupportAnswer | undefined
       readonly ended: readonly Ended[]
     }
-  /** From a store that leads: watch it as a whole instead of each of these. */
+  /** Asks the recipient's replicas to fortify these leaders. */
   | { readonly kind: 'watch'; readonly groups: readonly WatchedGroup[] }
-  /** That is done, as part of the support of this series. */
+  /** Confirms the fortification for the duration of this support epoch. */
   | { readonly kind: 'watching'; readonly series: number; readonly groups: readonly WatchedGroup[] }
-  /** So many frames may come in one message of the broker. */
+  /** Advertises how many frames the sender accepts in one broker message. */
   | { readonly kind: 'frames'; readonly inOneMessage: number }
 
 const FORMAT = 1
@@ -88,7 +86,7 @@ export function encodeSupportItem(item: SupportItem): Uint8Array {
   return writer.finish()
 }
 
-/** Undefined for what is none, or is of a later format. */
+/** Returns undefined for invalid input or a newer format. */
 export function decodeSupportItem(bytes: Uint8Array): SupportItem | undefined {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== FORMAT) return undefined

@@ -1,4 +1,4 @@
-/** The bytes of a trace context: 16 of the trace's id, 8 of the span's. Identities of zeros mean none and are refused. */
+/** Encodes a trace context: 16 bytes of trace id and 8 bytes of span id. All-zero ids are invalid. */
 import type { TraceContext } from '../base/index.ts'
 import type { ByteReader, ByteWriter } from '../machine/index.ts'
 

@@ -1,6 +1,6 @@
 /**
- * The bytes of a note that travels ahead of entries which belong to a trace, in the lane of Raft messages: it tells the follower under which span its part is to be
- * told. Stores that do not know of notes take it for a Raft message of a later format and drop it.
+ * Propagates a trace context to followers. The note precedes the traced entry on the Raft lane and names the parent
+ * span. Older stores see a Raft message of an unknown format and drop it.
  *
  *   0   1  2, where a Raft message has its format    20  16  trace id
  *   1   1  format: 1                                 36   8  span id
@@ -11,7 +11,7 @@ import type { TraceContext } from '../base/index.ts'
 import { ByteReader, ByteWriter } from '../machine/index.ts'
 import { readTraceContext, TRACE_CONTEXT_BYTES, writeTraceContext } from './trace-context-codec.ts'
 
-/** The first byte, by which a note is told from a Raft message. */
+/** The first byte, which distinguishes a note from a Raft message. */
 const MARK = 2
 const FORMAT = 1
 const BYTES = 20 + TRACE_CONTEXT_BYTES
@@ -32,7 +32,7 @@ export function isTraceNote(item: Uint8Array): boolean {
   return item[0] === MARK
 }
 
-/** Undefined for what is none, or is of a later format: nothing but a span is lost. */
+/** Returns undefined for invalid input or a newer format, which only loses a span. */
 export function decodeTraceNote(item: Uint8Array): TraceNote | undefined {
   const reader = new ByteReader(item)
   if (reader.u8() !== MARK || reader.u8() !== FORMAT) return undefined

@@ -1,5 +1,5 @@
 /**
- * The bytes of what snapshots of several shards need: see `ViewRequest`. Called by the codecs of requests and replies.
+ * Encodes the requests and replies of cross-shard snapshots; see `view-requests.ts`.
  *
  *   request drain      [[shard, range epoch, ...]]
  *   request pin        [[shard, range epoch, ...], start, end or null, restMs, true for a backup?]
@@ -68,7 +68,7 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
       const view = fields.count()
       const span = readSpan(fields)
       const [reverse, keysOnly, itemsMax, bytesMax] = [fields.flag(), fields.flag(), fields.count(), fields.count()]
-      // A page that may hold nothing would never end a scan.
+      // With a zero limit the scan would make no progress.
       if (itemsMax < 1 || bytesMax < 1) return undefined
       return { kind, view, ...span, reverse, keysOnly, itemsMax, bytesMax }
     }

@@ -3,9 +3,10 @@ import type { Item } from './item.ts'
 import type { KeySpan } from './positions.ts'
 
 /**
- * How a snapshot of several shards is taken and read. Its router asks all stores that lead one of them, first to `drain`, then to `pin`: each shard rests from then on, and is pinned when
- * everything that its leader had proposed is applied. When all have answered it asks for `release`: a store says `done` if none of its shards has taken a write since it was pinned, and each still had its leader then. If all
- * say so, the views are the cluster at one moment. Older stores refuse all of these requests, and then nothing has happened.
+ * The protocol of cross-shard snapshots. The router sends `drain`, then `pin`, to the leaders of all shards. `pin`
+ * starts a write barrier and pins a view once all earlier proposals are applied. When all stores have responded, the
+ * router sends `release`. A store confirms it only if its shards kept their leader and accepted no write since the pin.
+ * If all confirm, the views form one point-in-time snapshot. Older stores reject these requests without any effect.
  */
 
 export interface ShardAsked {
@@ -14,18 +15,18 @@ export interface ShardAsked {
 }
 
 /**
- * - `release`: the shards go on, and the view may be read if it is sound.
- * - `touch`: somebody still needs the view. Answered like `pin`.
- * - `close`: nobody does.
+ * - `release` ends the write barrier and validates the view.
+ * - `touch` keeps the view alive, and has the same reply as `pin`.
+ * - `close` discards the view.
  */
 export const VIEW_STEPS = ['release', 'touch', 'close'] as const
 
 export type ViewRequest =
-  /** Done when no transaction is under way in these shards, and little of their data is only in memory. */
+  /** Completes when these shards have no transaction in progress and little unflushed data. */
   | { readonly kind: 'drain'; readonly shards: readonly ShardAsked[] }
   /**
-   * What these shards have in common with the range. They rest for `restMs` at most; 0 where they are all that there is in the range: then nobody rests, the view needs no release, and
-   * the steps around this one are left out.
+   * Pins the shards' part of the range, with a write barrier of at most `restMs`. It is 0 if these shards cover the
+   * whole range; then there is no barrier, and `drain` and `release` are skipped.
    */
   | {
       readonly kind: 'pin'
@@ -51,15 +52,15 @@ export type ViewRequest =
 
 export interface PinnedReply {
   readonly kind: 'pinned'
-  /** No other view of the cluster has this number. */
+  /** Unique in the cluster. */
   readonly view: number
-  /** The highest that one of the shards had given. */
+  /** The highest revision of the pinned shards. */
   readonly revision: number
-  /** What the view has, ascending and apart from one another. */
+  /** The ranges in the view, sorted and disjoint. */
   readonly spans: readonly KeySpan[]
 }
 
-/** Of the keys that were asked for, those that there were. `expiresInSeconds` counts from the moment of the view. */
+/** The requested keys that exist in the view. `expiresInSeconds` is relative to the time of the snapshot. */
 export interface ViewItemsReply {
   readonly kind: 'view-items'
   readonly more: boolean

@@ -1,12 +1,12 @@
 /**
- * The bytes of what routers ask for their watchers, and of the answers. Called by the codecs of requests and replies.
+ * Encodes the long-poll and initial-scan messages of watches.
  *
- *   request changes  [shard, range epoch, feed, with previous, bytesMax, waitMs, [start, revision + 1, ...], [start, end or null, ...]]
- *   request list     [shard, range epoch, start, end or null, itemsMax, bytesMax]
- *
- *   reply changes    2 1 more   3 2 number of sections, each: 1 has an end   2 length of start   2 length of end   8 revision
- *                    4 length of changes   start, end, changes (change-codec)
- *   reply list       2 1 more   3 8 revision   11 items (item-codec)
+ *   changes request  [shard, range epoch, feed, with previous, bytesMax, waitMs, [start, revision + 1, ...],
+ *                     [start, end or null, ...]]
+ *   list request     [shard, range epoch, start, end or null, itemsMax, bytesMax]
+ *   changes reply    1 more, 2 number of sections, each: 1 has an end, 2 length of start, 2 length of end,
+ *                    8 revision, 4 length of changes, start, end, changes (`change-codec.ts`)
+ *   list reply       1 more, 8 revision, items (`item-codec.ts`)
  */
 import { LIMITS } from '../base/index.ts'
 import type { ByteReader, ByteWriter } from '../machine/index.ts'
@@ -61,7 +61,7 @@ export function readListRequest(fields: FieldReader): ListRequest | undefined {
     itemsMax: fields.count(),
     bytesMax: fields.count(),
   }
-  // A page that may hold nothing would never end the listing.
+  // With a zero limit the scan would make no progress.
   return request.itemsMax < 1 || request.bytesMax < 1 ? undefined : request
 }
 
