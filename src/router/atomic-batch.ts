@@ -1,4 +1,4 @@
-/** An atomic batch: operations that all happen, or none. Those of one shard are one command, others a transaction. */
+/** Atomic batches. A batch within one shard is a single command; one that spans shards runs as a transaction. */
 import type { Shard } from '../../shard-map/index.ts'
 import { extended, present } from '../base/index.ts'
 import type { KvOperation, KvOperationResult } from '../machine/index.ts'
@@ -14,7 +14,7 @@ import { sendWholeWrite, wholeResults } from './whole-write.ts'
 import { asBatchItem, crossShard, writeRequest } from './write-shapes.ts'
 
 export interface AtomicBatch {
-  /** At least one of them writes. */
+  /** Must include at least one write. */
   readonly operations: readonly KvOperation[]
   readonly options: CallOptions
   readonly repetition: Repetition | undefined
@@ -29,7 +29,7 @@ export async function sendAtomicBatch(
   await context.refresher.whenKnown(options.timeoutMs)
   const shard = present(context.view.locate(present(operations[0], 'an operation').key), 'the shard of a key')
   if (operations.every(({ key }) => contains(shard, key))) {
-    // The map may have taken its time.
+    // Fetching the map may have used part of the timeout.
     const left = until(context, options, deadlineMs)
     const answer = await unlessSpread(batchInOneShard(context, router, { operations, options: left, repetition }))
     if (answer !== undefined) return answer
@@ -52,7 +52,7 @@ async function batchInOneShard(
     return outside < 0 ? undefined : crossShard(outside === 0 ? home : outside)
   }
   const answer = await sendWholeWrite(context, router.admin, {
-    home: present(operations[home], 'an operation that writes').key,
+    home: present(operations[home], 'a write operation').key,
     misfit,
     request: (shard, once) => writeRequest(shard, operations, true, once),
     options,
@@ -63,7 +63,7 @@ async function batchInOneShard(
   return await withReads(router, operations, results, until(context, options, answer.deadlineMs))
 }
 
-/** What was done is remembered, and what was read is not: it is read again, from whatever shards. */
+/** Adds the gets to a deduplicated result. Their values are not stored, so they are read again. */
 async function withReads(
   router: Pick<Router, 'getMany'>,
   operations: readonly KvOperation[],
@@ -76,7 +76,7 @@ async function withReads(
       ? []
       : await router.getMany(keys, extended(options, { consistency: 'linearizable' })).catch((error: unknown) => {
           if (!(error instanceof FlotillaError)) throw error
-          const message = `${error.message}; the batch was done, and only what it reads is missing`
+          const message = `${error.message}; the batch was applied, but its reads failed`
           throw new FlotillaError({ ...error, message, outcome: 'applied', retryable: false })
         })
   const reads = found.values()

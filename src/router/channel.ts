@@ -19,24 +19,24 @@ export interface LocalStore {
   readonly id: StoreId
   request(request: Request, timeoutMs: number, done: (reply: Reply) => void): void
   /**
-   * Whom to ask for a shard of which this store has a replica: its leader, or this store itself while the replica knows none. A replica
-   * hears of a new leader first. Undefined where there is no replica here.
+   * The shard's leader according to the local replica, which learns of elections first, or this store if it knows none.
+   * Undefined without a local replica.
    */
   whomToAsk(shard: ShardId): StoreId | undefined
-  /** The same for a linearizable read that was not tried before: this store itself also where its replica can answer although it does not lead. */
+  /** The target for the first attempt of a linearizable read: this store if it can serve a follower read. */
   whomToRead(shard: ShardId): StoreId | undefined
-  /** What its replica can say for a linearizable read that has been asked for by now and leaves for the leader. */
+  /** The local replica's voucher for a linearizable read that is about to be sent to the leader. */
   vouch(shard: ShardId): Voucher | undefined
 }
 
-/** After so many reads without, a store that refused vouchers, or questions after lifetimes, is offered one again: it may be of a newer release by now. */
+/** After this many reads, extensions are offered again to a store that rejected them, in case it was upgraded. */
 const PLAIN_READS = 10_000
 
 export class Channel {
   readonly #transport: Transport
   readonly #local: LocalStore | undefined
   readonly #anyStore: () => StoreId
-  /** Stores of releases that refuse requests with more than their own fields, and how many reads they still get without. */
+  /** Stores whose release rejects request extensions, and the number of reads until the next try. */
   readonly #plainReads = new Map<StoreId, number>()
 
   constructor(transport: Transport, local: LocalStore | undefined, anyStore: () => StoreId) {
@@ -45,12 +45,12 @@ export class Channel {
     this.#anyStore = anyStore
   }
 
-  /** Some store, for those who know none better: the one in this process, or another one each time. */
+  /** A target for when no leader is known: the local store, or else a different store each time. */
   get anyStore(): StoreId {
     return this.#local?.id ?? this.#anyStore()
   }
 
-  /** What others know this process by. */
+  /** The transport address of this process. */
   get address(): string {
     return this.#transport.address
   }
@@ -60,8 +60,8 @@ export class Channel {
   }
 
   /**
-   * See `LocalStore.whomToAsk`; undefined without a store in this process. While the leader is absent, the replica here is asked until it
-   * hears of another: guessing could put a write on its way to a dead store, and nobody would know its outcome.
+   * See `LocalStore.whomToAsk`. Undefined without a local store. While the leader is unreachable, requests go to the
+   * local replica, because a write sent to a dead store would have an unknown outcome.
    */
   whomToAsk(shard: ShardId): StoreId | undefined {
     return this.#unlessAbsent(this.#local?.whomToAsk(shard))
@@ -76,12 +76,12 @@ export class Channel {
     return store !== undefined && this.isAbsent(store) ? this.localId : store
   }
 
-  /** Whether asking it now would most likely be for nothing: it was found silent, or it said that it stops. */
+  /** Whether the store is unreachable or has announced its shutdown. */
   isAbsent(store: StoreId): boolean {
     return store !== this.#local?.id && this.#transport.isAbsent(store)
   }
 
-  /** Another one of `stores` at each turn, those that are absent only when there is nobody else; undefined when there is nobody at all. */
+  /** Rotates through `stores` by `turn`, preferring reachable ones. Undefined if the list is empty. */
   oneOf(stores: readonly StoreId[], turn: number): StoreId | undefined {
     const present = stores.filter((store) => !this.isAbsent(store))
     const choice = present.length > 0 ? present : stores
@@ -109,7 +109,7 @@ export class Channel {
     })
   }
 
-  /** Whether `store` gets this read without what older releases refuse. */
+  /** Whether this read must be sent without extensions. */
   #isPlain(store: StoreId): boolean {
     if (this.#plainReads.size === 0) return false
     const left = this.#plainReads.get(store) ?? 0
@@ -131,7 +131,7 @@ export class Channel {
         return
       }
       const reply = decodeReply(answer)
-      // Bytes that cannot be read come from another version or from damage: whether a write happened is open.
+      // An undecodable reply is treated as lost, because the write may have been applied.
       done(reply.ok ? reply.value : 'no-answer')
     })
   }

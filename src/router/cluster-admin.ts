@@ -23,13 +23,13 @@ import { RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { AdminRouter, CallOptions } from './types.ts'
 
-/** Answers questions about the whole cluster: asks shard leaders about their shards, and the placement driver which stores are alive. */
+/** Cluster-wide admin queries and commands, sent to shard leaders and to the placement driver. */
 const DESCRIBE_TIMEOUT_MS = 2_000
-/** Through most elections the placement driver is worth waiting for. After that an old map is better than none. */
+/** Long enough for most elections of the placement driver. After that, the cached map is used. */
 const DRIVER_PATIENCE_MS = 2_000
-/** A store that does not answer makes a picture wait no longer than this. */
+/** The longest that one unresponsive store can delay a status query. */
 const MAP_PATIENCE_MS = 500
-/** The same for one that was found silent: the transport notices its return sooner. */
+/** The shorter wait for a store that is already known to be unreachable. */
 const ABSENT_PATIENCE_MS = 250
 
 export class ClusterAdmin implements AdminRouter {
@@ -40,8 +40,8 @@ export class ClusterAdmin implements AdminRouter {
   }
 
   /**
-   * As the placement driver has it now, so that a caller that was told that an operator has finished finds its result here, whichever gateway said so. While nobody
-   * acts as the driver nothing finishes either, and what the stores heard last is better than nothing.
+   * Reads the map linearizably from the placement driver, so that a finished operator is visible through every gateway.
+   * Without a driver no operator can finish, and the stores' cached map is returned instead.
    */
   async map(options: CallOptions & { readonly isHeardEnough?: boolean } = {}): Promise<ShardMap> {
     const { view, clock } = this.#context
@@ -50,18 +50,18 @@ export class ClusterAdmin implements AdminRouter {
     await this.#whenKnown(options)
     const request = { kind: 'map', since: view.map.version, isConfirmed: true } as const
     const timeoutMs = Math.min(DRIVER_PATIENCE_MS, leftMs())
-    // Only routing can fail here, and every way of that means the same.
+    // Any failure here is a routing failure and leads to the same fallback.
     const asked = options.isHeardEnough === true ? undefined : this.#toPlacement(request, { ...options, timeoutMs })
     const reply = await asked?.catch(() => undefined)
     if (reply?.kind === 'map') {
-      // The driver's versions only grow. One that is lower than what was known when it was asked belongs to a cluster that was founded anew under the same name.
+      // Map versions never decrease, so a lower one means that the cluster was bootstrapped again under the same name.
       if (reply.map !== undefined && reply.map.version < request.since) view.forget()
       view.learn(reply.map, reply.leaders)
     } else await this.#lastHeard(leftMs())
     return view.map
   }
 
-  /** What the store of this process knows, or any other store where there is none here. */
+  /** Fetches the cached map of the local store or, without one, of any store. */
   async #lastHeard(timeoutMs: number): Promise<void> {
     const { refresher, view, channel } = this.#context
     const { localId } = channel
@@ -69,7 +69,7 @@ export class ClusterAdmin implements AdminRouter {
       await new Promise<void>((done) => refresher.refresh(Math.min(MAP_PATIENCE_MS, timeoutMs), done))
       return
     }
-    // A store that is closing answers nothing any more; the picture that there is does until then.
+    // A closing store no longer responds. The router's own cache is used in that case.
     const request = { kind: 'map', since: view.map.version } as const
     const reply = await this.#ask(localId, request, timeoutMs).catch(() => undefined)
     if (reply?.kind === 'map') view.learn(reply.map, reply.leaders)
@@ -78,7 +78,7 @@ export class ClusterAdmin implements AdminRouter {
   async placementStatus(options: CallOptions = {}): Promise<PlacementStatus> {
     await this.#whenKnown(options)
     const reply = await this.#toPlacement({ kind: 'placement-status' }, options)
-    assert(reply.kind === 'placement-status', `placement-status was answered with ${reply.kind}`)
+    assert(reply.kind === 'placement-status', `unexpected reply ${reply.kind} to placement-status`)
     this.#context.view.learn(reply.status.map, reply.status.leaders)
     return reply.status
   }
@@ -99,7 +99,7 @@ export class ClusterAdmin implements AdminRouter {
           followed.set(member.shard, { ...member, store })
       }
     }
-    /** One question for each store, about all shards that it may lead. One who does not lead a shard simply leaves it out. */
+    /** Sends each store one request for all shards that it may lead. It omits those that it does not lead. */
     const askAll = async (wanted: readonly Shard[], storesOf: (shard: Shard) => readonly StoreId[]): Promise<void> => {
       const questions = new Map<StoreId, ShardId[]>()
       for (const shard of wanted) {
@@ -113,14 +113,14 @@ export class ClusterAdmin implements AdminRouter {
     }
     const likely = new Map(shards.map((shard) => [shard, this.#mayLead(shard)]))
     await askAll(shards, (shard) => likely.get(shard) ?? [])
-    // The leader that we believed in is deposed, or has just died.
+    // The cached leaders of these shards were deposed or have failed.
     const missing = shards.filter((shard) => !described.has(shard.id))
     const isNew = (store: StoreId, shard: Shard): boolean => likely.get(shard)?.includes(store) !== true
     await askAll(missing, (shard) => this.#context.view.storesOf(shard).filter((store) => isNew(store, shard)))
     return shards.map((shard) => atLeast(shard, described.get(shard.id), followed.get(shard.id)))
   }
 
-  /** The shard's leader as far as known; otherwise all that hold a replica. */
+  /** The cached leader or, if there is none, all stores with a replica. */
   #mayLead(shard: Shard): readonly StoreId[] {
     const { view, channel } = this.#context
     const leader = view.leaderOf(shard.id)
@@ -129,26 +129,26 @@ export class ClusterAdmin implements AdminRouter {
 
   async describeStore(store: StoreId, options: CallOptions = {}): Promise<StoreDescription> {
     const reply = await this.#ask(store, { kind: 'describe', shards: [NO_SHARD] }, options.timeoutMs)
-    assert(reply.kind === 'describe', `describe was answered with ${reply.kind}`)
+    assert(reply.kind === 'describe', `unexpected reply ${reply.kind} to describe`)
     return reply.store
   }
 
   async describeReplica(store: StoreId, shard: ShardId, options: CallOptions = {}): Promise<unknown> {
     const reply = await this.#ask(store, { kind: 'describe-replica', shard }, options.timeoutMs)
-    assert(reply.kind === 'describe-replica', `describe-replica was answered with ${reply.kind}`)
+    assert(reply.kind === 'describe-replica', `unexpected reply ${reply.kind} to describe-replica`)
     return reply.replica
   }
 
   async recall(store: StoreId, what: Recalled, query: unknown, options: CallOptions = {}): Promise<unknown> {
     const reply = await this.#ask(store, { kind: 'recall', what, query }, options.timeoutMs)
-    assert(reply.kind === 'recall', `recall was answered with ${reply.kind}`)
+    assert(reply.kind === 'recall', `unexpected reply ${reply.kind} to recall`)
     return reply.document
   }
 
   async operate(request: OperateRequest, options: CallOptions = {}): Promise<unknown> {
     await this.#whenKnown(options)
     const reply = await this.#toPlacement({ kind: 'operate', request }, options, isQuestion(request))
-    assert(reply.kind === 'operate', `operate was answered with ${reply.kind}`)
+    assert(reply.kind === 'operate', `unexpected reply ${reply.kind} to operate`)
     const { answer } = reply
     if (!answer.ok) throw new FlotillaError(answer.error)
     return answer.document
@@ -178,7 +178,7 @@ export class ClusterAdmin implements AdminRouter {
       }
       new RoutedCall(this.#context, target, options, resolve, reject).start()
     })
-    assert(reply.kind === 'done', `transfer-leader was answered with ${reply.kind}`)
+    assert(reply.kind === 'done', `unexpected reply ${reply.kind} to transfer-leader`)
     this.#context.view.learnLeader(shard, store)
   }
 
@@ -195,13 +195,15 @@ export class ClusterAdmin implements AdminRouter {
     return view
   }
 
-  /** The cluster stops waiting for stores that are lost. Where replicas of other shards are still to be made anew without them, that is for people to begin, when there are stores for it. */
+  /**
+   * Tries to decommission the lost stores. If too few stores remain, the administrator must do so after adding more.
+   */
   async #letGo(lost: readonly StoreId[]): Promise<void> {
     for (const store of lost) {
       const info = this.#context.view.map.stores.find(({ id }) => id === store)
       if (info !== undefined && info.state !== 'up') continue
       const asked = this.operate({ what: 'decommission', store, dryRun: false }, { timeoutMs: DRIVER_PATIENCE_MS })
-      // It is decommissioned already, or cannot be yet, or the placement driver has yet to begin: `flotilla store ls` shows it.
+      // Best effort: the store may be decommissioned already, or the driver may not be ready. See `flotilla store ls`.
       await asked.catch(() => undefined)
     }
   }
@@ -209,7 +211,7 @@ export class ClusterAdmin implements AdminRouter {
   #recovery(): Recovery {
     return new Recovery(this.#context, async (count) => {
       const asked = this.#toPlacement({ kind: 'allocate-ids', count }, { timeoutMs: DRIVER_PATIENCE_MS })
-      // A shard that began anew a moment ago may have no leader yet: the next call finds it.
+      // A recovered shard may have no leader yet. The next call retries.
       const reply = await asked.catch(() => undefined)
       return reply?.kind === 'allocate-ids' ? reply.first : undefined
     })
@@ -248,23 +250,23 @@ export class ClusterAdmin implements AdminRouter {
 function silent(store: StoreId): FlotillaError {
   return new FlotillaError({
     code: 'UNAVAILABLE',
-    message: `store ${store} does not answer`,
+    message: `store ${store} did not respond`,
     outcome: 'none',
     retryable: true,
-    hint: 'see whether its process runs and reaches NATS',
+    hint: 'check that its process is running and can reach NATS',
   })
 }
 
-/** What is said of a write that nobody answered would send people to look for a key. */
+/** Rewords an unknown outcome for admin requests, because the default hint is to read the key. */
 function unheard(error: FlotillaError): FlotillaError {
-  const message = 'the placement driver was asked and did not answer; what was asked for may have been begun'
-  return new FlotillaError({ ...error, message, hint: 'see whether it was: flotilla operator ls' })
+  const message = 'the placement driver did not respond; the request may have been started'
+  return new FlotillaError({ ...error, message, hint: 'check with flotilla operator ls' })
 }
 
-/** No shard has this id: asks for the store alone. */
+/** An unused shard id, which makes a describe request return only the store's totals. */
 const NO_SHARD = 0
 
-/** Whether asking twice does no more than asking once. */
+/** Whether the request is safe to retry after a lost reply. */
 function isQuestion(request: OperateRequest): boolean {
   switch (request.what) {
     case 'list-operators':
@@ -298,7 +300,7 @@ function isQuestion(request: OperateRequest): boolean {
   }
 }
 
-/** A leader that has yet to apply what the map has already does not take it back. */
+/** Prefers the map's descriptor if the leader has not applied it yet. */
 function atLeast(
   shard: Shard,
   description: ShardDescription | undefined,

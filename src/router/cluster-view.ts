@@ -11,8 +11,8 @@ import {
 import { HeardMap } from '../protocol/index.ts'
 
 /**
- * A router's cached shard map, and the leader of each shard. Either may be out of date: the store that then gets a request refuses it and returns the current
- * leader or shard, which the router stores here before it retries.
+ * A router's cache of the shard map and shard leaders. If it is stale, the store rejects the request and returns the
+ * current leader or descriptors, which the router records here before it retries.
  */
 export class ClusterView {
   readonly #heard = new HeardMap()
@@ -30,12 +30,12 @@ export class ClusterView {
     this.#heard.learnLeaders(leaders)
   }
 
-  /** What was believed was of another cluster. */
+  /** Clears the cache after the cluster was bootstrapped again. */
   forget(): void {
     this.#heard.forget()
   }
 
-  /** Shards as a store knows them now; the map from the placement driver will follow. */
+  /** Patches the cached map with descriptors returned by a store. */
   learnShards(shards: readonly Shard[]): void {
     const applied = applyChange(this.map, { kind: 'update-shards', shards })
     if (applied.ok) this.#heard.mend(applied.map)

@@ -1,4 +1,4 @@
-/** Transactions. One whose keys lie in one shard is one command, which is applied if everything that was read is still so; others take more steps (`transactions/`). */
+/** Commits a transaction: with one command if its keys are in one shard, otherwise by two-phase commit. */
 import type { Key, Shard } from '../../shard-map/index.ts'
 import { assert } from '../base/index.ts'
 import type { KvOnce } from '../machine/index.ts'
@@ -37,7 +37,7 @@ async function commitWhenMapIsKnown(context: RoutingContext, admin: AdminRouter,
   return await commit(context, admin, { request, options: until(context, options, deadlineMs), repetition })
 }
 
-/** Most transactions. When the shard turns out to be split between the keys, nothing has happened, and it goes on over several. */
+/** The common case. If a split has separated the keys, the command has no effect and two-phase commit takes over. */
 function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Promise<CommitAnswer> {
   const { request, options } = work
   const deadlineMs = deadlineOf(context, options)
@@ -50,7 +50,7 @@ function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Pro
   }
   return route(context, target, options).then(
     ({ reply, shard }) => {
-      if (reply.kind !== 'write') assert(false, `a transaction was answered with ${reply.kind}`)
+      if (reply.kind !== 'write') assert(false, `unexpected reply ${reply.kind} to transaction`)
       return { results: wholeResults({ result: reply.result, shard }, undefined) }
     },
     (error: unknown) => {
@@ -60,7 +60,7 @@ function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Pro
   )
 }
 
-/** The same with an idempotency key: an earlier request may have done it before the split. */
+/** Commits with an idempotency key. An earlier request may have committed before a split separated the keys. */
 async function commitRepeatably(
   context: RoutingContext,
   admin: AdminRouter,
@@ -109,7 +109,7 @@ function transactionRequest(
   return requestOf(shard, { kind: 'transaction', rangeEpoch: shard.epoch.range, checks, ranges, operations }, once)
 }
 
-/** Undefined where the keys lie in several shards, and nothing has happened. */
+/** Resolves to undefined if the request had no effect because its keys span shards. */
 export async function unlessSpread<Answer>(answer: Promise<Answer>): Promise<Answer | undefined> {
   try {
     return await answer

@@ -53,7 +53,7 @@ import {
   writeResults,
 } from './write-shapes.ts'
 
-/** The positions of the operations of a request that has one. */
+/** The write positions of a single-operation request. */
 const ONLY = [0]
 
 /**
@@ -66,11 +66,11 @@ export class DataRouter implements Router {
   readonly #context: RoutingContext
   readonly #close: () => Promise<void>
   readonly #watches: WatchHub
-  /** For the store in this process. */
+  /** The lock resolver, which the local store also uses. */
   readonly locks: LockSettler
   readonly #snapshots: Snapshots
 
-  /** `close` ends whatever the router was built on and is nobody else's. */
+  /** `close` releases the resources that this router owns. */
   constructor(context: RoutingContext, locks: LockSettler, close: () => Promise<void>) {
     this.locks = locks
     this.#context = context
@@ -105,7 +105,7 @@ export class DataRouter implements Router {
         target,
         options,
         (reply, shard, store) => {
-          if (reply.kind !== 'get') assert(false, `a get was answered with ${reply.kind}`)
+          if (reply.kind !== 'get') assert(false, `unexpected reply ${reply.kind} to get`)
           resolve({
             found: reply.values[0],
             served: this.#served(call, reply, shard, isStale ? undefined : store),
@@ -164,7 +164,7 @@ export class DataRouter implements Router {
         withLifetimes,
       }),
       results: (reply) => {
-        if (reply.kind !== 'get') assert(false, `a get was answered with ${reply.kind}`)
+        if (reply.kind !== 'get') assert(false, `unexpected reply ${reply.kind} to get`)
         for (const found of reply.values) bytes += found?.value.length ?? 0
         if (bytes > LIMITS.batchAnswerBytesMax) throw answerTooLarge()
         return reply.values
@@ -214,7 +214,7 @@ export class DataRouter implements Router {
     const excess = transactionExcess(request)
     if (excess !== undefined) return Promise.reject(transactionTooLarge(excess))
     const { idempotencyKey } = options
-    // What nothing is written by leaves nothing to remember.
+    // A read-only transaction needs no deduplication record.
     const isRepeatable = idempotencyKey !== undefined && request.operations.length > 0
     const repetition = isRepeatable
       ? this.#repetition(idempotencyKey, { kind: 'transaction', rangeEpoch: 0, ...request })
@@ -241,7 +241,7 @@ export class DataRouter implements Router {
         request.itemsMax - items.length,
         until(this.#context, options, deadlineMs),
       )
-      assert(reply.kind === 'scan', `a scan was answered with ${reply.kind}`)
+      assert(reply.kind === 'scan', `unexpected reply ${reply.kind} to scan`)
       for (const item of reply.items) {
         items.push(item)
         bytes += item.key.length + item.value.length
@@ -293,19 +293,20 @@ export class DataRouter implements Router {
             } as const
             return extended(requestOf(shard, command, repetition?.once()), { withPlace: true } as const)
           },
-          // Deleting again deletes nothing more, but the count would be wrong: without a key for repetitions, an unknown outcome is reported.
+          // A blind retry would report a wrong count, so without an idempotency key a lost reply has an unknown
+          // outcome.
           isRead: false,
           anyReplica: false,
           repetition,
         },
         until(this.#context, options, deadlineMs),
       )
-      assert(reply.kind === 'write', `a range delete was answered with ${reply.kind}`)
+      assert(reply.kind === 'write', `unexpected reply ${reply.kind} to range delete`)
       const { result } = reply
       if (result.kind === 'key-reused') throw keyReused(deleted === 0 ? 'none' : 'unknown')
       assert(
         result.kind === 'delete-range' || result.kind === 'range-deleted',
-        `a range delete was answered with ${result.kind}`,
+        `unexpected reply ${result.kind} to range delete`,
       )
       deleted += result.deleted
       if (result.kind === 'range-deleted') from = result.next
@@ -344,19 +345,19 @@ export class DataRouter implements Router {
     return this.#close()
   }
 
-  /** One slice of a range delete. If it fails after `deleted` keys are gone, "nothing happened" is not true any more. */
+  /** Routes one slice of a range delete. Once keys have been deleted, a failure must not report the outcome `none`. */
   async #routeSlice(deleted: number, target: CallTarget, options: CallOptions) {
     try {
       return await route(this.#context, target, options)
     } catch (error) {
-      // Routing rejects with a FlotillaError and nothing else, unless there is a bug.
+      // Routing rejects only with FlotillaError. Any other error is a bug.
       if (!(error instanceof FlotillaError) || deleted === 0 || error.outcome !== 'none') throw error
-      const message = `${error.message}; ${deleted} keys of the range were deleted before`
+      const message = `${error.message}; ${deleted} keys of the range were already deleted`
       throw new FlotillaError({ ...error, message, outcome: 'unknown', retryable: false })
     }
   }
 
-  /** What makes the request recognisable when it comes again. */
+  /** Creates the retry state of an idempotent request. */
   #repetition(idempotencyKey: string, asked: KvRepeatable): Repetition {
     return new Repetition(idempotencyKey, fingerprintOf(asked), this.#context.time)
   }
@@ -383,12 +384,12 @@ export class DataRouter implements Router {
         (reply, shard, store) => {
           try {
             const [result] = writeResults(reply)
-            assert(result !== undefined, 'a write was answered without a result')
+            assert(result !== undefined, 'the write reply has no result')
             if (result.kind === 'condition-failed' && repetition?.lost !== undefined)
               throw new FlotillaError(repetition.lost)
             resolve({ result, served: this.#served(call, reply, shard, store) })
           } catch (error) {
-            // A malformed-command answer is a FlotillaError; anything else is a bug, and both belong to the caller.
+            // Pass on both a FlotillaError for a malformed command and any unexpected exception.
             reject(error)
           }
         },
@@ -450,7 +451,7 @@ export class DataRouter implements Router {
   }
 }
 
-/** Of the operations at `positions` that write, how many in the whole request do so before them. */
+/** For each write at `positions`, its index among all writes of the request. */
 function writesBefore(operations: readonly KvOperation[], positions: readonly number[]): number[] {
   const wanted = new Set(positions)
   const before: number[] = []
@@ -463,7 +464,7 @@ function writesBefore(operations: readonly KvOperation[], positions: readonly nu
   return before
 }
 
-/** The same key on another request is a mistake of its sender, and no matter of single operations. */
+/** Reuse of an idempotency key fails the whole batch, not individual operations. */
 function refuseReused(answers: readonly BatchItemAnswer[]): void {
   const isReused = answers.some((answer) => !answer.ok && answer.error.code === 'IDEMPOTENCY_KEY_REUSED')
   if (!isReused) return

@@ -43,7 +43,7 @@ export type {
 
 export { tokenCoverage, tokenReaches, tokenRevision } from './watch/compare-tokens.ts'
 
-/** `anyStore` names a store to ask while nothing is known; `local` is the store in this process, if there is one. */
+/** `anyStore` supplies a store to contact before a map is known. `local` is the store in this process, if any. */
 export function createRouter(options: {
   readonly clock: Clock
   readonly random: Random
@@ -51,7 +51,7 @@ export function createRouter(options: {
   readonly local?: LocalStore
   readonly anyStore: () => string
   readonly close: () => Promise<void>
-  /** Absent: nothing is traced. */
+  /** Tracing is disabled if omitted. */
   readonly tracer?: Tracer
 }): Router & { readonly locks: LockSettler } {
   const view = new ClusterView()

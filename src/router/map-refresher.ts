@@ -9,7 +9,7 @@ import type { ClusterView } from './cluster-view.ts'
  * that a store that is down or out of date does not block the refresh.
  */
 const ATTEMPT_TIMEOUT_MS = 1_000
-/** A refresh that just ended serves those who ask right after it, too. */
+/** A refresh that completed within this time satisfies new callers. */
 const FRESH_MS = 20
 const RETRY_MS = 20
 
@@ -29,8 +29,8 @@ export class MapRefresher {
   }
 
   /**
-   * Calls `done` when an attempt has ended, successful or not, and after `patienceMs` at the latest: an attempt that others began may take longer than
-   * this caller has.
+   * Calls `done` when a fetch ends, successfully or not, or after `waitMs`. The fetch may be shared with callers that
+   * have longer deadlines.
    */
   refresh(patienceMs: number, done: () => void): void {
     if (!this.#view.isEmpty && this.#clock.nowMs() - this.#lastMs < FRESH_MS) {
@@ -72,7 +72,7 @@ export class MapRefresher {
     this.#waiting.add(run)
   }
 
-  /** Resolves once there is a map; rejects with a FlotillaError when none comes in time. */
+  /** Resolves once a map is known. Rejects with a FlotillaError on timeout. */
   whenKnown(timeoutMs: number = LIMITS.requestTimeoutMsDefault): Promise<void> {
     if (!this.#view.isEmpty) return Promise.resolve()
     return new Promise((resolve, reject) => {
@@ -95,16 +95,16 @@ export class MapRefresher {
   }
 }
 
-/** A store that has no map yet has just started; a client without one reaches no store at all. */
+/** A store without a map is still starting, whereas a client without one cannot reach any store. */
 function noMap(localId: StoreId | undefined): FlotillaError {
   const isClient = localId === undefined
   return new FlotillaError({
     code: isClient ? 'UNAVAILABLE' : 'NOT_READY',
-    message: isClient ? 'no store of the cluster answers' : `store ${localId} has no shard map yet`,
+    message: isClient ? 'no store of the cluster responded' : `store ${localId} has no shard map yet`,
     outcome: 'none',
     retryable: true,
     hint: isClient
-      ? 'are the stores running, on this NATS server and with this cluster id?'
+      ? 'check that the stores are running with this NATS server and cluster id'
       : 'the placement group must have a leader; see /readyz for the reasons',
   })
 }

@@ -5,7 +5,10 @@ import { deadlineOf, route, until } from './route.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { CallOptions } from './types.ts'
 
-/** Has every shard go on with revisions above this one. A shard that is split meanwhile gives each part what it was told, and one that was not told yet is told as what it has become. */
+/**
+ * Raises the revision counter of every shard to at least `revision`. It walks the key space, so concurrent splits are
+ * safe: a child either inherits the raised counter or is visited later.
+ */
 export async function raiseRevisions(context: RoutingContext, revision: number, options: CallOptions): Promise<void> {
   const deadlineMs = deadlineOf(context, options)
   await context.refresher.whenKnown(options.timeoutMs)
@@ -19,13 +22,13 @@ export async function raiseRevisions(context: RoutingContext, revision: number, 
           const command = encodeKvCommand({ kind: 'raise-revision', rangeEpoch: epoch.range, revision })
           return { kind: 'write', shard: id, rangeEpoch: epoch.range, command }
         },
-        // Raised twice is raised once.
+        // The command is idempotent, so it can be retried like a read.
         isRead: true,
         anyReplica: false,
       },
       until(context, options, deadlineMs),
     )
-    assert(reply.kind === 'write', `a command was answered with ${reply.kind}`)
+    assert(reply.kind === 'write', `unexpected reply ${reply.kind} to command`)
     from = shard.end
   }
 }

@@ -1,21 +1,21 @@
-/** Reads among writes that all happen at one moment, where only the writes are sent: the reads are done before, and put in their places afterwards. Pure. */
+/** Evaluates the gets of an atomic request at the router. They are read first, and merged with the write results. */
 import type { Key } from '../../shard-map/index.ts'
 import type { KvOperation, KvOperationResult } from '../machine/index.ts'
 import type { Found } from '../protocol/index.ts'
 
-/** Keys that are read before the same operations have written them. */
+/** The keys that the operations read before writing them. */
 export function unwrittenReads(operations: readonly KvOperation[]): readonly Key[] {
   const written = new Set<Key>()
   const read = new Set<Key>()
   for (const { kind, key } of operations) {
     if (kind === 'get' && !written.has(key)) read.add(key)
-    // Another lifetime leaves the value as it is.
+    // A touch does not change the value.
     else if (kind === 'put' || kind === 'delete') written.add(key)
   }
   return [...read]
 }
 
-/** What all operations did; `written` is that of the writes. Each read sees what stands before it, and `known` before that. */
+/** Returns the results of all operations. Each get sees the preceding writes, or else the value in `known`. */
 export function withReads(
   operations: readonly KvOperation[],
   written: readonly KvOperationResult[],

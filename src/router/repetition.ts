@@ -1,13 +1,14 @@
 /**
- * Requests that may be sent again although nobody knows what became of them, because they have an idempotency key: the shards remember what they did. `RoutedCall` repeats them.
+ * Retry state for idempotent writes, which `RoutedCall` may resend after an unknown outcome because shards deduplicate
+ * them.
  */
 import type { Clock } from '../base/index.ts'
 import type { KvOnce } from '../machine/index.ts'
 import type { ErrorValue } from '../protocol/index.ts'
 
 /**
- * The cluster's time as this router has heard it, for saying since when something is asked for. It may be a minute wrong: a shard that is told a time that is further off
- * says so, and tells his.
+ * The router's estimate of cluster time, used to date first attempts. An error of a minute is tolerated. A shard
+ * rejects a time outside its window and returns its own.
  */
 export class HeardTime {
   readonly #clock: Clock
@@ -17,7 +18,7 @@ export class HeardTime {
     this.#clock = clock
   }
 
-  /** 0 while nobody has said it: the first shard that is asked will. */
+  /** 0 until a shard has returned the time. */
   get nowMs(): number {
     if (this.#heard === undefined) return 0
     return Math.floor(this.#heard.clusterMs + this.#clock.nowMs() - this.#heard.atMs)
@@ -28,7 +29,7 @@ export class HeardTime {
   }
 }
 
-/** One such request, or what one shard gets of it, through all of its attempts. */
+/** The state of an idempotent request, or of one shard's share of it, across all attempts. */
 export class Repetition {
   readonly #key: string
   readonly #fingerprint: number
@@ -43,7 +44,7 @@ export class Repetition {
     this.#askedMs = time.nowMs
   }
 
-  /** For a part of the request, of which as much is open as of the whole. */
+  /** Creates the state for a share of the request, which inherits any unknown outcome. */
   part(): Repetition {
     const part = new Repetition(this.#key, this.#fingerprint, this.#time)
     part.#lost = this.#lost
@@ -51,22 +52,30 @@ export class Repetition {
     return part
   }
 
-  /** What the shard is told; `positions` as in `KvOnce`. All attempts that may have an effect say the same, so that one that comes far too late is known for it. */
+  /**
+   * Builds the envelope. All attempts that can take effect carry the same start time, so a very late one is rejected.
+   */
   once(positions: readonly number[] = []): KvOnce {
     return { key: this.#key, fingerprint: this.#fingerprint, askedMs: this.#askedMs, positions }
   }
 
-  /** How the first attempt ended that may have had an effect, or may still have one. From then on only what a shard has done or remembers is an answer, and no refusal. */
+  /**
+   * The error of the first attempt with an unknown outcome. Once it is set, only a successful or deduplicated result is
+   * conclusive, because that attempt can still be applied after a rejection.
+   */
   get lost(): ErrorValue | undefined {
     return this.#lost
   }
 
   lose(error: ErrorValue): void {
-    // No shard does anything for somebody who does not say since when he asks.
+    // An attempt without a start time cannot have had an effect.
     if (this.#askedMs !== 0) this.#lost ??= error
   }
 
-  /** A shard found the request too old, or ahead of its time. Whether it can begin anew: not where an attempt is open. */
+  /**
+   * Adopts the shard's time after a `late` result. Returns whether the request may restart with it, which is unsafe
+   * after an unknown outcome.
+   */
   corrected(clusterMs: number): boolean {
     this.#time.heard(clusterMs)
     if (this.#lost !== undefined) return false

@@ -1,4 +1,4 @@
-/** One request to one shard as a promise, and deadlines that several requests share. Used by the operations of the router that consist of more than one. */
+/** A promise wrapper for `RoutedCall`, and deadline helpers for operations that send several requests. */
 import type { Shard } from '../../shard-map/index.ts'
 import { extended, LIMITS } from '../base/index.ts'
 import type { Reply } from '../protocol/index.ts'
@@ -6,7 +6,10 @@ import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { CallOptions } from './types.ts'
 
-/** Node keeps a list for each length of timer, and wakes up for it even when its timers were cancelled. So all waits begin with the same length. */
+/**
+ * Node keeps one timer list per duration and wakes up for it even if its timers were cancelled. Starting all waits with
+ * the same duration keeps them in one list.
+ */
 const FIRST_WAIT_MS = 1_000
 
 /** Rejects with a FlotillaError. */
@@ -24,18 +27,18 @@ export function deadlineOf({ clock }: Pick<RoutingContext, 'clock'>, options: Ca
   return clock.nowMs() + (options.timeoutMs ?? LIMITS.requestTimeoutMsDefault)
 }
 
-/** The options for what is still to be done by then. */
+/** Returns the options with the timeout reduced to the time left until the deadline. */
 export function until<Options extends CallOptions>(
   { clock }: Pick<RoutingContext, 'clock'>,
   options: Options,
   deadlineMs: number,
 ): Options {
   const timeoutMs = Math.max(1, deadlineMs - clock.nowMs())
-  // A copy that gains no field is the cheaper one.
+  // A spread is the cheaper copy if it adds no property.
   return options.timeoutMs === undefined ? extended(options, { timeoutMs }) : { ...options, timeoutMs }
 }
 
-/** Undefined when `work` has no result by then. It goes on all the same. */
+/** Resolves to undefined if `work` misses the deadline. The work is not cancelled. */
 export function unlessLate<Result>(
   { clock }: Pick<RoutingContext, 'clock'>,
   work: Promise<Result>,

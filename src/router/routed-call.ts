@@ -17,30 +17,31 @@ import { requestTraced } from './traced-request.ts'
 import type { CallAccount, CallOptions, Detour } from './types.ts'
 
 /**
- * One request until it is answered: finds the leader in the cached shard map, sends the request, updates the map when the store refuses, and retries until the
- * deadline. It retries only when the previous attempt certainly had no effect, when the request is a read, or when the shard would recognise it (`Repetition`).
+ * The retry loop of one request. It finds the leader in the cached map, sends the request, updates the cache from
+ * rejections, and retries until the deadline. It retries only reads, idempotent writes, and writes whose previous
+ * attempt certainly had no effect.
  */
 
-/** Waiting for an election longer than this is not worth it: the caller learns that the shard has no leader. */
+/** The longest wait for an election before the call fails with NO_LEADER. */
 const LEADERLESS_PATIENCE_MS = 5_000
 const BACKOFF_MS_MIN = 10
 const BACKOFF_MS_MAX = 200
-/** What may be asked twice is asked again after so long without an answer. */
+/** The initial timeout per attempt, for requests that are safe to resend. */
 const ATTEMPT_MS = 2_000
-/** Of those in vain, the latest are remembered. */
+/** The number of failed attempts kept for the slow-request log. */
 const DETOURS_MAX = 8
 const NONE: readonly Detour[] = []
 
 export interface CallTarget {
-  /** The shard as the view has it now, undefined while no map is known. */
+  /** The target shard in the current view, or undefined if no map is known. */
   shard(): Shard | undefined
-  /** The request, or why there can be none for this shard: then the call fails with that. */
+  /** Builds the request for this shard, or returns an error that fails the call. */
   request(shard: Shard): Request | FlotillaError
-  /** Whether repeating it can do no harm even if it was served before. */
+  /** Whether the request is safe to resend after a lost reply. */
   readonly isRead: boolean
-  /** Any replica will do. */
+  /** Whether any replica may serve the request. */
   readonly anyReplica: boolean
-  /** Of a write that may be sent again although it may have happened. */
+  /** Set for an idempotent write. */
   readonly repetition?: Repetition | undefined
 }
 
@@ -53,12 +54,12 @@ export class RoutedCall implements CallAccount {
   readonly #signal: CancelSignal | undefined
   readonly #trace: TraceContext | undefined
   readonly startedMs: number
-  /** Where calls that any replica may answer begin, so that they are spread over all of them. */
+  /** The rotation offset, which spreads stale reads over all replicas. */
   readonly #turn: number
   #attempts = 0
   #leaderlessSinceMs: number | undefined
   #lastError: ErrorValue | undefined
-  /** The leader that the last answer named. */
+  /** The leader hint from the last rejection. */
   #cure: StoreId | undefined
   #over = false
   #sentMs = 0
@@ -89,7 +90,7 @@ export class RoutedCall implements CallAccount {
     options.witness?.sent(this)
   }
 
-  /** When the attempt that was answered left this router, on its clock. */
+  /** The router time at which the last attempt was sent. */
   get sentMs(): number {
     return this.#sentMs
   }
@@ -105,7 +106,7 @@ export class RoutedCall implements CallAccount {
 
   readonly #abort = (): void => {
     const outcome = this.#target.isRead || this.#attempts === 0 ? 'none' : 'unknown'
-    this.#fail({ code: 'ABORTED', message: 'the caller gave the request up', outcome, retryable: outcome === 'none' })
+    this.#fail({ code: 'ABORTED', message: 'the request was aborted', outcome, retryable: outcome === 'none' })
   }
 
   #attempt(): void {
@@ -155,7 +156,7 @@ export class RoutedCall implements CallAccount {
     const cure = this.#cure
     this.#cure = undefined
     if (cure !== undefined && !channel.isAbsent(cure)) return cure
-    // Who goes first only the leader can say.
+    // Only the leader has the hot-key wait queue.
     const isForLeader = request.kind === 'get' && request.precedence !== undefined
     const isFirstRead = this.#attempts === 0 && isLinearizableRead(request) && !isForLeader
     const local = isFirstRead ? channel.whomToRead(shard.id) : channel.whomToAsk(shard.id)
@@ -178,7 +179,7 @@ export class RoutedCall implements CallAccount {
     }
     if (reply.kind !== 'error') {
       if (reply.kind === 'write' && reply.result.kind === 'stale-epoch') {
-        // The shard changed between routing and applying; nothing happened. The store knows the new map before we do.
+        // The range changed between routing and applying, so the command had no effect. Fetch the new map.
         this.#refresh()
         return
       }
@@ -193,7 +194,7 @@ export class RoutedCall implements CallAccount {
         this.#done(reply, shard, store)
         return
       }
-      // Where a follower in this process has answered, it knows who leads.
+      // After a local follower read, take the leader from that replica.
       const { channel } = this.#context
       const leader = store === channel.localId ? (channel.whomToAsk(shard.id) ?? store) : store
       view.learnLeader(shard.id, leader)
@@ -212,28 +213,28 @@ export class RoutedCall implements CallAccount {
   #unanswered(failure: RequestFailure, shard: Shard, store: StoreId): void {
     const { view } = this.#context
     if (failure === 'closed') {
-      // A write that was under way when this side closed may have reached its store; nobody will hear.
+      // A write in flight may have reached its store, and the reply will never be received.
       const outcome = this.#target.isRead ? 'none' : 'unknown'
       this.#fail({ code: 'CLOSED', message: 'the client is closed', outcome, retryable: false })
       return
     }
     if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
     if (failure === 'no-answer' && !this.#target.isRead) {
-      // Where none of those that are believed to have the shard lives any more, nobody else would say that others have it by now.
+      // If all cached replicas are dead, no rejection will reveal their replacements, so refresh the map.
       this.#context.refresher.refresh(0, () => {})
       this.#lost({
         code: 'TIMEOUT',
-        message: `store ${store} was sent the write and did not answer; it may have been applied`,
+        message: `store ${store} did not respond to the write; it may have been applied`,
         outcome: 'unknown',
         retryable: false,
         shard: shard.id,
-        hint: 'read the key to learn whether it was',
+        hint: 'read the key to check whether the write was applied',
       })
       return
     }
     this.#lastError = {
       code: 'NO_LEADER',
-      message: `store ${store} does not answer`,
+      message: `store ${store} did not respond`,
       outcome: 'none',
       retryable: true,
       shard: shard.id,
@@ -242,7 +243,7 @@ export class RoutedCall implements CallAccount {
     this.#retry()
   }
 
-  /** The write may have happened. A call that may be repeated is, until its outcome is known. */
+  /** Handles an unknown outcome. An idempotent write is retried; any other fails. */
   #lost(error: ErrorValue): void {
     const { repetition } = this.#target
     if (repetition === undefined) {
@@ -250,19 +251,19 @@ export class RoutedCall implements CallAccount {
       return
     }
     repetition.lose(error)
-    // A shard that has become slow would answer each attempt too late, and have the more to do the more there are.
+    // Double the attempt timeout, or a slow shard would miss every attempt while the retries add to its load.
     if (this.#context.clock.nowMs() - this.#sentMs >= this.#attemptMs) this.#attemptMs *= 2
     this.#later()
   }
 
-  /** The shard could not tell whether the write had happened before, by what it was told of when it began. That was this router's mistake, or the write has been on its way for minutes. */
+  /** Handles a `late` result: either the router's time estimate was wrong, or the write was delayed for minutes. */
   #tooLate(clusterMs: number, shard: Shard): void {
     if (this.#target.repetition?.corrected(clusterMs) === true) {
       if (this.#attempts < 3) this.#attempt()
       else this.#later()
       return
     }
-    const message = `shard ${shard.id} does not remember as long as this write was on its way`
+    const message = `the write is too old for shard ${shard.id} to deduplicate it`
     this.#fail({ code: 'TIMEOUT', message, outcome: 'none', retryable: false, shard: shard.id })
   }
 
@@ -281,7 +282,7 @@ export class RoutedCall implements CallAccount {
           view.learnLeader(shard.id, known)
           this.#cure = known
           this.#leaderlessSinceMs = undefined
-          // Two stores may point at each other for a moment after an election; do not spin on that.
+          // After an election two stores can briefly redirect to each other, so limit the immediate retries.
           if (this.#attempts < 3) this.#attempt()
           else this.#later()
           return
@@ -298,7 +299,7 @@ export class RoutedCall implements CallAccount {
         return
       case 'SHARD_NOT_FOUND':
         if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
-        // A store that saw the shard being merged knows the one that has its keys now.
+        // A store that applied a merge returns the shard that now owns the keys.
         view.learnShards(error.shards ?? [])
         this.#goOn(shard)
         return
@@ -310,7 +311,8 @@ export class RoutedCall implements CallAccount {
         }
         if (error.lock !== undefined) this.#context.meet(error.lock)
         if (error.leader !== undefined) {
-          // It leads and will serve again, or say who does. Guessing could put a write on its way to a dead store.
+          // Stay with this leader, which will recover or redirect. Another store may be dead, causing an unknown
+          // outcome.
           view.learnLeader(shard.id, error.leader)
           this.#leaderlessSinceMs = undefined
           this.#later()
@@ -321,7 +323,7 @@ export class RoutedCall implements CallAccount {
         this.#retry()
         return
       case 'TIMEOUT':
-        // The store counts the time of one attempt, and that may be over where this call has more: a disk that stands still for some seconds holds writes back.
+        // Only this attempt timed out at the store, for example during a disk stall. The call may have time left.
         if (error.outcome === 'none' || this.#target.isRead) this.#later()
         else this.#fail(error)
         return
@@ -339,14 +341,14 @@ export class RoutedCall implements CallAccount {
     this.#later()
   }
 
-  /** What was asked of `tried` was in vain; the refusal may have told who has the keys now, and otherwise the map must. */
+  /** Retries after a range change, refreshing the map unless the rejection has already updated the view. */
   #goOn(tried: Shard): void {
     const now = this.#target.shard()
     if (now !== undefined && (now.id !== tried.id || now.epoch.range !== tried.epoch.range)) this.#later()
     else this.#refresh()
   }
 
-  /** Goes on with the map that the next refresh brings, or without it when there is no time to wait for it. */
+  /** Retries after the next map refresh, or without it if the deadline is near. */
   #refresh(): void {
     const { clock, refresher } = this.#context
     refresher.refresh(this.#deadlineMs - clock.nowMs(), () => this.#later())
@@ -368,17 +370,17 @@ export class RoutedCall implements CallAccount {
       this.#giveUp()
       return
     }
-    // What only a router can cure means nothing to the caller.
+    // Do not expose internal routing errors to the caller.
     const isCurable = error?.code === 'STALE_EPOCH' || error?.code === 'SHARD_NOT_FOUND'
     this.#fail(
       error !== undefined && !isCurable
         ? error
         : {
             code: 'TIMEOUT',
-            message: 'no store answered in time',
+            message: 'no store responded in time',
             outcome: 'none',
             retryable: true,
-            hint: 'see whether the stores and their NATS servers are up: `flotilla status`',
+            hint: 'check that the stores and their NATS servers are running: `flotilla status`',
           },
     )
   }
@@ -390,18 +392,19 @@ export class RoutedCall implements CallAccount {
       code: 'NO_LEADER',
       message:
         shard === undefined
-          ? 'no leader answered'
-          : `${name} has no leader: ${this.#lastError?.message ?? 'no store answered'}`,
+          ? 'no leader responded'
+          : `${name} has no leader: ${this.#lastError?.message ?? 'no store responded'}`,
       outcome: 'none',
       retryable: true,
       ...(shard === undefined ? {} : { shard }),
-      hint: 'most of its replicas must be running; `flotilla status` lists what is missing',
+      hint: 'a majority of its replicas must be running; `flotilla status` lists the missing stores',
     })
   }
 
   #fail(error: ErrorValue | FlotillaError): void {
     if (this.#over) return
-    // An earlier attempt may still be on its way, whatever became of this one. Parts that have to be cut anew go on with that.
+    // An earlier attempt may still be applied, so its unknown outcome takes precedence. STALE_EPOCH passes through,
+    // because the caller partitions the request again and keeps that state.
     const lost = error.outcome === 'none' && error.code !== 'STALE_EPOCH' ? this.#target.repetition?.lost : undefined
     if (lost !== undefined && error.retryable && this.#deadlineMs - this.#context.clock.nowMs() > BACKOFF_MS_MAX) {
       this.#later()

@@ -1,4 +1,4 @@
-/** What every call of one router shares. */
+/** The state shared by all calls of one router. */
 import type { Clock, Random, Tracer } from '../base/index.ts'
 import type { LockConflict } from '../machine/index.ts'
 import type { Channel } from './channel.ts'
@@ -18,6 +18,6 @@ export interface RoutingContext {
   readonly time: HeardTime
   readonly random: Random
   readonly contended: ContendedKeys
-  /** A transaction of somebody else holds what a request is about: sees to it that this has an end. */
+  /** Starts resolving a lock that blocks a request. */
   readonly meet: (lock: LockConflict) => void
 }

@@ -8,8 +8,8 @@ import type { RoutingContext } from './routing-context.ts'
 import type { CallOptions } from './types.ts'
 
 /**
- * Cuts a list of items along the shard map, sends one request per shard, and puts the results back into the order of the items. When the
- * map changes on the way, the parts that were refused are cut again by the new map. Items of one shard keep their order.
+ * Scatter-gather: partitions items by shard, sends one request per shard, and returns the results in item order. A part
+ * that is rejected after a range change is partitioned again. Items within a shard keep their order.
  */
 export interface Scatter<Item, Result> {
   readonly items: readonly Item[]
@@ -17,18 +17,18 @@ export interface Scatter<Item, Result> {
   readonly isRead: boolean
   readonly anyReplica: boolean
   readonly options: CallOptions
-  /** Of writes that may be sent again although they may have happened. */
+  /** Set for an idempotent write. */
   readonly repetition?: Repetition | undefined
   request(shard: Shard, part: readonly Item[], which: Part): Request
   /** One result per item of the part. */
   results(reply: Reply, which: Part): readonly Result[]
-  /** What stands for each item of a part that failed; may throw to fail the whole. */
+  /** The result for each item of a failed part. May throw to fail the whole call. */
   failed(error: ErrorValue): Result
 }
 
-/** What is sent to one shard. */
+/** The items for one shard. */
 export interface Part {
-  /** Of its items, ascending. */
+  /** Item indexes in ascending order. */
   readonly positions: readonly number[]
   readonly repetition: Repetition | undefined
 }
@@ -42,16 +42,16 @@ export function scatter<Item, Result>(context: RoutingContext, work: Scatter<Ite
   return context.refresher.whenKnown(work.options.timeoutMs).then(() => sendParts(job, cut(job, whole)))
 }
 
-/** One call of `scatter`. */
+/** The state of one `scatter` call. */
 interface Job<Item, Result> {
   readonly context: RoutingContext
   readonly work: Scatter<Item, Result>
-  /** All parts share it, however often they are cut anew and however long the map took to come. */
+  /** Shared by all parts, including time spent on map refreshes and repartitioning. */
   readonly deadlineMs: number
   readonly results: Result[]
 }
 
-/** Cuts the items by the map as it is now. */
+/** Partitions the items by the current map. */
 function cut<Item, Result>(job: Job<Item, Result>, { positions, repetition }: Part): readonly Part[] {
   if (isInOneShard(job, positions)) return [{ positions, repetition: repetition?.part() }]
   const { context, work } = job
@@ -76,7 +76,7 @@ function isInOneShard<Item, Result>({ context, work }: Job<Item, Result>, positi
   return shard !== undefined
 }
 
-/** Resolves with the job's results when these parts have theirs. Only typed errors stand for a failed part; bugs go up. */
+/** Resolves when these parts are complete. A FlotillaError fails only its part; other exceptions propagate. */
 function sendParts<Item, Result>(
   job: Job<Item, Result>,
   parts: readonly Part[],
@@ -103,7 +103,7 @@ function sendParts<Item, Result>(
   })
 }
 
-/** Puts the part's results in their places; or sends its items again, and returns when that is done. */
+/** Stores a part's results, or resends its items and returns a promise for that. */
 function take<Item, Result>(
   job: Job<Item, Result>,
   part: Part,
@@ -123,14 +123,14 @@ function take<Item, Result>(
   return undefined
 }
 
-/** Nobody knew how large the values are. One after the other, so that the halves are not in memory twice. */
+/** Halves a part whose reply was too large. The halves run in sequence to limit memory use. */
 async function sendHalves<Item, Result>(job: Job<Item, Result>, { positions, repetition }: Part): Promise<void> {
   const middle = Math.ceil(positions.length / 2)
   await sendParts(job, [{ positions: positions.slice(0, middle), repetition }])
   await sendParts(job, [{ positions: positions.slice(middle), repetition }])
 }
 
-/** The shard of a part's first item, as long as that has all of them. */
+/** Routes a part to the shard of its first item, provided that this shard still has all items. */
 class PartTarget<Item, Result> implements CallTarget {
   readonly isRead: boolean
   readonly anyReplica: boolean
@@ -169,13 +169,13 @@ function resultsOf<Item, Result>(
   try {
     return work.results(reply, part)
   } catch (error) {
-    // A store that did not understand the part says so in its answer; all else is a bug.
+    // A store's rejection of a malformed command is a FlotillaError. Anything else is a bug.
     if (error instanceof FlotillaError) return error
     throw error
   }
 }
 
-/** The map has changed since the items were put together; nothing was sent. */
+/** The error for a part that no longer fits in one shard. It was not sent. */
 function cutDifferently(shard: Shard): FlotillaError {
   return new FlotillaError({
     code: 'STALE_EPOCH',

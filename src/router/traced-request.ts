@@ -1,4 +1,4 @@
-/** One attempt of a call that is traced: the request takes the span along, and the span `route` says how it ended. */
+/** Traces one attempt of a call: propagates the context in the request and records the result in a `route` span. */
 import type { StoreId } from '../../shard-map/index.ts'
 import type { TraceContext } from '../base/index.ts'
 import { type Reply, type Request, withTrace } from '../protocol/index.ts'
@@ -10,7 +10,7 @@ interface TracedRequest {
   readonly request: Request
   readonly timeoutMs: number
   readonly trace: TraceContext
-  /** From 1. */
+  /** Starts at 1. */
   readonly attempt: number
 }
 

@@ -1,6 +1,7 @@
 /**
- * If, then, else in one step. Where the conditions are such that a shard can judge them, the first branch is sent at once, and they go with it. Otherwise what the conditions name is read here, one branch is
- * chosen, and it is done if all of that is still so; when it is not, everything begins anew.
+ * Conditional transactions, as in etcd's Txn. If shards can evaluate the conditions, the `then` branch is committed
+ * directly with them as its read set. Otherwise the router reads the keys, chooses a branch, and commits it
+ * optimistically, starting again after a conflict.
  */
 import type { Key } from '../../shard-map/index.ts'
 import { compareBytes, extended, LIMITS } from '../base/index.ts'
@@ -23,7 +24,7 @@ import { conflict } from './write-shapes.ts'
 
 type Reader = Pick<Router, 'getMany' | 'scan' | 'commit'>
 
-/** Each time somebody else has written something in between, so that the cluster as a whole gets on. */
+/** Each retry is caused by another successful write, so the cluster as a whole makes progress. */
 const ATTEMPTS_MAX = 10
 const PAUSE_MS_MAX = 100
 
@@ -55,7 +56,7 @@ export async function runTxn(
   }
 }
 
-/** The first branch with its conditions as one commit; undefined where a shard could not judge them, or is asked for values. */
+/** The `then` branch as one commit. Undefined if it has gets, or conditions that a shard cannot evaluate. */
 function directCommit({ conditions, whenTrue }: TxnRequest): CommitRequest | undefined {
   const checks: KvCheck[] = []
   const ranges: KvRangeCheck[] = []
@@ -65,12 +66,12 @@ function directCommit({ conditions, whenTrue }: TxnRequest): CommitRequest | und
     else return undefined
   }
   const operations = whenTrue.filter(isWrite)
-  // What can be judged by one read needs no commit.
+  // A single linearizable read needs no commit.
   const isRead = operations.length === 0 && ranges.length === 0 && checks.length <= 1
   return isRead || operations.length < whenTrue.length ? undefined : { checks, ranges, operations }
 }
 
-/** Rejects with a conflict when somebody was in the way, so that nobody knows whether the conditions hold. */
+/** Rejects with a conflict if locks prevented the conditions from being evaluated. */
 function commitDirectly(router: Reader, request: CommitRequest, options: WriteCallOptions): Promise<TxnAnswer> {
   return router.commit(request, options).then(asSucceeded, asFailed)
 }
@@ -84,7 +85,7 @@ function asFailed(error: unknown): TxnAnswer {
   throw error
 }
 
-/** One attempt: what it has read, and what its commit relies on. */
+/** One optimistic attempt, with its cached reads and read set. */
 class Decision {
   readonly #router: Reader
   readonly #options: CallOptions
@@ -101,7 +102,7 @@ class Decision {
     await this.#read(conditions.flatMap((condition) => (condition.kind === 'range' ? [] : [condition.key])))
     const broken = await this.#firstBroken(conditions)
     const succeeded = broken === undefined
-    // One condition that does not hold is reason enough, whatever becomes of the others.
+    // The `else` branch depends only on the one condition that failed.
     if (!succeeded) this.#checks.set(broken.key, broken)
     else {
       for (const condition of conditions) {
@@ -125,7 +126,7 @@ class Decision {
 
   #rely(key: Key): void {
     const now = this.#now(key)
-    // Found in a range, and read again since.
+    // The key was seen in a range scan and has changed since.
     if ((this.#checks.get(key) ?? now).revision !== now.revision) throw conflict()
     this.#checks.set(key, now)
   }
@@ -134,7 +135,7 @@ class Decision {
     return { key, revision: this.#known.get(key)?.revision ?? 0 }
   }
 
-  /** A key as it is now, by which one of the conditions does not hold; undefined when all do. */
+  /** Returns the current revision of a key that fails a condition, or undefined if all conditions hold. */
   async #firstBroken(conditions: readonly TxnCondition[]): Promise<KvCheck | undefined> {
     for (const condition of conditions) {
       const isRange = condition.kind === 'range'
@@ -152,7 +153,7 @@ class Decision {
     return found !== undefined && compareBytes(found.value, condition.value) === 0
   }
 
-  /** As much of a range as tells whether it holds more than is expected. */
+  /** Scans just enough of a range to detect an unexpected key. */
   async #look({ start, end, found }: KvRangeCheck): Promise<readonly KvCheck[]> {
     const keys: KvCheck[] = []
     let next: Key | undefined = start
@@ -168,7 +169,7 @@ class Decision {
 
   async #commit(operations: readonly KvOperation[]): Promise<KvOperationResult[]> {
     const writes = operations.filter(isWrite)
-    // One key alone was read at one moment anyway.
+    // A read of one key is atomic and needs no validation.
     const isProven = writes.length === 0 && this.#checks.size <= 1 && this.#ranges.length === 0
     const request = { checks: [...this.#checks.values()], ranges: this.#ranges, operations: writes }
     const written = isProven ? [] : await this.#send(request, operations)
@@ -180,7 +181,7 @@ class Decision {
       return (await this.#router.commit(request, this.#options)).results
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code !== 'PRECONDITION_FAILED') throw error
-      // Its caller counts reads, too.
+      // Translate the index, because the caller's operations include gets.
       const failed = request.operations[error.index ?? -1]
       const index = failed === undefined ? -1 : operations.indexOf(failed)
       throw index < 0 ? error : new FlotillaError({ ...error, message: error.message, index })
@@ -192,7 +193,7 @@ function isWrite(operation: KvOperation): operation is KvWrite {
   return operation.kind !== 'get'
 }
 
-/** The first key in which a range differs from what is expected of it, as it is now. Both are ascending. */
+/** The current state of the first key at which two sorted lists differ. */
 function differenceOf(expected: readonly KvCheck[], now: readonly KvCheck[]): KvCheck | undefined {
   for (let i = 0; i < Math.max(expected.length, now.length); i++) {
     const [was, is] = [expected[i], now[i]]
@@ -211,9 +212,9 @@ function isConflict(error: unknown): error is FlotillaError {
 function unrepeatable(): FlotillaError {
   return new FlotillaError({
     code: 'INVALID_ARGUMENT',
-    message: 'an idempotency key needs conditions on revisions alone, no reads, and no `else`',
+    message: 'with an idempotency key, a txn must have only revision or range conditions, no gets, and no `else`',
     outcome: 'none',
     retryable: false,
-    hint: 'write a key that says it was done, with the condition that it does not exist',
+    hint: 'instead, write a marker key on the condition that it does not exist',
   })
 }

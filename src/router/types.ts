@@ -16,41 +16,41 @@ import type {
 import type { RecoveryRequest, RecoveryView } from './recovery/recovery-view.ts'
 
 /**
- * The interface of the router: requests by key that go to the leader of the key's shard, are retried where that is safe, and end at
- * their deadline. Every promise rejects with a FlotillaError and nothing else.
+ * The router's interface. Requests go to the leader of their key's shard, are retried where that is safe, and end at
+ * their deadline. All promises reject with FlotillaError.
  */
 export interface CallOptions {
   /** Milliseconds until the call fails with TIMEOUT; LIMITS.requestTimeoutMsDefault when absent. */
   readonly timeoutMs?: number
   readonly signal?: CancelSignal
-  /** The span that asks; undefined for what is not traced. */
+  /** The parent span, if the call is traced. */
   readonly trace?: TraceContext | undefined
-  /** Learns which requests to shards are made for the call. */
+  /** Observes the shard requests made for this call. */
   readonly witness?: CallWitness | undefined
 }
 
-/** For who wants to know, when all is over, where the time went. A call that nobody asks about costs a reference. */
+/** Collects shard requests for the slow-request log. It only keeps references, so fast requests cost little. */
 export interface CallWitness {
   sent(call: CallAccount): void
 }
 
-/** One request to one shard, as it is now. */
+/** A live view of one shard request. */
 export interface CallAccount {
   /** On the router's clock. */
   readonly startedMs: number
-  /** When the last attempt left; 0 before the first. */
+  /** The time at which the last attempt was sent, or 0. */
   readonly sentMs: number
-  /** Where the last attempt went. */
+  /** The target of the last attempt. */
   readonly shard: ShardId | undefined
   readonly store: StoreId | undefined
   readonly isRead: boolean
-  /** As its answer said; undefined while there is none, and where it failed. */
+  /** The timing from a successful reply. */
   readonly timing: RequestTiming | undefined
-  /** The last attempts that did not bring an answer, oldest first. */
+  /** The most recent failed attempts, oldest first. */
   readonly detours: readonly Detour[]
 }
 
-/** An attempt that ended with a code, or without an answer (`no-answer` and the like). */
+/** A failed attempt, with its error code or a transport failure such as `no-answer`. */
 export interface Detour {
   readonly store: StoreId
   readonly reason: string
@@ -59,18 +59,19 @@ export interface Detour {
 
 export interface WriteCallOptions extends CallOptions {
   /**
-   * 1 to LIMITS.idempotencyKeyCharsMax printable ASCII characters. A write with the same key as an earlier one happens once and is answered like the first time, for ten minutes at least; one whose outcome
-   * is unknown is then repeated here, until the deadline. The same key on another request rejects with IDEMPOTENCY_KEY_REUSED.
+   * 1 to `LIMITS.idempotencyKeyCharsMax` printable ASCII characters. For at least ten minutes, a write with the same
+   * key is applied once and returns the original result. The router retries unknown outcomes until the deadline. Using
+   * the key for a different request rejects with IDEMPOTENCY_KEY_REUSED.
    */
   readonly idempotencyKey?: string | undefined
   /**
-   * False: a transaction over several shards is answered as soon as it is decided, one round earlier, and its writes in other shards than the first key's may have revision 0.
-   * Whoever wants those keys meanwhile waits for their locks, as always. For `commit` and `txn`.
+   * If false, a cross-shard `commit` or `txn` returns at its commit point, one round earlier, and writes outside the
+   * primary shard may report revision 0. Later requests for those keys wait for the locks as usual.
    */
   readonly revisions?: boolean | undefined
 }
 
-/** Where an answer came from, for response headers and curious people. */
+/** The origin of a result, for response headers and diagnostics. */
 export interface Served {
   readonly shard: ShardId
   readonly epoch: Epoch
@@ -84,14 +85,14 @@ export interface GetAnswer {
   readonly found: Found | undefined
   readonly served: Served
   /**
-   * How old the answer may be at most; 0 for linearizable reads, Number.MAX_SAFE_INTEGER where the replica that answered cannot know, because it
-   * has reached no leader since it started.
+   * An upper bound on the age of the result: 0 for linearizable reads, and `Number.MAX_SAFE_INTEGER` if the replica
+   * cannot bound it, for example before it has reached a leader.
    */
   readonly stalenessMs: number
 }
 
 export interface WriteAnswer {
-  /** A failed condition is a result here, not an exception, because it is an ordinary answer with a revision. */
+  /** A failed condition is returned as a result, with the current revision, instead of being thrown. */
   readonly result: KvOperationResult
   readonly served: Served
 }
@@ -100,7 +101,7 @@ export type BatchItemAnswer =
   | { readonly ok: true; readonly result: KvOperationResult }
   | { readonly ok: false; readonly error: ErrorValue }
 
-/** What was read and must still be so, and what is written then: all of it at one moment. */
+/** A read set to validate and writes to apply atomically. */
 export type CommitRequest = KvTransaction
 
 export interface CommitAnswer {
@@ -115,7 +116,7 @@ export type TxnCondition =
   | { readonly kind: 'value'; readonly key: Key; readonly value: Uint8Array }
   | ({ readonly kind: 'range' } & KvRangeCheck)
 
-/** Does the one thing if all conditions hold, and the other if not. */
+/** Runs `whenTrue` if all conditions hold, and the other branch otherwise. */
 export interface TxnRequest {
   readonly conditions: readonly TxnCondition[]
   readonly whenTrue: readonly KvOperation[]
@@ -125,7 +126,7 @@ export interface TxnRequest {
 export interface TxnAnswer {
   /** Whether the conditions held. */
   readonly succeeded: boolean
-  /** Of the operations that this led to, in their order. */
+  /** The results of the chosen branch, in order. */
   readonly results: readonly KvOperationResult[]
 }
 
@@ -149,33 +150,34 @@ export interface ScanAnswer {
 /** Cluster-wide views for status pages, tables and debugging. */
 export interface AdminRouter {
   /**
-   * Of now, also for callers that heard elsewhere that an operator has finished; while nobody acts as the placement driver, what was heard last. `isHeardEnough`:
-   * the driver is not asked.
+   * Reads the map linearizably, or returns the cached map while there is no placement driver. With `isHeardEnough`, the
+   * driver is not contacted.
    */
   map(options?: CallOptions & { readonly isHeardEnough?: boolean }): Promise<ShardMap>
   placementStatus(options?: CallOptions): Promise<PlacementStatus>
-  /** Live descriptions of the given shards from their leaders; a shard whose leader does not answer is described from the map, with no leader. */
+  /** Describes shards through their leaders. If a leader does not respond, the description comes from the map. */
   describeShards(shards: readonly Shard[], options?: CallOptions): Promise<ShardDescription[]>
   describeStore(store: StoreId, options?: CallOptions): Promise<StoreDescription>
   describeReplica(store: StoreId, shard: ShardId, options?: CallOptions): Promise<unknown>
-  /** Asks a store what it remembers; `query` and the answer are JSON. Rejects with INVALID_ARGUMENT where it cannot tell, as stores of older releases do. */
+  /** Sends a JSON diagnostics query. Rejects with INVALID_ARGUMENT if the store does not support it. */
   recall(store: StoreId, what: Recalled, query: unknown, options?: CallOptions): Promise<unknown>
-  /** Asks the placement driver for what people may ask of it; resolves with the document that they are shown. */
+  /** Sends an admin request to the placement driver and resolves with its response body. */
   operate(request: OperateRequest, options?: CallOptions): Promise<unknown>
-  /** Resolves when `store` leads. */
+  /** Resolves once `store` is the leader. */
   transferLeader(shard: ShardId, store: StoreId, options?: CallOptions): Promise<void>
-  /** What is left of each shard where stores do not answer, as all that do have it. Needs neither a shard map nor a placement driver. */
+  /** Builds a recovery plan from the reachable stores. Needs neither a shard map nor a placement driver. */
   surveyLosses(lost: readonly StoreId[]): Promise<RecoveryView>
   /**
-   * Begins shards anew whose majority was lost with the stores that the request names. Answers how things are when all serve, or when the time is over: then it has to be asked again.
+   * Recovers the shards that lost their quorum with the given stores. Returns the state when all of them serve or the
+   * timeout expires; in that case it must be called again.
    */
   recover(request: RecoveryRequest, options?: CallOptions): Promise<RecoveryView>
 }
 
-/** What a router counts. */
+/** The router's counters. */
 export interface RouterStats {
   calls: number
-  /** Retries among them. */
+  /** Includes retries. */
   attempts: number
   failures: number
 }
@@ -183,11 +185,11 @@ export interface RouterStats {
 export interface WatchRequest {
   readonly start: Key
   readonly end: Key | undefined
-  /** The token of an earlier event of a watch of the same keys: this one goes on behind it. */
+  /** The resume token of an earlier event for the same range. The watch continues after that event. */
   readonly from: string | undefined
-  /** What is there is told first; where the past is gone, all of it again. */
+  /** Send the existing keys first, and again if the required history is compacted. */
   readonly initial: boolean
-  /** Changes bring what was there before. */
+  /** Include previous values in change events. */
   readonly previous: boolean
 }
 
@@ -198,34 +200,36 @@ export interface WatchEvent {
   readonly revision?: number
   readonly previous?: Uint8Array
   readonly expired?: true
-  /** A watch that begins from it goes on behind this event. */
+  /** The resume token for continuing after this event. */
   readonly token: string
 }
 
-/** For each key of its range every change after its start, in order, once, until it ends. */
+/** Delivers every change to each key in its range exactly once and in order. */
 export interface Watch {
-  /** What has happened since the last call, or happens next; undefined once it is closed. Rejects with a FlotillaError when the watch cannot go on. One call at a time. */
+  /** Waits for the next events. Resolves to undefined once closed, and rejects on failure. Calls must not overlap. */
   next(): Promise<readonly WatchEvent[] | undefined>
-  /** The same without waiting: empty when nothing has happened. Throws where `next` rejects. */
+  /** Like `next`, but returns an empty array instead of waiting, and throws instead of rejecting. */
   poll(): readonly WatchEvent[] | undefined
-  /** Calls `listener` in a turn of its own whenever there is something to poll, in place of `next`: thousands of quiet watches then keep no promise each. */
+  /**
+   * Calls `listener` asynchronously whenever `poll` has a result. Unlike `next`, this keeps no promise per idle watch.
+   */
   listen(listener: () => void): void
   close(): void
 }
 
 export type SnapshotScan = Omit<ScanRequest, 'consistency' | 'withLifetimes'>
 
-/** A range of keys as it was at one moment, across shards. Lifetimes in its answers are what was left at that moment. */
+/** A point-in-time snapshot of a key range across shards. Remaining TTLs are relative to that point. */
 export interface Snapshot {
-  /** By which every process of the cluster can read it. */
+  /** Lets any router of the cluster read the snapshot. */
   readonly id: string
   readonly start: Key
   readonly end: Key | undefined
-  /** What different stores have, in key order. */
+  /** The ranges held by the individual stores, in key order. */
   readonly parts: readonly { readonly start: Key; readonly end: Key | undefined }[]
-  /** The highest that any of its shards had given by then. */
+  /** The highest revision of any shard in the snapshot. */
   readonly revision: number
-  /** Rejects with SNAPSHOT_LOST when a store that has a part of it was restarted, and when nobody has read it for a minute. */
+  /** Rejects with SNAPSHOT_LOST if one of its stores has restarted, or it was unused for a minute. */
   getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]>
   scan(request: SnapshotScan, options: CallOptions): Promise<ScanAnswer>
   close(): Promise<void>
@@ -233,7 +237,7 @@ export interface Snapshot {
 
 export interface Router {
   readonly stats: Readonly<RouterStats>
-  /** `withLifetimes`: whether and when the key goes by itself is wanted, too. */
+  /** With `withLifetimes`, the result includes the remaining TTL. */
   get(
     key: Key,
     options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
@@ -243,53 +247,56 @@ export interface Router {
     keys: readonly Key[],
     options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
   ): Promise<GetAnswer['found'][]>
-  /** `ttlSeconds`: the key goes by itself so much later. */
+  /** With `ttlSeconds`, the key expires after that time. */
   put(
     key: Key,
     value: Uint8Array,
     condition: KvCondition,
     options: WriteCallOptions & { readonly ttlSeconds?: number | undefined },
   ): Promise<WriteAnswer>
-  /** Gives the key another lifetime, from now on. */
+  /** Sets a new TTL, starting now. */
   touch(key: Key, ttlSeconds: number, condition: KvCondition, options: WriteCallOptions): Promise<WriteAnswer>
   delete(key: Key, condition: KvCondition, options: WriteCallOptions): Promise<WriteAnswer>
-  /** Answers in the order of the operations. Atomic: rejects with PRECONDITION_FAILED (`index`). */
+  /** Returns results in operation order. An atomic batch rejects with PRECONDITION_FAILED and the failed `index`. */
   batch(
     operations: readonly KvOperation[],
     options: WriteCallOptions & { readonly atomic: boolean },
   ): Promise<BatchItemAnswer[]>
   /**
-   * Rejects with TRANSACTION_CONFLICT (`index` of the check, or behind all checks, of the range) when something that was read has changed, with PRECONDITION_FAILED (`index` of the operation) when the
-   * condition of a write does not hold. Where others were in the way of a transaction over several shards all the time, TRANSACTION_CONFLICT has no `index`.
+   * Rejects with PRECONDITION_FAILED and the operation's `index` if a condition fails. Rejects with
+   * TRANSACTION_CONFLICT if a read was invalidated; `index` then counts the checks followed by the ranges. Persistent
+   * lock conflicts reject with the same code and no `index`.
    */
   commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitAnswer>
   /**
-   * Conditions, reads and writes are of one moment. Rejects as `commit` does; with TRANSACTION_CONFLICT only when others are faster again and again. An idempotency key works where the conditions are revisions and
-   * ranges, nothing is read, and nothing is to be done if they do not hold; other requests with one reject with INVALID_ARGUMENT.
+   * Evaluates conditions, reads and writes atomically. Rejects like `commit`, but with TRANSACTION_CONFLICT only after
+   * repeated conflicts. An idempotency key requires revision or range conditions, no gets and no `else` branch;
+   * otherwise it rejects with INVALID_ARGUMENT.
    */
   txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnAnswer>
   scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer>
   /**
-   * A watch without `initial` says `progress` as soon as it hears of everything: what is written from then on is told. After that it says so again at least every 10 s in which
-   * nothing else does. Ends with WATCH_COMPACTED where the history after `from` is gone. Throws INVALID_ARGUMENT for a token of another watch.
+   * Without `initial`, a `progress` event signals that the watch is established and will see all later writes. An idle
+   * watch gets another at least every 10 s. Fails with WATCH_COMPACTED if the history after `from` is gone, and throws
+   * INVALID_ARGUMENT for a token of another range.
    */
   watch(request: WatchRequest, options?: CallOptions): Watch
   /**
-   * All of a range at one moment. Writes there have to wait for some milliseconds meanwhile. Rejects with NOT_READY where shards do not come to rest, and with OVERLOADED where a store
-   * keeps as many snapshots as it may.
+   * Takes a point-in-time snapshot, which can delay writes to the range by a few milliseconds. Rejects with NOT_READY
+   * if the write barrier fails, and with OVERLOADED if a store has reached its snapshot limit.
    */
   snapshot(
     range: { readonly start: Key; readonly end: Key | undefined },
     options?: SnapshotCallOptions,
   ): Promise<Snapshot>
-  /** One that was taken by whatever process. */
+  /** Opens a snapshot that any router has taken. */
   findSnapshot(id: string, options?: CallOptions): Promise<Snapshot>
-  /** Watches that go on now. */
+  /** The number of active watches. */
   readonly watchers: number
   deleteRange(start: Key, end: Key | undefined, options: WriteCallOptions): Promise<{ readonly deleted: number }>
-  /** Every write that begins after this takes a revision above `revision`, whatever its key. At most LIMITS.raisedRevisionMax. */
+  /** Makes all later writes take revisions above `revision`, which must not exceed `LIMITS.raisedRevisionMax`. */
   raiseRevisions(revision: number, options?: CallOptions): Promise<void>
-  /** The shard that holds a key, as the placement driver has it. */
+  /** The shard that contains a key, according to the placement driver. */
   locate(key: Key, options?: CallOptions): Promise<Shard>
   readonly admin: AdminRouter
   close(): Promise<void>

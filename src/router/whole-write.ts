@@ -1,6 +1,6 @@
 /**
- * A write that one shard does as a whole or not at all: one command, so that all of its keys must lie there. With an idempotency key it may have been done when they still did, and what became of it
- * lies at the first key that it writes: where they are not in one shard any more, that is asked before anybody is refused. Atomic batches and transactions are such writes.
+ * Sends an atomic batch or transaction as one command to one shard. An idempotent request may have been applied before
+ * a split separated its keys, so in that case its deduplication record is looked up before the request is rejected.
  */
 import type { Key, Shard } from '../../shard-map/index.ts'
 import { assert, present } from '../base/index.ts'
@@ -13,9 +13,9 @@ import type { AdminRouter, CallOptions } from './types.ts'
 import { refusalOf, type requestOf, resultsOf, writeRequest } from './write-shapes.ts'
 
 export interface WholeWrite {
-  /** The first key that it writes; of one that writes nothing, any. */
+  /** The first written key, or any key of a read-only request. */
   readonly home: Key
-  /** Why the shard cannot do it: it does not have all of the keys. Undefined when it has. */
+  /** Returns an error unless the shard contains all keys. */
   misfit(shard: Shard): FlotillaError | undefined
   request(shard: Shard, once: KvOnce | undefined): ReturnType<typeof requestOf>
   readonly options: CallOptions
@@ -25,9 +25,9 @@ export interface WholeWrite {
 export interface WholeAnswer {
   readonly result: KvResult
   readonly shard: Shard
-  /** The keys lie in several shards by now, and `result` is what became of it when they did not. */
+  /** True if the keys now span shards and `result` comes from the deduplication record. */
   readonly isRemembered: boolean
-  /** Of the request as a whole. */
+  /** The deadline of the whole request. */
   readonly deadlineMs: number
 }
 
@@ -39,7 +39,7 @@ export async function sendWholeWrite(
   const { view, refresher } = context
   const deadlineMs = deadlineOf(context, options)
   if (view.isEmpty) await refresher.whenKnown(options.timeoutMs)
-  // Shards that have merged may be two for this router still. The opposite is found by the shard's leader.
+  // The cache may not reflect a merge yet, so refresh it. An unknown split is detected by the leader.
   if (misfit(present(view.locate(home), 'the shard of a key')) !== undefined)
     await learnShardOf(context, admin, home, options, deadlineMs)
   let refusal: FlotillaError | undefined
@@ -59,28 +59,28 @@ export async function sendWholeWrite(
     },
     until(context, options, deadlineMs),
   )
-  assert(reply.kind === 'write', `a write was answered with ${reply.kind}`)
+  assert(reply.kind === 'write', `unexpected reply ${reply.kind} to write`)
   const { result } = reply
   if (refusal === undefined) return { result, shard, isRemembered: false, deadlineMs }
-  // Nobody remembers it, and what came back is the answer to the question alone.
+  // Without a record, the shard executes the lookup's placeholder get.
   const [first, second] = resultsOf(result)
   if (first?.kind !== 'get' || second !== undefined) return { result, shard, isRemembered: true, deadlineMs }
   throw repetition?.lost === undefined ? refusal : new FlotillaError(repetition.lost)
 }
 
-/** What it did, in the order of its operations. Rejects where it did nothing, because a condition did not hold or what had been read is not so any more. */
+/** Returns the results in operation order. Throws if a condition or validation failed. */
 export function wholeResults(
   { result, shard }: Pick<WholeAnswer, 'result' | 'shard'>,
   repetition: Repetition | undefined,
 ): readonly KvOperationResult[] {
   const isRefusal = result.kind === 'aborted' || result.kind === 'conflict'
-  // An earlier attempt may be what now makes it fail.
+  // An earlier attempt with an unknown outcome may itself have caused this failure.
   if (isRefusal && repetition?.lost !== undefined) throw new FlotillaError(repetition.lost)
   if (result.kind === 'aborted' || result.kind === 'conflict') throw refusalOf(result, shard)
   return resultsOf(result)
 }
 
-/** Asks the shard that has the key, as far as is known here, for its range. */
+/** Refreshes the cached descriptor of the key's shard from its leader. */
 async function learnShardOf(
   context: RoutingContext,
   admin: AdminRouter,
@@ -100,6 +100,6 @@ async function learnShardOf(
     until(context, options, deadlineMs),
   )
   if (reply.kind === 'shards') view.learnShards(reply.shards)
-  // It was merged away itself.
+  // That shard was itself merged away.
   else await admin.map(until(context, options, deadlineMs))
 }

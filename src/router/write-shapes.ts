@@ -11,9 +11,9 @@ import {
 import { type ErrorValue, errorValue, FlotillaError, type Reply } from '../protocol/index.ts'
 import type { BatchItemAnswer } from './types.ts'
 
-/** From operations to the request that carries them to one shard, and from its reply to what callers get. Pure; used by the router. */
+/** Builds write requests, and converts shard replies into results and errors. */
 
-/** `once`: how the shard recognises it when it comes again. */
+/** With `once`, the command is wrapped in an idempotency envelope. */
 export function writeRequest(shard: Shard, operations: readonly KvOperation[], atomic: boolean, once?: KvOnce) {
   return requestOf(shard, { kind: 'operations', rangeEpoch: shard.epoch.range, atomic, operations }, once)
 }
@@ -28,13 +28,13 @@ export function requestOf(shard: Shard, command: KvRepeatable, once: KvOnce | un
   }
 }
 
-/** Of everything that the caller asked for, and nothing that depends on shards, time or the limits of a release: a repetition has the same. */
+/** Hashes the whole request. It must not depend on shard boundaries, time or release limits, so that retries match. */
 export function fingerprintOf(asked: KvRepeatable): number {
   return contentHash(encodeKvCommand(asked.kind === 'delete-range' ? { ...asked, keysMax: 1 } : asked))
 }
 
 export function writeResults(reply: Reply): readonly KvOperationResult[] {
-  if (reply.kind !== 'write') assert(false, `a write was answered with ${reply.kind}`)
+  if (reply.kind !== 'write') assert(false, `unexpected reply ${reply.kind} to write`)
   return resultsOf(reply.result)
 }
 
@@ -43,11 +43,11 @@ export function resultsOf(result: KvResult): readonly KvOperationResult[] {
     throw new FlotillaError({ code: 'INVALID_ARGUMENT', message: result.reason, outcome: 'none', retryable: false })
   }
   if (result.kind === 'key-reused') throw keyReused('none')
-  if (result.kind !== 'operations') assert(false, `operations were answered with ${result.kind}`)
+  if (result.kind !== 'operations') assert(false, `unexpected reply ${result.kind} to operations`)
   return result.results
 }
 
-/** `lost`: how an earlier attempt ended that may have had an effect, or may still have one; then a failed condition says nothing. */
+/** `lost` is the error of an earlier attempt with an unknown outcome, which makes a failed condition inconclusive. */
 export function asBatchItem(result: KvOperationResult, lost?: ErrorValue): BatchItemAnswer {
   if (result.kind !== 'condition-failed') return { ok: true, result }
   if (lost !== undefined) return { ok: false, error: lost }
@@ -65,7 +65,7 @@ export function asBatchItem(result: KvOperationResult, lost?: ErrorValue): Batch
 
 export function keyReused(outcome: 'none' | 'unknown'): FlotillaError {
   return new FlotillaError(
-    errorValue('IDEMPOTENCY_KEY_REUSED', 'the idempotency key belongs to another request, made in the last minutes', {
+    errorValue('IDEMPOTENCY_KEY_REUSED', 'the idempotency key was recently used for another request', {
       outcome,
     }),
   )
@@ -74,7 +74,7 @@ export function keyReused(outcome: 'none' | 'unknown'): FlotillaError {
 export function crossShard(index: number): FlotillaError {
   return new FlotillaError({
     code: 'CROSS_SHARD',
-    message: `operation ${index} belongs to another shard than operation 0: an atomic batch must stay within one shard`,
+    message: `operations 0 and ${index} are in different shards, but this atomic batch must stay within one`,
     outcome: 'none',
     retryable: false,
     index,
@@ -82,7 +82,7 @@ export function crossShard(index: number): FlotillaError {
   })
 }
 
-/** `excess`: what is too much about it. */
+/** `excess` describes the exceeded limit. */
 export function transactionTooLarge(excess: string): FlotillaError {
   const { transactionChecksMax, transactionFoundMax, transactionRangesMax, batchOpsMax } = LIMITS
   return new FlotillaError({
@@ -90,27 +90,27 @@ export function transactionTooLarge(excess: string): FlotillaError {
     message: `a transaction with ${excess} is too large`,
     outcome: 'none',
     retryable: false,
-    hint: `at most ${transactionChecksMax} keys that are read, ${transactionFoundMax} found in ${transactionRangesMax} ranges, ${batchOpsMax} writes, and ${LIMITS.batchBytesMax} bytes`,
+    hint: `the limits are ${transactionChecksMax} keys read, ${transactionFoundMax} keys found in ${transactionRangesMax} ranges, ${batchOpsMax} writes, and ${LIMITS.batchBytesMax} bytes`,
   })
 }
 
 export function severalShards(): FlotillaError {
   return new FlotillaError({
     code: 'CROSS_SHARD',
-    message: 'the keys of the transaction lie in several shards; it must stay within one',
+    message: 'the keys are in several shards, but this transaction must stay within one',
     outcome: 'none',
     retryable: false,
     hint: 'see `flotilla shard lookup KEY`',
   })
 }
 
-/** `index`: of the check that did not hold, or behind all checks, of the range. */
+/** `index` identifies the invalidated read, counting the checks followed by the ranges. */
 export function conflict(at: { readonly shard?: number; readonly index?: number } = {}): FlotillaError {
-  const message = 'what the transaction had read has changed; nothing was written'
+  const message = 'data read by the transaction has changed; nothing was written'
   return new FlotillaError(errorValue('TRANSACTION_CONFLICT', message, at))
 }
 
-/** Why a write that happens as a whole did not happen. */
+/** Converts a failed atomic write into an error. */
 export function refusalOf(result: KvResult & { readonly kind: 'aborted' | 'conflict' }, shard: Shard): FlotillaError {
   const { index } = result
   if (result.kind === 'conflict') return conflict({ shard: shard.id, index })
@@ -125,13 +125,13 @@ export function refusalOf(result: KvResult & { readonly kind: 'aborted' | 'confl
   })
 }
 
-/** What many reads found is more than one caller can be given at once. */
+/** The error for a batch of reads that exceeds the response size limit. */
 export function answerTooLarge(): FlotillaError {
   return new FlotillaError({
     code: 'BATCH_TOO_LARGE',
-    message: `the values that were asked for have more than ${LIMITS.batchAnswerBytesMax} bytes together`,
+    message: `the requested values exceed ${LIMITS.batchAnswerBytesMax} bytes in total`,
     outcome: 'none',
     retryable: false,
-    hint: 'ask for fewer keys at once',
+    hint: 'request fewer keys at once',
   })
 }

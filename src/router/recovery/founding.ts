@@ -11,12 +11,13 @@ import type { RecoveryStep, StoreSurvey } from '../../protocol/index.ts'
 import { EPOCHS_SKIPPED, type Picture, type ShardOutlook } from './outlook.ts'
 
 /**
- * How a shard begins again of which nothing is left: the placement driver from the map and the settings that others have heard, all others without data. Pure. Routers that ask at the same time come to the same
- * store, which refuses a second one with the same keys.
+ * Plans the bootstrap of shards without a surviving replica. The placement shard is rebuilt from cached maps and
+ * settings, and data shards start empty. The plan is deterministic, so concurrent coordinators choose the same store,
+ * which rejects a second shard for the same keys.
  */
 export type Founding = RecoveryStep & { readonly kind: 'found' }
 
-/** Where: the first of those that live. The placement driver spreads them later. */
+/** Chooses the first surviving store. The placement driver rebalances later. */
 export function founderOf(surveys: ReadonlyMap<StoreId, StoreSurvey>): StoreId {
   return [...surveys.keys()].sort()[0] ?? ''
 }
@@ -25,7 +26,7 @@ export function foundPlacement(shards: readonly ShardOutlook[], { map, surveys }
   const known = map ?? mapOf(shards, surveys)
   const all = [mapped, ...known.shards].flatMap(({ id, replicas }) => [id, ...replicas.map((replica) => replica.id)])
   const had = [...surveys.values()].flatMap(({ replicas }) => replicas.map(({ replica }) => replica))
-  // Far above what the lost placement driver gave out last, and the same for everybody.
+  // Deterministic, and far above any id that the lost placement driver allocated.
   const replica = all.concat(had).reduce((highest, id) => Math.max(highest, id), 0) + EPOCHS_SKIPPED
   const shard = begun(mapped, mapped.id, replica, founderOf(surveys))
   const [config] = [...surveys.values()]
@@ -40,7 +41,7 @@ export function foundPlacement(shards: readonly ShardOutlook[], { map, surveys }
   }
 }
 
-/** The map that the living stores make together. Keys that none of them has get shards that are gone. */
+/** Reconstructs a map from the surviving replicas. Uncovered ranges get placeholder shards. */
 function mapOf(outlooks: readonly ShardOutlook[], surveys: Picture['surveys']): ShardMap {
   const held = outlooks
     .filter(({ shard, state }) => shard.id !== PLACEMENT_SHARD && state !== 'gone' && state !== 'covered')
@@ -52,7 +53,7 @@ function mapOf(outlooks: readonly ShardOutlook[], surveys: Picture['surveys']): 
   const shards: Shard[] = []
   let end: Shard['end'] = ''
   const fill = (until: Shard['end']): void => {
-    // It is not as the bootstrap makes shards: no store begins it by itself.
+    // Avoid the bootstrap epoch, for which stores would create the shard by themselves.
     const epoch = { membership: 2, range: 1 }
     const replicas = [{ id: next + 1, store: founderOf(surveys), role: 'voter' }] as const
     if (end !== undefined && end !== until) shards.push({ id: next, start: end, end: until, epoch, replicas })

@@ -15,18 +15,18 @@ import type { RecoveryStep, ReplicaSurvey, StoreSurvey } from '../../protocol/in
 import { ALL_KEYS, common, type Range, without } from './ranges.ts'
 
 /**
- * Judges, from what all living stores have, which shards can serve and which have lost their quorum for good, and from which replica each of those is to begin anew. Pure: the same
- * picture gives the same answer to everybody.
+ * Computes the recovery plan from the survivors' inventories: which shards have lost their quorum, and from which
+ * replica each is rebuilt. The plan is a deterministic function of its input.
  *
- * 1. *Which replica.* The one whose log is furthest by Raft's own rule (§5.4.1): the last entry of the highest term, then the longest. By Leader Completeness it has every entry that any of
- *    the others knows to be committed. Its last entries may have been acknowledged, so all of them count.
- * 2. *Which keys.* Along the life of a key, range epochs only grow. Where two shards have it, because somebody has not heard of a split or merge, the one with the higher epoch does. What
- *    the last log entries change of ranges has to be applied before that can be judged.
- * 3. *Which numbers.* What the lost stores did last is not known, but others may have heard of it: epochs, terms and indexes go on far above.
+ * 1. The source is the replica with the most up-to-date log (Raft §5.4.1). It has every entry that any survivor knows
+ *    to be committed. Its tail may have been acknowledged, so the whole log is kept.
+ * 2. If two shards claim a key because a replica missed a split or merge, the higher range epoch wins. Log tails can
+ *    change ranges, so they must be applied first.
+ * 3. Epochs, terms and indexes jump far ahead, because the lost stores may have used and published higher ones.
  */
 export interface Picture {
   readonly surveys: ReadonlyMap<StoreId, StoreSurvey>
-  /** The newest that any of them has heard. */
+  /** The newest map cached by any survivor. */
   readonly map: ShardMap | undefined
 }
 
@@ -37,40 +37,40 @@ export interface Holder extends ReplicaSurvey {
 export type Renewal = RecoveryStep & { readonly kind: 'renew' }
 
 export interface ShardOutlook {
-  /** As the newest member that lives has it; of a shard that is gone, as the map has it. */
+  /** The newest surviving descriptor or, without a surviving replica, the one in the map. */
   readonly shard: Shard
   /**
-   * - `served`: a majority of its replicas lives.
-   * - `lost`: no majority lives, and at least one replica.
-   * - `covered`: the same, and newer shards have all its keys.
-   * - `divided`: the same, and newer shards have keys in the middle of it.
-   * - `gone`: nothing is left.
+   * - `served`: a quorum survives.
+   * - `lost`: at least one replica survives, but no quorum.
+   * - `covered`: like `lost`, but newer shards own all of its keys.
+   * - `divided`: like `lost`, but newer shards own keys in the middle of its range.
+   * - `gone`: no replica survives.
    */
   readonly state: 'served' | 'lost' | 'covered' | 'divided' | 'gone'
-  /** Its replicas on living stores. */
+  /** The surviving replicas. */
   readonly holders: readonly Holder[]
-  /** Members that do not live, or whose replica is damaged. */
+  /** Members that are unreachable or corrupt. */
   readonly missing: readonly StoreId[]
-  /** The replica that has the most; only where a majority is lost. */
+  /** The most up-to-date survivor. Set only if the quorum is lost. */
   readonly best: Holder | undefined
-  /** Whether `best` has applied all that it has. */
+  /** Whether `best` has applied its whole log. */
   readonly isSettled: boolean
-  /** How it begins anew, once every `best` is settled. */
+  /** The configuration to force, known once every `best` has applied its log. */
   readonly renewal: Renewal | undefined
 }
 
-/** Far more than a shard sees of splits, merges and moves before somebody notices that a replica of it has not heard of them for long. */
+/** Far more splits, merges and moves than a lagging replica could plausibly have missed. */
 export const EPOCHS_SKIPPED = 2 ** 16
-/** The same for elections. */
+/** Far more elections than it could plausibly have missed. */
 const TERMS_SKIPPED = 2 ** 10
 
-/** Every shard that anybody knows of, the placement driver's first, the others by their first key. */
+/** Plans all known shards: the placement shard first, then the others by start key. */
 export function outlookOf(picture: Picture): readonly ShardOutlook[] {
   const { map = EMPTY_MAP } = picture
   const mapped = shardsById(map)
   const found: ShardOutlook[] = []
   for (const [id, holders] of holdersByShard(picture)) {
-    // What was only called into being has neither keys nor data: its parent has.
+    // Skip shards with only uninitialised replicas. Their data is still in the parent shard.
     if (!holders.every(({ isBare }) => isBare)) found.push(judge(id, holders, mapped.get(id), picture))
   }
   const ranges = settleRanges(found.filter(({ shard }) => shard.id !== PLACEMENT_SHARD))
@@ -99,7 +99,7 @@ function holdersByShard({ surveys }: Picture): Map<ShardId, Holder[]> {
 
 function judge(id: ShardId, holders: readonly Holder[], mapped: Shard | undefined, picture: Picture): ShardOutlook {
   const shard = newestOf(holders.filter(({ isBare }) => !isBare).map((holder) => holder.shard))
-  // The map may know of members that none of those here has heard of.
+  // The map may list members that no survivor has applied yet.
   const { replicas } = newestOf(mapped === undefined ? [shard] : [shard, mapped])
   const lives = (member: Replica): boolean => isAlive(id, member, holders, picture)
   const missing = replicas.filter((member) => !lives(member)).map(({ store }) => store)
@@ -110,11 +110,11 @@ function judge(id: ShardId, holders: readonly Holder[], mapped: Shard | undefine
 
 function newestOf(shards: readonly Shard[]): Shard {
   const [first, ...others] = shards
-  if (first === undefined) throw new Error('unreachable: a shard that somebody has')
+  if (first === undefined) throw new Error('a surveyed shard must have a replica')
   return others.reduce((one, other) => (other.epoch.membership > one.epoch.membership ? other : one), first)
 }
 
-/** A living store whose replica has not begun may still be called to vote; one that is damaged has forgotten what it promised. */
+/** A replica that is not created yet can still vote if its store is up. A corrupt one has lost its votes and cannot. */
 function isAlive(id: ShardId, member: Replica, holders: readonly Holder[], { surveys }: Picture): boolean {
   const survey = surveys.get(member.store)
   if (survey === undefined || survey.damaged.some(({ shard }) => shard === id)) return false
@@ -122,7 +122,7 @@ function isAlive(id: ShardId, member: Replica, holders: readonly Holder[], { sur
   return holder === undefined || holder.replica === member.id
 }
 
-/** Raft §6: in a joint membership, of the old voters and of the new ones. */
+/** Raft §6: a joint configuration needs a majority of both voter sets. */
 function hasQuorum(members: readonly Replica[], lives: (member: Replica) => boolean): boolean {
   return (['incoming', 'outgoing'] as const).every((half) => {
     const voters = members.filter(({ role }) => role === 'voter' || role === half)
@@ -139,11 +139,11 @@ function furthest(holders: readonly Holder[]): Holder | undefined {
   return best
 }
 
-/** What each shard has of its keys when those with higher range epochs have taken theirs. */
+/** The ranges that each shard keeps after those with higher range epochs have claimed theirs. */
 function settleRanges(outlooks: readonly ShardOutlook[]): Map<ShardId, readonly Range[]> {
   const ranges = new Map<ShardId, readonly Range[]>()
   const shards = outlooks.map(holdingOf).sort((one, other) => (one.start < other.start ? -1 : 1))
-  // Nearly all have their keys to themselves; those that do not come in short runs.
+  // Overlaps are rare, so process only short runs of overlapping shards together.
   let run: Shard[] = []
   let end: Range['end'] = ''
   for (const shard of shards) {
@@ -158,7 +158,7 @@ function settleRanges(outlooks: readonly ShardOutlook[]): Map<ShardId, readonly 
   return ranges
 }
 
-/** As the replica has it that the shard goes on from. */
+/** The descriptor of the replica from which the shard is rebuilt. */
 function holdingOf({ best, shard, renewal }: ShardOutlook): Shard {
   return renewal?.shard ?? best?.shard ?? shard
 }
@@ -187,7 +187,7 @@ function renewalOf(best: Holder, range: Range, holders: readonly Holder[], map: 
   const isMember = ({ replica: id }: Holder): boolean => shard.replicas.some((member) => member.id === id)
   const replicas: Replica[] = [
     { id: replica, store: best.store, role: 'voter' },
-    // They keep what they have until they have been sent what this one has.
+    // The other survivors keep their data until a snapshot replaces it.
     ...others.filter(isMember).map(({ replica: id, store }): Replica => ({ id, store, role: 'learner' })),
   ]
   const epochs = [...holders.map((holder) => holder.shard), ...mappedOver(map, shard.id, range)].map(
@@ -212,7 +212,7 @@ function renewalOf(best: Holder, range: Range, holders: readonly Holder[], map: 
   }
 }
 
-/** Nobody who lives has heard of it since he started. */
+/** A placeholder for when no survivor has learned the placement shard's descriptor since it started. */
 const PLACEMENT_UNKNOWN: Shard = {
   id: PLACEMENT_SHARD,
   start: '',
@@ -221,7 +221,7 @@ const PLACEMENT_UNKNOWN: Shard = {
   replicas: [],
 }
 
-/** Keys that no living replica has, cut as the map cuts them. */
+/** The ranges without a surviving replica, divided at the map's shard boundaries. */
 function goneShards(outlooks: readonly ShardOutlook[], map: ShardMap): ShardOutlook[] {
   const data = outlooks.filter(({ shard }) => shard.id !== PLACEMENT_SHARD)
   const held = data.map(holdingOf).sort((one, other) => (one.start < other.start ? -1 : 1))
@@ -252,7 +252,7 @@ function mappedOver(map: ShardMap, id: ShardId, range: Range): readonly Shard[] 
   return isBootstrapped(map) ? covering(map, range.start, range.end) : []
 }
 
-/** The replicas that must vote for the one from which the shard begins anew. */
+/** The survivors that must vote for the chosen replica. */
 export function votersFor({
   holders,
   renewal,

@@ -1,11 +1,11 @@
 import type { KeyRange } from '../../base/index.ts'
 
-/** Ranges of keys, and what is left of one when others are taken away. An open end is beyond the highest key. */
+/** Set operations on key ranges. An undefined end is unbounded. */
 export type Range = KeyRange
 
 export const ALL_KEYS: Range = { start: '', end: undefined }
 
-/** The parts of `range` that none of `taken` has, in order. */
+/** Subtracts `taken` from `range`. The result is in key order. */
 export function without(range: Range, taken: readonly Range[]): readonly Range[] {
   let parts: readonly Range[] = [range]
   for (const other of taken) parts = parts.flatMap((part) => cut(part, other))
@@ -19,7 +19,7 @@ function cut(part: Range, { start, end }: Range): readonly Range[] {
   return hasAbove ? [...below, { start: end, end: part.end }] : below
 }
 
-/** Of two that overlap. */
+/** The intersection of two overlapping ranges. */
 export function common(one: Range, other: Range): Range {
   const end = one.end === undefined || (other.end !== undefined && other.end < one.end) ? other.end : one.end
   return { start: one.start > other.start ? one.start : other.start, end }

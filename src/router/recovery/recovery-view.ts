@@ -2,22 +2,22 @@ import type { StoreId } from '../../../shard-map/index.ts'
 import type { ShardOutlook } from './outlook.ts'
 import type { Survey } from './survey-all.ts'
 
-/** What those who ask for a recovery say and are shown. */
+/** The request, plan and report types of unsafe recovery. */
 export interface RecoveryRequest {
-  /** Stores that are lost for good. */
+  /** Permanently lost stores. */
   readonly lost: readonly StoreId[]
-  /** Keys of which nothing is left are to begin again, empty. */
+  /** Recreate ranges without a surviving replica as empty shards. */
   readonly beginEmpty: boolean
 }
 
 export interface RecoveryView {
   readonly survey: Survey
   readonly shards: readonly ShardOutlook[]
-  /** Stores that neither answer nor were named as lost. */
+  /** Unreachable stores that were not declared lost. */
   readonly awaited: readonly StoreId[]
 }
 
-/** What is to be told and kept of the shards that began anew. */
+/** The stored report of a recovery. */
 export interface RecoveryReport {
   readonly at: string
   readonly lost: readonly StoreId[]
@@ -25,7 +25,7 @@ export interface RecoveryReport {
     readonly shard: number
     readonly store: StoreId
     readonly lastIndex: number
-    /** Entries whose outcome nobody could tell, and that count now. */
+    /** The number of force-committed entries whose outcome was unknown. */
     readonly uncertain: number
     readonly silentSeconds: number
   }[]

@@ -8,34 +8,37 @@ import { releaseStopped } from './stopped-shards.ts'
 import { ask, surveyAll } from './survey-all.ts'
 
 /**
- * Brings back shards whose majority is lost for good: for each, one of the replicas that are left becomes its only voter, and the others its learners, which the placement driver makes voters
- * when they have caught up. Everything is asked again from the beginning each time, so that it does not matter who began, where he was interrupted, or whether somebody else does the same.
+ * The coordinator of unsafe recovery after permanent quorum loss. For each affected shard, one survivor becomes the
+ * sole voter and the others become learners, which repair later promotes. Writes that no survivor has are lost. Each
+ * round starts from a new inventory, so recovery can be interrupted, repeated or run concurrently.
  *
- * Why there is never a second beginning of one shard:
- * 1. Every store that anybody knows of answers, or was named as lost. First, all that live give the lost ones up, durably: from then on no majority of the old members can come about with any of them,
- *    and a lost store that comes back hears from them that it has to end.
- * 2. What the replicas that are left have does not change any more: there is nobody who could lead them.
- * 3. All of them vote for the one that is chosen, in a term above all that were seen, by Raft's own rule: once in each term, and never for a log that has less than theirs. So of two choices that
- *    were made at once one lacks a vote; and a replica that has voted for another in a later term refuses to begin.
- * 4. The chosen one begins with a higher term, index and epoch than any that the others have, so that they follow it like any leader, by a snapshot, and keep what they had until that is there.
- * What is lost is what no living replica has.
+ * Two configurations can never be forced for one shard:
+ *
+ * 1. Every known store must respond or be declared lost. All survivors first fence the lost stores durably, so no old
+ *    quorum can include a survivor. A lost store that returns is told to stop.
+ * 2. Without a possible leader, the survivors' logs no longer change.
+ * 3. All survivors vote for the chosen replica in a new, higher term, under Raft's rules: once per term, and never for
+ *    a less complete log. Of two concurrent choices, one lacks a vote. A replica that has voted for another in a later
+ *    term rejects the forced configuration.
+ * 4. The chosen replica starts with a higher term, index and epoch than the others. They follow it by snapshot, and
+ *    keep their data until it arrives.
  */
 const STEP_MS = 3_000
-/** Shards that begin anew at once; each writes to a disk or two. */
+/** The number of shards recovered concurrently. Each needs a few disk writes. */
 const AT_ONCE = 16
-/** What a report names one by one. */
+/** The limit on shards listed individually in a report. */
 const REPORTED_MAX = 1_000
 const PAUSE_MS = 100
-/** Stores that have just started are found again in this time. */
+/** The time allowed for discovering stores that have just started. */
 const RETURN_MS = 2_000
-/** By a process that knows no store for sure. */
+/** The number of arbitrary stores contacted by a router that knows none for certain. */
 const FIRST_ASKED = 8
 
 export class Recovery {
   readonly #context: RoutingContext
   readonly #allocate: (count: number) => Promise<number | undefined>
 
-  /** `allocate` answers the first of so many fresh ids; undefined while there is no placement driver. */
+  /** `allocate` returns the first of `count` new ids, or undefined while there is no placement driver. */
   constructor(context: RoutingContext, allocate: (count: number) => Promise<number | undefined>) {
     this.#context = context
     this.#allocate = allocate
@@ -49,14 +52,17 @@ export class Recovery {
       await this.#pause()
       return true
     }
-    // The store in this process knows of all; others may be among the lost.
+    // A local store knows all members. Without one, try several, because some may be lost.
     const likely = [...view.allStores, ...Array.from({ length: FIRST_ASKED }, () => channel.anyStore)]
     const survey = await surveyAll(channel, channel.localId === undefined ? likely : [channel.localId], awaits)
     const awaited = [...survey.silent.keys()].filter((store) => !lost.includes(store)).sort()
     return { survey, shards: outlookOf(survey), awaited }
   }
 
-  /** Goes on until every shard of which something is left serves, or the time is over: then it is to be called again. Rejects when nothing may be done. */
+  /**
+   * Runs until all recoverable shards serve, or until the timeout, after which it must be called again. Rejects if the
+   * preconditions are not met.
+   */
   async recover(request: RecoveryRequest, timeoutMs: number): Promise<RecoveryView> {
     const { clock } = this.#context
     const untilMs = clock.nowMs() + timeoutMs
@@ -68,7 +74,7 @@ export class Recovery {
       view = await this.look(request.lost)
       refuse(view, request.lost)
     }
-    // Where nothing was ever recovered, the store that stopped a shard still knows.
+    // Unless a recovery has happened, the placement driver still has the merge operator and completes it itself.
     if ([...view.survey.surveys.values()].some(({ reports }) => reports.length > 0))
       await releaseStopped(this.#context.channel, view)
     return view
@@ -88,13 +94,13 @@ export class Recovery {
     const answers = await Promise.all([...survey.surveys.keys()].map((store) => this.#do(store, step)))
     const failure = answers.find((answer) => answer !== undefined)
     if (failure !== undefined)
-      throw new FlotillaError(errorValue('NOT_READY', failure, { hint: 'ask again after a moment' }))
+      throw new FlotillaError(errorValue('NOT_READY', failure, { hint: 'retry shortly' }))
   }
 
-  /** Has the best replicas apply what is at the end of their logs. True when all have done so. */
+  /** Force-commits and applies the logs of the chosen replicas. Returns true when all are done. */
   async #settle({ shards }: RecoveryView): Promise<boolean> {
     const unsettled = shards.filter(({ state, isSettled }) => isUnserved(state) && !isSettled)
-    // By key: a shard that takes in its right neighbour does so before that one's log is judged.
+    // In key order, so that a left shard commits its merge before the right shard's log is force-committed.
     const byStore = new Map<StoreId, ShardOutlook[]>()
     for (const outlook of unsettled) {
       const { store } = outlook.best ?? { store: '' }
@@ -109,7 +115,7 @@ export class Recovery {
     return unsettled.length === 0
   }
 
-  /** One step further. False when nothing is left to do. */
+  /** Performs the next phase. Returns false if nothing remains. */
   async #goOn(view: RecoveryView, { lost, beginEmpty }: RecoveryRequest): Promise<boolean> {
     const { shards, survey } = view
     const gone = shards.filter(({ state }) => state === 'gone').map(({ shard }) => shard)
@@ -117,14 +123,14 @@ export class Recovery {
     if (!isWhole(view)) {
       if (await this.#settle(view)) await this.#renewAll(view, lost)
     } else if (placement !== undefined) {
-      // What it knew, the others know.
+      // The placement shard's state can be rebuilt from the survivors.
       await this.#do(founderOf(survey.surveys), foundPlacement(shards, survey, placement))
     } else if (beginEmpty && gone.length > 0) await this.#beginEmpty(gone, survey.surveys)
     else return false
     return true
   }
 
-  /** Shards of which nothing is left. */
+  /** Recreates shards that have no surviving replica. */
   async #beginEmpty(gone: readonly Shard[], surveys: Picture['surveys']): Promise<void> {
     for (const shard of gone) {
       const first = await this.#allocate(2)
@@ -176,15 +182,15 @@ export class Recovery {
     }
   }
 
-  /** Why the step was not done; undefined when it was. */
+  /** Sends a step. Returns the reason for a failure, or undefined on success. */
   async #do(store: StoreId, step: RecoveryStep): Promise<string | undefined> {
     const reply = await ask(this.#context.channel, store, { kind: 'recover', step }, STEP_MS)
     if (reply?.kind === 'done') return undefined
-    return reply?.kind === 'error' ? reply.error.message : `store ${store} does not answer`
+    return reply?.kind === 'error' ? reply.error.message : `store ${store} did not respond`
   }
 }
 
-/** Whether every shard of which something is left serves. */
+/** Whether every shard with a surviving replica has a quorum. */
 function isWhole({ shards }: RecoveryView): boolean {
   return !shards.some(({ state }) => isUnserved(state))
 }
@@ -196,10 +202,10 @@ function isUnserved(state: ShardOutlook['state']): boolean {
 function refuse({ survey, awaited, shards }: RecoveryView, lost: readonly StoreId[]): void {
   const alive = lost.filter((store) => survey.surveys.has(store))
   if (alive.length > 0) {
-    const message = `${names(alive)} ${alive.length === 1 ? 'answers' : 'answer'}, and so ${alive.length === 1 ? 'is' : 'are'} not lost`
-    throw new FlotillaError(errorValue('INVALID_ARGUMENT', message, { hint: 'flotilla recover plan says who answers' }))
+    const message = `${names(alive)} ${alive.length === 1 ? 'is' : 'are'} reachable and therefore not lost`
+    throw new FlotillaError(errorValue('INVALID_ARGUMENT', message, { hint: 'flotilla recover plan lists the reachable stores' }))
   }
-  // After a recovery they are gone from the cluster, and an operator who names them again has what he wants.
+  // Accept stores that an earlier recovery removed, so that the command is idempotent.
   const isKnown = (store: StoreId): boolean =>
     survey.silent.has(store) || survey.givenUp.has(store) || survey.map?.stores.some(({ id }) => id === store) === true
   const unknown = lost.filter((store) => !isKnown(store))
@@ -208,13 +214,13 @@ function refuse({ survey, awaited, shards }: RecoveryView, lost: readonly StoreI
     throw new FlotillaError(errorValue('STORE_NOT_FOUND', message, { hint: 'flotilla recover plan' }))
   }
   if (awaited.length > 0) {
-    const message = `${names(awaited)} ${awaited.length === 1 ? 'does' : 'do'} not answer, and may come back with more than the others have`
-    const hint = `start ${awaited.length === 1 ? 'it' : 'them'}; what is lost for good has to be named: --lost ${[...lost, ...awaited].join(',')}`
+    const message = `${names(awaited)} did not respond and may return with newer data`
+    const hint = `start ${awaited.length === 1 ? 'it' : 'them'}, or declare all permanently lost stores: --lost ${[...lost, ...awaited].join(',')}`
     throw new FlotillaError(errorValue('OPERATOR_CONFLICT', message, { hint }))
   }
   if (shards.every(({ state }) => state === 'gone')) {
-    const hint = 'where stores have just started, wait a moment; then see flotilla recover plan'
-    throw new FlotillaError(errorValue('NOT_READY', 'no store that answers has anything of any shard', { hint }))
+    const hint = 'if stores have just started, wait briefly, then run flotilla recover plan'
+    throw new FlotillaError(errorValue('NOT_READY', 'no reachable store has a replica of any shard', { hint }))
   }
 }
 

@@ -6,8 +6,8 @@ import type { RecoveryView } from './recovery-view.ts'
 import { ask } from './survey-all.ts'
 
 /**
- * Lets shards serve again that had stopped to be taken in by a neighbour: the placement driver that wanted it may have forgotten, and nobody else would release them. It does what that
- * driver does to take a merge back (`src/placement/execution/merge-steps.ts`): the neighbour gets another epoch first, so that it never takes the shard in.
+ * Unfreezes shards whose merge operator may have been lost in a recovery. As in a normal rollback
+ * (`src/placement/execution/merge-steps.ts`), the merge target is fenced first.
  */
 const STEP_MS = 3_000
 
@@ -26,7 +26,7 @@ export async function releaseStopped(channel: Channel, { shards, survey }: Recov
     const { id, epoch } = heir.shard
     const fenced = await change(heir, { kind: 'fence-merge', shard: id, epoch, source: source.shard.id })
     const target = fenced?.kind === 'shards' ? fenced.shards[0] : undefined
-    // Refused where it has taken the shard in: then that goes by itself.
+    // The fence is rejected if the merge has committed. The frozen shard is then removed normally.
     if (target === undefined) continue
     await change(source, { kind: 'rollback-merge', shard: source.shard.id, epoch: source.shard.epoch, target })
   }

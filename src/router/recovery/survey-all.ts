@@ -3,18 +3,18 @@ import { FlotillaError, type ReplicaSurvey, type Reply, type Request, type Store
 import type { Channel } from '../channel.ts'
 import type { Picture } from './outlook.ts'
 
-/** Finds every store that anybody knows of, beginning with some, and asks all for what they have. */
+/** Discovers all stores transitively from a few seeds, and collects their replica inventories. */
 export interface Survey extends Picture {
-  /** Stores that did not answer, with the data that they had; empty where nobody knows that. */
+  /** Unreachable stores and their incarnations, which are empty if unknown. */
   readonly silent: ReadonlyMap<StoreId, string>
-  /** Stores that do not answer, and were given up before: they will not come back. */
+  /** Unreachable stores that an earlier recovery has fenced. */
   readonly givenUp: ReadonlySet<StoreId>
 }
 
-/** A store that lives answers in a moment, unless it has many thousands of replicas. */
+/** Allows for a store with many thousands of replicas. */
 const SURVEY_MS = 3_000
 
-/** Rejects with what a store says that cannot take part, such as one of an older release. */
+/** Rejects if a store cannot take part, for example because it runs an older release. */
 export async function surveyAll(channel: Channel, first: readonly StoreId[], awaits: Patience): Promise<Survey> {
   const surveys = new Map<StoreId, StoreSurvey>()
   const incarnations = new Map<StoreId, string>(first.map((store) => [store, '']))
@@ -41,7 +41,7 @@ export async function surveyAll(channel: Channel, first: readonly StoreId[], awa
   return { surveys, silent, givenUp, map: await newestMap(channel, surveys) }
 }
 
-/** How long to wait for a store that is not there: one that starts is found by the others within a second or two. */
+/** Waits for an unreachable store. One that has just started is discovered within a second or two. */
 export type Patience = (store: StoreId) => Promise<boolean>
 
 async function surveyPatiently(channel: Channel, store: StoreId, awaits: Patience): Promise<StoreSurvey | undefined> {
@@ -64,7 +64,7 @@ async function surveyOne(channel: Channel, store: StoreId): Promise<StoreSurvey 
   }
 }
 
-/** Undefined where nobody knows one. */
+/** Undefined if no store has a map. */
 async function newestMap(channel: Channel, surveys: ReadonlyMap<StoreId, StoreSurvey>): Promise<ShardMap | undefined> {
   const [newest] = [...surveys.values()].sort((one, other) => other.mapVersion - one.mapVersion)
   if (newest === undefined || newest.mapVersion === EMPTY_MAP.version) return undefined
@@ -72,7 +72,7 @@ async function newestMap(channel: Channel, surveys: ReadonlyMap<StoreId, StoreSu
   return reply?.kind === 'map' ? reply.map : undefined
 }
 
-/** Undefined when the store does not answer. */
+/** Resolves to undefined if the store does not respond. */
 export function ask(channel: Channel, store: StoreId, request: Request, timeoutMs: number): Promise<Reply | undefined> {
   return new Promise((resolve) => {
     channel.request(store, request, timeoutMs, (reply) => resolve(typeof reply === 'string' ? undefined : reply))

@@ -20,15 +20,16 @@ import { encodeSnapshotId } from './snapshot-id.ts'
 import { ask, closeParts, type SnapshotPart } from './take-snapshot.ts'
 
 /**
- * Reads a snapshot: finds the store that has a key's part, and asks it until it answers. Stores give up what nobody reads, so a reader of one part of a snapshot also says for the others that they are needed.
+ * Reads a cross-shard snapshot from the stores that hold its views. Stores release idle views, so reading one view also
+ * sends keep-alives for the others.
  */
 
-/** Well before a store gives a view up. */
+/** The keep-alive interval, well below the idle timeout. */
 const TOUCH_MS = LIMITS.pinnedViewIdleMsMax / 4
 const ATTEMPT_MS = 2_000
 const PAUSE_MS = 100
 
-/** A range of keys and who has it. */
+/** A key range and the view that holds it. */
 interface Piece extends KeySpan {
   readonly part: SnapshotPart
 }
@@ -46,12 +47,12 @@ export class PinnedSnapshot implements Snapshot {
   readonly parts: readonly KeySpan[]
   readonly #context: RoutingContext
   readonly #parts: readonly SnapshotPart[]
-  /** In key order, without holes. */
+  /** Contiguous and in key order. */
   readonly #pieces: readonly Piece[]
-  /** When each store was last heard to have its part. */
+  /** The time at which each store last confirmed its view. */
   readonly #heardMs = new Map<StoreId, number>()
   readonly #touching = new Set<StoreId>()
-  /** Nothing can be read any more, or not all. */
+  /** Set once the snapshot is closed or any of its views is lost. */
   #lost: FlotillaError | undefined
 
   constructor(context: RoutingContext, parts: readonly SnapshotPart[]) {
@@ -96,7 +97,7 @@ export class PinnedSnapshot implements Snapshot {
       found.bytes += record.value.length
     }
     if (found.bytes > LIMITS.batchAnswerBytesMax) throw answerTooLarge()
-    // Nobody knew how large the values are: the answer has as many as it can carry.
+    // The reply may be truncated at its size limit. Continue after its last item.
     const last = reply.items.at(-1)
     if (reply.more && last !== undefined)
       await this.#readKeys(part, keys.slice(keys.indexOf(last.key) + 1), found, deadlineMs, options)
@@ -145,7 +146,7 @@ export class PinnedSnapshot implements Snapshot {
     closeParts(this.#context, this.#parts)
   }
 
-  /** An open end is that of the snapshot. Anything beyond it would look as if there were no keys. */
+  /** Clips an open end to the snapshot. A range beyond it is rejected, because it would wrongly appear empty. */
   #within({ start, end }: KeySpan): KeySpan {
     const isBelow = start !== '' && start < this.start
     const isAbove = end !== undefined && this.end !== undefined && end > this.end
@@ -165,7 +166,7 @@ export class PinnedSnapshot implements Snapshot {
     return piece ?? this.#pieceOf(this.start)
   }
 
-  /** Reading again does no harm, so it is asked until the deadline. */
+  /** Snapshot reads are idempotent, so they are retried until the deadline. */
   async #ask(
     part: SnapshotPart,
     request: Request,
@@ -176,7 +177,7 @@ export class PinnedSnapshot implements Snapshot {
     for (;;) {
       if (this.#lost !== undefined) throw this.#lost
       if (signal?.aborted === true)
-        throw new FlotillaError(errorValue('ABORTED', 'the caller gave the request up', { retryable: true }))
+        throw new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
       this.#touchOthers(part.store)
       const reply = await ask(this.#context, part.store, request, Math.min(ATTEMPT_MS, deadlineMs - clock.nowMs()))
       if (typeof reply !== 'string' && reply.kind === 'view-items') {
@@ -198,11 +199,11 @@ export class PinnedSnapshot implements Snapshot {
     }
     if (reply === 'closed') return errorValue('CLOSED', 'the client is closed', { retryable: false })
     const silentMs = this.#context.clock.nowMs() - (this.#heardMs.get(store) ?? 0)
-    if (silentMs <= LIMITS.pinnedViewIdleMsMax) return errorValue('TIMEOUT', `store ${store} does not answer`)
-    // Whatever became of it: nobody has read there for so long.
+    if (silentMs <= LIMITS.pinnedViewIdleMsMax) return errorValue('TIMEOUT', `store ${store} did not respond`)
+    // Even if the store is alive, its view has exceeded the idle timeout.
     const error = errorValue(
       'SNAPSHOT_LOST',
-      `store ${store}, which has a part of the snapshot, has not answered for a minute`,
+      `store ${store}, which holds part of the snapshot, has not responded for a minute`,
     )
     this.#lost = new FlotillaError(error)
     return error
@@ -217,7 +218,7 @@ export class PinnedSnapshot implements Snapshot {
       void touch(this.#context, store, pinned.view, ATTEMPT_MS).then((reply) => {
         this.#touching.delete(store)
         if (typeof reply !== 'string' && reply.kind === 'pinned') this.#heardMs.set(store, nowMs)
-        // Nobody needs to read on.
+        // Record a lost view, so that readers fail early.
         else this.#errorOf(store, reply)
       })
     }
@@ -233,7 +234,7 @@ export function isPinned(reply: Reply | string): reply is PinnedReply {
 }
 
 function otherKeys(): FlotillaError {
-  return new FlotillaError(errorValue('INVALID_ARGUMENT', 'the snapshot does not have all of these keys'))
+  return new FlotillaError(errorValue('INVALID_ARGUMENT', 'the requested keys must be inside the range of the snapshot'))
 }
 
 function earlier(left: Key | undefined, right: Key | undefined): Key | undefined {

@@ -1,5 +1,6 @@
 /**
- * The name of a snapshot: which stores have a part of it, and under which number. So any process that reaches the cluster can read it, and nobody has to keep a list. Base64url of
+ * A snapshot id lists the stores and their view numbers, so any router can read the snapshot without a registry. It is
+ * the base64url encoding of:
  *
  *   0  1  format: 1
  *   1  4  checksum of what follows
@@ -9,7 +10,7 @@ import type { StoreId } from '../../../shard-map/index.ts'
 import { bytesToLatin1, fnv1a, LIMITS } from '../../base/index.ts'
 import { ByteReader, ByteWriter } from '../../machine/index.ts'
 
-/** One store's views of the shards that it led. */
+/** One store's view of the shards that it led. */
 export interface ViewName {
   readonly store: StoreId
   readonly view: number
@@ -17,7 +18,7 @@ export interface ViewName {
 
 const FORMAT = 1
 const STORE_HEADER_BYTES = 9
-/** Of the largest cluster. */
+/** Enough for the largest supported cluster. */
 const ID_CHARS_MAX = 512 * 1024
 
 export function encodeSnapshotId(views: readonly ViewName[]): string {
@@ -32,7 +33,7 @@ export function encodeSnapshotId(views: readonly ViewName[]): string {
   return Buffer.from(whole.finish()).toString('base64url')
 }
 
-/** Undefined when the text names no snapshot. */
+/** Returns undefined for an invalid id. */
 export function decodeSnapshotId(id: string): readonly ViewName[] | undefined {
   if (id.length > ID_CHARS_MAX || !/^[\w-]+$/.test(id)) return undefined
   const bytes = Buffer.from(id, 'base64url')

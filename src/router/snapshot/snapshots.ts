@@ -6,9 +6,9 @@ import { isPinned, PinnedSnapshot, touch } from './pinned-snapshot.ts'
 import { decodeSnapshotId, type ViewName } from './snapshot-id.ts'
 import { closeParts, type SnapshotPart, takeSnapshot } from './take-snapshot.ts'
 
-/** Takes snapshots, and finds those again that others have taken. */
+/** Takes snapshots, and opens existing ones by id. */
 
-/** Clients that read page by page name the snapshot each time: the last ones are remembered, so that their stores need not be asked what they have. */
+/** The size of an LRU cache of open snapshots, which saves querying their stores for every page. */
 const REMEMBERED_MAX = 64
 const ATTEMPT_MS = 2_000
 
@@ -22,7 +22,7 @@ export class Snapshots {
 
   async take(range: KeySpan, options: SnapshotCallOptions): Promise<Snapshot> {
     if (range.end !== undefined && range.start >= range.end)
-      throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'no key lies between start and end'))
+      throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'the range must not be empty'))
     const parts = await takeSnapshot(this.#context, range, options)
     return this.#remember(new PinnedSnapshot(this.#context, parts))
   }
@@ -31,14 +31,14 @@ export class Snapshots {
     const known = this.#known.get(id)
     if (known !== undefined) return this.#remember(known)
     const views = decodeSnapshotId(id)
-    if (views === undefined) throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'this is no id of a snapshot'))
+    if (views === undefined) throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'the snapshot id is invalid'))
     const deadlineMs = deadlineOf(this.#context, options)
     const found = await Promise.allSettled(views.map((view) => this.#partOf(view, deadlineMs)))
     const parts = found.flatMap((part) => (part.status === 'fulfilled' ? [part.value] : []))
     const failed = found.find((part) => part.status === 'rejected')
     if (failed === undefined) return this.#remember(new PinnedSnapshot(this.#context, parts))
     const error: unknown = failed.reason
-    // What is left of it is of no use to anybody.
+    // The remaining views are useless once one is lost.
     if (error instanceof FlotillaError && error.code === 'SNAPSHOT_LOST') closeParts(this.#context, parts)
     throw error
   }
@@ -51,12 +51,12 @@ export class Snapshots {
       if (typeof reply !== 'string' && reply.kind === 'error') throw new FlotillaError(reply.error)
       if (clock.nowMs() >= deadlineMs || reply === 'closed')
         throw new FlotillaError(
-          errorValue('TIMEOUT', `store ${store}, which has a part of the snapshot, does not answer`),
+          errorValue('TIMEOUT', `store ${store}, which holds part of the snapshot, did not respond`),
         )
     }
   }
 
-  /** The one that was used last stands last. */
+  /** Moves the snapshot to the most recently used position. */
   #remember(snapshot: PinnedSnapshot): PinnedSnapshot {
     this.#known.delete(snapshot.id)
     this.#known.set(snapshot.id, snapshot)

@@ -15,25 +15,26 @@ import type { RoutingContext } from '../routing-context.ts'
 import type { SnapshotCallOptions } from '../types.ts'
 
 /**
- * Takes a snapshot of a range: the steps of `view-requests.ts` in `src/protocol/`, to all stores that lead a part of it at once, and again where one of them says no.
+ * The coordinator of a cross-shard snapshot (see `src/protocol/view-requests.ts`). It retries if any store rejects a
+ * step. If one store leads the whole range, a single request suffices and no write waits. Otherwise each phase goes to
+ * all leaders in parallel:
  *
- * Where one store leads all of the range it takes one question, and no write waits. Otherwise:
- *
- * 1. Everybody drains: then coming to rest takes a moment.
- * 2. Everybody pins. The last answer that comes here is later than the moment at which the last shard came to rest.
- * 3. Everybody is asked for the release, which is later than all of that. Those who say `done` have rested from their pin until they were asked, so at the moment between 2 and 3 all views were what the cluster held.
+ * 1. `drain` completes pending work, to keep the write barrier short.
+ * 2. `pin` starts the barrier and pins a view. When the last reply arrives, all shards are paused.
+ * 3. `release` confirms that each barrier held since its pin. All views therefore equal the cluster's state at the
+ *    instant between phases 2 and 3.
  */
 
-/** What one store has of a snapshot. */
+/** One store's view within a snapshot. */
 export interface SnapshotPart {
   readonly store: StoreId
   readonly pinned: PinnedReply
 }
 
-/** Whose shards did not rest so often does not rest now. */
+/** The limit on failed write barriers, each of which delays writes. */
 const TRIES_MAX = 5
 const REST_MS_FIRST = LIMITS.restMsMax / 5
-/** Of an answer, beside the time for which shards may rest. */
+/** The reply timeout, in addition to the duration of the barrier. */
 const ANSWER_MS = 1_000
 const PAUSE_MS_MIN = 10
 const PAUSE_MS_MAX = 200
@@ -43,7 +44,7 @@ interface Trial {
   readonly deadlineMs: number
   readonly round: number
   readonly restMs: number
-  /** Nobody has had to rest for it yet. */
+  /** True until an attempt has used a write barrier. */
   readonly isFirst: boolean
 }
 
@@ -52,12 +53,12 @@ interface Asked {
   readonly shards: readonly Shard[]
 }
 
-/** Why there is no snapshot yet. */
+/** The reason why an attempt failed. */
 interface Refusal {
   readonly error: ErrorValue
-  /** Asking again is of no use. */
+  /** True if a retry cannot help. */
   readonly isFinal: boolean
-  /** Shards have rested for it, or have to. */
+  /** Whether the attempt used or requires a write barrier. */
   readonly hasRested: boolean
 }
 
@@ -82,7 +83,7 @@ export async function takeSnapshot(
     if (!('error' in result)) return result
     const { error, isFinal, hasRested } = result
     if (options.signal?.aborted === true)
-      throw new FlotillaError(errorValue('ABORTED', 'the caller gave the request up', { retryable: true }))
+      throw new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
     if (isFinal) throw new FlotillaError(error)
     if (hasRested) tries++
     const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** round)
@@ -147,7 +148,7 @@ function nameOf({ id, epoch }: Shard) {
   return { shard: id, rangeEpoch: epoch.range }
 }
 
-/** The shards of the range, by the store that leads them as far as is known; a store that does not says who does. */
+/** Groups the range's shards by their cached leader. A wrong guess is corrected by the rejection. */
 function byLeader({ view, channel }: RoutingContext, range: KeySpan, round: number): readonly Asked[] {
   const parts = new Map<StoreId, Shard[]>()
   for (const shard of view.covering(range.start, range.end)) {
@@ -172,7 +173,7 @@ export function ask(
   })
 }
 
-/** The first answer that is not of this kind, and what it teaches about the cluster. */
+/** Returns the first unexpected reply as a failure, and updates the cache from the rejections. */
 function refusalIn(
   context: RoutingContext,
   asked: readonly Asked[],
@@ -187,7 +188,7 @@ function refusalIn(
       typeof reply !== 'string' && reply.kind === 'error'
         ? refused(context, store, reply.error)
         : unanswered(context, store, shards, reply === 'closed')
-    // What cannot be cured is the answer.
+    // A permanent failure takes precedence.
     if (first === undefined || refusal.isFinal) first = refusal
   })
   return first
@@ -196,7 +197,7 @@ function refusalIn(
 function unanswered({ view }: RoutingContext, store: StoreId, shards: readonly Shard[], isClosed: boolean): Refusal {
   if (isClosed) return { error: errorValue('CLOSED', 'the client is closed'), isFinal: true, hasRested: false }
   for (const { id } of shards) if (view.leaderOf(id) === store) view.learnLeader(id, undefined)
-  const error = errorValue('NO_LEADER', `store ${store} does not answer`)
+  const error = errorValue('NO_LEADER', `store ${store} did not respond`)
   return { error, isFinal: false, hasRested: false }
 }
 
@@ -209,12 +210,12 @@ function refused({ view, refresher }: RoutingContext, store: StoreId, error: Err
     case 'STALE_EPOCH':
     case 'SHARD_NOT_FOUND':
       view.learnShards(error.shards ?? [])
-      // Where that was not enough, the map knows more by the next round.
+      // Also refresh the map for the next round, in case those descriptors are not enough.
       refresher.refresh(ANSWER_MS, () => {})
       return refusal
     case 'INVALID_ARGUMENT': {
-      // Nothing else is wrong with these requests: it does not know them.
-      const what = `store ${store} runs an older release, which has no snapshots`
+      // These requests are always valid, so the store must predate them. Released tools match "older release".
+      const what = `store ${store} runs an older release, which does not support snapshots`
       return {
         ...refusal,
         error: errorValue('NOT_READY', what, {
@@ -232,7 +233,7 @@ function refused({ view, refresher }: RoutingContext, store: StoreId, error: Err
   }
 }
 
-/** Shards that changed between two answers may leave a part to nobody. */
+/** A split or merge between two replies can leave a range that no view covers. */
 function holeIn({ start, end }: KeySpan, parts: readonly SnapshotPart[]): Refusal | undefined {
   const spans = parts.flatMap(({ pinned }) => pinned.spans).sort((one, other) => (one.start < other.start ? -1 : 1))
   let covered: string | undefined = start
@@ -244,17 +245,17 @@ function holeIn({ start, end }: KeySpan, parts: readonly SnapshotPart[]): Refusa
   return { error: errorValue('NOT_READY', 'shards are changing their ranges'), isFinal: false, hasRested: true }
 }
 
-/** Nobody waits for that: what is not closed ends by itself. */
+/** Best effort, because an unclosed view expires. */
 export function closeParts(context: RoutingContext, parts: readonly SnapshotPart[]): void {
   for (const { store, pinned } of parts)
     void ask(context, store, { kind: 'view', view: pinned.view, step: 'close' }, ANSWER_MS)
 }
 
-/** What keeps every request from the range keeps its own code: scripts go by that. */
+/** Outages keep their usual codes, on which scripts rely. */
 const OUTAGES: ReadonlySet<ErrorValue['code']> = new Set(['NO_LEADER', 'QUORUM_LOST', 'TIMEOUT'])
 
 function notTaken({ code, message, shard }: ErrorValue): FlotillaError {
-  const details = { hint: 'try again in a moment', ...(shard === undefined ? {} : { shard }) }
+  const details = { hint: 'retry shortly', ...(shard === undefined ? {} : { shard }) }
   const known = OUTAGES.has(code) ? code : 'NOT_READY'
   return new FlotillaError(errorValue(known, `no snapshot could be taken: ${message}`, details))
 }

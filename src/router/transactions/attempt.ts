@@ -1,10 +1,12 @@
 /**
- * One attempt to commit a transaction over several shards. `src/machine/kv/txn/participant.ts` says what the shards do with each step; this is who takes the steps:
+ * The coordinator side of one two-phase commit. The participant side is `src/machine/kv/txn/participant.ts`.
  *
- *  1. All shards but that of the home key prepare their parts, at once. Where shards have changed their ranges, a part is cut anew, and its pieces are parts of their own.
- *  2. When all of them have, the shard of the home key decides. Without an answer nobody knows what became of that, and nobody guesses: the same shard is asked to give the attempt up, and says what
- *     became of it.
- *  3. All parts are finished, as was decided. Should this process die on the way, the next request that meets a lock sees to the rest (`settler.ts`).
+ * 1. All shards except the primary prepare in parallel. If a range has changed, its share is partitioned again, and
+ *    each new piece becomes a participant.
+ * 2. The primary shard decides. If it does not respond, the coordinator sends it an abort, whose reply gives the actual
+ *    decision.
+ * 3. All participants are finished accordingly. If this process dies, the lock resolver completes the work
+ *    (`lock-resolver.ts`).
  */
 import type { Key, Shard } from '../../../shard-map/index.ts'
 import { AssertionFailure, appended, extended, present } from '../../base/index.ts'
@@ -34,41 +36,43 @@ import { type Finished, finishParts } from './finish.ts'
 export interface Shared {
   readonly transaction: KvTransaction
   readonly options: CallOptions
-  /** By the router's clock. */
+  /** On the router's monotonic clock. */
   readonly deadlineMs: number
   readonly repetition: Repetition | undefined
-  /** For each operation of the request as its caller made it, where it stands in the transaction; undefined for one that only reads. */
+  /** Maps each operation of the caller's request to its index in the transaction; undefined for a read. */
   readonly places: readonly (number | undefined)[]
 }
 
-/** How an attempt ended. Only one that was committed, or was the second one with its idempotency key, has left anything. */
+/** The result of an attempt. Only `committed` and `remembered` mean that the writes took effect. */
 export type Ending =
-  /** Results in the order of the transaction's operations. What other shards have written gets its revisions when it is finished there, and `written` has those that this router has heard. */
+  /** Results are in operation order. `written` supplies the revisions that other shards assign when they finish. */
   | {
       readonly kind: 'committed'
       readonly results: readonly KvOperationResult[]
       readonly written: Promise<readonly KvCheck[]>
     }
-  /** An earlier request with this idempotency key did it: results of all of its operations. */
+  /** An earlier request with this idempotency key committed. The results cover all operations of the request. */
   | { readonly kind: 'remembered'; readonly results: readonly KvOperationResult[] }
-  /** By what was read, or by a condition: another attempt with the same transaction would end the same way. */
+  /** Validation or a condition failed, so another attempt with the same transaction would fail too. */
   | {
       readonly kind: 'refused'
       readonly result: KvResult & { readonly kind: 'conflict' | 'aborted' }
       readonly shard: Shard
     }
-  /** Somebody was in the way, who holds `key` where that is known; `isMistimed`: only this router's idea of the time. */
+  /**
+   * A transient failure, such as a lock on `key`. `isMistimed` means that only the router's time estimate was wrong.
+   */
   | { readonly kind: 'again'; readonly why: string; readonly isMistimed: boolean; readonly key: Key | undefined }
 
 interface Prepared {
   readonly name: ParticipantId
   readonly piece: Piece
   readonly results: readonly KvOperationResult[]
-  /** It happens with the decision, and is only held so that nobody else comes first. */
+  /** The primary's share, prepared only to lock it in shard order. Its writes are applied by `decide`. */
   readonly isHome: boolean
 }
 
-/** For the shard that takes it, which has this range epoch. */
+/** Builds the command for the range epoch of the shard that receives it. */
 type Step = (rangeEpoch: number) => KvCommand & { readonly kind: 'prepare' | 'decide' }
 
 interface Answer {
@@ -76,12 +80,12 @@ interface Answer {
   readonly shard: Shard
 }
 
-/** Attempts that nobody ends are over then. */
+/** The deadline of an attempt, after which it cannot commit. */
 const LASTS_MS = 10_000
-/** Without an answer to the decision for so long, the home key's shard is asked what became of it. */
+/** If `decide` gets no reply within this time, the coordinator tries to abort. */
 const DECISION_MS = 2_000
 
-/** What ends an attempt before anything has happened. */
+/** Thrown to end an attempt that has had no effect. */
 class GivenUp {
   readonly ending: Ending
 
@@ -98,7 +102,7 @@ export class Attempt {
   readonly #defersFinish: boolean
   #parts = 0
 
-  /** `defersFinish`: once it is committed, its parts may be finished with the next writes of their stores. */
+  /** With `defersFinish`, leaders may batch the `finish` of a committed attempt with their store's next write. */
   constructor(context: RoutingContext, shared: Shared, defersFinish: boolean) {
     const { operations, checks, ranges } = shared.transaction
     const { random, time } = context
@@ -112,21 +116,22 @@ export class Attempt {
   }
 
   /**
-   * `pieces`: the transaction along the shard map, as it was a moment ago. `isOrdered`: one shard after the other, and everybody in the same order, so that of those who are in one another's way one goes on.
-   * Rejects where a shard cannot be reached, and where nobody can say what became of the transaction.
+   * Runs the attempt on `pieces`, the transaction partitioned by shard. With `isOrdered`, shards are prepared one at a
+   * time in key order, so that one of several conflicting transactions makes progress. Rejects if a shard is
+   * unreachable or the outcome is unknown.
    */
   async run(pieces: readonly Piece[], isOrdered: boolean): Promise<Ending> {
     const isReading = this.#shared.transaction.operations.length === 0
     const home = present(
       pieces.find(({ span }) => isWithin(this.#attempt.home, span)),
-      'the piece with the home key',
+      'the piece with the primary key',
     )
     try {
       if (isOrdered) for (const piece of pieces) await this.#prepare(piece, piece === home && !isReading)
       else await all(pieces.filter((piece) => piece !== home || isReading).map((piece) => this.#prepare(piece, false)))
       return isReading ? await this.#compare() : await this.#decide(home)
     } catch (error) {
-      // Only where it is certain that the transaction has not happened, and never will.
+      // Release the locks only if it is certain that the attempt can never commit.
       const isOver = error instanceof GivenUp || (error instanceof FlotillaError && error.outcome === 'none')
       if (isOver) void this.finish(false)
       if (error instanceof GivenUp) return error.ending
@@ -156,12 +161,12 @@ export class Attempt {
     this.#prepared = appended(this.#prepared, { name, piece, results: result.results, isHome })
   }
 
-  /** Nothing has to be decided: what was read was true at one moment if all of it was held at once. */
+  /** A read-only transaction needs no decision: its reads are consistent if all locks were held at the same time. */
   async #compare(): Promise<Ending> {
     const finished = await unlessLate(this.#context, this.finish(false), this.#shared.deadlineMs)
     if (finished === undefined)
       throw new FlotillaError(
-        errorValue('TIMEOUT', 'nobody could confirm in time that what was read is still so', { outcome: 'none' }),
+        errorValue('TIMEOUT', 'the reads of the transaction could not be validated in time', { outcome: 'none' }),
       )
     if (!finished.isHeld) return again(ENDED)
     return { kind: 'committed', results: [], written: Promise.resolve([]) }
@@ -180,7 +185,7 @@ export class Attempt {
       if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#giveUp()
       throw error
     })
-    if (answer === undefined) throw new GivenUp(again('the shard of its first key was split meanwhile'))
+    if (answer === undefined) throw new GivenUp(again('its primary shard was split'))
     const { result } = answer
     if (result.kind === 'operations') throw new GivenUp({ kind: 'remembered', results: result.results })
     if (result.kind !== 'decided') throw this.#hindrance(answer, home)
@@ -191,7 +196,7 @@ export class Attempt {
     return { kind: 'committed', results, written: this.finish(true).then(({ written }) => written) }
   }
 
-  /** Nobody has answered. From now on the decision can only be what this brings back. */
+  /** Tries to abort after `decide` got no reply. The result is the final decision, which may be a commit. */
   async #giveUp(): Promise<Answer> {
     const attempt = this.#attempt
     const span = { start: attempt.home, end: `${attempt.home}\0` }
@@ -199,13 +204,13 @@ export class Attempt {
       throw error instanceof FlotillaError ? undecided() : error
     })
     const result = answer?.result
-    // A decision to commit may have come and gone while this machine slept.
+    // After a long pause of this process, a commit record may already have expired.
     const isSure = result?.kind === 'decided' && result.clockMs < attempt.deadlineMs + COMMIT_RETENTION_MS
     if (answer === undefined || !isSure) throw undecided()
     return answer
   }
 
-  /** What the home key's shard remembers for a repetition of the request: undefined for what happens there itself. */
+  /** The results for the deduplication record. Those of the primary shard are undefined; it fills them in. */
   #resultsForLater(elsewhere: readonly Prepared[]): readonly (KvOperationResult | undefined)[] {
     const known = new Map(
       elsewhere.flatMap(({ piece, results }) => piece.operations.map((position, i) => [position, results[i]] as const)),
@@ -213,7 +218,7 @@ export class Attempt {
     return this.#shared.places.map((place) => (place === undefined ? READ : known.get(place)))
   }
 
-  /** Ends what is held, in whatever shards that is by now. Where it fails, the next request that meets the locks does it. */
+  /** Finishes all participants in their current shards. On failure, lock resolution does it later. */
   finish(isCommitted: boolean): Promise<Finished> {
     const parts = this.#prepared.map(({ name, piece, isHome }) => ({
       name,
@@ -224,8 +229,8 @@ export class Attempt {
   }
 
   /**
-   * Undefined where the keys do not lie in one shard any more, and nothing has happened. `isRepeatable`: whatever was taken before, the shard answers the same again. Only a decision to
-   * commit may not come late.
+   * Sends a step. Resolves to undefined, without any effect, if the span is no longer in one shard. `isRepeatable`
+   * allows resending after a lost reply, which applies to every step except a commit decision.
    */
   #send(
     span: KeySpan,
@@ -249,14 +254,14 @@ export class Attempt {
     return new Promise((resolve, reject) => {
       const answered = (reply: Reply, shard: Shard): void => {
         if (reply.kind === 'write') resolve({ result: reply.result, shard })
-        else reject(new AssertionFailure(`a step of a transaction was answered with ${reply.kind}`))
+        else reject(new AssertionFailure(`unexpected reply ${reply.kind} to a transaction step`))
       }
       const failed = (error: FlotillaError): void => (error.code === 'STALE_EPOCH' ? resolve(undefined) : reject(error))
       new RoutedCall(context, target, left, answered, failed).start()
     })
   }
 
-  /** Why a shard does not take its part. */
+  /** Converts a shard's rejection into the end of the attempt or an error. */
   #hindrance({ result, shard }: Answer, piece: Piece): GivenUp | FlotillaError {
     const { time, meet } = this.#context
     switch (result.kind) {
@@ -273,21 +278,21 @@ export class Attempt {
       }
       case 'busy':
         meet(result)
-        return new GivenUp(again('other transactions hold its keys', result.key))
+        return new GivenUp(again('other transactions have locked its keys', result.key))
       case 'locks-full':
-        return new GivenUp(again(`shard ${shard.id} takes no more locks for now`))
+        return new GivenUp(again(`shard ${shard.id} is not accepting new locks`))
       case 'late':
         if (this.#shared.repetition?.corrected(result.clockMs) === undefined) time.heard(result.clockMs)
         return new GivenUp({ ...again(ENDED), isMistimed: true })
       case 'key-reused':
         return keyReused('none')
       default:
-        return new FlotillaError(errorValue('INVALID_ARGUMENT', `shard ${shard.id} answered with ${result.kind}`))
+        return new FlotillaError(errorValue('INVALID_ARGUMENT', `unexpected result ${result.kind} from shard ${shard.id}`))
     }
   }
 }
 
-const ENDED = 'it took too long, and others have ended it'
+const ENDED = 'it took too long and was aborted'
 const READ: KvOperationResult = { kind: 'get', found: false }
 const UNKNOWN: KvOperationResult = { kind: 'put', revision: 0 }
 
@@ -308,7 +313,7 @@ function again(why: string, key?: Key): Ending & { readonly kind: 'again' } {
 }
 
 function undecided(): FlotillaError {
-  const message = 'the transaction may have been committed: the shard of its first key does not answer'
+  const message = 'the transaction may have been committed: its primary shard did not respond'
   return new FlotillaError(errorValue('TIMEOUT', message, { outcome: 'unknown' }))
 }
 
@@ -316,7 +321,7 @@ function isWithin(key: Key, { start, end }: KeySpan): boolean {
   return key >= start && (end === undefined || key < end)
 }
 
-/** Waits for all of them, so that nothing is under way any more when one has failed. What cannot be helped by another attempt comes first. */
+/** Waits for all steps even after a failure, so that none is still in flight. Permanent failures take precedence. */
 function all(steps: readonly Promise<void>[]): Promise<void> {
   return steps.length === 1 ? (steps[0] as Promise<void>) : allOfSeveral(steps)
 }

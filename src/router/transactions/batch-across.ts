@@ -1,5 +1,6 @@
 /**
- * An atomic batch whose keys lie in several shards: a transaction. What it reads is read first, and the transaction relies on it, so that all of it is as of the one moment at which the writes happen.
+ * Runs an atomic batch that spans shards as a transaction. Its gets are read first and become the read set, so their
+ * values are valid at the commit point.
  */
 import { extended, present } from '../../base/index.ts'
 import type { KvOperation, KvOperationResult, KvWrite } from '../../machine/index.ts'
@@ -19,23 +20,23 @@ export interface BatchAcross {
   readonly repetition: Repetition | undefined
 }
 
-/** Others may write what it reads in the moment between. */
+/** The limit on retries after concurrent writes invalidate the reads. */
 const READS_MAX = 10
 
-/** Results of all operations. Revisions of other shards than the first key's are 0 where somebody else has finished the transaction there. */
+/** Returns the results of all operations. A revision outside the primary shard is 0 if a lock resolver finished it. */
 export async function batchAcross(
   context: RoutingContext,
   router: Pick<Router, 'getMany'>,
   { operations, options, deadlineMs, repetition }: BatchAcross,
 ): Promise<AcrossAnswer> {
   const writes = operations.flatMap((operation): KvWrite[] => (operation.kind === 'get' ? [] : [operation]))
-  const home = present(writes[0], 'an operation that writes').key
+  const home = present(writes[0], 'a write operation').key
   let written = 0
   const places = operations.map(({ kind }) => (kind === 'get' ? undefined : written++))
   const keys = unwrittenReads(operations)
   const remembered = async (): Promise<readonly KvOperationResult[] | undefined> =>
     repetition && (await rememberedResults(context, home, repetition, until(context, options, deadlineMs)))
-  // What was done is not denied because something cannot be read now.
+  // A failed read must not hide that an earlier request with this idempotency key committed.
   const before = await remembered()
   if (before !== undefined) return { results: before, isRemembered: true }
   for (let reads = 1; ; reads++) {
@@ -56,7 +57,7 @@ export async function batchAcross(
       const known = new Map(keys.map((key, i) => [key, found[i]]))
       return { results: withReads(operations, answer.results, known), isRemembered: false }
     } catch (error) {
-      // Only for what was read there is an index.
+      // Only an invalidated read has an index; lock conflicts do not.
       const isOutdated =
         error instanceof FlotillaError && error.code === 'TRANSACTION_CONFLICT' && error.index !== undefined
       if (!isOutdated || reads >= READS_MAX || context.clock.nowMs() >= deadlineMs) throw error

@@ -1,4 +1,4 @@
-/** Commits a transaction whose keys lie in several shards: one attempt after the other, until one is not in anybody's way. */
+/** Commits a cross-shard transaction, retrying two-phase commit with backoff after lock conflicts. */
 import { LIMITS, present } from '../../base/index.ts'
 import type { KvOperationResult } from '../../machine/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
@@ -10,25 +10,25 @@ import { cutTransaction, type Piece } from './cut.ts'
 import { Precedent } from './go-first.ts'
 
 const ATTEMPTS_MAX = 10
-/** From then on all shards are asked in the same order. */
+/** After this many attempts, shards are locked in key order to prevent livelock. */
 const ORDERED_FROM = 2
-/** Pauses are drawn below this, which doubles; a transaction holds its keys for some ten milliseconds. */
+/** The initial bound of the jittered exponential backoff. Locks are typically held for about ten milliseconds. */
 const PAUSE_MS = 10
 const PAUSE_MS_MAX = 320
-/** One is enough to learn the time, unless the router's clock has jumped. */
+/** One rejection is enough to learn cluster time, unless the router's clock jumps. */
 const MISTIMED_MAX = 3
 
 export interface Across extends Shared {
-  /** Whether the answer waits until all parts are finished, which is when their writes get revisions. */
+  /** Whether to wait for `finish`, which assigns the revisions in the other shards. */
   readonly wantsRevisions: boolean
-  /** What an earlier request with the same idempotency key did; undefined where none did anything. */
+  /** Looks up the results of an earlier request with the same idempotency key. */
   readonly remembered: () => Promise<readonly KvOperationResult[] | undefined>
 }
 
 type Refusal = (Ending & { readonly kind: 'refused' })['result']
 
 export interface AcrossAnswer {
-  /** Of the transaction's operations; of the whole request where `isRemembered`, because an earlier one with its idempotency key has done it. */
+  /** Results of the transaction's writes or, with `isRemembered`, the stored results of the whole request. */
   readonly results: readonly KvOperationResult[]
   readonly isRemembered: boolean
 }
@@ -43,14 +43,14 @@ export async function commitAcross(context: RoutingContext, across: Across): Pro
     if (attempts > 1) pieces = cutTransaction(across.transaction, context.view)
     const outdated = await precedent.ask(across.transaction, across.options, across.deadlineMs)
     const isOrdered = attempts > ORDERED_FROM
-    // An ordered attempt locks the home part too, and only its last step releases that.
+    // An ordered attempt also locks the primary's keys, and only `finish` releases them.
     const handsOver = !across.wantsRevisions && !isOrdered && precedent.endsWithDecision(pieces)
     const ending = outdated ?? (await new Attempt(context, across, handsOver).run(pieces, isOrdered))
     noteContended(context, across, ending)
     if (ending.kind === 'refused' && outdated === undefined) precedent.release()
     switch (ending.kind) {
       case 'committed': {
-        // Answered at once, the winner of a contested key would be back for it before the losers, again and again.
+        // Delay the winner of a hot key, or it would always return ahead of the waiting transactions.
         if (handsOver) await precedent.giveHeadStart(across.deadlineMs)
         const waits = across.wantsRevisions || (precedent.isContested && !handsOver)
         return { results: waits ? await withRevisions(context, across, ending) : ending.results, isRemembered: false }
@@ -58,7 +58,7 @@ export async function commitAcross(context: RoutingContext, across: Across): Pro
       case 'remembered':
         return { results: ending.results, isRemembered: true }
       case 'refused': {
-        // Its own first attempt may be what it fails by.
+        // The conflicting write may be an earlier request with the same idempotency key.
         const results = await across.remembered()
         if (results !== undefined) return { results, isRemembered: true }
         throw refusalOf(inRequest(ending.result, across), ending.shard)
@@ -67,7 +67,7 @@ export async function commitAcross(context: RoutingContext, across: Across): Pro
         if (ending.isMistimed && mistimed++ < MISTIMED_MAX) attempts--
         else if (!(await pauseAfter(context, across, attempts))) {
           precedent.release()
-          // The transaction that was in the way may have been there after an earlier request with the same idempotency key.
+          // An earlier request with the same idempotency key may have committed before the keys were locked.
           const results = await across.remembered()
           if (results !== undefined) return { results, isRemembered: true }
           throw new FlotillaError(
@@ -78,14 +78,14 @@ export async function commitAcross(context: RoutingContext, across: Across): Pro
   }
 }
 
-/** Others want the same key. */
+/** Marks the key that caused a conflict as contended. */
 function noteContended({ contended, clock }: RoutingContext, { transaction }: Across, ending: Ending): void {
   let key = ending.kind === 'again' ? ending.key : undefined
   if (ending.kind === 'refused' && ending.result.kind === 'conflict') key = transaction.checks[ending.result.index]?.key
   if (key !== undefined) contended.note(key, clock.nowMs())
 }
 
-/** With the place that a write has in the request as its caller made it. */
+/** Translates the index of a failed write to its position in the caller's request. */
 function inRequest(result: Refusal, { places }: Across): Refusal {
   return result.kind === 'aborted' ? { ...result, index: places.indexOf(result.index) } : result
 }
@@ -95,10 +95,10 @@ async function withRevisions(
   { transaction, deadlineMs }: Across,
   { results, written }: Ending & { readonly kind: 'committed' },
 ): Promise<readonly KvOperationResult[]> {
-  // It has happened, and its caller need not wait for longer than he wants to.
+  // The transaction has committed, so return at the deadline even without the revisions.
   const heard = (await unlessLate(context, written, deadlineMs)) ?? []
   const revisions = new Map(heard.map(({ key, revision }) => [key, revision]))
-  // What lies ready for a key becomes one record, so of several writes only the last has a revision.
+  // Several writes to a key form one intent, so only the last has a revision.
   const lastOf = new Map(transaction.operations.map(({ key }, position) => [key, position]))
   return results.map((result, position) => {
     if (result.kind === 'get' || result.kind === 'condition-failed' || result.revision > 0) return result
@@ -107,7 +107,7 @@ async function withRevisions(
   })
 }
 
-/** False where another attempt would be one too many. */
+/** Backs off before the next attempt. Returns false if no attempt or time is left. */
 async function pauseAfter(
   { clock, random }: RoutingContext,
   { deadlineMs, options }: Across,
@@ -121,16 +121,16 @@ async function pauseAfter(
   return true
 }
 
-/** What is too much for the shards to hold; undefined when nothing is. */
+/** Describes the cross-shard limit that the transaction exceeds, if any. */
 function excessOf(pieces: readonly Piece[]): string | undefined {
   if (pieces.length > LIMITS.transactionShardsMax)
-    return `a transaction over ${pieces.length} shards, at most ${LIMITS.transactionShardsMax}`
+    return `a transaction over ${pieces.length} shards; the limit is ${LIMITS.transactionShardsMax}`
   for (const { transaction: piece } of pieces) {
     let bytes = 0
     for (const { key } of piece.checks) bytes += key.length
     for (const { key } of piece.operations) bytes += key.length
     if (2 * bytes > LIMITS.lockBytesMax)
-      return `${bytes} bytes of keys in one shard, at most ${LIMITS.lockBytesMax / 2} in a transaction over several`
+      return `${bytes} bytes of keys in one shard; the limit for a cross-shard transaction is ${LIMITS.lockBytesMax / 2}`
   }
   return undefined
 }

@@ -1,11 +1,11 @@
-/** Keys by which transactions of this process have failed lately, because somebody else had written them. Who wants to write one of them asks for precedence first (`go-first.ts`). */
+/** Keys on which this router's transactions recently conflicted. Writers queue for them first (`hot-key-ticket.ts`). */
 import type { Key } from '../../../shard-map/index.ts'
 
 const LASTS_MS = 10_000
 const KEYS_MAX = 1_000
 
 export class ContendedKeys {
-  /** Until when; the one that failed last comes last. */
+  /** Expiry times, ordered from the least to the most recent conflict. */
   readonly #untilMs = new Map<Key, number>()
 
   note(key: Key, nowMs: number): void {
@@ -16,7 +16,7 @@ export class ContendedKeys {
   }
 
   has(key: Key, nowMs: number): boolean {
-    // For nearly every transaction there is none.
+    // Fast path: usually no key is contended.
     if (this.#untilMs.size === 0) return false
     const untilMs = this.#untilMs.get(key)
     if (untilMs === undefined) return false

@@ -1,15 +1,15 @@
-/** Cuts a transaction along the shard map. Pure. */
+/** Partitions a transaction by shard. */
 import type { Key, Shard } from '../../../shard-map/index.ts'
 import { appended, present, sortBy } from '../../base/index.ts'
 import type { KvTransaction } from '../../machine/index.ts'
 import type { KeySpan } from '../../protocol/index.ts'
 
-/** What one shard has of a transaction. */
+/** One shard's share of a transaction. */
 export interface Piece {
   readonly transaction: KvTransaction
-  /** All of its keys lie in here, and no shard has less. */
+  /** The smallest span that covers all of its keys and ranges. */
   readonly span: KeySpan
-  /** Where its checks, ranges and operations stand in the whole. */
+  /** The indexes of its checks in the whole transaction; likewise for `ranges` and `operations`. */
   readonly checks: readonly number[]
   readonly ranges: readonly number[]
   readonly operations: readonly number[]
@@ -26,7 +26,7 @@ interface Growing {
   operations: number[]
 }
 
-/** One piece for each shard that has something of it, in the order of their keys. */
+/** Returns one piece per affected shard, in key order. */
 export function cutTransaction(whole: KvTransaction, view: View): Piece[] {
   const byShard = new Map<Shard, Growing>()
   let pieces: Growing[] = []
@@ -59,10 +59,10 @@ export function cutTransaction(whole: KvTransaction, view: View): Piece[] {
   return sortBy(pieces, ({ shard }) => shard.start).map((piece) => pieceOf(whole, piece))
 }
 
-/** A piece whose keys do not lie in one shard any more: smaller ones, with places in the whole that it is a piece of. */
+/** Partitions a piece again after a split. The indexes still refer to the whole transaction. */
 export function cutAgain({ transaction, checks, ranges, operations }: Piece, view: View): Piece[] {
   const placesIn = (places: readonly number[], own: readonly number[]): number[] =>
-    own.map((position) => present(places[position], 'a place'))
+    own.map((position) => present(places[position], 'an index'))
   return cutTransaction(transaction, view).map((piece) => ({
     ...piece,
     checks: placesIn(checks, piece.checks),
@@ -103,7 +103,7 @@ function spanOf({ checks, ranges, operations }: KvTransaction): KeySpan {
   return { start, end }
 }
 
-/** Whether the shard has all keys between the bounds. */
+/** Whether the shard contains the whole span. */
 export function coversSpan(shard: Shard, { start, end }: KeySpan): boolean {
   return start >= shard.start && (shard.end === undefined || (end !== undefined && end <= shard.end))
 }

@@ -1,4 +1,4 @@
-/** Ends what parts of a transaction hold, in all shards that have their keys by now. Called by the committer of a transaction, and by routers and stores that end those of others. */
+/** Sends `finish` to all shards that currently own a participant's keys. Used by coordinators and lock resolvers. */
 import type { Key, Shard } from '../../../shard-map/index.ts'
 import { AssertionFailure } from '../../base/index.ts'
 import { encodeKvCommand, type KvCheck, type ParticipantId } from '../../machine/index.ts'
@@ -7,7 +7,7 @@ import { type CallTarget, RoutedCall } from '../routed-call.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions } from '../types.ts'
 
-/** Nobody waits for it as long as that; the next request that meets the locks then sees to it. */
+/** After this timeout, the remaining locks are left to lock resolution. */
 const OPTIONS: CallOptions = { timeoutMs: 5_000 }
 
 export interface PartToFinish {
@@ -17,13 +17,16 @@ export interface PartToFinish {
 }
 
 export interface Finished {
-  /** All shards have answered, and all of it was held until now. */
+  /** True if all shards responded and still held their locks. */
   readonly isHeld: boolean
-  /** With the revisions that they got, as far as shards have answered. */
+  /** The revisions assigned by the shards that responded. */
   readonly written: readonly KvCheck[]
 }
 
-/** All parts at once, and the shards of each in turn. `isDeferrable`: nobody waits for it, so leaders may propose it with their next write. */
+/**
+ * Finishes the participants in parallel, and the shards of each in sequence. With `isDeferrable`, leaders may batch the
+ * command with their next write.
+ */
 export function finishParts(
   context: RoutingContext,
   parts: readonly PartToFinish[],
@@ -47,7 +50,7 @@ export function finishParts(
       }
       const answered = (reply: Reply, shard: Shard): void => {
         if (reply.kind !== 'write' || reply.result.kind !== 'finished') {
-          reject(new AssertionFailure('a part was finished with another answer'))
+          reject(new AssertionFailure('unexpected reply to finish'))
           return
         }
         isHeld &&= reply.result.isHeld
@@ -61,9 +64,9 @@ export function finishParts(
   })
 }
 
-/** The shard that has one key of a part. */
+/** Routes `finish` to the shard that owns one key of a participant. */
 class FinishTarget implements CallTarget {
-  /** What is not held any more cannot be finished twice. */
+  /** `finish` is idempotent, so it can be retried like a read. */
   readonly isRead = true
   readonly anyReplica = false
   readonly #context: RoutingContext

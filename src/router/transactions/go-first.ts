@@ -1,6 +1,8 @@
 /**
- * Before a transaction over several shards prepares anything for a key that many want, it asks the key's leader whether it may go first (`src/store/contention/hot-key-queue.ts`). Usually it hears instead that the key was
- * written meanwhile, which costs one message and no entry in any log. Without an answer, or with one of an older release, it goes on.
+ * The router side of the hot-key wait queue (`src/store/contention/hot-key-queue.ts`). Before preparing a write to a
+ * contended key, a cross-shard transaction waits for its turn at the key's leader. Usually it learns that its read is
+ * stale, at the cost of one message and no log entry. The queue is advisory: after a timeout, or with an older store,
+ * the transaction proceeds.
  */
 import { extended, sortBy } from '../../base/index.ts'
 import type { KvCheck, KvTransaction } from '../../machine/index.ts'
@@ -11,10 +13,10 @@ import type { CallOptions } from '../types.ts'
 import type { Ending } from './attempt.ts'
 import type { Piece } from './cut.ts'
 
-/** A bit longer than a leader has anybody wait. */
+/** Slightly above the longest wait in the leader's queue. */
 const PATIENCE_MS = 400
 const NAMES = 2 ** 32
-/** Of the time that a commit took. That is two rounds, so this is about as long as a message to another store and back. */
+/** The fraction of the commit's duration that approximates one network round trip. */
 const HEAD_START_SHARE = 1 / 4
 /** The leader reserves the turn for the next transaction for this long (`RETURN_MS`). */
 const HEAD_START_MS_MAX = 10
@@ -22,7 +24,7 @@ const HEAD_START_MS_MAX = 10
 export class Precedent {
   readonly #context: RoutingContext
   #name: number | undefined
-  /** What it has asked for, and may have got. */
+  /** The key for which a turn was requested, and possibly granted. */
   #held: KvCheck | undefined
   #answeredMs = 0
 
@@ -30,12 +32,15 @@ export class Precedent {
     this.#context = context
   }
 
-  /** Whether the transaction writes a key that many want. */
+  /** Whether the transaction writes a contended key. */
   get isContested(): boolean {
     return this.#held !== undefined
   }
 
-  /** Whether it writes a key that many want, and all such keys lie in the shard that decides: then the next transaction need not wait until this one is finished. */
+  /**
+   * Whether it writes contended keys only in the primary shard, so that the next transaction need not wait for
+   * `finish`.
+   */
   endsWithDecision(pieces: readonly Piece[]): boolean {
     if (!this.isContested) return false
     const { contended, clock } = this.#context
@@ -46,7 +51,7 @@ export class Precedent {
     )
   }
 
-  /** The transaction is committed, and the leader has just told the next one. Resolves when that one is far enough ahead to be back for the key first. */
+  /** After a commit, waits until the next transaction in the queue has had time to claim the key. */
   giveHeadStart(deadlineMs: number): Promise<void> {
     const { clock } = this.#context
     const nowMs = clock.nowMs()
@@ -54,7 +59,7 @@ export class Precedent {
     return new Promise((resolve) => clock.after(Math.max(0, waitMs), resolve))
   }
 
-  /** How the transaction ends because of a key that was written meanwhile; undefined where it may go on. */
+  /** Waits for a turn. Returns a conflict if the key changed meanwhile, or undefined if the transaction may proceed. */
   async ask(
     { checks, operations }: KvTransaction,
     options: CallOptions,
@@ -66,7 +71,7 @@ export class Precedent {
       ({ key, revision }) =>
         revision > 0 && contended.has(key, nowMs) && operations.some((operation) => operation.key === key),
     )
-    // Whoever wants several of them begins with the same one.
+    // Queue for the lowest key, so that transactions with several contended keys use the same queue.
     const [first] = sortBy(wanted, ({ key }) => key)
     if (first === undefined) return undefined
     this.#held = first
@@ -84,7 +89,7 @@ export class Precedent {
     }
   }
 
-  /** The transaction has failed, and not by this key: the next one need not wait for it. */
+  /** Gives up the turn after the transaction failed for another reason. */
   release(): void {
     if (this.#held === undefined) return
     const { key } = this.#held

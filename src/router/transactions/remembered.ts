@@ -1,4 +1,4 @@
-/** What a request with an idempotency key did the first time: the shard of the first key that it writes remembers that. */
+/** Looks up the deduplication record of an atomic request, which is stored with its first written key. */
 import type { Key } from '../../../shard-map/index.ts'
 import { assert } from '../../base/index.ts'
 import type { KvOperationResult } from '../../machine/index.ts'
@@ -8,7 +8,7 @@ import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions } from '../types.ts'
 import { resultsOf, writeRequest } from '../write-shapes.ts'
 
-/** Undefined where it has done nothing. */
+/** Returns the stored results, or undefined if the request has not been applied. */
 export async function rememberedResults(
   context: RoutingContext,
   home: Key,
@@ -26,8 +26,8 @@ export async function rememberedResults(
     },
     options,
   )
-  assert(reply.kind === 'write', `a write was answered with ${reply.kind}`)
+  assert(reply.kind === 'write', `unexpected reply ${reply.kind} to a write`)
   const results = resultsOf(reply.result)
-  // Otherwise what came back is the answer to the question alone.
+  // Without a record, the shard executes the lookup's placeholder get.
   return results.length === 1 && results[0]?.kind === 'get' ? undefined : results
 }

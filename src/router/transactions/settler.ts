@@ -1,6 +1,7 @@
 /**
- * What becomes of keys that somebody else's transaction holds. The router that commits one finishes it within milliseconds. Where it is gone, the requests that wait for its keys see to it, and so do the leaders
- * of the shards where they lie: they ask the shard of the transaction's home key what became of it, have it given up if nothing has for half a second, and finish it accordingly.
+ * The lock resolver. A coordinator normally releases its locks within milliseconds. If it has died, blocked requests
+ * and shard leaders resolve them: they read the transaction record in the primary shard, abort the attempt if it is
+ * still undecided after half a second, and finish the participant accordingly.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { assert } from '../../base/index.ts'
@@ -17,17 +18,17 @@ import { route } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import { finishParts } from './finish.ts'
 
-/** A transaction that was prepared is decided in a few milliseconds. */
+/** The grace period before an abort. A live coordinator decides within a few milliseconds. */
 const PATIENCE_MS = 500
 const TIMEOUT_MS = 5_000
-/** A store that stops waits for these. */
+/** Short, because a store's shutdown waits for these queries. */
 const QUESTION_MS = 1_000
-/** After so many shards that do not answer nobody else is asked: the request that wants to know has other things to do. */
+/** A sweep stops after this many unresponsive shards, to bound its duration. */
 const SILENT_MAX = 3
-/** Beyond that, a waiting request asks again. */
+/** The limit on concurrent resolutions. Blocked requests report further locks again when they retry. */
 const RUNNING_MAX = 1_000
 
-/** Who holds something in a shard, by name; undefined where it does not answer. */
+/** The participants that hold locks in a shard; undefined if the shard did not respond. */
 interface ShardHolds extends KeySpan {
   readonly held: ReadonlySet<string> | undefined
 }
@@ -40,17 +41,17 @@ export class Settler implements LockSettler {
     this.#context = context
   }
 
-  /** A request waits for it. */
+  /** Resolves a lock that blocks a request, aborting its attempt only after the grace period. */
   meet(lock: LockConflict): void {
     this.#begin(lock, PATIENCE_MS)
   }
 
-  /** It has been held for long. */
+  /** Resolves a long-held lock without a grace period. */
   settle(lock: LockConflict): void {
     this.#begin(lock, 0)
   }
 
-  /** Which of these hold nothing any more, in any shard. The others are finished now, but for those in shards that do not answer. */
+  /** Returns the participants that hold no more locks, and finishes the others if their shards are reachable. */
   async finished(parts: readonly CommittedPart[]): Promise<ReadonlySet<CommittedPart>> {
     const known: ShardHolds[] = []
     const finished = new Set<CommittedPart>()
@@ -63,7 +64,7 @@ export class Settler implements LockSettler {
     return finished
   }
 
-  /** In any of the shards that have its keys; undefined where one of them does not answer. `known`: what was asked already, and is now. */
+  /** Checks all shards in the participant's span. Undefined if one does not respond. `known` caches the queries. */
   async #isHeld(part: CommittedPart, known: ShardHolds[]): Promise<boolean | undefined> {
     const { start, end } = part.span
     let isHeld = false
@@ -82,7 +83,7 @@ export class Settler implements LockSettler {
     return isHeld
   }
 
-  /** A linearizable answer about the shard that has the key. Nothing is ever held again under a number that is not. */
+  /** Linearizably lists the locks of the key's shard. A released prepare revision is never held again. */
   async #holdsAt(key: Key): Promise<ShardHolds> {
     try {
       const { reply, shard } = await this.#ask(
@@ -90,11 +91,11 @@ export class Settler implements LockSettler {
         ({ shard, rangeEpoch }) => ({ kind: 'locks', shard, rangeEpoch }),
         QUESTION_MS,
       )
-      assert(reply.kind === 'locks', `a question after locks was answered with ${reply.kind}`)
+      assert(reply.kind === 'locks', `unexpected reply ${reply.kind} to a locks request`)
       return { start: shard.start, end: shard.end, held: new Set(reply.locks.map(({ holder }) => nameOf(holder))) }
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error
-      // Without a map there is nobody to ask about any key.
+      // Without a map, treat the whole key space as unreachable.
       const { start, end } = this.#context().view.locate(key) ?? { start: '', end: undefined }
       return { start, end, held: undefined }
     }
@@ -108,7 +109,7 @@ export class Settler implements LockSettler {
       try {
         await this.#end(lock, patienceMs)
       } catch (error) {
-        // A shard cannot be reached. Requests that wait for the key meet its lock again.
+        // A shard is unreachable. Blocked requests will report the lock again.
         if (!(error instanceof FlotillaError)) throw error
       } finally {
         this.#running.delete(name)
@@ -128,7 +129,7 @@ export class Settler implements LockSettler {
     await finishParts(this.#context(), [{ name: holder, span: { start: key, end: `${key}\0` }, isCommitted }])
   }
 
-  /** Whether the part was committed under its number; undefined while that is open. Only the home key's shard can say, by its own time. */
+  /** Whether this prepare revision committed, or undefined if undecided. Only the primary shard's clock counts. */
   async #verdict(holder: KvHolder): Promise<boolean | undefined> {
     const { id, home, deadlineMs, part, number } = holder
     const { reply } = await this.#ask(home, ({ shard, rangeEpoch }) => ({
@@ -138,13 +139,13 @@ export class Settler implements LockSettler {
       home,
       id,
     }))
-    assert(reply.kind === 'decision', `a question after a decision was answered with ${reply.kind}`)
+    assert(reply.kind === 'decision', `unexpected reply ${reply.kind} to a decision request`)
     const { decision, clockMs } = reply
     if (decision === undefined) return clockMs >= deadlineMs ? false : undefined
     return decision.isCommitted && decision.parts.some((each) => each.part === part && each.number === number)
   }
 
-  /** Ends an attempt that nothing was decided about. Whether it was committed after all. */
+  /** Tries to abort an undecided attempt. Returns true if it committed first. */
   async #giveUp({ id, home, deadlineMs }: KvHolder): Promise<boolean> {
     const { reply } = await this.#ask(home, ({ shard, rangeEpoch }) => ({
       kind: 'write',
@@ -158,7 +159,7 @@ export class Settler implements LockSettler {
         commit: undefined,
       }),
     }))
-    assert(reply.kind === 'write' && reply.result.kind === 'decided', 'a transaction was given up with another answer')
+    assert(reply.kind === 'write' && reply.result.kind === 'decided', 'unexpected reply to an abort')
     return reply.result.isCommitted
   }
 

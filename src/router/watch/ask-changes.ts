@@ -1,6 +1,6 @@
 /**
- * One question for the changes of a shard, until somebody has answered it: the leader first, who hears of changes first and needs nobody's word that there are none, then any other
- * replica. It says what became of the question and leaves it to `ShardFeed` what follows from that.
+ * One long-poll request for a shard's changes, with retries and failover. The leader is tried first, because it applies
+ * changes first and can confirm an empty result itself. `ShardFeed` acts on the result.
  */
 import type { Shard, StoreId } from '../../../shard-map/index.ts'
 import {
@@ -15,26 +15,26 @@ import type { RoutingContext } from '../routing-context.ts'
 
 export type Told =
   | { readonly kind: 'told'; readonly reply: ChangesReply }
-  /** The shard has another range now, as the router's view knows. */
+  /** The shard's range has changed in the router's view. */
   | { readonly kind: 'moved' }
-  /** No replica has all that changed since. */
+  /** The required history is compacted on all reachable replicas. */
   | { readonly kind: 'gone'; readonly error: ErrorValue }
-  /** Nobody has answered for a while. */
+  /** No replica responded in time. */
   | { readonly kind: 'failed'; readonly error: ErrorValue }
-  /** Nobody waits for it any more. */
+  /** The caller cancelled the poll. */
   | { readonly kind: 'unwanted' }
 
 export type ShardQuestion = Omit<ChangesRequest, 'kind' | 'shard' | 'rangeEpoch'>
 
-/** For the round that an answer without changes may need. */
+/** Added to the poll's timeout, for the leadership check that an empty reply may need. */
 const ANSWER_MS = 3_000
-/** Longer than an election, and than it takes to notice that a store is silent. */
+/** The retry period. It exceeds failure detection plus an election. */
 const PATIENCE_MS = 5_000
 const BACKOFF_MS_MIN = 10
 const CURABLE: ReadonlySet<ErrorValue['code']> = new Set(['NOT_LEADER', 'STALE_EPOCH', 'SHARD_NOT_FOUND'])
 const BACKOFF_MS_MAX = 200
 
-/** `refused` hears why there is no answer yet, each time that it is asked again. */
+/** `refused` receives the error of each attempt that is retried. */
 export function askChanges(
   context: RoutingContext,
   shard: Shard,
@@ -52,7 +52,7 @@ class Asking {
   readonly #isWanted: () => boolean
   readonly #refused: (error: ErrorValue) => void
   readonly #done: (told: Told) => void
-  /** Stores whose replica does not have all since. */
+  /** Stores whose replica lacks the required history. */
   readonly #lacking = new Map<StoreId, ErrorValue>()
   #cure: StoreId | undefined
   #attempts = 0
@@ -102,7 +102,7 @@ class Asking {
     return channel.oneOf(stores, this.#attempts) ?? channel.anyStore
   }
 
-  /** The shard that has the first of these keys, as far as is known. */
+  /** The shard that currently owns this range's start key in the router's view. */
   #now(): Shard | undefined {
     return this.#context.view.locate(this.#shard.start)
   }
@@ -113,10 +113,10 @@ class Asking {
       this.#done({ kind: 'failed', error: errorValue('CLOSED', 'the client is closed') })
     } else if (typeof reply === 'string') {
       if (view.leaderOf(this.#shard.id) === store) view.learnLeader(this.#shard.id, undefined)
-      this.#again(errorValue('NO_LEADER', `store ${store} does not answer`, { shard: this.#shard.id }))
+      this.#again(errorValue('NO_LEADER', `store ${store} did not respond`, { shard: this.#shard.id }))
     } else if (reply.kind === 'changes') this.#done({ kind: 'told', reply })
     else if (reply.kind === 'error') this.#answeredNo(reply.error, store)
-    else this.#again(errorValue('INTERNAL', `a question for changes was answered with ${reply.kind}`))
+    else this.#again(errorValue('INTERNAL', `unexpected reply ${reply.kind} to a changes request`))
   }
 
   #answeredNo(error: ErrorValue, store: StoreId): void {
@@ -125,7 +125,7 @@ class Asking {
       case 'NOT_LEADER':
         view.learnLeader(this.#shard.id, error.leader === store ? undefined : error.leader)
         if (error.leader !== store) this.#cure = error.leader
-        // If that goes on, the shard has none: whom else to ask is nobody's business but the router's.
+        // Redirects are internal to the router. If they persist, report that there is no leader.
         this.#again(errorValue('NO_LEADER', `shard ${this.#shard.id} has no leader`, { shard: this.#shard.id }))
         return
       case 'STALE_EPOCH':
@@ -146,7 +146,7 @@ class Asking {
     }
   }
 
-  /** What only a router can cure means nothing to a watch. */
+  /** Replaces internal routing errors with NO_LEADER. */
   #told(error: ErrorValue): ErrorValue {
     const { id: shard } = this.#shard
     return CURABLE.has(error.code) ? errorValue('NO_LEADER', `shard ${shard} has no leader`, { shard }) : error
@@ -162,7 +162,7 @@ class Asking {
     const nowMs = clock.nowMs()
     this.#failingSinceMs ??= nowMs
     if (nowMs - this.#failingSinceMs >= PATIENCE_MS) {
-      // A replica that has the past may come back; but those that answer do not have it.
+      // An unreachable replica may have the history, but the reachable ones do not.
       const [lacking] = this.#lacking.values()
       this.#done(
         lacking === undefined ? { kind: 'failed', error: this.#told(error) } : { kind: 'gone', error: lacking },

@@ -1,4 +1,4 @@
-/** Those who are told the answers to the same questions: each hears what it wants and has not heard yet. */
+/** A group of subscribers that share a poll. Each receives the changes in its range that it has not seen yet. */
 import { LIMITS } from '../../base/index.ts'
 import {
   type Change,
@@ -11,7 +11,7 @@ import {
 import { InterestIndex } from './interest-index.ts'
 import type { Watcher } from './watcher.ts'
 
-/** The part of a watch that lies in one shard. */
+/** One watch's subscription to one shard. */
 export interface Member {
   readonly watcher: Watcher
   readonly span: KeySpan
@@ -25,7 +25,7 @@ export class Audience {
     return this.#members
   }
 
-  /** What they want together, or a little more. */
+  /** A bounded list of spans that covers all subscriptions. */
   get spans(): readonly KeySpan[] {
     return this.#index.spans(LIMITS.changesSpansMax)
   }
@@ -39,7 +39,10 @@ export class Audience {
     if (this.#members.delete(member)) this.#index.remove(member.span, member)
   }
 
-  /** Answers those whose queue was full: they have heard nothing of this section, and do not belong here any more. Undefined when the bytes are damaged. */
+  /**
+   * Delivers a section. Removes and returns the members whose queue was full, which received none of it. Returns
+   * undefined if the section is malformed.
+   */
   tell(section: ChangesSection): readonly Member[] | undefined {
     const changes = decodeChanges(section.changes)
     if (changes === undefined) return undefined
@@ -65,7 +68,7 @@ export class Audience {
   }
 }
 
-/** A slow watcher must not keep a whole answer in memory for the sake of one change. */
+/** Copies a change, so that a slow watcher does not keep the whole reply in memory. */
 function copyOf(change: Change): Change {
   const { value, previous } = change
   return {

@@ -1,27 +1,29 @@
-/** What two tokens of watches of the same keys say about one another, for programs that have to know whether they have heard everything up to some moment. */
+/** Compares resume tokens of the same key range, for tools that must know whether a watch has caught up. */
 import type { Key } from '../../../shard-map/index.ts'
 import { type KeySpan, lowestWithin, type Position, type Positions, positionAt } from '../../protocol/index.ts'
 import { decodeToken } from './watch-token.ts'
 
-/** Whether a watch that is at `token` has told everything that one at `goal` has. False where either is no token of a watch of these keys. */
+/** Whether `token` is at or beyond `goal` for every key. False if either is invalid for this range. */
 export function tokenReaches(span: KeySpan, token: string, goal: string): boolean {
   const [at, wanted] = [decodeToken(span, token), decodeToken(span, goal)]
   if (at === undefined || wanted === undefined) return false
   return partsOf(wanted, span).every((part) => lowestWithin(at, part) >= part.revision)
 }
 
-/** The highest revision in it; 0 where it is none. */
+/** The highest revision in a token, or 0 if it is invalid. */
 export function tokenRevision(span: KeySpan, token: string): number {
   return Math.max(0, ...(decodeToken(span, token) ?? []).map(({ revision }) => revision))
 }
 
-/** Tells of a key and its revision whether a watch at `token` has told of that write. Where it is no token of a watch of these keys, it has told of none. */
+/**
+ * Returns a test for whether a watch at `token` has delivered a given write. It is always false for an invalid token.
+ */
 export function tokenCoverage(span: KeySpan, token: string): (key: Key, revision: number) => boolean {
   const positions = decodeToken(span, token)
   return (key, revision) => positions !== undefined && positionAt(positions, key) >= revision
 }
 
-/** The positions with where each ends. */
+/** Adds the end key to each position. */
 export function partsOf(positions: Positions, { end }: KeySpan): (Position & KeySpan)[] {
   return positions.map((position, place) => ({ ...position, end: positions[place + 1]?.start ?? end }))
 }

@@ -1,16 +1,16 @@
 /**
- * Finds who wants a change, at the price of a look-up however many do not. Single keys are found by a map; ranges lie in a tree that is an array: each half is searched only
- * when something in it reaches that far. Many with the same range are one entry.
+ * Finds the subscribers of a changed key without scanning all of them. Single keys are in a hash map, and ranges in an
+ * implicit interval tree over a sorted array. Subscribers with the same range share one entry.
  */
 import { type Key, keySuccessor } from '../../../shard-map/index.ts'
 import type { KeySpan } from '../../protocol/index.ts'
 
-/** Above every key. */
+/** Sorts after every Latin-1 key. */
 const OPEN = '\u0100'
 
 interface Group<T> {
   readonly start: Key
-  /** `OPEN` where there is none. */
+  /** `OPEN` for an unbounded range. */
   readonly end: Key
   readonly members: Set<T>
 }
@@ -18,9 +18,9 @@ interface Group<T> {
 export class InterestIndex<T> {
   readonly #keys = new Map<Key, Group<T>>()
   readonly #ranges = new Map<Key, Map<Key, Group<T>>>()
-  /** By start; undefined when they have changed. */
+  /** The ranges by start key. Undefined after a change, until the next lookup. */
   #sorted: Group<T>[] | undefined
-  /** For the middle of each part of the array, the furthest end in that part. */
+  /** For each subtree, stored at its middle index, the highest end key. */
   #furthest: Key[] = []
   #spans: readonly KeySpan[] | undefined
 
@@ -64,7 +64,7 @@ export class InterestIndex<T> {
     this.#search(sorted, 0, sorted.length, key, visit)
   }
 
-  /** What is wanted, ascending and apart; where that are more than `most`, neighbours are joined over what lies between them. */
+  /** The subscribed spans, sorted and disjoint. Neighbours are combined across gaps to return at most `most`. */
   spans(most: number): readonly KeySpan[] {
     this.#spans ??= joinSpans([...this.#keys.values(), ...this.#allRanges()], most)
     return this.#spans

@@ -1,7 +1,7 @@
 /**
- * Tells a watcher what is there, page by page, and between the pages what changed in those before, so that a long listing does not outlive the history. Each page has the revision
- * that its shard was at, and what changes after that is told: for each key, what is there and what follows fit together. What is not listed yet stands as unread in the watcher's
- * positions, so that one that comes back goes on with the listing.
+ * The initial scan of a watch. Each page has its shard's revision, and changes are delivered from there, so no key has
+ * a gap. Changes to earlier pages are delivered between pages, so that a long scan does not outlast the change history.
+ * Unscanned ranges are `UNREAD` in the resume token, so a resumed watch continues the scan.
  */
 import { type Key, keySuccessor, type Shard } from '../../../shard-map/index.ts'
 import { assert, LIMITS } from '../../base/index.ts'
@@ -18,17 +18,16 @@ import type { RoutingContext } from '../routing-context.ts'
 import type { ShardFeed } from './shard-feed.ts'
 import type { Watcher } from './watcher.ts'
 
-/** What a listing leaves to the hub. */
+/** Callbacks into the hub. */
 export interface ListingHooks {
-  /** The span is listed: the watcher hears of its changes from now on. */
+  /** Subscribes the watcher to a span whose scan is complete. */
   place(span: KeySpan): void
   feed(shard: Shard): ShardFeed
-  /** Somebody does not answer; the listing goes on trying. */
+  /** Reports an unreachable shard. The scan keeps retrying. */
   failed(error: ErrorValue): void
   gone(error: ErrorValue): void
 }
 
-/** Before somebody is asked again who did not answer. */
 const RETRY_MS = 200
 
 interface Page {
@@ -49,7 +48,7 @@ export class Listing {
     this.#hooks = hooks
   }
 
-  /** The watcher's queue is empty. */
+  /** Called when the watcher's queue has drained. */
   resume(): void {
     this.#resume?.()
   }
@@ -59,13 +58,13 @@ export class Listing {
     this.#resume?.()
   }
 
-  /** Resolves when everything is listed, with false when it was stopped before. */
+  /** Resolves to true when the scan is complete, or to false if it was stopped. */
   async run(): Promise<boolean> {
     for (;;) {
       const unread = this.#unread()
       if (unread === undefined || this.#isOver) return !this.#isOver
       const shard = this.#context.view.locate(unread.start)
-      assert(shard !== undefined, 'a listing begins once there is a map')
+      assert(shard !== undefined, 'an initial scan requires a shard map')
       await this.#listShard(shard, unread)
     }
   }
@@ -74,7 +73,7 @@ export class Listing {
     return this.#isStopped || this.#watcher.isOver
   }
 
-  /** The first part that is not listed. */
+  /** The first span that has not been scanned. */
   #unread(): KeySpan | undefined {
     const { positions, range } = this.#watcher
     const place = positions.findIndex(({ revision }) => revision === UNREAD)
@@ -82,9 +81,9 @@ export class Listing {
     return first === undefined ? undefined : { start: first.start, end: positions[place + 1]?.start ?? range.end }
   }
 
-  /** Lists what `unread` and the shard have in common, or as much of that as is still there. */
+  /** Scans the part of `unread` that lies in the shard, stopping early if the shard changes. */
   async #listShard(shard: Shard, unread: KeySpan): Promise<void> {
-    // From before the first page on, its replicas must keep what changes.
+    // The replicas must retain change history from before the first page.
     const told = await this.#hooks.feed(shard).now()
     if (told.kind !== 'told') {
       if (told.kind === 'failed' || told.kind === 'gone') await this.#pause(told.error)
@@ -109,7 +108,7 @@ export class Listing {
     }
   }
 
-  /** What changed in the pages so far. False when the listing must look anew at what is there. */
+  /** Delivers the changes to the pages scanned so far. Returns false if the scan must be routed again. */
   async #hearOf(shard: Shard, listed: KeySpan): Promise<boolean> {
     for (;;) {
       await this.#room()
@@ -129,7 +128,7 @@ export class Listing {
     }
   }
 
-  /** Undefined when nobody answered. */
+  /** Returns undefined if the request failed. */
   async #page(start: Key, end: Key | undefined): Promise<Page | undefined> {
     const answer = await new Promise<Page | FlotillaError>((resolve) => {
       const target = {
@@ -147,7 +146,7 @@ export class Listing {
         anyReplica: false,
       }
       const done = (reply: { readonly kind: string }, shard: Shard): void => {
-        assert(reply.kind === 'list', `a listing was answered with ${reply.kind}`)
+        assert(reply.kind === 'list', `unexpected reply ${reply.kind} to a list request`)
         resolve({ reply: reply as ListReply, shard })
       }
       new RoutedCall(this.#context, target, {}, done, resolve).start()
@@ -164,7 +163,7 @@ export class Listing {
     })
   }
 
-  /** A page is read when the one before it has left the queue. */
+  /** Backpressure: waits until the previous page has been consumed. */
   async #room(): Promise<void> {
     while (!this.#watcher.isEmpty && !this.#isOver) {
       await new Promise<void>((resolve) => {
@@ -175,7 +174,7 @@ export class Listing {
   }
 }
 
-/** Up to where a page has listed everything. */
+/** The exclusive end of the range that a page covers. */
 function endOf({ reply, shard }: Page, unread: KeySpan): Key | undefined {
   const last = reply.items[reply.items.length - 1]
   if (reply.more && last !== undefined) return keySuccessor(last.key)

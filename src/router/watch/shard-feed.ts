@@ -1,9 +1,10 @@
 /**
- * Asks one shard for changes on behalf of all watches of this process. Those that are up to date share one question, which waits at the shard's leader. Those that are behind, because
- * they come back with an old position or were slow, catch up beside them, together as well, and then join.
+ * Polls one shard for all watches of a router. Live subscribers share one long-poll request. Subscribers that resumed
+ * or fell behind catch up in separate shared polls, and then join the live group.
  *
- * A watch passes over what it has heard already, so the shared question may begin further back than some of its members are. It must not be answered for keys that were not in it:
- * who joins waits for the next question, which replaces the one under way.
+ * Watchers skip changes that they have seen, so a shared poll may start before some members' positions. A reply must
+ * not advance keys that its request did not include, so a new member waits for the next poll, which supersedes the
+ * pending one.
  */
 import type { Shard } from '../../../shard-map/index.ts'
 import { LIMITS, type Timer } from '../../base/index.ts'
@@ -22,25 +23,25 @@ import type { RoutingContext } from '../routing-context.ts'
 import { askChanges, type ShardQuestion, type Told } from './ask-changes.ts'
 import { Audience, type Member } from './audience.ts'
 
-/** What a feed leaves to the hub, which knows all shards. */
+/** Callbacks into the hub, which manages all feeds. */
 export interface FeedHooks {
-  /** The shard is another: its members belong elsewhere. */
+  /** The shard split or merged, and its members must be reassigned. */
   moved(feed: ShardFeed, members: readonly Member[]): void
-  /** The member's past is gone. */
+  /** The history that the member needs is compacted. */
   gone(member: Member, error: ErrorValue): void
-  /** Its queue is full: it comes back when that is empty. */
+  /** The member's queue is full. It resubscribes when the queue has drained. */
   paused(member: Member): void
-  /** It hears of each change from now on. */
+  /** The member has caught up. */
   joined(member: Member): void
-  /** Nobody answers. */
+  /** The shard is unreachable. */
   failed(members: readonly Member[], error: ErrorValue): void
-  /** Another number each time, that nobody else has in any process. */
+  /** Returns a feed id that is unique across processes. */
   newNumber(): number
 }
 
-/** Many who join one after the other share a question. */
+/** Joins within this interval share one new poll. */
 const JOIN_EVERY_MS = 100
-/** Positions of the shared question; more are made one, the lowest. */
+/** Above this many positions, the shared poll uses only the lowest revision. */
 const POSITIONS_MAX = 64
 
 export class ShardFeed {
@@ -49,27 +50,27 @@ export class ShardFeed {
   readonly #context: RoutingContext
   readonly #hooks: FeedHooks
   readonly #live = new Audience()
-  /** They take part from the next question on. */
+  /** Members that become live with the next poll. */
   #joining: Member[] = []
-  /** Everything up to here was told to those that are live; empty when there are none. */
+  /** The positions delivered to the live members. Empty if there are none. */
   #at: Positions = []
   readonly #liveNumber: number
   readonly #behindNumber: number
-  /** Of the questions of those that are live: only the last one counts. */
+  /** The sequence number of the live poll. Replies to earlier polls are ignored. */
   #turn = 0
   #askedMs = Number.NEGATIVE_INFINITY
-  /** Since when those that are live have heard nothing; undefined where there are none. */
+  /** The time since which the live members have had no reply. Undefined if there are none. */
   #silentMs: number | undefined
   #timer: Timer | undefined
-  /** When the shard has last said where it is. */
+  /** The time at which the shard last reported its revision. */
   heardMs = Number.NEGATIVE_INFINITY
-  /** Why the shard has not answered yet, since it last did. */
+  /** The latest error since the last successful reply. */
   refusal: ErrorValue | undefined
   #behind: (readonly Member[])[] = []
   #gathered: Member[] = []
   #isCatchingUp = false
   #now: Promise<Told> | undefined
-  /** Questions of those who are no members yet. */
+  /** The number of pending polls for watches that are not members yet. */
   #strangers = 0
   #isOver = false
 
@@ -86,14 +87,14 @@ export class ShardFeed {
     return this.#isOver
   }
 
-  // ---- members -------------------------------------------------------------------------------------------------------
+  // ---- Membership ----
 
-  /** Its position may be old. */
+  /** Adds a member whose position may be behind. */
   catchUp(member: Member): void {
     this.#gathered.push(member)
     if (this.#isCatchingUp) return
     this.#isCatchingUp = true
-    // Members that come until then are in the same question.
+    // Defer the poll, so that members added in the same tick share it.
     this.#context.clock.soon(() => void this.#catchUp())
   }
 
@@ -110,14 +111,14 @@ export class ShardFeed {
     return members + this.#strangers === 0 && !this.#isCatchingUp && this.#now === undefined
   }
 
-  /** Lets a live member's position say that it has heard of everything that it has. */
+  /** Advances a live member's own position to that of the feed. */
   settle(member: Member): void {
     if (this.#live.members.has(member)) this.#settle(member)
   }
 
   #settle(member: Member): void {
     const [only] = this.#at
-    // Nearly always, and then for thousands in a row.
+    // Fast path for the common case, which runs for thousands of members in a row.
     if (this.#at.length === 1 && only !== undefined) {
       member.watcher.hasHeard(member.span, only.revision)
       return
@@ -127,19 +128,19 @@ export class ShardFeed {
       heardWithin(member, { start, end: heard[place + 1]?.start ?? member.span.end, revision })
   }
 
-  /** Whether it hears of each change from now on. */
+  /** Whether the member is live or will be with the next poll. */
   hasJoined(member: Member): boolean {
     return this.#live.members.has(member) || this.#joining.includes(member)
   }
 
-  /** Nothing is asked any more. */
+  /** Stops all polling. */
   close(): void {
     this.#isOver = true
     this.#turn++
     this.#timer?.cancel()
   }
 
-  // ---- those that are up to date -------------------------------------------------------------------------------------
+  // ---- Live members ----
 
   #join(member: Member): void {
     this.#joining.push(member)
@@ -158,7 +159,7 @@ export class ShardFeed {
     if (this.#live.members.size === 0 || this.#isOver) return
     this.#askedMs = this.#context.clock.nowMs()
     this.#silentMs ??= this.#askedMs
-    // Where others join all the time, each question replaces the one before: together they wait no longer than one.
+    // A superseding poll inherits the remaining wait, so that constant joins cannot postpone the reply forever.
     const waitMs = Math.max(0, Math.round(this.#silentMs + LIMITS.changesWaitMsMax - this.#askedMs))
     const question = this.#question(this.#live.spans, this.#at, waitMs, this.#liveNumber)
     void this.#askFor(question, () => turn === this.#turn).then((told) => {
@@ -166,7 +167,7 @@ export class ShardFeed {
     })
   }
 
-  /** Those who join are part of the next question, which begins where the one that is furthest behind is. */
+  /** Makes the joining members live, and rewinds the poll to the one that is furthest behind. */
   #admit(): void {
     const { start } = this.shard
     if (this.#live.members.size === 0) this.#at = []
@@ -185,7 +186,7 @@ export class ShardFeed {
     const turn = this.#turn
     switch (told.kind) {
       case 'told':
-        // Without a section, something else has ended the question.
+        // A reply without sections means that the poll was superseded.
         if (told.reply.sections.length === 0 || !this.#tellLive(told.reply)) break
         this.#ask()
         return
@@ -193,7 +194,7 @@ export class ShardFeed {
         this.#move()
         return
       case 'gone':
-        // Somebody's position is too old, or all replicas have lost what they had: each finds out by itself.
+        // The history may be missing only for some members, so let them catch up separately.
         for (const member of members) {
           this.#settle(member)
           this.#live.remove(member)
@@ -212,7 +213,7 @@ export class ShardFeed {
     })
   }
 
-  /** False when the answer cannot be read. */
+  /** Returns false if the reply is malformed. */
   #tellLive({ sections }: ChangesReply): boolean {
     for (const section of sections) {
       const full = this.#live.tell(section)
@@ -236,9 +237,9 @@ export class ShardFeed {
     this.#hooks.moved(this, members)
   }
 
-  // ---- those that are behind -----------------------------------------------------------------------------------------
+  // ---- Lagging members ----
 
-  /** One group after the other asks once, so that nobody waits for somebody who has much to read. */
+  /** Polls the lagging groups round-robin, so that a large backlog does not block the others. */
   async #catchUp(): Promise<void> {
     for (;;) {
       if (this.#gathered.length > 0) this.#behind.push(this.#gathered)
@@ -249,7 +250,7 @@ export class ShardFeed {
       const audience = new Audience()
       for (const member of group) audience.add(member)
       const question = this.#question(audience.spans, positionsOf(group, this.shard), 0, this.#behindNumber)
-      // Where members leave meanwhile, they are not in the list any more.
+      // Keep the group in the list during the poll, so that departing members are removed from it.
       this.#behind.unshift(group)
       const told = await this.#askFor(question, () => !this.#isOver)
       if (this.#isOver) break
@@ -278,7 +279,7 @@ export class ShardFeed {
           this.#hooks.gone(only, told.error)
           return
         }
-        // The oldest of them may be too old, and the others not.
+        // Bisect the group, because only its oldest positions may be compacted.
         const middle = Math.ceil(group.length / 2)
         this.#behind.push(group.slice(0, middle), group.slice(middle))
         return
@@ -291,7 +292,7 @@ export class ShardFeed {
     }
   }
 
-  /** False when the answer cannot be read, or is none. */
+  /** Returns false if the reply is malformed or has no sections. */
   #tellBehind({ sections }: ChangesReply, audience: Audience): boolean {
     for (const section of sections) {
       const full = audience.tell(section)
@@ -302,11 +303,11 @@ export class ShardFeed {
     return sections.length > 0
   }
 
-  // ---- questions -----------------------------------------------------------------------------------------------------
+  // ---- Polls ----
 
-  /** Where the shard is at a moment after this call, as its leader says; all its replicas keep changes from before that. */
+  /** Returns the leader's revision at some time after this call. All replicas retain the changes after it. */
   now(): Promise<Told> {
-    // All who want to know it at the same time share a question.
+    // Concurrent callers share one request.
     this.#now ??= new Promise((resolve) => {
       this.#context.clock.soon(() => {
         this.#now = undefined
@@ -332,7 +333,7 @@ export class ShardFeed {
     return told
   }
 
-  /** What one member has not heard, once; it does not join. Where its queue is full, there is more. */
+  /** Delivers one batch of changes to a member without subscribing it. A full queue counts as having more to read. */
   async readFor(
     member: Member,
   ): Promise<{ readonly kind: 'read'; readonly more: boolean } | Exclude<Told, { kind: 'told' }>> {
@@ -354,13 +355,16 @@ export class ShardFeed {
   }
 }
 
-/** Everything of the section was told to the member. */
+/** Advances a member's position past a delivered section. */
 function heardWithin({ watcher, span }: Member, section: KeySpan & { readonly revision: number }): void {
   const heard = commonSpan(span, section)
   if (heard !== undefined) watcher.hasHeard(heard, section.revision)
 }
 
-/** From where a group must ask. Of one alone exactly, because the parts of a shard that was merged have pasts of their own. */
+/**
+ * The positions from which to poll for a group. They are exact for a single member, because the halves of a merged
+ * shard have separate histories.
+ */
 function positionsOf(group: readonly Member[], { start }: Shard): Positions {
   const [only] = group
   if (group.length === 1 && only !== undefined) return positionsWithin(only.watcher.positions, only.span)

@@ -1,17 +1,17 @@
 /**
- * Who is due when, in steps of time. Thousands wait in it for seconds, and a look costs only as much as those who are due. An item that is in it twice is told twice: `forget` comes
- * before another `put`.
+ * A bucketed timer queue for thousands of items, where a tick only processes the items that are due. It does not
+ * deduplicate: call `forget` before scheduling an item again.
  */
 export class Timetable<T> {
   readonly #stepMs: number
-  /** By the number of the step since the clock's zero. */
+  /** Buckets by time divided by the step length. */
   readonly #steps = new Map<number, Set<T>>()
 
   constructor(stepMs: number) {
     this.#stepMs = stepMs
   }
 
-  /** Answers the step, by which it is found again. It is due up to a step too early, never too late. */
+  /** Schedules an item and returns its bucket for `forget`. It may fire up to one step early, but never late. */
   put(item: T, dueMs: number): number {
     const step = Math.floor(dueMs / this.#stepMs)
     const others = this.#steps.get(step)
@@ -20,12 +20,12 @@ export class Timetable<T> {
     return step
   }
 
-  /** Nothing happens where it is not there any more. */
+  /** Has no effect if the item has already fired. */
   forget(item: T, step: number): void {
     this.#steps.get(step)?.delete(item)
   }
 
-  /** Takes out who is due by now. */
+  /** Removes and returns the items that are due. */
   take(nowMs: number): T[] {
     const due: T[] = []
     for (const [step, items] of this.#steps) {

@@ -1,6 +1,6 @@
 /**
- * All watches of one router: where each begins, which feeds it hears, what follows when shards split, merge or do not answer, and its signs of life. The feeds (`ShardFeed`) do the
- * asking, a `Watcher` is what its consumer sees, and `Listing` tells it first what is there.
+ * Manages all watches of a router: their start, their assignment to shard feeds across splits and merges, failures, and
+ * progress events. `ShardFeed` polls the shards, `Watcher` queues events, and `InitialScan` sends existing keys.
  */
 import type { Shard } from '../../../shard-map/index.ts'
 import { fnv1a, LIMITS, type Timer } from '../../base/index.ts'
@@ -26,40 +26,40 @@ import { decodeToken } from './watch-token.ts'
 import { Watcher } from './watcher.ts'
 
 const LOOK_EVERY_MS = 250
-/** Who has heard nothing for so long is told its position: at least every 10 s, with the look and a moment to spare. */
+/** The idle time before a progress event. With the tick interval and a margin, one is sent at least every 10 s. */
 const QUIET_MS = 8_900
 /**
- * Thousands that began together would all be told at once, and all others that use this process would wait: each is told so much earlier than the one before, the first time. That may only repeat what
- * it was told when it began, because shards say where they are every 8 s.
+ * Staggers the first progress events of watches that start together, so that thousands do not block the event loop at
+ * once. An early event may repeat the initial position, because shards report only every 8 s.
  */
 const APART_MS = 617
-/** So many at once, and so many times their share, are told apart from then on. */
+/** Progress events are staggered again if one tick has this many, and this multiple of its even share. */
 const CROWD_MIN = 100
 const CROWD_FACTOR = 4
-/** A watch that has begun is not given up sooner, whatever is wrong with the cluster. */
+/** An established watch survives an outage of at least this long. */
 const PATIENCE_MS = 60_000
-/** Who does not answer is noticed more often than this. */
+/** Failures further apart than this belong to separate outages. */
 const TROUBLE_MS = 15_000
 const NUMBERS_MAX = 0x1_0000
 
-/** What the hub knows of a watcher. */
+/** The hub's state for one watch. */
 interface Life {
   readonly watcher: Watcher
-  /** Its parts, with the feed that each hears. */
+  /** Its subscriptions and their feeds. */
   readonly members: Map<Member, ShardFeed>
   readonly startsUntilMs: number
-  /** So much before `QUIET_MS` it is told its position next. */
+  /** How much earlier than `QUIET_MS` its next progress event is sent. */
   earlyMs: number
-  /** It has heard of everything once. */
+  /** Set once the watch has caught up on all shards. */
   hasBegun: boolean
-  /** Where it stands among those that are told their position next; undefined before it has begun. */
+  /** Its bucket in the progress timer queue. Undefined until it has caught up. */
   step: number | undefined
-  /** Since when somebody whom it needs does not answer, and when that was last so. */
+  /** The first and latest failure of the current outage. */
   trouble: { readonly sinceMs: number; lastMs: number } | undefined
   listing: Listing | undefined
-  /** Parts that wait until its queue is empty. */
+  /** Spans that are suspended until its queue drains. */
   paused: KeySpan[]
-  /** Stops listening to the caller's signal. */
+  /** Removes the listener from the caller's abort signal. */
   readonly forget: () => void
 }
 
@@ -67,11 +67,11 @@ export class WatchHub {
   readonly #context: RoutingContext
   readonly #feeds = new Map<string, ShardFeed>()
   readonly #lives = new Map<Watcher, Life>()
-  /** Those that have not begun. */
+  /** Watches that have not caught up yet. */
   readonly #starting = new Set<Life>()
   readonly #budget = { bytes: 0 }
   readonly #quiet = new Timetable<Life>(LOOK_EVERY_MS)
-  /** Their listeners are called in the next turn. */
+  /** Watchers whose listeners are called in the next turn. */
   #told: Watcher[] = []
   #numbers = 0
   #spread = 0
@@ -81,7 +81,7 @@ export class WatchHub {
     this.#context = context
   }
 
-  /** Watches that go on now. */
+  /** The number of active watches. */
   get size(): number {
     return this.#lives.size
   }
@@ -96,7 +96,7 @@ export class WatchHub {
         if (this.#told.push(told) === 1) this.#context.clock.soon(() => this.#callListeners())
       },
     })
-    const abort = (): void => watcher.fail(errorValue('ABORTED', 'the caller gave the watch up'))
+    const abort = (): void => watcher.fail(errorValue('ABORTED', 'the watch was aborted'))
     const life: Life = {
       watcher,
       members: new Map(),
@@ -115,20 +115,20 @@ export class WatchHub {
     if (signal?.aborted === true) abort()
     else signal?.addEventListener('abort', abort)
     this.#begin(watcher, positions).catch((error: unknown) => {
-      // Whatever it asks for rejects with these; anything else is a bug, and ends the process.
+      // Requests reject only with FlotillaError. Any other error is a bug and must stop the process.
       if (!(error instanceof FlotillaError)) throw error
       watcher.fail(error)
     })
     return watcher
   }
 
-  /** The router closes. */
+  /** Fails all watches with CLOSED. */
   close(): void {
     for (const watcher of [...this.#lives.keys()]) watcher.fail(errorValue('CLOSED', 'the client is closed'))
     this.#timer?.cancel()
   }
 
-  // ---- how a watch begins --------------------------------------------------------------------------------------------
+  // ---- Starting ----
 
   async #begin(watcher: Watcher, positions: Positions | undefined): Promise<void> {
     const { clock, refresher } = this.#context
@@ -143,18 +143,19 @@ export class WatchHub {
   }
 
   /**
-   * Revisions of a key only grow. So a token that is ahead of them is of another cluster, or of a time that this one has lost: the watch would hear nothing until they have come
-   * that far. It listens meanwhile, because one shard that does not answer must not keep the changes of others from it.
+   * Rejects a token that is ahead of the shards' revisions. It comes from another cluster or from lost history, and the
+   * watch would skip changes. The watch runs during this check, so that one unreachable shard does not block the
+   * others.
    */
   async #examine(watcher: Watcher, began: Positions): Promise<void> {
     const now = joined(await this.#now(watcher, watcher.range))
     if (watcher.isOver) return
     const isAhead = partsOf(began, watcher.range).some((part) => part.revision > lowestWithin(now, part))
     if (isAhead)
-      this.#gone(watcher, errorValue('WATCH_COMPACTED', 'the token is of changes that this cluster does not know'))
+      this.#gone(watcher, errorValue('WATCH_COMPACTED', 'the resume token is ahead of the history of this cluster'))
   }
 
-  /** Places what was read already, and has the rest listed. */
+  /** Subscribes to the ranges that have a position, and starts the initial scan for the rest. */
   #follow(watcher: Watcher): void {
     const life = this.#lives.get(watcher)
     if (life === undefined) return
@@ -184,7 +185,7 @@ export class WatchHub {
     )
   }
 
-  /** Where the shards of the span are at a moment after this call. */
+  /** Returns the revisions of the span's shards at some time after this call. */
   async #now(watcher: Watcher, span: KeySpan): Promise<Position[]> {
     const shards = this.#context.view.covering(span.start, span.end)
     const parts = shards.map(async (shard): Promise<Position[]> => {
@@ -199,9 +200,9 @@ export class WatchHub {
     return (await Promise.all(parts)).flat()
   }
 
-  // ---- whom it hears -------------------------------------------------------------------------------------------------
+  // ---- Subscriptions ----
 
-  /** Lets a watcher hear of what changes in the span after its position there. */
+  /** Subscribes a watcher to the changes in the span after its position. */
   place(watcher: Watcher, span: KeySpan): void {
     const life = this.#lives.get(watcher)
     if (life === undefined) return
@@ -215,7 +216,7 @@ export class WatchHub {
     }
   }
 
-  /** The span and what the watcher hears of the same shard beside it, which then is one part, in the order of the log. */
+  /** Combines the span with the watcher's adjacent subscriptions to the same shard, to deliver them in log order. */
   #withNeighbours(life: Life, feed: ShardFeed, span: KeySpan): KeySpan {
     let { start, end } = span
     for (const [member, heard] of [...life.members]) {
@@ -269,7 +270,7 @@ export class WatchHub {
     }
   }
 
-  /** Its queue is empty: what had no room in it can be read now. */
+  /** Resumes the suspended spans after the queue has drained. */
   #resume(watcher: Watcher): void {
     const life = this.#lives.get(watcher)
     if (life === undefined) return
@@ -287,7 +288,7 @@ export class WatchHub {
     for (const watcher of told) watcher.callListener()
   }
 
-  // ---- how it goes on ------------------------------------------------------------------------------------------------
+  // ---- Progress and failures ----
 
   #joined(watcher: Watcher): void {
     const life = this.#lives.get(watcher)
@@ -303,7 +304,7 @@ export class WatchHub {
     this.#starting.delete(life)
   }
 
-  /** Somebody whom it needs does not answer. */
+  /** Handles an unreachable shard. */
   #failed(watcher: Watcher, error: ErrorValue): void {
     const life = this.#lives.get(watcher)
     if (life === undefined) return
@@ -315,7 +316,7 @@ export class WatchHub {
     if (isOver || error.code === 'CLOSED') watcher.fail(error)
   }
 
-  /** Its past is gone. Where it was told what was there, that is told again. */
+  /** Handles compacted history. A watch with `initial` restarts its scan; any other fails. */
   #gone(watcher: Watcher, error: ErrorValue): void {
     const life = this.#lives.get(watcher)
     if (life === undefined) return
@@ -347,10 +348,10 @@ export class WatchHub {
     const { clock } = this.#context
     const nowMs = clock.nowMs()
     this.#timer = undefined
-    // Before its caller stops waiting, who would never learn why.
+    // Fail just before the caller's timeout, so that it receives the actual cause.
     for (const life of this.#starting) if (nowMs + LOOK_EVERY_MS >= life.startsUntilMs) this.#giveUp(life)
     const due = this.#quiet.take(nowMs)
-    // After a pause of the process most of them are due at once, and would be for ever.
+    // After a process pause most watches are due together, and would stay synchronised.
     const isCrowd = due.length > CROWD_MIN && due.length * QUIET_MS > CROWD_FACTOR * LOOK_EVERY_MS * this.#lives.size
     for (const life of due) {
       if (life.listing === undefined && life.paused.length === 0 && (life.earlyMs > 0 || hasHeard(life))) {
@@ -366,7 +367,7 @@ export class WatchHub {
     if (this.#lives.size + this.#feeds.size > 0) this.#timer = clock.after(LOOK_EVERY_MS, () => this.#look())
   }
 
-  /** Ends a watch that has not begun in time, where a shard has said why. */
+  /** Fails a watch that did not start in time, if a shard has reported a reason. */
   #giveUp({ watcher }: Life): void {
     const { start, end } = watcher.range
     for (const shard of this.#context.view.covering(start, end)) {
@@ -393,20 +394,20 @@ export class WatchHub {
   }
 }
 
-/** Whether all its shards have said where they are since it was told its position. */
+/** Whether all of its shards have reported since its last position was delivered. */
 function hasHeard({ watcher: { toldMs }, members }: Life): boolean {
   for (const feed of members.values()) if (feed.heardMs < toldMs) return false
   return true
 }
 
-/** Where a watch begins; undefined: where everything is now. */
+/** The starting positions, or undefined to start at the current revisions. */
 function beginningOf(request: WatchRequest): Positions | undefined {
   const { start, end, from, initial } = request
   if (from !== undefined) {
     const positions = decodeToken({ start, end }, from)
     if (positions !== undefined) return positions
-    const hint = 'Pass on the token of an event as it came, to a watch of the same keys.'
-    throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'this is no token of a watch of these keys', { hint }))
+    const hint = 'Pass the unmodified token of an event to a watch of the same keys.'
+    throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'the resume token is invalid or belongs to a watch of other keys', { hint }))
   }
   return initial ? [{ start, revision: UNREAD }] : undefined
 }

@@ -1,11 +1,11 @@
 /**
- * The text by which a watch goes on where it was: its positions, for programs that keep them outside of this process. Base64url of
+ * Encodes a watch's positions as a resume token, in base64url.
  *
  *   0  1  format: 1
- *   1  4  checksum of the watched range: the token of another watch would skip changes of this one
- *   5     positions, each: [length of what its start has in common with the one before, length of the rest, rest], revision + 1
+ *   1  4  checksum of the watched range, because a token of another range would skip changes
+ *   5     positions, each: [length of the prefix shared with the previous start, suffix length, suffix], revision + 1
  *
- * The first position begins where the range does, so the brackets are left out there. Numbers are written seven bits at a time, the lowest first.
+ * The first position starts with the range and omits the bracketed fields. Numbers are unsigned LEB128.
  */
 import { type Key, keyFromBytes, keyToBytes } from '../../../shard-map/index.ts'
 import { fnv1a, LIMITS } from '../../base/index.ts'
@@ -13,9 +13,9 @@ import type { KeySpan, Position, Positions } from '../../protocol/index.ts'
 
 const FORMAT = 1
 const HEADER_BYTES = 5
-/** Nearly all tokens are shorter. */
+/** The initial buffer size, enough for almost all tokens. */
 const SHORT_BYTES = 256
-/** More than any gateway takes in a header. */
+/** Larger than any header that a gateway accepts. */
 const TOKEN_CHARS_MAX = 1024 * 1024
 
 export function encodeToken(range: KeySpan, positions: Positions): string {
@@ -39,7 +39,7 @@ export function encodeToken(range: KeySpan, positions: Positions): string {
   return writer.take()
 }
 
-/** Undefined when the text is no token, or that of a watch of other keys. */
+/** Returns undefined if the token is invalid or belongs to another range. */
 export function decodeToken(range: KeySpan, token: string): Positions | undefined {
   if (token.length > TOKEN_CHARS_MAX || !/^[\w-]+$/.test(token)) return undefined
   const reader = new TokenReader(Buffer.from(token, 'base64url'))
@@ -62,7 +62,7 @@ function checksumOf({ start, end }: KeySpan): number {
   return fnv1a(end ?? '', fnv1a(`${start.length} ${end === undefined ? 0 : 1} ${start}`))
 }
 
-/** Spells one token after the other, thousands a second where many watches are quiet. */
+/** Reuses its buffer, because progress events can need thousands of tokens per second. */
 class TokenWriter {
   #bytes = Buffer.allocUnsafeSlow(SHORT_BYTES)
   #at = 0
@@ -91,7 +91,7 @@ class TokenWriter {
 
 const WRITER = new TokenWriter()
 
-/** What does not fit makes it fail, and from then on it is at its end. */
+/** An invalid read sets the failure flag and moves to the end of the input. */
 class TokenReader {
   readonly #bytes: Uint8Array
   #at = 0

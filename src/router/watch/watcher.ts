@@ -1,6 +1,6 @@
 /**
- * One watch as its consumer sees it: a queue of what has happened, and how far that reaches. Feeds fill it; when it is full they are told so, and the watch reads by itself from
- * its own position when there is room again. Knows nothing of shards or stores.
+ * The consumer side of a watch: a bounded event queue and its positions. A full queue rejects changes, and the watch
+ * later catches up from its own position. It is independent of shards and stores.
  */
 import { type Key, keySuccessor } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
@@ -17,7 +17,7 @@ import {
 import type { Watch, WatchEvent, WatchRequest } from '../types.ts'
 import { encodeToken } from './watch-token.ts'
 
-/** What was put into the queue at once, and the positions before it, from which the tokens of its events follow. */
+/** Events queued together, with the preceding positions from which their tokens are derived. */
 type Batch =
   | {
       readonly kind: 'changes'
@@ -34,7 +34,7 @@ type Batch =
     }
   | { readonly kind: 'note'; readonly type: 'synced' | 'restart'; readonly positions: Positions }
 
-/** What the watchers of one process have in their queues together. */
+/** The total bytes queued by all watchers of a router. */
 export interface QueueBudget {
   bytes: number
 }
@@ -43,9 +43,9 @@ const NO_EVENTS: readonly WatchEvent[] = []
 const NO_BATCHES: readonly Batch[] = []
 
 export interface WatcherHooks {
-  /** The queue is empty again. */
+  /** Called when the queue becomes empty. */
   drained(watcher: Watcher): void
-  /** Its listener has something to poll. */
+  /** Called when events are available. */
   news(watcher: Watcher): void
   closed(watcher: Watcher): void
 }
@@ -53,15 +53,15 @@ export interface WatcherHooks {
 export class Watcher implements Watch {
   readonly range: KeySpan
   readonly request: WatchRequest
-  /** Everything up to here is in the queue, or was taken out of it. */
+  /** All changes up to these positions are queued or consumed. */
   positions: Positions
-  /** When its consumer was told a position last, on the router's clock. */
+  /** The router time at which the consumer was last sent a position. */
   toldMs: number
   readonly #hooks: WatcherHooks
   readonly #budget: QueueBudget
   #queue: Batch[] = []
   #bytes = 0
-  /** Its consumer is to be told where it is, behind what is in the queue. */
+  /** Set if a progress event must follow the queued events. */
   #owesPosition = false
   #end: FlotillaError | 'closed' | undefined
   #wake: (() => void) | undefined
@@ -80,14 +80,14 @@ export class Watcher implements Watch {
     return this.#end !== undefined
   }
 
-  /** An empty queue takes anything. */
+  /** An empty queue accepts a batch of any size. */
   get isEmpty(): boolean {
     return this.#queue.length === 0
   }
 
-  // ---- filling it ----------------------------------------------------------------------------------------------------
+  // ---- Producer side ----
 
-  /** Changes within `span`, by revision. False when there is no room: then nothing of them was taken. */
+  /** Queues a span's changes in revision order. Returns false, and queues none, if they do not fit. */
   take(span: KeySpan, changes: readonly Change[]): boolean {
     let bytes = 0
     for (const { key, value, previous } of changes) bytes += key.length + (value?.length ?? 0) + (previous?.length ?? 0)
@@ -97,7 +97,7 @@ export class Watcher implements Watch {
     return true
   }
 
-  /** A page of what is there, which covers `span`, with the revision that the shard was at. The queue must be empty: the listing waits for that. */
+  /** Queues a page of the initial scan, which covers `span` at `revision`. The queue must be empty. */
   takePage(span: KeySpan, items: readonly Item[], revision: number): void {
     let bytes = 0
     for (const { key, value } of items) bytes += key.length + value.length
@@ -105,7 +105,7 @@ export class Watcher implements Watch {
     this.hasHeard(span, revision)
   }
 
-  /** Everything up to `revision` is in the queue, as far as it wants to know of the span. */
+  /** Advances the position of a span whose changes through `revision` are all queued. */
   hasHeard(span: KeySpan, revision: number): void {
     this.positions = raiseWithin(this.positions, span, revision, this.range.end)
   }
@@ -115,7 +115,7 @@ export class Watcher implements Watch {
     this.#add({ kind: 'note', type, positions: this.positions }, 0)
   }
 
-  /** Its consumer hears where it is when it has taken everything before that. Quiet watches get nothing else, by the thousand, so nothing is kept for it. */
+  /** Requests a progress event. It only sets a flag, because thousands of idle watches do this regularly. */
   tellPosition(nowMs: number): void {
     this.toldMs = nowMs
     if (this.#end !== undefined) return
@@ -123,7 +123,7 @@ export class Watcher implements Watch {
     this.#tell()
   }
 
-  /** What is in the queue is delivered before. */
+  /** Ends the watch with an error, after the queued events have been delivered. */
   fail(error: ErrorValue | FlotillaError): void {
     if (this.#end !== undefined) return
     this.#end = error instanceof FlotillaError ? error : new FlotillaError(error)
@@ -146,7 +146,7 @@ export class Watcher implements Watch {
     this.#tell()
   }
 
-  // ---- emptying it ---------------------------------------------------------------------------------------------------
+  // ---- Consumer side ----
 
   async next(): Promise<readonly WatchEvent[] | undefined> {
     for (;;) {
@@ -188,7 +188,7 @@ export class Watcher implements Watch {
     if (this.#hasNews || this.isOver) this.#tell()
   }
 
-  /** Called by the hub, which lets many listeners share a turn. */
+  /** Called by the hub, which batches the listeners of one turn. */
   callListener(): void {
     this.#listener?.()
   }
@@ -233,7 +233,7 @@ export class Watcher implements Watch {
         })
       case 'page':
         return batch.items.map(({ key, value, revision }) => {
-          // What follows the key is unread: a watch that goes on from here lists the rest.
+          // Keys after this one stay unread, so a watch that resumes here scans the rest.
           const listed = { start: batch.start, end: keySuccessor(key) }
           return {
             type: 'put',
