@@ -2,6 +2,7 @@
 export { askStore } from './ask-store.ts'
 export { type Change, ChangeScan, decodeChanges, encodeChange } from './change-codec.ts'
 export type { Decoded, DecodeError } from './decoded.ts'
+export { RECALLED, type Recalled } from './diagnostics-topics.ts'
 export { ERROR_TABLE, type ErrorMeaning, exitCodeOf, isErrorCode } from './error-table.ts'
 export {
   draining,
@@ -15,10 +16,9 @@ export {
 } from './error-values.ts'
 export { type ErrorCode, type ErrorValue, FlotillaError, type Outcome } from './errors.ts'
 export { FieldReader } from './field-reader.ts'
-export { HeardMap } from './heard-map.ts'
 export type { Item } from './item.ts'
-export { decodeWord, encodeWord, type Life, lifeToPlain, readLife, type Whereabouts } from './life.ts'
-export type { CommittedPart, LockSettler } from './lock-settler.ts'
+export type { CommittedPart, LockResolver } from './lock-resolver.ts'
+export { MapCache } from './map-cache.ts'
 export { decodeMembership, encodeMembership } from './membership-codec.ts'
 export type { OperateAnswer, OperateRequest } from './operate.ts'
 export {
@@ -35,7 +35,6 @@ export {
 } from './positions.ts'
 export { isProcessErrorCode, PROCESS_ERRORS } from './process-errors.ts'
 export { decodeRaftMessage, encodeRaftMessage, type GroupMessage } from './raft-codec.ts'
-export { RECALLED, type Recalled } from './recall.ts'
 export type { GivenUpStore, RecoveryStep, ReplicaSurvey, StoreSurvey } from './recovery.ts'
 export { decodeReply, encodeReply } from './reply-codec.ts'
 export {
@@ -81,6 +80,14 @@ export type {
   Voucher,
 } from './requests.ts'
 export { decodeSnapshotItem, encodeSnapshotItem, type SnapshotItem } from './snapshot-codec.ts'
+export {
+  decodeWord,
+  encodeWord,
+  lifeToPlain,
+  type ProcessInfo,
+  readLife,
+  type StoreInstance,
+} from './store-instance.ts'
 export {
   decodeSupportItem,
   type Ended,

@@ -39,12 +39,12 @@ import { FieldReader } from './field-reader.ts'
 import { heartbeatAnswerToPlain, leadersToPlain, readHeartbeatAnswer, readLeaders } from './heartbeat-codec.ts'
 import { itemsBytes, LIFETIME_BYTES, readItems, readLifetimes, writeItems, writeLifetimes } from './item-codec.ts'
 import { kvResultBytes, readKvResult, writeKvResult } from './kv-result-codec.ts'
-import { lifeToPlain, readLife } from './life.ts'
 import { decisionToPlain, lockToPlain, readDecision, readLock } from './lock-codec.ts'
 import { operateAnswerToPlain, readOperateAnswer } from './operate-codec.ts'
 import { readSurvey, surveyToPlain } from './recovery-codec.ts'
 import type { Found, Reply } from './requests.ts'
 import { readKey } from './shard-request-codec.ts'
+import { lifeToPlain, readLife } from './store-instance.ts'
 import { pinnedToPlain, readPinned, readViewItems, viewItemsBytes, writeViewItems } from './view-codec.ts'
 import {
   changesReplyBytes,

@@ -28,11 +28,11 @@
 import { appended, DISK_STATES, extended, LIMITS, type TraceContext, unreachable } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { type Decoded, decoded, undecodable } from './decoded.ts'
+import { RECALLED } from './diagnostics-topics.ts'
 import { FieldReader } from './field-reader.ts'
 import { configToPlain, heartbeatToPlain, readConfig, readHeartbeat } from './heartbeat-codec.ts'
 import { decisionRequestToPlain, readDecisionRequest, readLocksRequest } from './lock-codec.ts'
 import { operateToPlain, readOperate } from './operate-codec.ts'
-import { RECALLED } from './recall.ts'
 import { readRecoveryStep, recoveryStepToPlain } from './recovery-codec.ts'
 import { type Extensions, extensionBytes, readExtensions, writeExtensions } from './request-extensions.ts'
 import type { Consistency, Request, Voucher } from './requests.ts'
@@ -315,7 +315,9 @@ function decodeFields(reader: ByteReader, code: number): Decoded<Request> {
       const fields = new FieldReader(unpacked.value)
       const request = readCold(kind, fields)
       if (!fields.failed && request !== undefined) return decoded(request)
-      return fields.foreign ? unsupported(`this variant of ${kind}`) : undecodable(`the ${kind} request has invalid fields`)
+      return fields.foreign
+        ? unsupported(`this variant of ${kind}`)
+        : undecodable(`the ${kind} request has invalid fields`)
     }
   }
 }

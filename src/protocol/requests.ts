@@ -11,13 +11,13 @@ import type {
 } from '../../shard-map/index.ts'
 import type { DiskFigures, DiskState, TraceContext } from '../base/index.ts'
 import type { ClusterConfig, KvResult, LockConflict, TransactionRecord } from '../machine/index.ts'
+import type { Recalled } from './diagnostics-topics.ts'
 import type { ErrorValue } from './errors.ts'
 import type { Item } from './item.ts'
-import type { Life } from './life.ts'
 import type { OperateAnswer, OperateRequest } from './operate.ts'
 import type { KeySpan, Positions } from './positions.ts'
-import type { Recalled } from './recall.ts'
 import type { RecoveryStep, StoreSurvey } from './recovery.ts'
+import type { StoreInstance } from './store-instance.ts'
 import type { PinnedReply, ViewItemsReply, ViewRequest } from './view-requests.ts'
 
 /**
@@ -244,7 +244,9 @@ export type Request =
   | { readonly kind: 'recover'; readonly step: RecoveryStep }
 
 export interface RequestTiming {
-  /** Milliseconds from the request's arrival at the leader's store until its entry was committed, or its read confirmed. */
+  /**
+   * Milliseconds from the request's arrival at the leader's store until its entry was committed, or its read confirmed.
+   */
   readonly raftMs: number
   readonly applyMs: number
 }
@@ -330,7 +332,7 @@ export type Reply =
   | { readonly kind: 'allocate-ids'; readonly first: number }
   | { readonly kind: 'operate'; readonly answer: OperateAnswer }
   /** Undefined if the store is unknown, or ran only releases that do not announce their instances. */
-  | { readonly kind: 'identity'; readonly life: Life | undefined }
+  | { readonly kind: 'identity'; readonly life: StoreInstance | undefined }
   /** A JSON response. */
   | { readonly kind: 'recall'; readonly document: unknown }
   | { readonly kind: 'survey'; readonly survey: StoreSurvey }

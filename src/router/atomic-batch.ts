@@ -3,21 +3,21 @@ import type { Shard } from '../../shard-map/index.ts'
 import { extended, present } from '../base/index.ts'
 import type { KvOperation, KvOperationResult } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
-import { unlessSpread } from './commit.ts'
-import type { Repetition } from './repetition.ts'
+import { unlessCrossShard } from './commit.ts'
+import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, until } from './route.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { contains } from './scatter.ts'
-import { batchAcross } from './transactions/batch-across.ts'
+import { atomicResults, sendWholeWrite } from './single-shard-write.ts'
+import { crossShardBatch } from './transactions/cross-shard-batch.ts'
 import type { AdminRouter, BatchItemAnswer, CallOptions, Router } from './types.ts'
-import { sendWholeWrite, wholeResults } from './whole-write.ts'
 import { asBatchItem, crossShard, writeRequest } from './write-shapes.ts'
 
 export interface AtomicBatch {
   /** Must include at least one write. */
   readonly operations: readonly KvOperation[]
   readonly options: CallOptions
-  readonly repetition: Repetition | undefined
+  readonly repetition: IdempotentRetry | undefined
 }
 
 export async function sendAtomicBatch(
@@ -31,11 +31,16 @@ export async function sendAtomicBatch(
   if (operations.every(({ key }) => contains(shard, key))) {
     // Fetching the map may have used part of the timeout.
     const left = until(context, options, deadlineMs)
-    const answer = await unlessSpread(batchInOneShard(context, router, { operations, options: left, repetition }))
+    const answer = await unlessCrossShard(batchInOneShard(context, router, { operations, options: left, repetition }))
     if (answer !== undefined) return answer
   }
   const left = until(context, options, deadlineMs)
-  const { results, isRemembered } = await batchAcross(context, router, { operations, options, deadlineMs, repetition })
+  const { results, isRemembered } = await crossShardBatch(context, router, {
+    operations,
+    options,
+    deadlineMs,
+    repetition,
+  })
   return isRemembered
     ? await withReads(router, operations, results, left)
     : results.map((result) => asBatchItem(result))
@@ -58,7 +63,7 @@ async function batchInOneShard(
     options,
     repetition,
   })
-  const results = wholeResults(answer, repetition)
+  const results = atomicResults(answer, repetition)
   if (!answer.isRemembered) return results.map((result) => asBatchItem(result))
   return await withReads(router, operations, results, until(context, options, answer.deadlineMs))
 }

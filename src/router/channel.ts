@@ -12,8 +12,9 @@ import {
 import type { RequestFailure, Transport } from '../transport/index.ts'
 
 /**
- * Delivers a router's requests to stores: as a function call when the store runs in this process, as a message over the transport otherwise. The transport detects
- * stores that are silent or have left, and fails the requests that wait for them.
+ * Delivers a router's requests to stores: as a function call when the store runs in this process, as a message over the
+ * transport otherwise. The transport detects stores that are silent or have left, and fails the requests that wait for
+ * them.
  */
 export interface LocalStore {
   readonly id: StoreId

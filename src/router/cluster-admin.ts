@@ -26,11 +26,11 @@ import type { AdminRouter, CallOptions } from './types.ts'
 /** Cluster-wide admin queries and commands, sent to shard leaders and to the placement driver. */
 const DESCRIBE_TIMEOUT_MS = 2_000
 /** Long enough for most elections of the placement driver. After that, the cached map is used. */
-const DRIVER_PATIENCE_MS = 2_000
+const DRIVER_WAIT_MS = 2_000
 /** The longest that one unresponsive store can delay a status query. */
-const MAP_PATIENCE_MS = 500
+const MAP_WAIT_MS = 500
 /** The shorter wait for a store that is already known to be unreachable. */
-const ABSENT_PATIENCE_MS = 250
+const ABSENT_WAIT_MS = 250
 
 export class ClusterAdmin implements AdminRouter {
   readonly #context: RoutingContext
@@ -49,7 +49,7 @@ export class ClusterAdmin implements AdminRouter {
     const leftMs = (): number => Math.max(1, deadlineMs - clock.nowMs())
     await this.#whenKnown(options)
     const request = { kind: 'map', since: view.map.version, isConfirmed: true } as const
-    const timeoutMs = Math.min(DRIVER_PATIENCE_MS, leftMs())
+    const timeoutMs = Math.min(DRIVER_WAIT_MS, leftMs())
     // Any failure here is a routing failure and leads to the same fallback.
     const asked = options.isHeardEnough === true ? undefined : this.#toPlacement(request, { ...options, timeoutMs })
     const reply = await asked?.catch(() => undefined)
@@ -57,16 +57,16 @@ export class ClusterAdmin implements AdminRouter {
       // Map versions never decrease, so a lower one means that the cluster was bootstrapped again under the same name.
       if (reply.map !== undefined && reply.map.version < request.since) view.forget()
       view.learn(reply.map, reply.leaders)
-    } else await this.#lastHeard(leftMs())
+    } else await this.#fetchCachedMap(leftMs())
     return view.map
   }
 
   /** Fetches the cached map of the local store or, without one, of any store. */
-  async #lastHeard(timeoutMs: number): Promise<void> {
+  async #fetchCachedMap(timeoutMs: number): Promise<void> {
     const { refresher, view, channel } = this.#context
     const { localId } = channel
     if (localId === undefined) {
-      await new Promise<void>((done) => refresher.refresh(Math.min(MAP_PATIENCE_MS, timeoutMs), done))
+      await new Promise<void>((done) => refresher.refresh(Math.min(MAP_WAIT_MS, timeoutMs), done))
       return
     }
     // A closing store no longer responds. The router's own cache is used in that case.
@@ -147,7 +147,7 @@ export class ClusterAdmin implements AdminRouter {
 
   async operate(request: OperateRequest, options: CallOptions = {}): Promise<unknown> {
     await this.#whenKnown(options)
-    const reply = await this.#toPlacement({ kind: 'operate', request }, options, isQuestion(request))
+    const reply = await this.#toPlacement({ kind: 'operate', request }, options, isIdempotent(request))
     assert(reply.kind === 'operate', `unexpected reply ${reply.kind} to operate`)
     const { answer } = reply
     if (!answer.ok) throw new FlotillaError(answer.error)
@@ -191,18 +191,18 @@ export class ClusterAdmin implements AdminRouter {
     { timeoutMs = LIMITS.requestTimeoutMsDefault }: CallOptions = {},
   ): Promise<RecoveryView> {
     const view = await this.#recovery().recover(request, timeoutMs)
-    if (view.shards.every(({ state }) => state !== 'lost')) await this.#letGo(request.lost)
+    if (view.shards.every(({ state }) => state !== 'lost')) await this.#decommissionLost(request.lost)
     return view
   }
 
   /**
    * Tries to decommission the lost stores. If too few stores remain, the administrator must do so after adding more.
    */
-  async #letGo(lost: readonly StoreId[]): Promise<void> {
+  async #decommissionLost(lost: readonly StoreId[]): Promise<void> {
     for (const store of lost) {
       const info = this.#context.view.map.stores.find(({ id }) => id === store)
       if (info !== undefined && info.state !== 'up') continue
-      const asked = this.operate({ what: 'decommission', store, dryRun: false }, { timeoutMs: DRIVER_PATIENCE_MS })
+      const asked = this.operate({ what: 'decommission', store, dryRun: false }, { timeoutMs: DRIVER_WAIT_MS })
       // Best effort: the store may be decommissioned already, or the driver may not be ready. See `flotilla store ls`.
       await asked.catch(() => undefined)
     }
@@ -210,7 +210,7 @@ export class ClusterAdmin implements AdminRouter {
 
   #recovery(): Recovery {
     return new Recovery(this.#context, async (count) => {
-      const asked = this.#toPlacement({ kind: 'allocate-ids', count }, { timeoutMs: DRIVER_PATIENCE_MS })
+      const asked = this.#toPlacement({ kind: 'allocate-ids', count }, { timeoutMs: DRIVER_WAIT_MS })
       // A recovered shard may have no leader yet. The next call retries.
       const reply = await asked.catch(() => undefined)
       return reply?.kind === 'allocate-ids' ? reply.first : undefined
@@ -219,7 +219,8 @@ export class ClusterAdmin implements AdminRouter {
 
   #toPlacement(request: Request, options: CallOptions, isRead = true): Promise<Reply> {
     return new Promise((resolve, fail) => {
-      const reject = (error: FlotillaError): void => fail(isRead || error.outcome === 'none' ? error : unheard(error))
+      const reject = (error: FlotillaError): void =>
+        fail(isRead || error.outcome === 'none' ? error : adminOutcomeUnknown(error))
       const target = {
         shard: () => this.#context.view.map.placement,
         request: () => request,
@@ -236,7 +237,7 @@ export class ClusterAdmin implements AdminRouter {
 
   #ask(store: StoreId, request: Request, timeoutMs = DESCRIBE_TIMEOUT_MS): Promise<Reply> {
     const { channel } = this.#context
-    const patienceMs = channel.isAbsent(store) ? ABSENT_PATIENCE_MS : LIMITS.requestTimeoutMsMax
+    const patienceMs = channel.isAbsent(store) ? ABSENT_WAIT_MS : LIMITS.requestTimeoutMsMax
     return new Promise((resolve, reject) => {
       channel.request(store, request, Math.min(timeoutMs, patienceMs), (reply) => {
         if (typeof reply === 'string') reject(silent(store))
@@ -258,7 +259,7 @@ function silent(store: StoreId): FlotillaError {
 }
 
 /** Rewords an unknown outcome for admin requests, because the default hint is to read the key. */
-function unheard(error: FlotillaError): FlotillaError {
+function adminOutcomeUnknown(error: FlotillaError): FlotillaError {
   const message = 'the placement driver did not respond; the request may have been started'
   return new FlotillaError({ ...error, message, hint: 'check with flotilla operator ls' })
 }
@@ -267,7 +268,7 @@ function unheard(error: FlotillaError): FlotillaError {
 const NO_SHARD = 0
 
 /** Whether the request is safe to retry after a lost reply. */
-function isQuestion(request: OperateRequest): boolean {
+function isIdempotent(request: OperateRequest): boolean {
   switch (request.what) {
     case 'list-operators':
     case 'show-operator':

@@ -8,14 +8,14 @@ import {
   type ShardMap,
   type StoreId,
 } from '../../shard-map/index.ts'
-import { HeardMap } from '../protocol/index.ts'
+import { MapCache } from '../protocol/index.ts'
 
 /**
  * A router's cache of the shard map and shard leaders. If it is stale, the store rejects the request and returns the
  * current leader or descriptors, which the router records here before it retries.
  */
 export class ClusterView {
-  readonly #heard = new HeardMap()
+  readonly #heard = new MapCache()
 
   get map(): ShardMap {
     return this.#heard.map
@@ -38,7 +38,7 @@ export class ClusterView {
   /** Patches the cached map with descriptors returned by a store. */
   learnShards(shards: readonly Shard[]): void {
     const applied = applyChange(this.map, { kind: 'update-shards', shards })
-    if (applied.ok) this.#heard.mend(applied.map)
+    if (applied.ok) this.#heard.patch(applied.map)
   }
 
   learnLeader(shard: ShardId, store: StoreId | undefined): void {

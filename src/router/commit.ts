@@ -3,21 +3,21 @@ import type { Key, Shard } from '../../shard-map/index.ts'
 import { assert } from '../base/index.ts'
 import type { KvOnce } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
-import type { Repetition } from './repetition.ts'
+import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
 import type { CallTarget } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { contains } from './scatter.ts'
-import { commitAcross } from './transactions/commit-across.ts'
-import { rememberedResults } from './transactions/remembered.ts'
+import { atomicResults, sendWholeWrite } from './single-shard-write.ts'
+import { commitCrossShard } from './transactions/cross-shard-commit.ts'
+import { storedResults } from './transactions/stored-results.ts'
 import type { AdminRouter, CommitAnswer, CommitRequest, WriteCallOptions } from './types.ts'
-import { sendWholeWrite, wholeResults } from './whole-write.ts'
 import { requestOf, severalShards } from './write-shapes.ts'
 
 export interface Commit {
   readonly request: CommitRequest
   readonly options: WriteCallOptions
-  readonly repetition: Repetition | undefined
+  readonly repetition: IdempotentRetry | undefined
 }
 
 export function commit(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
@@ -26,7 +26,7 @@ export function commit(context: RoutingContext, admin: AdminRouter, work: Commit
   const shard = context.view.locate(home)
   if (shard === undefined) return commitWhenMapIsKnown(context, admin, work)
   if (!fits(shard, work.request)) return commitInSeveralShards(context, home, work, deadlineOf(context, work.options))
-  if (work.repetition !== undefined) return commitRepeatably(context, admin, home, work)
+  if (work.repetition !== undefined) return commitIdempotent(context, admin, home, work)
   return commitInOneShard(context, home, work)
 }
 
@@ -51,7 +51,7 @@ function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Pro
   return route(context, target, options).then(
     ({ reply, shard }) => {
       if (reply.kind !== 'write') assert(false, `unexpected reply ${reply.kind} to transaction`)
-      return { results: wholeResults({ result: reply.result, shard }, undefined) }
+      return { results: atomicResults({ result: reply.result, shard }, undefined) }
     },
     (error: unknown) => {
       if (!isSpread(error)) throw error
@@ -61,7 +61,7 @@ function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Pro
 }
 
 /** Commits with an idempotency key. An earlier request may have committed before a split separated the keys. */
-async function commitRepeatably(
+async function commitIdempotent(
   context: RoutingContext,
   admin: AdminRouter,
   home: Key,
@@ -69,7 +69,7 @@ async function commitRepeatably(
 ): Promise<CommitAnswer> {
   const { request, options, repetition } = work
   const deadlineMs = deadlineOf(context, options)
-  const answer = await unlessSpread(
+  const answer = await unlessCrossShard(
     sendWholeWrite(context, admin, {
       home,
       misfit: (shard) => misfitOf(shard, request),
@@ -79,7 +79,7 @@ async function commitRepeatably(
     }),
   )
   if (answer === undefined) return await commitInSeveralShards(context, home, work, deadlineMs)
-  return { results: wholeResults(answer, repetition) }
+  return { results: atomicResults(answer, repetition) }
 }
 
 async function commitInSeveralShards(
@@ -88,7 +88,7 @@ async function commitInSeveralShards(
   { request, options, repetition }: Commit,
   deadlineMs: number,
 ): Promise<CommitAnswer> {
-  const { results } = await commitAcross(context, {
+  const { results } = await commitCrossShard(context, {
     transaction: request,
     options,
     deadlineMs,
@@ -96,7 +96,7 @@ async function commitInSeveralShards(
     wantsRevisions: options.revisions !== false,
     places: request.operations.map((_, position) => position),
     remembered: async () =>
-      repetition && (await rememberedResults(context, home, repetition, until(context, options, deadlineMs))),
+      repetition && (await storedResults(context, home, repetition, until(context, options, deadlineMs))),
   })
   return { results }
 }
@@ -110,7 +110,7 @@ function transactionRequest(
 }
 
 /** Resolves to undefined if the request had no effect because its keys span shards. */
-export async function unlessSpread<Answer>(answer: Promise<Answer>): Promise<Answer | undefined> {
+export async function unlessCrossShard<Answer>(answer: Promise<Answer>): Promise<Answer | undefined> {
   try {
     return await answer
   } catch (error) {

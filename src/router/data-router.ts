@@ -6,14 +6,14 @@ import {
   FlotillaError,
   type Item,
   type KeySpan,
-  type LockSettler,
+  type LockResolver,
   type Reply,
 } from '../protocol/index.ts'
 import { sendAtomicBatch } from './atomic-batch.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { commit } from './commit.ts'
+import { IdempotentRetry } from './idempotent-retry.ts'
 import { raiseRevisions } from './raise-revisions.ts'
-import { Repetition } from './repetition.ts'
 import { deadlineOf, route, until } from './route.ts'
 import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
@@ -57,8 +57,9 @@ import {
 const ONLY = [0]
 
 /**
- * The router's data operations. An operation on one key becomes one request to one shard; batches, scans and range deletes may span shards, are split along the
- * shard map, and their results put together again. Callers validate their arguments first.
+ * The router's data operations. An operation on one key becomes one request to one shard; batches, scans and range
+ * deletes may span shards, are split along the shard map, and their results put together again. Callers validate their
+ * arguments first.
  */
 export class DataRouter implements Router {
   readonly admin: AdminRouter
@@ -67,11 +68,11 @@ export class DataRouter implements Router {
   readonly #close: () => Promise<void>
   readonly #watches: WatchHub
   /** The lock resolver, which the local store also uses. */
-  readonly locks: LockSettler
+  readonly locks: LockResolver
   readonly #snapshots: Snapshots
 
   /** `close` releases the resources that this router owns. */
-  constructor(context: RoutingContext, locks: LockSettler, close: () => Promise<void>) {
+  constructor(context: RoutingContext, locks: LockResolver, close: () => Promise<void>) {
     this.locks = locks
     this.#context = context
     this.stats = context.stats
@@ -358,8 +359,8 @@ export class DataRouter implements Router {
   }
 
   /** Creates the retry state of an idempotent request. */
-  #repetition(idempotencyKey: string, asked: KvRepeatable): Repetition {
-    return new Repetition(idempotencyKey, fingerprintOf(asked), this.#context.time)
+  #repetition(idempotencyKey: string, asked: KvRepeatable): IdempotentRetry {
+    return new IdempotentRetry(idempotencyKey, fingerprintOf(asked), this.#context.time)
   }
 
   #write(operation: KvOperation, options: WriteCallOptions): Promise<WriteAnswer> {

@@ -1,19 +1,22 @@
-/** The router sends requests by key to the leader of the key's shard, and retries where that is safe. The gateway and the public client are built on it. */
+/**
+ * The router sends requests by key to the leader of the key's shard, and retries where that is safe. The gateway and
+ * the public client are built on it.
+ */
 import { type Clock, type Random, silentTracer, type Tracer } from '../base/index.ts'
-import type { LockSettler } from '../protocol/index.ts'
+import type { LockResolver } from '../protocol/index.ts'
 import type { Transport } from '../transport/index.ts'
 import { Channel, type LocalStore } from './channel.ts'
 import { ClusterView } from './cluster-view.ts'
 import { DataRouter } from './data-router.ts'
+import { ClusterTimeEstimate } from './idempotent-retry.ts'
 import { MapRefresher } from './map-refresher.ts'
-import { HeardTime } from './repetition.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { ContendedKeys } from './transactions/contended-keys.ts'
-import { Settler } from './transactions/settler.ts'
+import { RouterLockResolver } from './transactions/lock-resolver.ts'
 import type { Router } from './types.ts'
 
 export type { LocalStore } from './channel.ts'
-export type { ShardOutlook } from './recovery/outlook.ts'
+export type { ShardOutlook } from './recovery/plan.ts'
 export type { RecoveryReport, RecoveryRequest, RecoveryView } from './recovery/recovery-view.ts'
 export type {
   AdminRouter,
@@ -53,13 +56,13 @@ export function createRouter(options: {
   readonly close: () => Promise<void>
   /** Tracing is disabled if omitted. */
   readonly tracer?: Tracer
-}): Router & { readonly locks: LockSettler } {
+}): Router & { readonly locks: LockResolver } {
   const view = new ClusterView()
   const channel = new Channel(options.transport, options.local, options.anyStore)
   const refresher = new MapRefresher(options.clock, view, channel)
   const stats = { calls: 0, attempts: 0, failures: 0 }
-  const time = new HeardTime(options.clock)
-  const settler: Settler = new Settler(() => context)
+  const time = new ClusterTimeEstimate(options.clock)
+  const settler: RouterLockResolver = new RouterLockResolver(() => context)
   const context: RoutingContext = {
     clock: options.clock,
     random: options.random,

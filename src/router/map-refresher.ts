@@ -5,8 +5,8 @@ import type { Channel } from './channel.ts'
 import type { ClusterView } from './cluster-view.ts'
 
 /**
- * Fetches the shard map when a request finds that the cached one is missing or wrong. Concurrent callers share one fetch, and each attempt asks another store, so
- * that a store that is down or out of date does not block the refresh.
+ * Fetches the shard map when a request finds that the cached one is missing or wrong. Concurrent callers share one
+ * fetch, and each attempt asks another store, so that a store that is down or out of date does not block the refresh.
  */
 const ATTEMPT_TIMEOUT_MS = 1_000
 /** A refresh that completed within this time satisfies new callers. */
@@ -32,12 +32,12 @@ export class MapRefresher {
    * Calls `done` when a fetch ends, successfully or not, or after `waitMs`. The fetch may be shared with callers that
    * have longer deadlines.
    */
-  refresh(patienceMs: number, done: () => void): void {
+  refresh(waitMs: number, done: () => void): void {
     if (!this.#view.isEmpty && this.#clock.nowMs() - this.#lastMs < FRESH_MS) {
       done()
       return
     }
-    this.#wait(patienceMs, done)
+    this.#wait(waitMs, done)
     if (this.#isAsking) return
     this.#isAsking = true
     this.#channel.request(
@@ -57,12 +57,12 @@ export class MapRefresher {
     )
   }
 
-  #wait(patienceMs: number, done: () => void): void {
-    if (patienceMs >= ATTEMPT_TIMEOUT_MS) {
+  #wait(waitMs: number, done: () => void): void {
+    if (waitMs >= ATTEMPT_TIMEOUT_MS) {
       this.#waiting.add(done)
       return
     }
-    const timer = this.#clock.after(patienceMs, () => {
+    const timer = this.#clock.after(waitMs, () => {
       if (this.#waiting.delete(run)) done()
     })
     const run = (): void => {

@@ -10,8 +10,8 @@ import {
 } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
 import type { ClusterView } from './cluster-view.ts'
+import type { IdempotentRetry } from './idempotent-retry.ts'
 import { namingOlderStore } from './older-store.ts'
-import type { Repetition } from './repetition.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { requestTraced } from './traced-request.ts'
 import type { CallAccount, CallOptions, Detour } from './types.ts'
@@ -23,7 +23,7 @@ import type { CallAccount, CallOptions, Detour } from './types.ts'
  */
 
 /** The longest wait for an election before the call fails with NO_LEADER. */
-const LEADERLESS_PATIENCE_MS = 5_000
+const LEADERLESS_WAIT_MS = 5_000
 const BACKOFF_MS_MIN = 10
 const BACKOFF_MS_MAX = 200
 /** The initial timeout per attempt, for requests that are safe to resend. */
@@ -42,7 +42,7 @@ export interface CallTarget {
   /** Whether any replica may serve the request. */
   readonly anyReplica: boolean
   /** Set for an idempotent write. */
-  readonly repetition?: Repetition | undefined
+  readonly repetition?: IdempotentRetry | undefined
 }
 
 export class RoutedCall implements CallAccount {
@@ -60,7 +60,7 @@ export class RoutedCall implements CallAccount {
   #leaderlessSinceMs: number | undefined
   #lastError: ErrorValue | undefined
   /** The leader hint from the last rejection. */
-  #cure: StoreId | undefined
+  #leaderHint: StoreId | undefined
   #over = false
   #sentMs = 0
   #attemptMs = ATTEMPT_MS
@@ -153,8 +153,8 @@ export class RoutedCall implements CallAccount {
         return channel.localId
       return this.#oneOf(stores, this.#turn + this.#attempts)
     }
-    const cure = this.#cure
-    this.#cure = undefined
+    const cure = this.#leaderHint
+    this.#leaderHint = undefined
     if (cure !== undefined && !channel.isAbsent(cure)) return cure
     // Only the leader has the hot-key wait queue.
     const isForLeader = request.kind === 'get' && request.precedence !== undefined
@@ -280,7 +280,7 @@ export class RoutedCall implements CallAccount {
         const known = error.leader
         if (known !== undefined && known !== store) {
           view.learnLeader(shard.id, known)
-          this.#cure = known
+          this.#leaderHint = known
           this.#leaderlessSinceMs = undefined
           // After an election two stores can briefly redirect to each other, so limit the immediate retries.
           if (this.#attempts < 3) this.#attempt()
@@ -295,13 +295,13 @@ export class RoutedCall implements CallAccount {
       case 'STALE_EPOCH':
         view.learnShards(error.shards ?? [])
         if (this.#attempts < 3) this.#attempt()
-        else this.#goOn(shard)
+        else this.#reroute(shard)
         return
       case 'SHARD_NOT_FOUND':
         if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
         // A store that applied a merge returns the shard that now owns the keys.
         view.learnShards(error.shards ?? [])
-        this.#goOn(shard)
+        this.#reroute(shard)
         return
       case 'NOT_READY':
       case 'DRAINING':
@@ -334,7 +334,7 @@ export class RoutedCall implements CallAccount {
 
   #retry(): void {
     const { clock } = this.#context
-    if (this.#leaderlessSinceMs !== undefined && clock.nowMs() - this.#leaderlessSinceMs > LEADERLESS_PATIENCE_MS) {
+    if (this.#leaderlessSinceMs !== undefined && clock.nowMs() - this.#leaderlessSinceMs > LEADERLESS_WAIT_MS) {
       this.#giveUp()
       return
     }
@@ -342,7 +342,7 @@ export class RoutedCall implements CallAccount {
   }
 
   /** Retries after a range change, refreshing the map unless the rejection has already updated the view. */
-  #goOn(tried: Shard): void {
+  #reroute(tried: Shard): void {
     const now = this.#target.shard()
     if (now !== undefined && (now.id !== tried.id || now.epoch.range !== tried.epoch.range)) this.#later()
     else this.#refresh()
@@ -371,9 +371,9 @@ export class RoutedCall implements CallAccount {
       return
     }
     // Do not expose internal routing errors to the caller.
-    const isCurable = error?.code === 'STALE_EPOCH' || error?.code === 'SHARD_NOT_FOUND'
+    const isRoutingError = error?.code === 'STALE_EPOCH' || error?.code === 'SHARD_NOT_FOUND'
     this.#fail(
-      error !== undefined && !isCurable
+      error !== undefined && !isRoutingError
         ? error
         : {
             code: 'TIMEOUT',

@@ -3,8 +3,8 @@ import type { Clock, Random, Tracer } from '../base/index.ts'
 import type { LockConflict } from '../machine/index.ts'
 import type { Channel } from './channel.ts'
 import type { ClusterView } from './cluster-view.ts'
+import type { ClusterTimeEstimate } from './idempotent-retry.ts'
 import type { MapRefresher } from './map-refresher.ts'
-import type { HeardTime } from './repetition.ts'
 import type { ContendedKeys } from './transactions/contended-keys.ts'
 import type { RouterStats } from './types.ts'
 
@@ -15,7 +15,7 @@ export interface RoutingContext {
   readonly refresher: MapRefresher
   readonly stats: RouterStats
   readonly tracer: Tracer
-  readonly time: HeardTime
+  readonly time: ClusterTimeEstimate
   readonly random: Random
   readonly contended: ContendedKeys
   /** Starts resolving a lock that blocks a request. */

@@ -1,7 +1,7 @@
 import type { Key, Shard } from '../../shard-map/index.ts'
 import { appended, present } from '../base/index.ts'
 import { type ErrorValue, FlotillaError, type Reply, type Request } from '../protocol/index.ts'
-import type { Repetition } from './repetition.ts'
+import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, until } from './route.ts'
 import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
@@ -18,7 +18,7 @@ export interface Scatter<Item, Result> {
   readonly anyReplica: boolean
   readonly options: CallOptions
   /** Set for an idempotent write. */
-  readonly repetition?: Repetition | undefined
+  readonly repetition?: IdempotentRetry | undefined
   request(shard: Shard, part: readonly Item[], which: Part): Request
   /** One result per item of the part. */
   results(reply: Reply, which: Part): readonly Result[]
@@ -30,7 +30,7 @@ export interface Scatter<Item, Result> {
 export interface Part {
   /** Item indexes in ascending order. */
   readonly positions: readonly number[]
-  readonly repetition: Repetition | undefined
+  readonly repetition: IdempotentRetry | undefined
 }
 
 export function scatter<Item, Result>(context: RoutingContext, work: Scatter<Item, Result>): Promise<Result[]> {
@@ -134,7 +134,7 @@ async function sendHalves<Item, Result>(job: Job<Item, Result>, { positions, rep
 class PartTarget<Item, Result> implements CallTarget {
   readonly isRead: boolean
   readonly anyReplica: boolean
-  readonly repetition: Repetition | undefined
+  readonly repetition: IdempotentRetry | undefined
   readonly #job: Job<Item, Result>
   readonly #part: Part
   readonly #items: readonly Item[]

@@ -7,7 +7,7 @@ import type { Key } from '../../shard-map/index.ts'
 import { compareBytes, extended, LIMITS } from '../base/index.ts'
 import type { KvCheck, KvOperation, KvOperationResult, KvRangeCheck, KvWrite } from '../machine/index.ts'
 import { FlotillaError, type Found } from '../protocol/index.ts'
-import { unwrittenReads, withReads } from './reads-between.ts'
+import { unwrittenReads, withReads } from './batch-reads.ts'
 import { deadlineOf, until } from './route.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type {
@@ -46,7 +46,7 @@ export async function runTxn(
         if (answer.succeeded || !hasElse) return answer
         direct = undefined
       }
-      return await new Decision(router, left).take(request)
+      return await new TxnAttempt(router, left).take(request)
     } catch (error) {
       const pauseMs = Math.min(2 ** attempt, PAUSE_MS_MAX)
       const isLate = context.clock.nowMs() + pauseMs >= deadlineMs
@@ -86,7 +86,7 @@ function asFailed(error: unknown): TxnAnswer {
 }
 
 /** One optimistic attempt, with its cached reads and read set. */
-class Decision {
+class TxnAttempt {
   readonly #router: Reader
   readonly #options: CallOptions
   readonly #known = new Map<Key, Found | undefined>()
@@ -140,7 +140,9 @@ class Decision {
     for (const condition of conditions) {
       const isRange = condition.kind === 'range'
       if (!isRange && this.#holds(condition)) continue
-      const broken = isRange ? differenceOf(condition.found, await this.#look(condition)) : this.#now(condition.key)
+      const broken = isRange
+        ? differenceOf(condition.found, await this.#scanRange(condition))
+        : this.#now(condition.key)
       if (broken !== undefined) return broken
     }
     return undefined
@@ -154,7 +156,7 @@ class Decision {
   }
 
   /** Scans just enough of a range to detect an unexpected key. */
-  async #look({ start, end, found }: KvRangeCheck): Promise<readonly KvCheck[]> {
+  async #scanRange({ start, end, found }: KvRangeCheck): Promise<readonly KvCheck[]> {
     const keys: KvCheck[] = []
     let next: Key | undefined = start
     while (next !== undefined && keys.length <= found.length) {

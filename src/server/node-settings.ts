@@ -1,7 +1,7 @@
 import { hostname } from 'node:os'
 import path from 'node:path'
 import { LIMITS } from '../base/index.ts'
-import type { Whereabouts } from '../protocol/index.ts'
+import type { ProcessInfo } from '../protocol/index.ts'
 import type { Config, SettingSource } from './config/index.ts'
 import type { NodeOptions } from './node.ts'
 
@@ -53,7 +53,7 @@ export function nodeSettings(
 }
 
 /** Describes this process for identity conflict messages. */
-export function whereabouts({ storage, store }: Config): Whereabouts {
+export function whereabouts({ storage, store }: Config): ProcessInfo {
   return {
     host: hostname(),
     directory: storage.engine === 'memory' ? '' : path.resolve(store.dir),

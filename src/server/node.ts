@@ -2,7 +2,7 @@ import { planPlacementShard } from '../../shard-map/index.ts'
 import type { Clock, EventSink, RpcRecorder, Tracer } from '../base/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import { type PlacementDefaults, PlacementService } from '../placement/index.ts'
-import type { Whereabouts } from '../protocol/index.ts'
+import type { ProcessInfo } from '../protocol/index.ts'
 import { createRouter, type Router } from '../router/index.ts'
 import { type DataStore, DISK_LIMITS_DEFAULT, type DiskLimits, type LogStore, openDataStore } from '../storage/index.ts'
 import { type RaftSettings, RouterPort, Store, type StoreOptions } from '../store/index.ts'
@@ -59,7 +59,7 @@ export interface NodeOptions extends StorageOptions {
 export interface SharedId {
   /** The cluster id, for error messages. */
   readonly cluster: string
-  readonly whereabouts: Whereabouts
+  readonly whereabouts: ProcessInfo
   /** Opens a transport with a unique temporary address, used to claim the store id. */
   readonly openAsker: () => Promise<Transport>
 }

@@ -1,6 +1,6 @@
 import { PLACEMENT_SHARD, type Shard, type ShardMap } from '../../shard-map/index.ts'
 import { assert } from '../base/index.ts'
-import { HeardMap, type Reply, type Request } from '../protocol/index.ts'
+import { MapCache, type Reply, type Request } from '../protocol/index.ts'
 import type { LogStoreError } from '../storage/index.ts'
 import type { IncomingRequest, Lane, PeerAddress } from '../transport/index.ts'
 import { IdFence } from './lifecycle/id-fence.ts'
@@ -44,7 +44,7 @@ import { PinnedViews } from './views/pinned-views.ts'
 export class Store implements RequestContext {
   readonly options: StoreOptions
   readonly budgets: SnapshotBudgets
-  readonly map = new HeardMap()
+  readonly map = new MapCache()
   readonly settings = new SettingsCache()
   readonly time: ClusterClock
   readonly formats = new Formats(this, () => this.#heartbeats.hurry())

@@ -267,7 +267,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'word of a store',
-    covers: ['src/protocol/life.ts#decodeWord', 'src/protocol/life.ts#readLife'],
+    covers: ['src/protocol/store-instance.ts#decodeWord', 'src/protocol/store-instance.ts#readLife'],
     decode: (bytes) => decodeWord(bytes) !== undefined,
     seeds: samples(life, encodeWord),
   },

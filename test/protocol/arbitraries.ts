@@ -10,11 +10,11 @@ import {
   type ErrorCode,
   type ErrorValue,
   isLinearizableRead,
-  type Life,
   type MembershipStep,
   RECALLED,
   type Reply,
   type Request,
+  type StoreInstance,
   type SupportItem,
   UNREAD,
   withLifetimes,
@@ -474,7 +474,7 @@ export const hotReply: fc.Arbitrary<Reply> = fc.oneof(
   }),
 )
 
-export const life: fc.Arbitrary<Life> = fc.record({
+export const life: fc.Arbitrary<StoreInstance> = fc.record({
   store: fc.string(),
   incarnation: fc.string(),
   session: u53,

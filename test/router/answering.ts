@@ -6,7 +6,7 @@ import {
   decodeRequest,
   encodeReply,
   FlotillaError,
-  type LockSettler,
+  type LockResolver,
   type Reply,
   type Request,
 } from '../../src/protocol/index.ts'
@@ -34,7 +34,7 @@ export function makeRouter(
   /** A store that was found silent; it answers nothing. */
   absent?: string,
 ): {
-  router: Router & { readonly locks: LockSettler }
+  router: Router & { readonly locks: LockResolver }
   clock: VirtualClock
   map: ShardMap
 } {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_MAP, planBootstrap, type StoreInfo } from '../../shard-map/index.ts'
 import { SeededRandom, silentLogger } from '../../src/base/index.ts'
-import { decodeRequest, encodeReply, type Life, type Reply, type Request } from '../../src/protocol/index.ts'
+import { decodeRequest, encodeReply, type StoreInstance, type Reply, type Request } from '../../src/protocol/index.ts'
 import { type ClaimVerdict, claim } from '../../src/server/identity/claim.ts'
 import { IdentityGuard } from '../../src/server/identity/identity-guard.ts'
 import { InstanceRegistry } from '../../src/server/identity/instance-registry.ts'
@@ -14,13 +14,13 @@ import { VirtualClock } from '../transport/clocks.ts'
 
 type Peer = (request: Request) => Reply | RequestFailure
 
-function lifeOf(more: Partial<Life> = {}): Life {
+function lifeOf(more: Partial<StoreInstance> = {}): StoreInstance {
   const whereabouts = { host: 'host-a', directory: '/data/s1', pid: 7, sinceMs: 0 }
   return { store: 's1', incarnation: 'mine', session: 2 ** 52 + 1, stamp: 5, hasData: true, whereabouts, ...more }
 }
 
 /** A peer that returns its record of s1, and a map in which s1 has `incarnation`. */
-function remembering(life: Life | undefined, incarnation = 'mine'): Peer {
+function remembering(life: StoreInstance | undefined, incarnation = 'mine'): Peer {
   const info = (id: string): StoreInfo => {
     const own = id === 's1' ? incarnation : `of-${id}`
     return { id, address: '', labels: {}, incarnation: own, version: '1', state: 'up' }

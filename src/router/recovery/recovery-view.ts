@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../shard-map/index.ts'
-import type { ShardOutlook } from './outlook.ts'
-import type { Survey } from './survey-all.ts'
+import type { Survey } from './inventory.ts'
+import type { ShardOutlook } from './plan.ts'
 
 /** The request, plan and report types of unsafe recovery. */
 export interface RecoveryRequest {

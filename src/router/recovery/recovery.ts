@@ -1,11 +1,11 @@
 import { PLACEMENT_SHARD, type Shard, type StoreId } from '../../../shard-map/index.ts'
 import { errorValue, FlotillaError, type GivenUpStore, type RecoveryStep } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { foundEmpty, founderOf, foundPlacement } from './founding.ts'
-import { outlookOf, type Picture, type Renewal, type ShardOutlook, votersFor } from './outlook.ts'
+import { bootstrapPlacement, bootstrapStore, foundEmpty } from './bootstrap.ts'
+import { releaseStopped } from './frozen-shards.ts'
+import { ask, surveyAll } from './inventory.ts'
+import { type Inventories, planRecovery, type Renewal, type ShardOutlook, votersFor } from './plan.ts'
 import type { RecoveryReport, RecoveryRequest, RecoveryView } from './recovery-view.ts'
-import { releaseStopped } from './stopped-shards.ts'
-import { ask, surveyAll } from './survey-all.ts'
 
 /**
  * The coordinator of unsafe recovery after permanent quorum loss. For each affected shard, one survivor becomes the
@@ -56,7 +56,7 @@ export class Recovery {
     const likely = [...view.allStores, ...Array.from({ length: FIRST_ASKED }, () => channel.anyStore)]
     const survey = await surveyAll(channel, channel.localId === undefined ? likely : [channel.localId], awaits)
     const awaited = [...survey.silent.keys()].filter((store) => !lost.includes(store)).sort()
-    return { survey, shards: outlookOf(survey), awaited }
+    return { survey, shards: planRecovery(survey), awaited }
   }
 
   /**
@@ -69,7 +69,7 @@ export class Recovery {
     let view = await this.look(request.lost)
     refuse(view, request.lost)
     if (view.shards.some(({ state }) => state !== 'served')) await this.#giveUp(view, request.lost)
-    while (clock.nowMs() < untilMs && (await this.#goOn(view, request))) {
+    while (clock.nowMs() < untilMs && (await this.#nextPhase(view, request))) {
       await this.#pause()
       view = await this.look(request.lost)
       refuse(view, request.lost)
@@ -93,12 +93,11 @@ export class Recovery {
     const step = { kind: 'give-up', stores, atMs: Math.floor(this.#context.clock.wallMs()) } as const
     const answers = await Promise.all([...survey.surveys.keys()].map((store) => this.#do(store, step)))
     const failure = answers.find((answer) => answer !== undefined)
-    if (failure !== undefined)
-      throw new FlotillaError(errorValue('NOT_READY', failure, { hint: 'retry shortly' }))
+    if (failure !== undefined) throw new FlotillaError(errorValue('NOT_READY', failure, { hint: 'retry shortly' }))
   }
 
   /** Force-commits and applies the logs of the chosen replicas. Returns true when all are done. */
-  async #settle({ shards }: RecoveryView): Promise<boolean> {
+  async #forceCommit({ shards }: RecoveryView): Promise<boolean> {
     const unsettled = shards.filter(({ state, isSettled }) => isUnserved(state) && !isSettled)
     // In key order, so that a left shard commits its merge before the right shard's log is force-committed.
     const byStore = new Map<StoreId, ShardOutlook[]>()
@@ -116,26 +115,29 @@ export class Recovery {
   }
 
   /** Performs the next phase. Returns false if nothing remains. */
-  async #goOn(view: RecoveryView, { lost, beginEmpty }: RecoveryRequest): Promise<boolean> {
+  async #nextPhase(view: RecoveryView, { lost, beginEmpty }: RecoveryRequest): Promise<boolean> {
     const { shards, survey } = view
     const gone = shards.filter(({ state }) => state === 'gone').map(({ shard }) => shard)
     const placement = gone.find(({ id }) => id === PLACEMENT_SHARD)
     if (!isWhole(view)) {
-      if (await this.#settle(view)) await this.#renewAll(view, lost)
+      if (await this.#forceCommit(view)) await this.#renewAll(view, lost)
     } else if (placement !== undefined) {
       // The placement shard's state can be rebuilt from the survivors.
-      await this.#do(founderOf(survey.surveys), foundPlacement(shards, survey, placement))
+      await this.#do(bootstrapStore(survey.surveys), bootstrapPlacement(shards, survey, placement))
     } else if (beginEmpty && gone.length > 0) await this.#beginEmpty(gone, survey.surveys)
     else return false
     return true
   }
 
   /** Recreates shards that have no surviving replica. */
-  async #beginEmpty(gone: readonly Shard[], surveys: Picture['surveys']): Promise<void> {
+  async #beginEmpty(gone: readonly Shard[], surveys: Inventories['surveys']): Promise<void> {
     for (const shard of gone) {
       const first = await this.#allocate(2)
       if (first === undefined) return
-      await this.#do(founderOf(surveys), foundEmpty(shard, surveys, first, first + 1, this.#context.clock.wallMs()))
+      await this.#do(
+        bootstrapStore(surveys),
+        foundEmpty(shard, surveys, first, first + 1, this.#context.clock.wallMs()),
+      )
     }
   }
 
@@ -203,7 +205,9 @@ function refuse({ survey, awaited, shards }: RecoveryView, lost: readonly StoreI
   const alive = lost.filter((store) => survey.surveys.has(store))
   if (alive.length > 0) {
     const message = `${names(alive)} ${alive.length === 1 ? 'is' : 'are'} reachable and therefore not lost`
-    throw new FlotillaError(errorValue('INVALID_ARGUMENT', message, { hint: 'flotilla recover plan lists the reachable stores' }))
+    throw new FlotillaError(
+      errorValue('INVALID_ARGUMENT', message, { hint: 'flotilla recover plan lists the reachable stores' }),
+    )
   }
   // Accept stores that an earlier recovery removed, so that the command is idempotent.
   const isKnown = (store: StoreId): boolean =>

@@ -59,7 +59,7 @@ interface Refusal {
   /** True if a retry cannot help. */
   readonly isFinal: boolean
   /** Whether the attempt used or requires a write barrier. */
-  readonly hasRested: boolean
+  readonly usedBarrier: boolean
 }
 
 export async function takeSnapshot(
@@ -81,7 +81,7 @@ export async function takeSnapshot(
       isBackup: options.isBackup === true,
     })
     if (!('error' in result)) return result
-    const { error, isFinal, hasRested } = result
+    const { error, isFinal, usedBarrier: hasRested } = result
     if (options.signal?.aborted === true)
       throw new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
     if (isFinal) throw new FlotillaError(error)
@@ -112,7 +112,7 @@ async function attempt(
   if (!isOne) {
     const drained = await askAll((shards) => ({ kind: 'drain', shards: shards.map(nameOf) }))
     const undrained = refusalIn(context, asked, drained, 'done')
-    if (undrained !== undefined) return { ...undrained, hasRested: false }
+    if (undrained !== undefined) return { ...undrained, usedBarrier: false }
   }
   const pins = await askAll(
     (shards) => ({
@@ -195,10 +195,10 @@ function refusalIn(
 }
 
 function unanswered({ view }: RoutingContext, store: StoreId, shards: readonly Shard[], isClosed: boolean): Refusal {
-  if (isClosed) return { error: errorValue('CLOSED', 'the client is closed'), isFinal: true, hasRested: false }
+  if (isClosed) return { error: errorValue('CLOSED', 'the client is closed'), isFinal: true, usedBarrier: false }
   for (const { id } of shards) if (view.leaderOf(id) === store) view.learnLeader(id, undefined)
   const error = errorValue('NO_LEADER', `store ${store} did not respond`)
-  return { error, isFinal: false, hasRested: false }
+  return { error, isFinal: false, usedBarrier: false }
 }
 
 function refused({ view, refresher }: RoutingContext, store: StoreId, error: ErrorValue): Refusal {
@@ -229,7 +229,7 @@ function refused({ view, refresher }: RoutingContext, store: StoreId, error: Err
     case 'OVERLOADED':
       return { ...refusal, isFinal: true }
     default:
-      return { ...refusal, hasRested: true }
+      return { ...refusal, usedBarrier: true }
   }
 }
 
@@ -242,7 +242,7 @@ function holeIn({ start, end }: KeySpan, parts: readonly SnapshotPart[]): Refusa
     covered = span.end
   }
   if (covered === end) return undefined
-  return { error: errorValue('NOT_READY', 'shards are changing their ranges'), isFinal: false, hasRested: true }
+  return { error: errorValue('NOT_READY', 'shards are changing their ranges'), isFinal: false, usedBarrier: true }
 }
 
 /** Best effort, because an unclosed view expires. */

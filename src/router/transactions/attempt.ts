@@ -24,27 +24,27 @@ import {
   type ParticipantId,
 } from '../../machine/index.ts'
 import { errorValue, FlotillaError, type KeySpan, type Reply, staleEpoch } from '../../protocol/index.ts'
-import type { Repetition } from '../repetition.ts'
+import type { IdempotentRetry } from '../idempotent-retry.ts'
 import { unlessLate, until } from '../route.ts'
 import { type CallTarget, RoutedCall } from '../routed-call.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions } from '../types.ts'
 import { keyReused } from '../write-shapes.ts'
-import { coversSpan, cutAgain, type Piece } from './cut.ts'
 import { type Finished, finishParts } from './finish.ts'
+import { coversSpan, type Piece, repartition } from './partition.ts'
 
 export interface Shared {
   readonly transaction: KvTransaction
   readonly options: CallOptions
   /** On the router's monotonic clock. */
   readonly deadlineMs: number
-  readonly repetition: Repetition | undefined
+  readonly repetition: IdempotentRetry | undefined
   /** Maps each operation of the caller's request to its index in the transaction; undefined for a read. */
   readonly places: readonly (number | undefined)[]
 }
 
 /** The result of an attempt. Only `committed` and `remembered` mean that the writes took effect. */
-export type Ending =
+export type AttemptResult =
   /** Results are in operation order. `written` supplies the revisions that other shards assign when they finish. */
   | {
       readonly kind: 'committed'
@@ -69,7 +69,7 @@ interface Prepared {
   readonly piece: Piece
   readonly results: readonly KvOperationResult[]
   /** The primary's share, prepared only to lock it in shard order. Its writes are applied by `decide`. */
-  readonly isHome: boolean
+  readonly isPrimary: boolean
 }
 
 /** Builds the command for the range epoch of the shard that receives it. */
@@ -81,15 +81,15 @@ interface Answer {
 }
 
 /** The deadline of an attempt, after which it cannot commit. */
-const LASTS_MS = 10_000
+const ATTEMPT_TTL_MS = 10_000
 /** If `decide` gets no reply within this time, the coordinator tries to abort. */
 const DECISION_MS = 2_000
 
 /** Thrown to end an attempt that has had no effect. */
-class GivenUp {
-  readonly ending: Ending
+class AttemptAborted {
+  readonly ending: AttemptResult
 
-  constructor(ending: Ending) {
+  constructor(ending: AttemptResult) {
     this.ending = ending
   }
 }
@@ -112,7 +112,7 @@ export class Attempt {
     let id = ''
     while (id.length < ATTEMPT_ID_CHARS) id += fourChars(random.below(2 ** 32))
     const home = operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
-    this.#attempt = { id, home: present(home, 'a key'), deadlineMs: time.nowMs + LASTS_MS }
+    this.#attempt = { id, home: present(home, 'a key'), deadlineMs: time.nowMs + ATTEMPT_TTL_MS }
   }
 
   /**
@@ -120,7 +120,7 @@ export class Attempt {
    * time in key order, so that one of several conflicting transactions makes progress. Rejects if a shard is
    * unreachable or the outcome is unknown.
    */
-  async run(pieces: readonly Piece[], isOrdered: boolean): Promise<Ending> {
+  async run(pieces: readonly Piece[], isOrdered: boolean): Promise<AttemptResult> {
     const isReading = this.#shared.transaction.operations.length === 0
     const home = present(
       pieces.find(({ span }) => isWithin(this.#attempt.home, span)),
@@ -129,12 +129,12 @@ export class Attempt {
     try {
       if (isOrdered) for (const piece of pieces) await this.#prepare(piece, piece === home && !isReading)
       else await all(pieces.filter((piece) => piece !== home || isReading).map((piece) => this.#prepare(piece, false)))
-      return isReading ? await this.#compare() : await this.#decide(home)
+      return isReading ? await this.#validateReadOnly() : await this.#decide(home)
     } catch (error) {
       // Release the locks only if it is certain that the attempt can never commit.
-      const isOver = error instanceof GivenUp || (error instanceof FlotillaError && error.outcome === 'none')
+      const isOver = error instanceof AttemptAborted || (error instanceof FlotillaError && error.outcome === 'none')
       if (isOver) void this.finish(false)
-      if (error instanceof GivenUp) return error.ending
+      if (error instanceof AttemptAborted) return error.ending
       throw error
     }
   }
@@ -152,17 +152,17 @@ export class Attempt {
       transaction,
     }))
     if (answer === undefined) {
-      await all(cutAgain(piece, this.#context.view).map((smaller) => this.#prepare(smaller, isHome)))
+      await all(repartition(piece, this.#context.view).map((smaller) => this.#prepare(smaller, isHome)))
       return
     }
     const { result } = answer
-    if (result.kind !== 'prepared') throw this.#hindrance(answer, piece)
+    if (result.kind !== 'prepared') throw this.#failureOf(answer, piece)
     const name = { id: attempt.id, part, number: result.number }
-    this.#prepared = appended(this.#prepared, { name, piece, results: result.results, isHome })
+    this.#prepared = appended(this.#prepared, { name, piece, results: result.results, isPrimary: isHome })
   }
 
   /** A read-only transaction needs no decision: its reads are consistent if all locks were held at the same time. */
-  async #compare(): Promise<Ending> {
+  async #validateReadOnly(): Promise<AttemptResult> {
     const finished = await unlessLate(this.#context, this.finish(false), this.#shared.deadlineMs)
     if (finished === undefined)
       throw new FlotillaError(
@@ -172,24 +172,24 @@ export class Attempt {
     return { kind: 'committed', results: [], written: Promise.resolve([]) }
   }
 
-  async #decide(home: Piece): Promise<Ending> {
+  async #decide(home: Piece): Promise<AttemptResult> {
     const { deadlineMs, repetition } = this.#shared
-    const elsewhere = this.#prepared.filter(({ isHome }) => !isHome)
+    const elsewhere = this.#prepared.filter(({ isPrimary: isHome }) => !isHome)
     const parts = elsewhere.map(({ name: { part, number }, piece: { span } }) => ({ part, number, span }))
-    const once = repetition && extended(repetition.once(), { results: this.#resultsForLater(elsewhere) })
+    const once = repetition && extended(repetition.once(), { results: this.#resultsToStore(elsewhere) })
     const commit = { parts, transaction: home.transaction, once }
     const attempt = this.#attempt
     const timeoutMs = Math.min(DECISION_MS, (deadlineMs - this.#context.clock.nowMs()) / 2)
     const decision = this.#send(home.span, false, decide(attempt, commit), timeoutMs)
     const answer = await decision.catch((error: unknown) => {
-      if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#giveUp()
+      if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#tryAbort()
       throw error
     })
-    if (answer === undefined) throw new GivenUp(again('its primary shard was split'))
+    if (answer === undefined) throw new AttemptAborted(again('its primary shard was split'))
     const { result } = answer
-    if (result.kind === 'operations') throw new GivenUp({ kind: 'remembered', results: result.results })
-    if (result.kind !== 'decided') throw this.#hindrance(answer, home)
-    if (!result.isCommitted) throw new GivenUp(again(ENDED))
+    if (result.kind === 'operations') throw new AttemptAborted({ kind: 'remembered', results: result.results })
+    if (result.kind !== 'decided') throw this.#failureOf(answer, home)
+    if (!result.isCommitted) throw new AttemptAborted(again(ENDED))
     const results = this.#shared.transaction.operations.map(() => UNKNOWN)
     for (const { piece, results: own } of elsewhere) fillIn(results, piece, own)
     fillIn(results, home, result.results)
@@ -197,7 +197,7 @@ export class Attempt {
   }
 
   /** Tries to abort after `decide` got no reply. The result is the final decision, which may be a commit. */
-  async #giveUp(): Promise<Answer> {
+  async #tryAbort(): Promise<Answer> {
     const attempt = this.#attempt
     const span = { start: attempt.home, end: `${attempt.home}\0` }
     const answer = await this.#send(span, true, decide(attempt, undefined)).catch((error: unknown) => {
@@ -211,7 +211,7 @@ export class Attempt {
   }
 
   /** The results for the deduplication record. Those of the primary shard are undefined; it fills them in. */
-  #resultsForLater(elsewhere: readonly Prepared[]): readonly (KvOperationResult | undefined)[] {
+  #resultsToStore(elsewhere: readonly Prepared[]): readonly (KvOperationResult | undefined)[] {
     const known = new Map(
       elsewhere.flatMap(({ piece, results }) => piece.operations.map((position, i) => [position, results[i]] as const)),
     )
@@ -220,7 +220,7 @@ export class Attempt {
 
   /** Finishes all participants in their current shards. On failure, lock resolution does it later. */
   finish(isCommitted: boolean): Promise<Finished> {
-    const parts = this.#prepared.map(({ name, piece, isHome }) => ({
+    const parts = this.#prepared.map(({ name, piece, isPrimary: isHome }) => ({
       name,
       span: piece.span,
       isCommitted: isCommitted && !isHome,
@@ -262,7 +262,7 @@ export class Attempt {
   }
 
   /** Converts a shard's rejection into the end of the attempt or an error. */
-  #hindrance({ result, shard }: Answer, piece: Piece): GivenUp | FlotillaError {
+  #failureOf({ result, shard }: Answer, piece: Piece): AttemptAborted | FlotillaError {
     const { time, meet } = this.#context
     switch (result.kind) {
       case 'conflict': {
@@ -270,24 +270,26 @@ export class Attempt {
         const isCheck = result.index < checks.length
         const place = isCheck ? checks[result.index] : ranges[result.index - checks.length]
         const index = (isCheck ? 0 : this.#shared.transaction.checks.length) + (place ?? 0)
-        return new GivenUp({ kind: 'refused', result: { kind: 'conflict', index }, shard })
+        return new AttemptAborted({ kind: 'refused', result: { kind: 'conflict', index }, shard })
       }
       case 'aborted': {
         const index = piece.operations[result.index] ?? 0
-        return new GivenUp({ kind: 'refused', result: { ...result, index }, shard })
+        return new AttemptAborted({ kind: 'refused', result: { ...result, index }, shard })
       }
       case 'busy':
         meet(result)
-        return new GivenUp(again('other transactions have locked its keys', result.key))
+        return new AttemptAborted(again('other transactions have locked its keys', result.key))
       case 'locks-full':
-        return new GivenUp(again(`shard ${shard.id} is not accepting new locks`))
+        return new AttemptAborted(again(`shard ${shard.id} is not accepting new locks`))
       case 'late':
         if (this.#shared.repetition?.corrected(result.clockMs) === undefined) time.heard(result.clockMs)
-        return new GivenUp({ ...again(ENDED), isMistimed: true })
+        return new AttemptAborted({ ...again(ENDED), isMistimed: true })
       case 'key-reused':
         return keyReused('none')
       default:
-        return new FlotillaError(errorValue('INVALID_ARGUMENT', `unexpected result ${result.kind} from shard ${shard.id}`))
+        return new FlotillaError(
+          errorValue('INVALID_ARGUMENT', `unexpected result ${result.kind} from shard ${shard.id}`),
+        )
     }
   }
 }
@@ -308,7 +310,7 @@ function fourChars(bits: number): string {
   return String.fromCharCode(bits >>> 24, (bits >>> 16) & 0xff, (bits >>> 8) & 0xff, bits & 0xff)
 }
 
-function again(why: string, key?: Key): Ending & { readonly kind: 'again' } {
+function again(why: string, key?: Key): AttemptResult & { readonly kind: 'again' } {
   return { kind: 'again', why, isMistimed: false, key }
 }
 
@@ -331,5 +333,7 @@ async function allOfSeveral(steps: readonly Promise<void>[]): Promise<void> {
     .filter((step) => step.status === 'rejected')
     .map(({ reason }) => reason)
   if (failures.length === 0) return
-  throw failures.find((failure) => !(failure instanceof GivenUp) || failure.ending.kind === 'refused') ?? failures[0]
+  throw (
+    failures.find((failure) => !(failure instanceof AttemptAborted) || failure.ending.kind === 'refused') ?? failures[0]
+  )
 }

@@ -20,8 +20,8 @@ import {
   raiseWithin,
 } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { askChanges, type ShardQuestion, type Told } from './ask-changes.ts'
-import { Audience, type Member } from './audience.ts'
+import { type PollRequest, type PollResult, pollChanges } from './poll-changes.ts'
+import { type Member, SubscriberGroup } from './subscriber-group.ts'
 
 /** Callbacks into the hub, which manages all feeds. */
 export interface FeedHooks {
@@ -49,7 +49,7 @@ export class ShardFeed {
   readonly #withPrevious: boolean
   readonly #context: RoutingContext
   readonly #hooks: FeedHooks
-  readonly #live = new Audience()
+  readonly #live = new SubscriberGroup()
   /** Members that become live with the next poll. */
   #joining: Member[] = []
   /** The positions delivered to the live members. Empty if there are none. */
@@ -69,9 +69,9 @@ export class ShardFeed {
   #behind: (readonly Member[])[] = []
   #gathered: Member[] = []
   #isCatchingUp = false
-  #now: Promise<Told> | undefined
+  #now: Promise<PollResult> | undefined
   /** The number of pending polls for watches that are not members yet. */
-  #strangers = 0
+  #nonMemberPolls = 0
   #isOver = false
 
   constructor(context: RoutingContext, shard: Shard, withPrevious: boolean, hooks: FeedHooks) {
@@ -108,7 +108,7 @@ export class ShardFeed {
 
   get isIdle(): boolean {
     const members = this.#live.members.size + this.#joining.length + this.#gathered.length
-    return members + this.#strangers === 0 && !this.#isCatchingUp && this.#now === undefined
+    return members + this.#nonMemberPolls === 0 && !this.#isCatchingUp && this.#now === undefined
   }
 
   /** Advances a live member's own position to that of the feed. */
@@ -120,12 +120,12 @@ export class ShardFeed {
     const [only] = this.#at
     // Fast path for the common case, which runs for thousands of members in a row.
     if (this.#at.length === 1 && only !== undefined) {
-      member.watcher.hasHeard(member.span, only.revision)
+      member.watcher.advance(member.span, only.revision)
       return
     }
     const heard = positionsWithin(this.#at, member.span)
     for (const [place, { start, revision }] of heard.entries())
-      heardWithin(member, { start, end: heard[place + 1]?.start ?? member.span.end, revision })
+      advanceWithin(member, { start, end: heard[place + 1]?.start ?? member.span.end, revision })
   }
 
   /** Whether the member is live or will be with the next poll. */
@@ -146,11 +146,11 @@ export class ShardFeed {
     this.#joining.push(member)
     this.#hooks.joined(member)
     const waitMs = this.#askedMs + JOIN_EVERY_MS - this.#context.clock.nowMs()
-    if (waitMs <= 0) this.#ask()
-    else this.#timer ??= this.#context.clock.after(waitMs, () => this.#ask())
+    if (waitMs <= 0) this.#pollLive()
+    else this.#timer ??= this.#context.clock.after(waitMs, () => this.#pollLive())
   }
 
-  #ask(): void {
+  #pollLive(): void {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#admit()
@@ -161,9 +161,9 @@ export class ShardFeed {
     this.#silentMs ??= this.#askedMs
     // A superseding poll inherits the remaining wait, so that constant joins cannot postpone the reply forever.
     const waitMs = Math.max(0, Math.round(this.#silentMs + LIMITS.changesWaitMsMax - this.#askedMs))
-    const question = this.#question(this.#live.spans, this.#at, waitMs, this.#liveNumber)
-    void this.#askFor(question, () => turn === this.#turn).then((told) => {
-      if (turn === this.#turn) this.#toldLive(told)
+    const request = this.#pollRequest(this.#live.spans, this.#at, waitMs, this.#liveNumber)
+    void this.#poll(request, () => turn === this.#turn).then((polled) => {
+      if (turn === this.#turn) this.#toldLive(polled)
     })
   }
 
@@ -181,14 +181,14 @@ export class ShardFeed {
     if (this.#at.length > POSITIONS_MAX) this.#at = [{ start, revision: lowestWithin(this.#at, this.shard) }]
   }
 
-  #toldLive(told: Told): void {
+  #toldLive(polled: PollResult): void {
     const members = [...this.#live.members]
     const turn = this.#turn
-    switch (told.kind) {
+    switch (polled.kind) {
       case 'told':
         // A reply without sections means that the poll was superseded.
-        if (told.reply.sections.length === 0 || !this.#tellLive(told.reply)) break
-        this.#ask()
+        if (polled.reply.sections.length === 0 || !this.#deliverLive(polled.reply)) break
+        this.#pollLive()
         return
       case 'moved':
         this.#move()
@@ -200,23 +200,23 @@ export class ShardFeed {
           this.#live.remove(member)
           this.catchUp(member)
         }
-        this.#ask()
+        this.#pollLive()
         return
       case 'failed':
-        this.#hooks.failed(members, told.error)
+        this.#hooks.failed(members, polled.error)
         break
       case 'unwanted':
         return
     }
     this.#context.clock.after(JOIN_EVERY_MS, () => {
-      if (turn === this.#turn) this.#ask()
+      if (turn === this.#turn) this.#pollLive()
     })
   }
 
   /** Returns false if the reply is malformed. */
-  #tellLive({ sections }: ChangesReply): boolean {
+  #deliverLive({ sections }: ChangesReply): boolean {
     for (const section of sections) {
-      const full = this.#live.tell(section)
+      const full = this.#live.deliver(section)
       if (full === undefined) return false
       for (const member of full) {
         this.#settle(member)
@@ -247,25 +247,25 @@ export class ShardFeed {
       const group = this.#behind.shift()
       if (group === undefined || this.#isOver) break
       if (group.length === 0) continue
-      const audience = new Audience()
-      for (const member of group) audience.add(member)
-      const question = this.#question(audience.spans, positionsOf(group, this.shard), 0, this.#behindNumber)
+      const subscribers = new SubscriberGroup()
+      for (const member of group) subscribers.add(member)
+      const request = this.#pollRequest(subscribers.spans, positionsOf(group, this.shard), 0, this.#behindNumber)
       // Keep the group in the list during the poll, so that departing members are removed from it.
       this.#behind.unshift(group)
-      const told = await this.#askFor(question, () => !this.#isOver)
+      const polled = await this.#poll(request, () => !this.#isOver)
       if (this.#isOver) break
       const present = this.#behind.shift() ?? []
-      for (const member of group) if (!present.includes(member)) audience.remove(member)
-      this.#toldBehind(told, audience)
+      for (const member of group) if (!present.includes(member)) subscribers.remove(member)
+      this.#toldBehind(polled, subscribers)
     }
     this.#isCatchingUp = false
   }
 
-  #toldBehind(told: Told, audience: Audience): void {
-    const { members } = audience
-    switch (told.kind) {
+  #toldBehind(polled: PollResult, subscribers: SubscriberGroup): void {
+    const { members } = subscribers
+    switch (polled.kind) {
       case 'told':
-        if (!this.#tellBehind(told.reply, audience) || told.reply.more) this.#behind.push([...members])
+        if (!this.#deliverBehind(polled.reply, subscribers) || polled.reply.more) this.#behind.push([...members])
         else for (const member of members) this.#join(member)
         return
       case 'moved':
@@ -276,7 +276,7 @@ export class ShardFeed {
         const group = [...members]
         const [only] = group
         if (group.length === 1 && only !== undefined) {
-          this.#hooks.gone(only, told.error)
+          this.#hooks.gone(only, polled.error)
           return
         }
         // Bisect the group, because only its oldest positions may be compacted.
@@ -286,19 +286,19 @@ export class ShardFeed {
       }
       case 'failed':
         this.#behind.push([...members])
-        this.#hooks.failed([...members], told.error)
+        this.#hooks.failed([...members], polled.error)
         return
       case 'unwanted':
     }
   }
 
   /** Returns false if the reply is malformed or has no sections. */
-  #tellBehind({ sections }: ChangesReply, audience: Audience): boolean {
+  #deliverBehind({ sections }: ChangesReply, subscribers: SubscriberGroup): boolean {
     for (const section of sections) {
-      const full = audience.tell(section)
+      const full = subscribers.deliver(section)
       if (full === undefined) return false
       for (const member of full) this.#hooks.paused(member)
-      for (const member of audience.members) heardWithin(member, section)
+      for (const member of subscribers.members) advanceWithin(member, section)
     }
     return sections.length > 0
   }
@@ -306,59 +306,59 @@ export class ShardFeed {
   // ---- Polls ----
 
   /** Returns the leader's revision at some time after this call. All replicas retain the changes after it. */
-  now(): Promise<Told> {
+  now(): Promise<PollResult> {
     // Concurrent callers share one request.
     this.#now ??= new Promise((resolve) => {
       this.#context.clock.soon(() => {
         this.#now = undefined
-        const question = this.#question([], [], 0, this.#hooks.newNumber())
-        resolve(this.#askOnce(question, () => !this.#isOver))
+        const request = this.#pollRequest([], [], 0, this.#hooks.newNumber())
+        resolve(this.#askOnce(request, () => !this.#isOver))
       })
     })
     return this.#now
   }
 
-  async #askFor(question: ShardQuestion, isWanted: () => boolean): Promise<Told> {
-    const told = await askChanges(this.#context, this.shard, question, isWanted, (error) => {
+  async #poll(request: PollRequest, isWanted: () => boolean): Promise<PollResult> {
+    const polled = await pollChanges(this.#context, this.shard, request, isWanted, (error) => {
       this.refusal = error
     })
-    if (told.kind === 'told') this.refusal = undefined
-    return told
+    if (polled.kind === 'told') this.refusal = undefined
+    return polled
   }
 
-  async #askOnce(question: ShardQuestion, isWanted: () => boolean): Promise<Told> {
-    this.#strangers++
-    const told = await this.#askFor(question, isWanted)
-    this.#strangers--
-    return told
+  async #askOnce(request: PollRequest, isWanted: () => boolean): Promise<PollResult> {
+    this.#nonMemberPolls++
+    const polled = await this.#poll(request, isWanted)
+    this.#nonMemberPolls--
+    return polled
   }
 
   /** Delivers one batch of changes to a member without subscribing it. A full queue counts as having more to read. */
   async readFor(
     member: Member,
-  ): Promise<{ readonly kind: 'read'; readonly more: boolean } | Exclude<Told, { kind: 'told' }>> {
-    const audience = new Audience()
-    audience.add(member)
+  ): Promise<{ readonly kind: 'read'; readonly more: boolean } | Exclude<PollResult, { kind: 'told' }>> {
+    const subscribers = new SubscriberGroup()
+    subscribers.add(member)
     const after = positionsOf([member], this.shard)
-    const question = this.#question(audience.spans, after, 0, this.#hooks.newNumber())
-    const told = await this.#askOnce(question, () => !member.watcher.isOver)
-    if (told.kind !== 'told') return told
-    for (const section of told.reply.sections) {
-      if (audience.tell(section)?.length !== 0) return { kind: 'read', more: true }
-      heardWithin(member, section)
+    const request = this.#pollRequest(subscribers.spans, after, 0, this.#hooks.newNumber())
+    const polled = await this.#askOnce(request, () => !member.watcher.isOver)
+    if (polled.kind !== 'told') return polled
+    for (const section of polled.reply.sections) {
+      if (subscribers.deliver(section)?.length !== 0) return { kind: 'read', more: true }
+      advanceWithin(member, section)
     }
-    return { kind: 'read', more: told.reply.more }
+    return { kind: 'read', more: polled.reply.more }
   }
 
-  #question(spans: readonly KeySpan[], after: Positions, waitMs: number, feed: number): ShardQuestion {
+  #pollRequest(spans: readonly KeySpan[], after: Positions, waitMs: number, feed: number): PollRequest {
     return { feed, withPrevious: this.#withPrevious, bytesMax: LIMITS.changesBytesMax, waitMs, after, spans }
   }
 }
 
 /** Advances a member's position past a delivered section. */
-function heardWithin({ watcher, span }: Member, section: KeySpan & { readonly revision: number }): void {
+function advanceWithin({ watcher, span }: Member, section: KeySpan & { readonly revision: number }): void {
   const heard = commonSpan(span, section)
-  if (heard !== undefined) watcher.hasHeard(heard, section.revision)
+  if (heard !== undefined) watcher.advance(heard, section.revision)
 }
 
 /**

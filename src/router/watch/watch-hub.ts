@@ -17,33 +17,33 @@ import {
 } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, Watch, WatchRequest } from '../types.ts'
-import type { Member } from './audience.ts'
 import { partsOf } from './compare-tokens.ts'
-import { Listing } from './listing.ts'
+import { InitialScan } from './initial-scan.ts'
 import { ShardFeed } from './shard-feed.ts'
+import type { Member } from './subscriber-group.ts'
 import { Timetable } from './timetable.ts'
 import { decodeToken } from './watch-token.ts'
 import { Watcher } from './watcher.ts'
 
-const LOOK_EVERY_MS = 250
+const TICK_MS = 250
 /** The idle time before a progress event. With the tick interval and a margin, one is sent at least every 10 s. */
 const QUIET_MS = 8_900
 /**
  * Staggers the first progress events of watches that start together, so that thousands do not block the event loop at
  * once. An early event may repeat the initial position, because shards report only every 8 s.
  */
-const APART_MS = 617
+const STAGGER_MS = 617
 /** Progress events are staggered again if one tick has this many, and this multiple of its even share. */
 const CROWD_MIN = 100
 const CROWD_FACTOR = 4
 /** An established watch survives an outage of at least this long. */
-const PATIENCE_MS = 60_000
+const OUTAGE_TIMEOUT_MS = 60_000
 /** Failures further apart than this belong to separate outages. */
-const TROUBLE_MS = 15_000
+const OUTAGE_GAP_MS = 15_000
 const NUMBERS_MAX = 0x1_0000
 
 /** The hub's state for one watch. */
-interface Life {
+interface WatchState {
   readonly watcher: Watcher
   /** Its subscriptions and their feeds. */
   readonly members: Map<Member, ShardFeed>
@@ -56,7 +56,7 @@ interface Life {
   step: number | undefined
   /** The first and latest failure of the current outage. */
   trouble: { readonly sinceMs: number; lastMs: number } | undefined
-  listing: Listing | undefined
+  listing: InitialScan | undefined
   /** Spans that are suspended until its queue drains. */
   paused: KeySpan[]
   /** Removes the listener from the caller's abort signal. */
@@ -66,13 +66,13 @@ interface Life {
 export class WatchHub {
   readonly #context: RoutingContext
   readonly #feeds = new Map<string, ShardFeed>()
-  readonly #lives = new Map<Watcher, Life>()
+  readonly #watches = new Map<Watcher, WatchState>()
   /** Watches that have not caught up yet. */
-  readonly #starting = new Set<Life>()
+  readonly #starting = new Set<WatchState>()
   readonly #budget = { bytes: 0 }
-  readonly #quiet = new Timetable<Life>(LOOK_EVERY_MS)
+  readonly #quiet = new Timetable<WatchState>(TICK_MS)
   /** Watchers whose listeners are called in the next turn. */
-  #told: Watcher[] = []
+  #notified: Watcher[] = []
   #numbers = 0
   #spread = 0
   #timer: Timer | undefined
@@ -83,7 +83,7 @@ export class WatchHub {
 
   /** The number of active watches. */
   get size(): number {
-    return this.#lives.size
+    return this.#watches.size
   }
 
   watch(request: WatchRequest, { timeoutMs = LIMITS.requestTimeoutMsDefault, signal }: CallOptions): Watch {
@@ -93,11 +93,11 @@ export class WatchHub {
       drained: (drained) => this.#resume(drained),
       closed: (closed) => this.#end(closed),
       news: (told) => {
-        if (this.#told.push(told) === 1) this.#context.clock.soon(() => this.#callListeners())
+        if (this.#notified.push(told) === 1) this.#context.clock.soon(() => this.#callListeners())
       },
     })
     const abort = (): void => watcher.fail(errorValue('ABORTED', 'the watch was aborted'))
-    const life: Life = {
+    const state: WatchState = {
       watcher,
       members: new Map(),
       startsUntilMs: nowMs + timeoutMs,
@@ -109,9 +109,9 @@ export class WatchHub {
       paused: [],
       forget: () => signal?.removeEventListener('abort', abort),
     }
-    this.#lives.set(watcher, life)
-    this.#starting.add(life)
-    this.#timer ??= this.#context.clock.after(LOOK_EVERY_MS, () => this.#look())
+    this.#watches.set(watcher, state)
+    this.#starting.add(state)
+    this.#timer ??= this.#context.clock.after(TICK_MS, () => this.#tick())
     if (signal?.aborted === true) abort()
     else signal?.addEventListener('abort', abort)
     this.#begin(watcher, positions).catch((error: unknown) => {
@@ -124,7 +124,7 @@ export class WatchHub {
 
   /** Fails all watches with CLOSED. */
   close(): void {
-    for (const watcher of [...this.#lives.keys()]) watcher.fail(errorValue('CLOSED', 'the client is closed'))
+    for (const watcher of [...this.#watches.keys()]) watcher.fail(errorValue('CLOSED', 'the client is closed'))
     this.#timer?.cancel()
   }
 
@@ -132,14 +132,14 @@ export class WatchHub {
 
   async #begin(watcher: Watcher, positions: Positions | undefined): Promise<void> {
     const { clock, refresher } = this.#context
-    await refresher.whenKnown(Math.max(1, (this.#lives.get(watcher)?.startsUntilMs ?? 0) - clock.nowMs()))
+    await refresher.whenKnown(Math.max(1, (this.#watches.get(watcher)?.startsUntilMs ?? 0) - clock.nowMs()))
     if (positions === undefined) {
       const now = await this.#now(watcher, watcher.range)
       if (watcher.isOver) return
       watcher.positions = joined(now)
     }
     this.#follow(watcher)
-    if (watcher.request.from !== undefined) await this.#examine(watcher, positions ?? [])
+    if (watcher.request.from !== undefined) await this.#validateToken(watcher, positions ?? [])
   }
 
   /**
@@ -147,7 +147,7 @@ export class WatchHub {
    * watch would skip changes. The watch runs during this check, so that one unreachable shard does not block the
    * others.
    */
-  async #examine(watcher: Watcher, began: Positions): Promise<void> {
+  async #validateToken(watcher: Watcher, began: Positions): Promise<void> {
     const now = joined(await this.#now(watcher, watcher.range))
     if (watcher.isOver) return
     const isAhead = partsOf(began, watcher.range).some((part) => part.revision > lowestWithin(now, part))
@@ -157,26 +157,26 @@ export class WatchHub {
 
   /** Subscribes to the ranges that have a position, and starts the initial scan for the rest. */
   #follow(watcher: Watcher): void {
-    const life = this.#lives.get(watcher)
-    if (life === undefined) return
+    const state = this.#watches.get(watcher)
+    if (state === undefined) return
     for (const { start, revision, end } of partsOf(watcher.positions, watcher.range))
       if (revision !== UNREAD) this.place(watcher, { start, end })
     if (watcher.positions.every(({ revision }) => revision !== UNREAD)) return
-    const listing = new Listing(this.#context, watcher, {
+    const listing = new InitialScan(this.#context, watcher, {
       place: (span) => this.place(watcher, span),
       feed: (shard) => this.#feed(shard, watcher.request.previous),
       failed: (error) => this.#failed(watcher, error),
       gone: (error) => this.#gone(watcher, error),
     })
-    life.listing = listing
+    state.listing = listing
     listing.run().then(
       (isWhole) => {
-        if (!isWhole || life.listing !== listing) return
-        life.listing = undefined
+        if (!isWhole || state.listing !== listing) return
+        state.listing = undefined
         watcher.note('synced')
-        if (life.hasBegun) return
-        this.#hasBegun(life)
-        this.#tellLater(life)
+        if (state.hasBegun) return
+        this.#hasBegun(state)
+        this.#tellLater(state)
       },
       (error: unknown) => {
         if (!(error instanceof FlotillaError)) throw error
@@ -204,36 +204,36 @@ export class WatchHub {
 
   /** Subscribes a watcher to the changes in the span after its position. */
   place(watcher: Watcher, span: KeySpan): void {
-    const life = this.#lives.get(watcher)
-    if (life === undefined) return
+    const state = this.#watches.get(watcher)
+    if (state === undefined) return
     for (const shard of this.#context.view.covering(span.start, span.end)) {
       const part = commonSpan(shard, span)
       if (part === undefined) continue
       const feed = this.#feed(shard, watcher.request.previous)
-      const member = { watcher, span: this.#withNeighbours(life, feed, part) }
-      life.members.set(member, feed)
+      const member = { watcher, span: this.#withNeighbours(state, feed, part) }
+      state.members.set(member, feed)
       feed.catchUp(member)
     }
   }
 
   /** Combines the span with the watcher's adjacent subscriptions to the same shard, to deliver them in log order. */
-  #withNeighbours(life: Life, feed: ShardFeed, span: KeySpan): KeySpan {
+  #withNeighbours(state: WatchState, feed: ShardFeed, span: KeySpan): KeySpan {
     let { start, end } = span
-    for (const [member, heard] of [...life.members]) {
+    for (const [member, heard] of [...state.members]) {
       if (heard !== feed) continue
       if (member.span.end !== start && member.span.start !== end) continue
-      this.#remove(life, member)
+      this.#remove(state, member)
       if (member.span.end === start) start = member.span.start
       else end = member.span.end
     }
     return { start, end }
   }
 
-  #remove(life: Life, member: Member): void {
-    const feed = life.members.get(member)
+  #remove(state: WatchState, member: Member): void {
+    const feed = state.members.get(member)
     feed?.settle(member)
     feed?.remove(member)
-    life.members.delete(member)
+    state.members.delete(member)
   }
 
   #feed(shard: Shard, withPrevious: boolean): ShardFeed {
@@ -244,10 +244,10 @@ export class WatchHub {
       moved: (_, members) => this.#move(members),
       gone: ({ watcher }, error) => this.#gone(watcher, error),
       paused: (member) => {
-        const life = this.#lives.get(member.watcher)
-        if (life === undefined) return
-        this.#remove(life, member)
-        life.paused.push(member.span)
+        const state = this.#watches.get(member.watcher)
+        if (state === undefined) return
+        this.#remove(state, member)
+        state.paused.push(member.span)
       },
       joined: ({ watcher }) => this.#joined(watcher),
       failed: (members, error) => {
@@ -264,111 +264,111 @@ export class WatchHub {
 
   #move(members: readonly Member[]): void {
     for (const member of members) {
-      const life = this.#lives.get(member.watcher)
-      if (life === undefined || !life.members.delete(member)) continue
+      const state = this.#watches.get(member.watcher)
+      if (state === undefined || !state.members.delete(member)) continue
       this.place(member.watcher, member.span)
     }
   }
 
   /** Resumes the suspended spans after the queue has drained. */
   #resume(watcher: Watcher): void {
-    const life = this.#lives.get(watcher)
-    if (life === undefined) return
-    if (life.paused.length > 0) {
-      const { paused } = life
-      life.paused = []
+    const state = this.#watches.get(watcher)
+    if (state === undefined) return
+    if (state.paused.length > 0) {
+      const { paused } = state
+      state.paused = []
       for (const span of paused) this.place(watcher, span)
     }
-    life.listing?.resume()
+    state.listing?.resume()
   }
 
   #callListeners(): void {
-    const told = this.#told
-    this.#told = []
+    const told = this.#notified
+    this.#notified = []
     for (const watcher of told) watcher.callListener()
   }
 
   // ---- Progress and failures ----
 
   #joined(watcher: Watcher): void {
-    const life = this.#lives.get(watcher)
-    if (life === undefined) return
-    if (life.hasBegun || life.listing !== undefined || life.paused.length > 0) return
-    for (const [member, feed] of life.members) if (!feed.hasJoined(member)) return
-    this.#hasBegun(life)
-    this.#tellProgress(life)
+    const state = this.#watches.get(watcher)
+    if (state === undefined) return
+    if (state.hasBegun || state.listing !== undefined || state.paused.length > 0) return
+    for (const [member, feed] of state.members) if (!feed.hasJoined(member)) return
+    this.#hasBegun(state)
+    this.#tellProgress(state)
   }
 
-  #hasBegun(life: Life): void {
-    life.hasBegun = true
-    this.#starting.delete(life)
+  #hasBegun(state: WatchState): void {
+    state.hasBegun = true
+    this.#starting.delete(state)
   }
 
   /** Handles an unreachable shard. */
   #failed(watcher: Watcher, error: ErrorValue): void {
-    const life = this.#lives.get(watcher)
-    if (life === undefined) return
+    const state = this.#watches.get(watcher)
+    if (state === undefined) return
     const nowMs = this.#context.clock.nowMs()
-    if (life.trouble === undefined || nowMs - life.trouble.lastMs > TROUBLE_MS)
-      life.trouble = { sinceMs: nowMs, lastMs: nowMs }
-    life.trouble.lastMs = nowMs
-    const isOver = life.hasBegun ? nowMs - life.trouble.sinceMs >= PATIENCE_MS : nowMs >= life.startsUntilMs
+    if (state.trouble === undefined || nowMs - state.trouble.lastMs > OUTAGE_GAP_MS)
+      state.trouble = { sinceMs: nowMs, lastMs: nowMs }
+    state.trouble.lastMs = nowMs
+    const isOver = state.hasBegun ? nowMs - state.trouble.sinceMs >= OUTAGE_TIMEOUT_MS : nowMs >= state.startsUntilMs
     if (isOver || error.code === 'CLOSED') watcher.fail(error)
   }
 
   /** Handles compacted history. A watch with `initial` restarts its scan; any other fails. */
   #gone(watcher: Watcher, error: ErrorValue): void {
-    const life = this.#lives.get(watcher)
-    if (life === undefined) return
+    const state = this.#watches.get(watcher)
+    if (state === undefined) return
     if (!watcher.request.initial) {
       watcher.fail(errorValue('WATCH_COMPACTED', error.message))
       return
     }
-    life.listing?.stop()
-    life.listing = undefined
-    life.paused = []
-    for (const member of [...life.members.keys()]) this.#remove(life, member)
+    state.listing?.stop()
+    state.listing = undefined
+    state.paused = []
+    for (const member of [...state.members.keys()]) this.#remove(state, member)
     watcher.positions = [{ start: watcher.range.start, revision: UNREAD }]
     watcher.note('restart')
     this.#follow(watcher)
   }
 
   #end(watcher: Watcher): void {
-    const life = this.#lives.get(watcher)
-    if (life === undefined) return
-    this.#lives.delete(watcher)
-    this.#starting.delete(life)
-    if (life.step !== undefined) this.#quiet.forget(life, life.step)
-    life.forget()
-    life.listing?.stop()
-    for (const member of [...life.members.keys()]) this.#remove(life, member)
+    const state = this.#watches.get(watcher)
+    if (state === undefined) return
+    this.#watches.delete(watcher)
+    this.#starting.delete(state)
+    if (state.step !== undefined) this.#quiet.forget(state, state.step)
+    state.forget()
+    state.listing?.stop()
+    for (const member of [...state.members.keys()]) this.#remove(state, member)
   }
 
-  #look(): void {
+  #tick(): void {
     const { clock } = this.#context
     const nowMs = clock.nowMs()
     this.#timer = undefined
     // Fail just before the caller's timeout, so that it receives the actual cause.
-    for (const life of this.#starting) if (nowMs + LOOK_EVERY_MS >= life.startsUntilMs) this.#giveUp(life)
+    for (const state of this.#starting) if (nowMs + TICK_MS >= state.startsUntilMs) this.#failStart(state)
     const due = this.#quiet.take(nowMs)
     // After a process pause most watches are due together, and would stay synchronised.
-    const isCrowd = due.length > CROWD_MIN && due.length * QUIET_MS > CROWD_FACTOR * LOOK_EVERY_MS * this.#lives.size
-    for (const life of due) {
-      if (life.listing === undefined && life.paused.length === 0 && (life.earlyMs > 0 || hasHeard(life))) {
-        life.earlyMs = isCrowd ? this.#nextEarlyMs() : 0
-        this.#tellProgress(life)
-      } else life.step = this.#quiet.put(life, nowMs + LOOK_EVERY_MS)
+    const isCrowd = due.length > CROWD_MIN && due.length * QUIET_MS > CROWD_FACTOR * TICK_MS * this.#watches.size
+    for (const state of due) {
+      if (state.listing === undefined && state.paused.length === 0 && (state.earlyMs > 0 || hasAllReports(state))) {
+        state.earlyMs = isCrowd ? this.#nextEarlyMs() : 0
+        this.#tellProgress(state)
+      } else state.step = this.#quiet.put(state, nowMs + TICK_MS)
     }
     for (const [name, feed] of this.#feeds) {
       if (!feed.isOver && !feed.isIdle) continue
       feed.close()
       this.#feeds.delete(name)
     }
-    if (this.#lives.size + this.#feeds.size > 0) this.#timer = clock.after(LOOK_EVERY_MS, () => this.#look())
+    if (this.#watches.size + this.#feeds.size > 0) this.#timer = clock.after(TICK_MS, () => this.#tick())
   }
 
   /** Fails a watch that did not start in time, if a shard has reported a reason. */
-  #giveUp({ watcher }: Life): void {
+  #failStart({ watcher }: WatchState): void {
     const { start, end } = watcher.range
     for (const shard of this.#context.view.covering(start, end)) {
       const refusal = this.#feed(shard, watcher.request.previous).refusal
@@ -378,24 +378,24 @@ export class WatchHub {
     }
   }
 
-  #tellProgress(life: Life): void {
-    const { watcher, members } = life
+  #tellProgress(state: WatchState): void {
+    const { watcher, members } = state
     for (const [member, feed] of members) feed.settle(member)
-    watcher.tellPosition(this.#context.clock.nowMs())
-    this.#tellLater(life)
+    watcher.sendProgress(this.#context.clock.nowMs())
+    this.#tellLater(state)
   }
 
   #nextEarlyMs(): number {
-    return (this.#spread++ * APART_MS) % QUIET_MS
+    return (this.#spread++ * STAGGER_MS) % QUIET_MS
   }
 
-  #tellLater(life: Life): void {
-    life.step = this.#quiet.put(life, life.watcher.toldMs + QUIET_MS - life.earlyMs)
+  #tellLater(state: WatchState): void {
+    state.step = this.#quiet.put(state, state.watcher.positionSentMs + QUIET_MS - state.earlyMs)
   }
 }
 
 /** Whether all of its shards have reported since its last position was delivered. */
-function hasHeard({ watcher: { toldMs }, members }: Life): boolean {
+function hasAllReports({ watcher: { positionSentMs: toldMs }, members }: WatchState): boolean {
   for (const feed of members.values()) if (feed.heardMs < toldMs) return false
   return true
 }
@@ -407,7 +407,9 @@ function beginningOf(request: WatchRequest): Positions | undefined {
     const positions = decodeToken({ start, end }, from)
     if (positions !== undefined) return positions
     const hint = 'Pass the unmodified token of an event to a watch of the same keys.'
-    throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'the resume token is invalid or belongs to a watch of other keys', { hint }))
+    throw new FlotillaError(
+      errorValue('INVALID_ARGUMENT', 'the resume token is invalid or belongs to a watch of other keys', { hint }),
+    )
   }
   return initial ? [{ start, revision: UNREAD }] : undefined
 }

@@ -56,7 +56,7 @@ export class Watcher implements Watch {
   /** All changes up to these positions are queued or consumed. */
   positions: Positions
   /** The router time at which the consumer was last sent a position. */
-  toldMs: number
+  positionSentMs: number
   readonly #hooks: WatcherHooks
   readonly #budget: QueueBudget
   #queue: Batch[] = []
@@ -71,7 +71,7 @@ export class Watcher implements Watch {
     this.range = { start: request.start, end: request.end }
     this.request = request
     this.positions = positions
-    this.toldMs = nowMs
+    this.positionSentMs = nowMs
     this.#budget = budget
     this.#hooks = hooks
   }
@@ -93,7 +93,7 @@ export class Watcher implements Watch {
     for (const { key, value, previous } of changes) bytes += key.length + (value?.length ?? 0) + (previous?.length ?? 0)
     if (!this.#hasRoom(bytes)) return false
     this.#add({ kind: 'changes', before: this.positions, span, changes }, bytes)
-    this.hasHeard(span, changes[changes.length - 1]?.revision ?? UNREAD)
+    this.advance(span, changes[changes.length - 1]?.revision ?? UNREAD)
     return true
   }
 
@@ -102,11 +102,11 @@ export class Watcher implements Watch {
     let bytes = 0
     for (const { key, value } of items) bytes += key.length + value.length
     if (items.length > 0) this.#add({ kind: 'page', before: this.positions, start: span.start, items, revision }, bytes)
-    this.hasHeard(span, revision)
+    this.advance(span, revision)
   }
 
   /** Advances the position of a span whose changes through `revision` are all queued. */
-  hasHeard(span: KeySpan, revision: number): void {
+  advance(span: KeySpan, revision: number): void {
     this.positions = raiseWithin(this.positions, span, revision, this.range.end)
   }
 
@@ -116,8 +116,8 @@ export class Watcher implements Watch {
   }
 
   /** Requests a progress event. It only sets a flag, because thousands of idle watches do this regularly. */
-  tellPosition(nowMs: number): void {
-    this.toldMs = nowMs
+  sendProgress(nowMs: number): void {
+    this.positionSentMs = nowMs
     if (this.#end !== undefined) return
     this.#owesPosition = true
     this.#tell()

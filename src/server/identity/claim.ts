@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import { askStore, type Life, type Reply, type Request } from '../../protocol/index.ts'
+import { askStore, type StoreInstance, type Reply, type Request } from '../../protocol/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { checkRegistration } from './bootstrap.ts'
 import { alreadyRunningError, fencedError, IdentityError } from './identity-error.ts'
@@ -17,7 +17,7 @@ export interface ClaimOptions {
   readonly asker: Transport
   readonly cluster: string
   /** This instance, with its directory's next generation, which has not been announced yet. */
-  readonly self: Life
+  readonly self: StoreInstance
   /** The known peer stores. */
   readonly others: readonly StoreId[]
 }
@@ -26,7 +26,7 @@ export type ClaimVerdict =
   | { readonly kind: 'granted' }
   | { readonly kind: 'refused'; readonly refusal: IdentityError }
   /** The id is free, but the directory is a stale copy. `furthest` is the newest instance that peers remember. */
-  | { readonly kind: 'set-back'; readonly furthest: Life }
+  | { readonly kind: 'set-back'; readonly furthest: StoreInstance }
 
 const GRANTED: ClaimVerdict = { kind: 'granted' }
 

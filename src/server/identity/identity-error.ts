@@ -1,4 +1,4 @@
-import type { Life, Whereabouts } from '../../protocol/index.ts'
+import type { StoreInstance, ProcessInfo } from '../../protocol/index.ts'
 
 /**
  * A fatal store identity conflict. Messages describe both processes, so that the operator can find the unexpected one.
@@ -18,20 +18,20 @@ const ONE_ID_EACH =
   'Stop one of them, or use a different store.id. Clusters that share a broker must have different cluster.id values'
 
 /** `other` is undefined if the running instance did not identify itself. The 0.2.0 demo matches "runs already". */
-export function alreadyRunningError(self: Life, cluster: string, other: Life | undefined): IdentityError {
+export function alreadyRunningError(self: StoreInstance, cluster: string, other: StoreInstance | undefined): IdentityError {
   const who = other === undefined ? 'a process of an older release' : describe(other.whereabouts)
   const message = `store ${self.store} of cluster ${cluster} runs already: ${who}. This instance (${describe(self.whereabouts)}) is exiting without joining the cluster. ${ONE_ID_EACH}`
   return new IdentityError('STORE_LOCKED', message)
 }
 
 /** Two running instances discovered each other, and this one lost. */
-export function supersededError(self: Life, cluster: string, other: Life): IdentityError {
+export function supersededError(self: StoreInstance, cluster: string, other: StoreInstance): IdentityError {
   const message = `two processes ran as store ${self.store} of cluster ${cluster}. This one (${describe(self.whereabouts)}) is exiting, superseded by ${describe(other.whereabouts)}. ${ONE_ID_EACH}`
   return new IdentityError('STORE_LOCKED', message)
 }
 
 /** Peers have seen a later generation of this same process. */
-export function rolledBackError(self: Life): IdentityError {
+export function rolledBackError(self: StoreInstance): IdentityError {
   const message =
     `store ${self.store} was rolled back while running, for example by a VM snapshot restore (${describe(self.whereabouts)}). It may have lost votes and log entries, so it is shutting down. ` +
     'Restart it to rebuild its replicas from the other stores'
@@ -39,7 +39,7 @@ export function rolledBackError(self: Life): IdentityError {
 }
 
 /** An unsafe recovery excluded this store, and any writes that only its directory has. */
-export function fencedError(self: Life, { whereabouts }: Life): IdentityError {
+export function fencedError(self: StoreInstance, { whereabouts }: StoreInstance): IdentityError {
   const { host, directory } = self.whereabouts
   const message =
     `store ${self.store} was permanently fenced by a recovery at ${new Date(whereabouts.sinceMs).toISOString()}. ${directory} on ${host} is unchanged, but cannot rejoin the cluster. ` +
@@ -48,11 +48,11 @@ export function fencedError(self: Life, { whereabouts }: Life): IdentityError {
 }
 
 /** Explains why the directory's replicas must be rebuilt. `furthest` is the newest known instance. */
-export function rollbackReason({ host, directory }: Whereabouts, furthest: Life): string {
+export function rollbackReason({ host, directory }: ProcessInfo, furthest: StoreInstance): string {
   return `${directory} on ${host} is an older copy of the data of store ${furthest.store}, which later ran as ${describe(furthest.whereabouts)}`
 }
 
-function describe({ host, directory, pid, sinceMs }: Whereabouts): string {
+function describe({ host, directory, pid, sinceMs }: ProcessInfo): string {
   const data = directory === '' ? 'with its data in memory' : `with the data in ${directory}`
   return `process ${pid} on ${host}, since ${new Date(sinceMs).toISOString()}, ${data}`
 }

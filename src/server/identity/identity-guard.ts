@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock, Logger, Random, Timer } from '../../base/index.ts'
-import { decodeWord, encodeWord, type GivenUpStore, type Life, type Whereabouts } from '../../protocol/index.ts'
+import { decodeWord, encodeWord, type GivenUpStore, type StoreInstance, type ProcessInfo } from '../../protocol/index.ts'
 import type { SmallRecord } from '../../storage/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
 import { type Admission, stampedSession, type Transport } from '../../transport/index.ts'
@@ -27,7 +27,7 @@ export interface IdentityGuardOptions {
   readonly id: StoreId
   readonly incarnation: string
   readonly cluster: string
-  readonly whereabouts: Whereabouts
+  readonly whereabouts: ProcessInfo
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -99,17 +99,17 @@ export class IdentityGuard {
   }
 
   /** This instance as announced to peers. */
-  get self(): Life {
+  get self(): StoreInstance {
     const { id: store, incarnation, whereabouts, hasData } = this.#options
     return { store, incarnation, session: this.session, stamp: this.#generation, hasData: hasData(), whereabouts }
   }
 
   /** Returns the known instance of a store id. */
-  identify(store: StoreId): Life | undefined {
+  identify(store: StoreId): StoreInstance | undefined {
     return store === this.#options.id ? this.self : this.#registry.of(store)
   }
 
-  get others(): readonly Life[] {
+  get others(): readonly StoreInstance[] {
     return [...this.#registry.all()]
   }
 
@@ -207,7 +207,7 @@ export class IdentityGuard {
     }
   }
 
-  #heardOfSelf(life: Life): void {
+  #heardOfSelf(life: StoreInstance): void {
     const { cluster, onDefeat } = this.#options
     const { self } = this
     if (isAhead(life, self)) {

@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Random } from '../../base/index.ts'
-import type { GivenUpStore, Life } from '../../protocol/index.ts'
+import type { GivenUpStore, StoreInstance } from '../../protocol/index.ts'
 import { type Admission, sessionStamp, stampedSession } from '../../transport/index.ts'
 
 /**
@@ -19,12 +19,12 @@ import { type Admission, sessionStamp, stampedSession } from '../../transport/in
  */
 const FENCED_GENERATION = 2 ** 31
 
-export function isFenced({ stamp }: Pick<Life, 'stamp'>): boolean {
+export function isFenced({ stamp }: Pick<StoreInstance, 'stamp'>): boolean {
   return stamp >= FENCED_GENERATION
 }
 
 export class InstanceRegistry {
-  readonly #known = new Map<StoreId, Life>()
+  readonly #known = new Map<StoreId, StoreInstance>()
   readonly #registeredAs: (store: StoreId) => string | undefined
   /** A change counter, which shows when the registry needs saving. */
   changes = 0
@@ -35,17 +35,17 @@ export class InstanceRegistry {
   }
 
   /** Includes instances of unregistered stores. */
-  all(): IterableIterator<Life> {
+  all(): IterableIterator<StoreInstance> {
     return this.#known.values()
   }
 
-  of(store: StoreId): Life | undefined {
+  of(store: StoreId): StoreInstance | undefined {
     const life = this.#known.get(store)
     return life === undefined || this.#isForeign(store, life.incarnation) ? undefined : life
   }
 
   /** Records an announcement. Returns false if a known instance with the same id supersedes it. */
-  record(life: Life): boolean {
+  record(life: StoreInstance): boolean {
     if (this.#isForeign(life.store, life.incarnation)) return true
     const known = this.of(life.store)
     if (known === undefined || known.incarnation !== life.incarnation || isAhead(life, known)) this.#keep(life)
@@ -82,13 +82,13 @@ export class InstanceRegistry {
     return registered !== '' && registered !== incarnation
   }
 
-  #keep(life: Life): void {
+  #keep(life: StoreInstance): void {
     this.#known.set(life.store, life)
     this.changes++
   }
 }
 
-type Compared = Pick<Life, 'incarnation' | 'session' | 'stamp' | 'hasData'>
+type Compared = Pick<StoreInstance, 'incarnation' | 'session' | 'stamp' | 'hasData'>
 
 /**
  * Returns whether `one` supersedes `other` under the same id. Across incarnations, one with data beats an empty one.

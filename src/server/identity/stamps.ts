@@ -5,12 +5,12 @@
  * - `stores`: the known peer instances, in their wire representation.
  * - `setBack`: null, or `[reason, replica id or null]` after a rollback.
  */
-import { FieldReader, type Life, lifeToPlain, readLife } from '../../protocol/index.ts'
+import { FieldReader, lifeToPlain, readLife, type StoreInstance } from '../../protocol/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
 
 export interface Stamps {
   readonly stamp: number
-  readonly stores: readonly Life[]
+  readonly stores: readonly StoreInstance[]
   readonly setBack: DirectoryRollback | undefined
 }
 

@@ -4,8 +4,8 @@ import {
   decodeRaftMessage,
   decodeSnapshotItem,
   decodeTraceNote,
-  type HeardMap,
   isTraceNote,
+  type MapCache,
 } from '../../protocol/index.ts'
 import type { Message } from '../../raft/index.ts'
 import type { Lane, PeerAddress } from '../../transport/index.ts'
@@ -22,7 +22,7 @@ import type { ReplicaCreation } from './replica-creation.ts'
  * transfer or replica creation. Requests go to `RequestHandler` instead.
  */
 export interface InboxOptions {
-  readonly map: HeardMap
+  readonly map: MapCache
   readonly logger: Logger
   readonly replicas: ReadonlyMap<number, Replica>
   readonly creation: ReplicaCreation

@@ -5,7 +5,7 @@
 import type { Shard, ShardMap, StoreId, StoreInfo } from '../../../shard-map/index.ts'
 import type { Clock, ClusterTime, EventSink, FormatsInUse, Logger, Random, RpcRecorder } from '../../base/index.ts'
 import type { StateMachine } from '../../machine/index.ts'
-import type { HeardMap, Life, Recalled, Reply, Request } from '../../protocol/index.ts'
+import type { MapCache, Recalled, Reply, Request, StoreInstance } from '../../protocol/index.ts'
 import type { DataStore, DiskLimits, DiskSpace, FormatMark, LogStore } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { Call } from '../replica/call.ts'
@@ -40,7 +40,7 @@ export interface StoreOptions {
   /** Creates a group's state machine from its saved state. */
   readonly createMachine: (shard: Shard, saved: Uint8Array) => StateMachine
   /** Returns the known instance of a store, which may be this one. */
-  readonly identify?: (store: StoreId) => Life | undefined
+  readonly identify?: (store: StoreId) => StoreInstance | undefined
   /** Serves a diagnostics query. Resolves with undefined if the query is invalid. */
   readonly recall?: ((what: Recalled, query: unknown) => Promise<unknown>) | undefined
   /** Persists a detected directory rollback for later starts. */
@@ -61,7 +61,7 @@ export interface StoreContext {
   readonly replicas: ReadonlyMap<number, Replica>
   /** Quarantined groups and the reasons. */
   readonly damaged: ReadonlyMap<number, string>
-  readonly map: HeardMap
+  readonly map: MapCache
   readonly formats: FormatsInUse
   readonly time: ClusterTime
   readonly loop: Loop

@@ -5,7 +5,7 @@
  */
 import { FORMAT_LOCKS, isSideRow, kindOfSideRow, SIDE_ROW_DECISION } from '../../base/index.ts'
 import { attemptOfRow, decodeTransactionRecord, type KvDue } from '../../machine/index.ts'
-import type { CommittedPart, LockSettler } from '../../protocol/index.ts'
+import type { CommittedPart, LockResolver } from '../../protocol/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import { isFullScanRound } from '../turn/recently-active.ts'
 import type { StoreContext } from '../turn/store-context.ts'
@@ -21,7 +21,7 @@ const RECHECK_MS = 10_000
 export class OrphanSweeper {
   readonly #store: StoreContext
   /** The local router's lock resolver; undefined until the router exists. */
-  settler: LockSettler | undefined
+  settler: LockResolver | undefined
   /** When each lock holder was first seen in a locally led shard. */
   #since = new Map<string, number>()
   /** Transaction records that are still needed, and when to check each again. */

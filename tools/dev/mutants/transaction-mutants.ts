@@ -30,7 +30,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'decide although a shard has refused its part',
     area: 'transactions',
     file: 'src/router/transactions/attempt.ts',
-    before: "if (result.kind !== 'prepared') throw this.#hindrance(answer, piece)",
+    before: "if (result.kind !== 'prepared') throw this.#failureOf(answer, piece)",
     after: "if (result.kind !== 'prepared') return",
     breaks: 'all of a transaction happens, or nothing',
   },
@@ -53,7 +53,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'finish whatever an attempt holds when it was committed',
     area: 'transactions',
-    file: 'src/router/transactions/settler.ts',
+    file: 'src/router/transactions/lock-resolver.ts',
     before: 'decision.isCommitted && decision.parts.some((each) => each.part === part && each.number === number)',
     after: 'decision.isCommitted && (part >= 0 || number >= 0)',
     breaks: 'a part that was prepared once more does not happen twice',
@@ -78,7 +78,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'take an attempt without a decision for given up',
     area: 'transactions',
-    file: 'src/router/transactions/settler.ts',
+    file: 'src/router/transactions/lock-resolver.ts',
     before: 'return clockMs >= deadlineMs ? false : undefined',
     after: 'return clockMs >= deadlineMs || clockMs >= 0 ? false : undefined',
     breaks: 'until its deadline an attempt may still be committed',
@@ -95,8 +95,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'take silence for a refusal to commit',
     area: 'transactions',
     file: 'src/router/transactions/attempt.ts',
-    before: "if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#giveUp()",
-    after: "if (error instanceof FlotillaError && error.outcome === 'unknown') throw new GivenUp(again(ENDED))",
+    before: "if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#tryAbort()",
+    after: "if (error instanceof FlotillaError && error.outcome === 'unknown') throw new AttemptAborted(again(ENDED))",
     breaks: 'only the shard of the home key says what became of a transaction',
   },
   {
@@ -127,7 +127,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'look for what a part holds in the first of its shards alone',
     area: 'transactions',
-    file: 'src/router/transactions/settler.ts',
+    file: 'src/router/transactions/lock-resolver.ts',
     before: 'from = shard.end\n',
     after: 'from = undefined\n',
     breaks: 'a decision to commit is kept while a part is unfinished, also where its shard was split',

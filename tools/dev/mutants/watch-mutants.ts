@@ -25,7 +25,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     area: 'watches',
     file: 'src/router/watch/shard-feed.ts',
     before: '        this.#settle(member)\n        this.#hooks.paused(member)\n',
-    after: '        heardWithin(member, section)\n        this.#hooks.paused(member)\n',
+    after: '        advanceWithin(member, section)\n        this.#hooks.paused(member)\n',
     breaks: 'a slow watch goes on from its own position',
   },
   {
@@ -75,9 +75,9 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     id: 'use the revision of the first page for all',
     area: 'watches',
-    file: 'src/router/watch/listing.ts',
+    file: 'src/router/watch/initial-scan.ts',
     before: 'this.#watcher.takePage({ start, end }, page.reply.items, page.reply.revision)',
-    after: 'this.#watcher.takePage({ start, end }, page.reply.items, told.reply.sections[0]?.revision ?? 0)',
+    after: 'this.#watcher.takePage({ start, end }, page.reply.items, polled.reply.sections[0]?.revision ?? 0)',
     breaks: 'a page of what is there meets the changes that follow it',
   },
   {

@@ -13,7 +13,7 @@ import {
 import { namingOlderStore } from '../older-store.ts'
 import type { RoutingContext } from '../routing-context.ts'
 
-export type Told =
+export type PollResult =
   | { readonly kind: 'told'; readonly reply: ChangesReply }
   /** The shard's range has changed in the router's view. */
   | { readonly kind: 'moved' }
@@ -24,47 +24,47 @@ export type Told =
   /** The caller cancelled the poll. */
   | { readonly kind: 'unwanted' }
 
-export type ShardQuestion = Omit<ChangesRequest, 'kind' | 'shard' | 'rangeEpoch'>
+export type PollRequest = Omit<ChangesRequest, 'kind' | 'shard' | 'rangeEpoch'>
 
 /** Added to the poll's timeout, for the leadership check that an empty reply may need. */
-const ANSWER_MS = 3_000
+const CONFIRM_MS = 3_000
 /** The retry period. It exceeds failure detection plus an election. */
-const PATIENCE_MS = 5_000
+const RETRY_PERIOD_MS = 5_000
 const BACKOFF_MS_MIN = 10
-const CURABLE: ReadonlySet<ErrorValue['code']> = new Set(['NOT_LEADER', 'STALE_EPOCH', 'SHARD_NOT_FOUND'])
+const ROUTING_ERRORS: ReadonlySet<ErrorValue['code']> = new Set(['NOT_LEADER', 'STALE_EPOCH', 'SHARD_NOT_FOUND'])
 const BACKOFF_MS_MAX = 200
 
 /** `refused` receives the error of each attempt that is retried. */
-export function askChanges(
+export function pollChanges(
   context: RoutingContext,
   shard: Shard,
-  question: ShardQuestion,
+  question: PollRequest,
   isWanted: () => boolean,
   refused: (error: ErrorValue) => void,
-): Promise<Told> {
+): Promise<PollResult> {
   return new Promise((resolve) => new Asking(context, shard, question, isWanted, refused, resolve).next())
 }
 
 class Asking {
   readonly #context: RoutingContext
   readonly #shard: Shard
-  readonly #question: ShardQuestion
+  readonly #question: PollRequest
   readonly #isWanted: () => boolean
   readonly #refused: (error: ErrorValue) => void
-  readonly #done: (told: Told) => void
+  readonly #done: (told: PollResult) => void
   /** Stores whose replica lacks the required history. */
   readonly #lacking = new Map<StoreId, ErrorValue>()
-  #cure: StoreId | undefined
+  #leaderHint: StoreId | undefined
   #attempts = 0
   #failingSinceMs: number | undefined
 
   constructor(
     context: RoutingContext,
     shard: Shard,
-    question: ShardQuestion,
+    question: PollRequest,
     isWanted: () => boolean,
     refused: (error: ErrorValue) => void,
-    done: (told: Told) => void,
+    done: (told: PollResult) => void,
   ) {
     this.#context = context
     this.#shard = shard
@@ -87,7 +87,7 @@ class Asking {
     channel.request(
       store,
       { kind: 'changes', shard: id, rangeEpoch: epoch.range, ...this.#question },
-      this.#question.waitMs + ANSWER_MS,
+      this.#question.waitMs + CONFIRM_MS,
       (reply) => this.#answered(reply, store),
     )
   }
@@ -95,8 +95,8 @@ class Asking {
   #choose(): StoreId {
     const { channel, view } = this.#context
     const stores = view.storesOf(this.#now() ?? this.#shard).filter((store) => !this.#lacking.has(store))
-    const cure = this.#cure
-    this.#cure = undefined
+    const cure = this.#leaderHint
+    this.#leaderHint = undefined
     const leader = cure ?? channel.whomToAsk(this.#shard.id) ?? view.leaderOf(this.#shard.id)
     if (leader !== undefined && !this.#lacking.has(leader) && !channel.isAbsent(leader)) return leader
     return channel.oneOf(stores, this.#attempts) ?? channel.anyStore
@@ -124,7 +124,7 @@ class Asking {
     switch (error.code) {
       case 'NOT_LEADER':
         view.learnLeader(this.#shard.id, error.leader === store ? undefined : error.leader)
-        if (error.leader !== store) this.#cure = error.leader
+        if (error.leader !== store) this.#leaderHint = error.leader
         // Redirects are internal to the router. If they persist, report that there is no leader.
         this.#again(errorValue('NO_LEADER', `shard ${this.#shard.id} has no leader`, { shard: this.#shard.id }))
         return
@@ -133,7 +133,9 @@ class Asking {
         view.learnShards(error.shards ?? [])
         if (this.#hasMoved()) this.#done({ kind: 'moved' })
         else
-          refresher.refresh(PATIENCE_MS, () => (this.#hasMoved() ? this.#done({ kind: 'moved' }) : this.#again(error)))
+          refresher.refresh(RETRY_PERIOD_MS, () =>
+            this.#hasMoved() ? this.#done({ kind: 'moved' }) : this.#again(error),
+          )
         return
       case 'WATCH_COMPACTED':
         this.#lacking.set(store, error)
@@ -147,9 +149,9 @@ class Asking {
   }
 
   /** Replaces internal routing errors with NO_LEADER. */
-  #told(error: ErrorValue): ErrorValue {
+  #publicError(error: ErrorValue): ErrorValue {
     const { id: shard } = this.#shard
-    return CURABLE.has(error.code) ? errorValue('NO_LEADER', `shard ${shard} has no leader`, { shard }) : error
+    return ROUTING_ERRORS.has(error.code) ? errorValue('NO_LEADER', `shard ${shard} has no leader`, { shard }) : error
   }
 
   #hasMoved(): boolean {
@@ -161,15 +163,15 @@ class Asking {
     const { clock } = this.#context
     const nowMs = clock.nowMs()
     this.#failingSinceMs ??= nowMs
-    if (nowMs - this.#failingSinceMs >= PATIENCE_MS) {
+    if (nowMs - this.#failingSinceMs >= RETRY_PERIOD_MS) {
       // An unreachable replica may have the history, but the reachable ones do not.
       const [lacking] = this.#lacking.values()
       this.#done(
-        lacking === undefined ? { kind: 'failed', error: this.#told(error) } : { kind: 'gone', error: lacking },
+        lacking === undefined ? { kind: 'failed', error: this.#publicError(error) } : { kind: 'gone', error: lacking },
       )
       return
     }
-    this.#refused(this.#told(error))
+    this.#refused(this.#publicError(error))
     clock.after(Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(this.#attempts, 5)), () => this.next())
   }
 }

@@ -19,7 +19,7 @@ import type { ShardFeed } from './shard-feed.ts'
 import type { Watcher } from './watcher.ts'
 
 /** Callbacks into the hub. */
-export interface ListingHooks {
+export interface InitialScanHooks {
   /** Subscribes the watcher to a span whose scan is complete. */
   place(span: KeySpan): void
   feed(shard: Shard): ShardFeed
@@ -35,14 +35,14 @@ interface Page {
   readonly shard: Shard
 }
 
-export class Listing {
+export class InitialScan {
   readonly #context: RoutingContext
   readonly #watcher: Watcher
-  readonly #hooks: ListingHooks
+  readonly #hooks: InitialScanHooks
   #isStopped = false
   #resume: (() => void) | undefined
 
-  constructor(context: RoutingContext, watcher: Watcher, hooks: ListingHooks) {
+  constructor(context: RoutingContext, watcher: Watcher, hooks: InitialScanHooks) {
     this.#context = context
     this.#watcher = watcher
     this.#hooks = hooks
@@ -84,14 +84,14 @@ export class Listing {
   /** Scans the part of `unread` that lies in the shard, stopping early if the shard changes. */
   async #listShard(shard: Shard, unread: KeySpan): Promise<void> {
     // The replicas must retain change history from before the first page.
-    const told = await this.#hooks.feed(shard).now()
-    if (told.kind !== 'told') {
-      if (told.kind === 'failed' || told.kind === 'gone') await this.#pause(told.error)
+    const polled = await this.#hooks.feed(shard).now()
+    if (polled.kind !== 'told') {
+      if (polled.kind === 'failed' || polled.kind === 'gone') await this.#pause(polled.error)
       return
     }
     let { start } = unread
     for (;;) {
-      await this.#room()
+      await this.#waitForDrain()
       if (this.#isOver) return
       const page = await this.#page(start, unread.end)
       if (page === undefined || this.#isOver) return
@@ -103,26 +103,26 @@ export class Listing {
         this.#hooks.place(listed)
         return
       }
-      if (!(await this.#hearOf(shard, listed))) return
+      if (!(await this.#deliverChanges(shard, listed))) return
       start = end
     }
   }
 
   /** Delivers the changes to the pages scanned so far. Returns false if the scan must be routed again. */
-  async #hearOf(shard: Shard, listed: KeySpan): Promise<boolean> {
+  async #deliverChanges(shard: Shard, listed: KeySpan): Promise<boolean> {
     for (;;) {
-      await this.#room()
+      await this.#waitForDrain()
       if (this.#isOver) return false
-      const told = await this.#hooks.feed(shard).readFor({ watcher: this.#watcher, span: listed })
+      const polled = await this.#hooks.feed(shard).readFor({ watcher: this.#watcher, span: listed })
       if (this.#isOver) return false
-      if (told.kind === 'read') {
-        if (!told.more) return true
-      } else if (told.kind === 'gone') {
-        this.#hooks.gone(told.error)
+      if (polled.kind === 'read') {
+        if (!polled.more) return true
+      } else if (polled.kind === 'gone') {
+        this.#hooks.gone(polled.error)
         return false
       } else {
         this.#hooks.place(listed)
-        if (told.kind === 'failed') await this.#pause(told.error)
+        if (polled.kind === 'failed') await this.#pause(polled.error)
         return false
       }
     }
@@ -164,7 +164,7 @@ export class Listing {
   }
 
   /** Backpressure: waits until the previous page has been consumed. */
-  async #room(): Promise<void> {
+  async #waitForDrain(): Promise<void> {
     while (!this.#watcher.isEmpty && !this.#isOver) {
       await new Promise<void>((resolve) => {
         this.#resume = resolve

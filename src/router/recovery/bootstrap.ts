@@ -8,27 +8,31 @@ import {
 } from '../../../shard-map/index.ts'
 import { type ClusterConfig, KvMachine, PlacementMachine } from '../../machine/index.ts'
 import type { RecoveryStep, StoreSurvey } from '../../protocol/index.ts'
-import { EPOCHS_SKIPPED, type Picture, type ShardOutlook } from './outlook.ts'
+import { EPOCHS_SKIPPED, type Inventories, type ShardOutlook } from './plan.ts'
 
 /**
  * Plans the bootstrap of shards without a surviving replica. The placement shard is rebuilt from cached maps and
  * settings, and data shards start empty. The plan is deterministic, so concurrent coordinators choose the same store,
  * which rejects a second shard for the same keys.
  */
-export type Founding = RecoveryStep & { readonly kind: 'found' }
+export type BootstrapStep = RecoveryStep & { readonly kind: 'found' }
 
 /** Chooses the first surviving store. The placement driver rebalances later. */
-export function founderOf(surveys: ReadonlyMap<StoreId, StoreSurvey>): StoreId {
+export function bootstrapStore(surveys: ReadonlyMap<StoreId, StoreSurvey>): StoreId {
   return [...surveys.keys()].sort()[0] ?? ''
 }
 
-export function foundPlacement(shards: readonly ShardOutlook[], { map, surveys }: Picture, mapped: Shard): Founding {
+export function bootstrapPlacement(
+  shards: readonly ShardOutlook[],
+  { map, surveys }: Inventories,
+  mapped: Shard,
+): BootstrapStep {
   const known = map ?? mapOf(shards, surveys)
   const all = [mapped, ...known.shards].flatMap(({ id, replicas }) => [id, ...replicas.map((replica) => replica.id)])
   const had = [...surveys.values()].flatMap(({ replicas }) => replicas.map(({ replica }) => replica))
   // Deterministic, and far above any id that the lost placement driver allocated.
   const replica = all.concat(had).reduce((highest, id) => Math.max(highest, id), 0) + EPOCHS_SKIPPED
-  const shard = begun(mapped, mapped.id, replica, founderOf(surveys))
+  const shard = begun(mapped, mapped.id, replica, bootstrapStore(surveys))
   const [config] = [...surveys.values()]
     .map((survey) => survey.config)
     .sort((one, other) => other.version - one.version)
@@ -42,7 +46,7 @@ export function foundPlacement(shards: readonly ShardOutlook[], { map, surveys }
 }
 
 /** Reconstructs a map from the surviving replicas. Uncovered ranges get placeholder shards. */
-function mapOf(outlooks: readonly ShardOutlook[], surveys: Picture['surveys']): ShardMap {
+function mapOf(outlooks: readonly ShardOutlook[], surveys: Inventories['surveys']): ShardMap {
   const held = outlooks
     .filter(({ shard, state }) => shard.id !== PLACEMENT_SHARD && state !== 'gone' && state !== 'covered')
     .map(({ shard }) => shard)
@@ -55,7 +59,7 @@ function mapOf(outlooks: readonly ShardOutlook[], surveys: Picture['surveys']): 
   const fill = (until: Shard['end']): void => {
     // Avoid the bootstrap epoch, for which stores would create the shard by themselves.
     const epoch = { membership: 2, range: 1 }
-    const replicas = [{ id: next + 1, store: founderOf(surveys), role: 'voter' }] as const
+    const replicas = [{ id: next + 1, store: bootstrapStore(surveys), role: 'voter' }] as const
     if (end !== undefined && end !== until) shards.push({ id: next, start: end, end: until, epoch, replicas })
     next += 2
   }
@@ -81,8 +85,8 @@ export function foundEmpty(
   id: ShardId,
   replica: ReplicaId,
   wallMs: number,
-): Founding {
-  const shard = begun(gone, id, replica, founderOf(surveys))
+): BootstrapStep {
+  const shard = begun(gone, id, replica, bootstrapStore(surveys))
   let revision = 0
   for (const { replicas } of surveys.values()) for (const each of replicas) revision = Math.max(revision, each.revision)
   const machine = new KvMachine(shard, revision)

@@ -1,10 +1,10 @@
 import { EMPTY_MAP, type ShardMap, type StoreId } from '../../../shard-map/index.ts'
 import { FlotillaError, type ReplicaSurvey, type Reply, type Request, type StoreSurvey } from '../../protocol/index.ts'
 import type { Channel } from '../channel.ts'
-import type { Picture } from './outlook.ts'
+import type { Inventories } from './plan.ts'
 
 /** Discovers all stores transitively from a few seeds, and collects their replica inventories. */
-export interface Survey extends Picture {
+export interface Survey extends Inventories {
   /** Unreachable stores and their incarnations, which are empty if unknown. */
   readonly silent: ReadonlyMap<StoreId, string>
   /** Unreachable stores that an earlier recovery has fenced. */
@@ -15,7 +15,7 @@ export interface Survey extends Picture {
 const SURVEY_MS = 3_000
 
 /** Rejects if a store cannot take part, for example because it runs an older release. */
-export async function surveyAll(channel: Channel, first: readonly StoreId[], awaits: Patience): Promise<Survey> {
+export async function surveyAll(channel: Channel, first: readonly StoreId[], awaits: WaitForStore): Promise<Survey> {
   const surveys = new Map<StoreId, StoreSurvey>()
   const incarnations = new Map<StoreId, string>(first.map((store) => [store, '']))
   const silent = new Map<StoreId, string>()
@@ -42,9 +42,13 @@ export async function surveyAll(channel: Channel, first: readonly StoreId[], awa
 }
 
 /** Waits for an unreachable store. One that has just started is discovered within a second or two. */
-export type Patience = (store: StoreId) => Promise<boolean>
+export type WaitForStore = (store: StoreId) => Promise<boolean>
 
-async function surveyPatiently(channel: Channel, store: StoreId, awaits: Patience): Promise<StoreSurvey | undefined> {
+async function surveyPatiently(
+  channel: Channel,
+  store: StoreId,
+  awaits: WaitForStore,
+): Promise<StoreSurvey | undefined> {
   for (;;) {
     const survey = await surveyOne(channel, store)
     if (survey !== undefined || !(await awaits(store))) return survey

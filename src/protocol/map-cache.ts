@@ -1,13 +1,13 @@
 import { EMPTY_MAP, type ShardId, type ShardMap, type StoreId } from '../../shard-map/index.ts'
 
 /** The number of leader entries tolerated for shards that are not in the map, because they are new or merged. */
-const STRANGERS_MAX = 64
+const UNKNOWN_SHARDS_MAX = 64
 
 /**
  * A possibly stale cache of the shard map and shard leaders. Stores fill it from heartbeat responses or their replica
  * of group 1, and routers from the replies of stores.
  */
-export class HeardMap {
+export class MapCache {
   #map: ShardMap = EMPTY_MAP
   #leaders: Record<ShardId, StoreId> = {}
 
@@ -25,12 +25,12 @@ export class HeardMap {
     const isFewer = map.shards.length < this.#map.shards.length
     this.#map = map
     // A merge and a split together leave the shard count unchanged, so also check for surplus entries.
-    if (isFewer || Object.keys(this.#leaders).length > map.shards.length + STRANGERS_MAX) this.#forgetMerged()
+    if (isFewer || Object.keys(this.#leaders).length > map.shards.length + UNKNOWN_SHARDS_MAX) this.#forgetMerged()
     return true
   }
 
   /** Installs a patched view with the same version, so that the placement driver's next map still supersedes it. */
-  mend(map: ShardMap): void {
+  patch(map: ShardMap): void {
     this.#map = { ...map, version: this.#map.version }
   }
 

@@ -10,18 +10,18 @@ import { FlotillaError } from '../../protocol/index.ts'
 import { route, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions } from '../types.ts'
-import type { Ending } from './attempt.ts'
-import type { Piece } from './cut.ts'
+import type { AttemptResult } from './attempt.ts'
+import type { Piece } from './partition.ts'
 
 /** Slightly above the longest wait in the leader's queue. */
-const PATIENCE_MS = 400
+const WAIT_TIMEOUT_MS = 400
 const NAMES = 2 ** 32
 /** The fraction of the commit's duration that approximates one network round trip. */
 const HEAD_START_SHARE = 1 / 4
 /** The leader reserves the turn for the next transaction for this long (`RETURN_MS`). */
 const HEAD_START_MS_MAX = 10
 
-export class Precedent {
+export class HotKeyTicket {
   readonly #context: RoutingContext
   #name: number | undefined
   /** The key for which a turn was requested, and possibly granted. */
@@ -64,7 +64,7 @@ export class Precedent {
     { checks, operations }: KvTransaction,
     options: CallOptions,
     deadlineMs: number,
-  ): Promise<Ending | undefined> {
+  ): Promise<AttemptResult | undefined> {
     const nowMs = this.#context.clock.nowMs()
     const { contended } = this.#context
     const wanted = checks.filter(
@@ -77,7 +77,7 @@ export class Precedent {
     this.#held = first
     try {
       const left = until(this.#context, options, deadlineMs)
-      const timeoutMs = Math.min(PATIENCE_MS, left.timeoutMs ?? PATIENCE_MS)
+      const timeoutMs = Math.min(WAIT_TIMEOUT_MS, left.timeoutMs ?? WAIT_TIMEOUT_MS)
       const { reply, shard } = await this.#read(first, extended(left, { timeoutMs }))
       if (reply.kind !== 'get' || reply.values[0]?.revision === first.revision) return undefined
       return { kind: 'refused', result: { kind: 'conflict', index: checks.indexOf(first) }, shard }
@@ -94,7 +94,7 @@ export class Precedent {
     if (this.#held === undefined) return
     const { key } = this.#held
     this.#held = undefined
-    this.#read({ key, revision: 0 }, { timeoutMs: PATIENCE_MS }).catch((error: unknown) => {
+    this.#read({ key, revision: 0 }, { timeoutMs: WAIT_TIMEOUT_MS }).catch((error: unknown) => {
       if (!(error instanceof FlotillaError)) throw error
     })
   }

@@ -4,7 +4,7 @@ import type { LockConflict, ParticipantId, PreparedParticipant } from '../machin
 export interface CommittedPart extends PreparedParticipant, Pick<ParticipantId, 'id'> {}
 
 /** Lock resolution, which a store delegates to its local router because it requires requests to other shards. */
-export interface LockSettler {
+export interface LockResolver {
   /** Starts resolving a long-held lock in the background. */
   settle(lock: LockConflict): void
   /** Returns the participants that hold no more locks, and starts resolving the others. Takes a few seconds at most. */

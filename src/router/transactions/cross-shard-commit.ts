@@ -5,9 +5,9 @@ import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { unlessLate } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import { refusalOf } from '../write-shapes.ts'
-import { Attempt, type Ending, type Shared } from './attempt.ts'
-import { cutTransaction, type Piece } from './cut.ts'
-import { Precedent } from './go-first.ts'
+import { Attempt, type AttemptResult, type Shared } from './attempt.ts'
+import { HotKeyTicket } from './hot-key-ticket.ts'
+import { type Piece, partitionTransaction } from './partition.ts'
 
 const ATTEMPTS_MAX = 10
 /** After this many attempts, shards are locked in key order to prevent livelock. */
@@ -18,14 +18,14 @@ const PAUSE_MS_MAX = 320
 /** One rejection is enough to learn cluster time, unless the router's clock jumps. */
 const MISTIMED_MAX = 3
 
-export interface Across extends Shared {
+export interface CrossShardCommit extends Shared {
   /** Whether to wait for `finish`, which assigns the revisions in the other shards. */
   readonly wantsRevisions: boolean
   /** Looks up the results of an earlier request with the same idempotency key. */
   readonly remembered: () => Promise<readonly KvOperationResult[] | undefined>
 }
 
-type Refusal = (Ending & { readonly kind: 'refused' })['result']
+type Refusal = (AttemptResult & { readonly kind: 'refused' })['result']
 
 export interface AcrossAnswer {
   /** Results of the transaction's writes or, with `isRemembered`, the stored results of the whole request. */
@@ -33,26 +33,26 @@ export interface AcrossAnswer {
   readonly isRemembered: boolean
 }
 
-export async function commitAcross(context: RoutingContext, across: Across): Promise<AcrossAnswer> {
-  let pieces = cutTransaction(across.transaction, context.view)
+export async function commitCrossShard(context: RoutingContext, across: CrossShardCommit): Promise<AcrossAnswer> {
+  let pieces = partitionTransaction(across.transaction, context.view)
   const excess = excessOf(pieces)
   if (excess !== undefined) throw new FlotillaError(errorValue('BATCH_TOO_LARGE', excess))
-  const precedent = new Precedent(context)
+  const ticket = new HotKeyTicket(context)
   let mistimed = 0
   for (let attempts = 1; ; attempts++) {
-    if (attempts > 1) pieces = cutTransaction(across.transaction, context.view)
-    const outdated = await precedent.ask(across.transaction, across.options, across.deadlineMs)
+    if (attempts > 1) pieces = partitionTransaction(across.transaction, context.view)
+    const outdated = await ticket.ask(across.transaction, across.options, across.deadlineMs)
     const isOrdered = attempts > ORDERED_FROM
     // An ordered attempt also locks the primary's keys, and only `finish` releases them.
-    const handsOver = !across.wantsRevisions && !isOrdered && precedent.endsWithDecision(pieces)
+    const handsOver = !across.wantsRevisions && !isOrdered && ticket.endsWithDecision(pieces)
     const ending = outdated ?? (await new Attempt(context, across, handsOver).run(pieces, isOrdered))
     noteContended(context, across, ending)
-    if (ending.kind === 'refused' && outdated === undefined) precedent.release()
+    if (ending.kind === 'refused' && outdated === undefined) ticket.release()
     switch (ending.kind) {
       case 'committed': {
         // Delay the winner of a hot key, or it would always return ahead of the waiting transactions.
-        if (handsOver) await precedent.giveHeadStart(across.deadlineMs)
-        const waits = across.wantsRevisions || (precedent.isContested && !handsOver)
+        if (handsOver) await ticket.giveHeadStart(across.deadlineMs)
+        const waits = across.wantsRevisions || (ticket.isContested && !handsOver)
         return { results: waits ? await withRevisions(context, across, ending) : ending.results, isRemembered: false }
       }
       case 'remembered':
@@ -66,7 +66,7 @@ export async function commitAcross(context: RoutingContext, across: Across): Pro
       default:
         if (ending.isMistimed && mistimed++ < MISTIMED_MAX) attempts--
         else if (!(await pauseAfter(context, across, attempts))) {
-          precedent.release()
+          ticket.release()
           // An earlier request with the same idempotency key may have committed before the keys were locked.
           const results = await across.remembered()
           if (results !== undefined) return { results, isRemembered: true }
@@ -79,21 +79,25 @@ export async function commitAcross(context: RoutingContext, across: Across): Pro
 }
 
 /** Marks the key that caused a conflict as contended. */
-function noteContended({ contended, clock }: RoutingContext, { transaction }: Across, ending: Ending): void {
+function noteContended(
+  { contended, clock }: RoutingContext,
+  { transaction }: CrossShardCommit,
+  ending: AttemptResult,
+): void {
   let key = ending.kind === 'again' ? ending.key : undefined
   if (ending.kind === 'refused' && ending.result.kind === 'conflict') key = transaction.checks[ending.result.index]?.key
   if (key !== undefined) contended.note(key, clock.nowMs())
 }
 
 /** Translates the index of a failed write to its position in the caller's request. */
-function inRequest(result: Refusal, { places }: Across): Refusal {
+function inRequest(result: Refusal, { places }: CrossShardCommit): Refusal {
   return result.kind === 'aborted' ? { ...result, index: places.indexOf(result.index) } : result
 }
 
 async function withRevisions(
   context: RoutingContext,
-  { transaction, deadlineMs }: Across,
-  { results, written }: Ending & { readonly kind: 'committed' },
+  { transaction, deadlineMs }: CrossShardCommit,
+  { results, written }: AttemptResult & { readonly kind: 'committed' },
 ): Promise<readonly KvOperationResult[]> {
   // The transaction has committed, so return at the deadline even without the revisions.
   const heard = (await unlessLate(context, written, deadlineMs)) ?? []
@@ -110,7 +114,7 @@ async function withRevisions(
 /** Backs off before the next attempt. Returns false if no attempt or time is left. */
 async function pauseAfter(
   { clock, random }: RoutingContext,
-  { deadlineMs, options }: Across,
+  { deadlineMs, options }: CrossShardCommit,
   attempts: number,
 ): Promise<boolean> {
   const bound = Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** attempts)

@@ -2,17 +2,17 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { assert } from '../../base/index.ts'
 import type { KvOperationResult } from '../../machine/index.ts'
-import type { Repetition } from '../repetition.ts'
+import type { IdempotentRetry } from '../idempotent-retry.ts'
 import { route } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions } from '../types.ts'
 import { resultsOf, writeRequest } from '../write-shapes.ts'
 
 /** Returns the stored results, or undefined if the request has not been applied. */
-export async function rememberedResults(
+export async function storedResults(
   context: RoutingContext,
   home: Key,
-  repetition: Repetition,
+  repetition: IdempotentRetry,
   options: CallOptions,
 ): Promise<readonly KvOperationResult[] | undefined> {
   const { reply } = await route(

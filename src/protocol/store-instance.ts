@@ -10,7 +10,7 @@ import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { FieldReader } from './field-reader.ts'
 
 /** Identifies a process in diagnostics. */
-export interface Whereabouts {
+export interface ProcessInfo {
   readonly host: string
   /** Empty for an in-memory store. */
   readonly directory: string
@@ -20,7 +20,7 @@ export interface Whereabouts {
 }
 
 /** One process that runs under a store id. */
-export interface Life {
+export interface StoreInstance {
   readonly store: StoreId
   readonly incarnation: string
   /** Identifies the process's frames. Derived from its initial directory generation; see `transport/session.ts`. */
@@ -29,20 +29,20 @@ export interface Life {
   readonly stamp: number
   /** Whether the store has ever had replicas. */
   readonly hasData: boolean
-  readonly whereabouts: Whereabouts
+  readonly whereabouts: ProcessInfo
 }
 
 const FORMAT = 1
 /** Longer host names and paths have no diagnostic value. */
 const TEXT_CHARS_MAX = 1_000
 
-export function encodeWord(life: Life): Uint8Array {
+export function encodeWord(life: StoreInstance): Uint8Array {
   const packed = pack(lifeToPlain(life))
   return new ByteWriter(1 + packed.length).u8(FORMAT).bytes(packed).finish()
 }
 
 /** Returns undefined for invalid input or an unknown format. */
-export function decodeWord(bytes: Uint8Array): Life | undefined {
+export function decodeWord(bytes: Uint8Array): StoreInstance | undefined {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== FORMAT) return undefined
   const unpacked = unpack(reader.rest())
@@ -52,12 +52,12 @@ export function decodeWord(bytes: Uint8Array): Life | undefined {
   return fields.failed ? undefined : life
 }
 
-export function lifeToPlain({ store, incarnation, session, stamp, hasData, whereabouts }: Life): unknown[] {
+export function lifeToPlain({ store, incarnation, session, stamp, hasData, whereabouts }: StoreInstance): unknown[] {
   const { host, directory, pid, sinceMs } = whereabouts
   return [store, incarnation, session, stamp, hasData, host, directory.slice(0, TEXT_CHARS_MAX), pid, sinceMs]
 }
 
-export function readLife(fields: FieldReader): Life {
+export function readLife(fields: FieldReader): StoreInstance {
   return {
     store: shortText(fields),
     incarnation: shortText(fields),

@@ -6,20 +6,20 @@ import type { Key, Shard } from '../../shard-map/index.ts'
 import { assert, present } from '../base/index.ts'
 import type { KvOnce, KvOperationResult, KvResult } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
-import type { Repetition } from './repetition.ts'
+import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { AdminRouter, CallOptions } from './types.ts'
 import { refusalOf, type requestOf, resultsOf, writeRequest } from './write-shapes.ts'
 
-export interface WholeWrite {
+export interface SingleShardWrite {
   /** The first written key, or any key of a read-only request. */
   readonly home: Key
   /** Returns an error unless the shard contains all keys. */
   misfit(shard: Shard): FlotillaError | undefined
   request(shard: Shard, once: KvOnce | undefined): ReturnType<typeof requestOf>
   readonly options: CallOptions
-  readonly repetition: Repetition | undefined
+  readonly repetition: IdempotentRetry | undefined
 }
 
 export interface WholeAnswer {
@@ -34,7 +34,7 @@ export interface WholeAnswer {
 export async function sendWholeWrite(
   context: RoutingContext,
   admin: AdminRouter,
-  { home, misfit, request, options, repetition }: WholeWrite,
+  { home, misfit, request, options, repetition }: SingleShardWrite,
 ): Promise<WholeAnswer> {
   const { view, refresher } = context
   const deadlineMs = deadlineOf(context, options)
@@ -69,9 +69,9 @@ export async function sendWholeWrite(
 }
 
 /** Returns the results in operation order. Throws if a condition or validation failed. */
-export function wholeResults(
+export function atomicResults(
   { result, shard }: Pick<WholeAnswer, 'result' | 'shard'>,
-  repetition: Repetition | undefined,
+  repetition: IdempotentRetry | undefined,
 ): readonly KvOperationResult[] {
   const isRefusal = result.kind === 'aborted' || result.kind === 'conflict'
   // An earlier attempt with an unknown outcome may itself have caused this failure.

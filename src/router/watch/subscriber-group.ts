@@ -17,7 +17,7 @@ export interface Member {
   readonly span: KeySpan
 }
 
-export class Audience {
+export class SubscriberGroup {
   readonly #members = new Set<Member>()
   readonly #index = new InterestIndex<Member>()
 
@@ -43,7 +43,7 @@ export class Audience {
    * Delivers a section. Removes and returns the members whose queue was full, which received none of it. Returns
    * undefined if the section is malformed.
    */
-  tell(section: ChangesSection): readonly Member[] | undefined {
+  deliver(section: ChangesSection): readonly Member[] | undefined {
     const changes = decodeChanges(section.changes)
     if (changes === undefined) return undefined
     const wanted = new Map<Member, Change[]>()

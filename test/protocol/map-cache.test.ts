@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ShardMap } from '../../shard-map/index.ts'
-import { HeardMap } from '../../src/protocol/index.ts'
+import { MapCache } from '../../src/protocol/index.ts'
 import { ClusterView } from '../../src/router/cluster-view.ts'
 import { shardOn } from '../shard-map/plan-clusters.ts'
 
@@ -13,7 +13,7 @@ function mapOf(version: number, ids: readonly number[]): ShardMap {
 }
 
 test('leaders of shards that were merged away are forgotten, those of others and of group 1 are not', () => {
-  const heard = new HeardMap()
+  const heard = new MapCache()
   const view = new ClusterView()
   const leaders = { 1: 's1', 2: 's1', 3: 's2', 4: 's3' }
   heard.update(mapOf(1, [2, 3, 4]))
@@ -29,7 +29,7 @@ test('leaders of shards that were merged away are forgotten, those of others and
 })
 
 test('where every merge comes with a split, leaders of shards that are gone do not pile up', () => {
-  const heard = new HeardMap()
+  const heard = new MapCache()
   const view = new ClusterView()
   for (let id = 3; id < 1_000; id++) {
     const map = mapOf(id, [2, id])
@@ -45,7 +45,7 @@ test('where every merge comes with a split, leaders of shards that are gone do n
 })
 
 test('a leader is kept when its shard is younger than the map', () => {
-  const heard = new HeardMap()
+  const heard = new MapCache()
   const view = new ClusterView()
   heard.update(mapOf(1, [2, 3]))
   view.learn(mapOf(1, [2, 3]), {})

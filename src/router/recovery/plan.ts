@@ -24,7 +24,7 @@ import { ALL_KEYS, common, type Range, without } from './ranges.ts'
  *    change ranges, so they must be applied first.
  * 3. Epochs, terms and indexes jump far ahead, because the lost stores may have used and published higher ones.
  */
-export interface Picture {
+export interface Inventories {
   readonly surveys: ReadonlyMap<StoreId, StoreSurvey>
   /** The newest map cached by any survivor. */
   readonly map: ShardMap | undefined
@@ -65,13 +65,13 @@ export const EPOCHS_SKIPPED = 2 ** 16
 const TERMS_SKIPPED = 2 ** 10
 
 /** Plans all known shards: the placement shard first, then the others by start key. */
-export function outlookOf(picture: Picture): readonly ShardOutlook[] {
+export function planRecovery(picture: Inventories): readonly ShardOutlook[] {
   const { map = EMPTY_MAP } = picture
   const mapped = shardsById(map)
   const found: ShardOutlook[] = []
   for (const [id, holders] of holdersByShard(picture)) {
     // Skip shards with only uninitialised replicas. Their data is still in the parent shard.
-    if (!holders.every(({ isBare }) => isBare)) found.push(judge(id, holders, mapped.get(id), picture))
+    if (!holders.every(({ isBare }) => isBare)) found.push(planShard(id, holders, mapped.get(id), picture))
   }
   const ranges = settleRanges(found.filter(({ shard }) => shard.id !== PLACEMENT_SHARD))
   const placed = found.map((outlook) => withRange(outlook, ranges.get(outlook.shard.id), map))
@@ -84,7 +84,7 @@ function order(one: Shard, other: Shard): number {
   return one.id - other.id
 }
 
-function holdersByShard({ surveys }: Picture): Map<ShardId, Holder[]> {
+function holdersByShard({ surveys }: Inventories): Map<ShardId, Holder[]> {
   const groups = new Map<ShardId, Holder[]>()
   for (const { store, replicas } of surveys.values()) {
     for (const replica of replicas) {
@@ -97,7 +97,12 @@ function holdersByShard({ surveys }: Picture): Map<ShardId, Holder[]> {
   return groups
 }
 
-function judge(id: ShardId, holders: readonly Holder[], mapped: Shard | undefined, picture: Picture): ShardOutlook {
+function planShard(
+  id: ShardId,
+  holders: readonly Holder[],
+  mapped: Shard | undefined,
+  picture: Inventories,
+): ShardOutlook {
   const shard = newestOf(holders.filter(({ isBare }) => !isBare).map((holder) => holder.shard))
   // The map may list members that no survivor has applied yet.
   const { replicas } = newestOf(mapped === undefined ? [shard] : [shard, mapped])
@@ -115,7 +120,7 @@ function newestOf(shards: readonly Shard[]): Shard {
 }
 
 /** A replica that is not created yet can still vote if its store is up. A corrupt one has lost its votes and cannot. */
-function isAlive(id: ShardId, member: Replica, holders: readonly Holder[], { surveys }: Picture): boolean {
+function isAlive(id: ShardId, member: Replica, holders: readonly Holder[], { surveys }: Inventories): boolean {
   const survey = surveys.get(member.store)
   if (survey === undefined || survey.damaged.some(({ shard }) => shard === id)) return false
   const holder = holders.find(({ store }) => store === member.store)

@@ -10,7 +10,7 @@ import {
   type CommittedPart,
   FlotillaError,
   type KeySpan,
-  type LockSettler,
+  type LockResolver,
   type Reply,
   type Request,
 } from '../../protocol/index.ts'
@@ -19,21 +19,21 @@ import type { RoutingContext } from '../routing-context.ts'
 import { finishParts } from './finish.ts'
 
 /** The grace period before an abort. A live coordinator decides within a few milliseconds. */
-const PATIENCE_MS = 500
+const GRACE_MS = 500
 const TIMEOUT_MS = 5_000
 /** Short, because a store's shutdown waits for these queries. */
-const QUESTION_MS = 1_000
+const QUERY_TIMEOUT_MS = 1_000
 /** A sweep stops after this many unresponsive shards, to bound its duration. */
 const SILENT_MAX = 3
 /** The limit on concurrent resolutions. Blocked requests report further locks again when they retry. */
 const RUNNING_MAX = 1_000
 
 /** The participants that hold locks in a shard; undefined if the shard did not respond. */
-interface ShardHolds extends KeySpan {
+interface ShardLocks extends KeySpan {
   readonly held: ReadonlySet<string> | undefined
 }
 
-export class Settler implements LockSettler {
+export class RouterLockResolver implements LockResolver {
   readonly #context: () => RoutingContext
   readonly #running = new Set<string>()
 
@@ -43,7 +43,7 @@ export class Settler implements LockSettler {
 
   /** Resolves a lock that blocks a request, aborting its attempt only after the grace period. */
   meet(lock: LockConflict): void {
-    this.#begin(lock, PATIENCE_MS)
+    this.#begin(lock, GRACE_MS)
   }
 
   /** Resolves a long-held lock without a grace period. */
@@ -53,7 +53,7 @@ export class Settler implements LockSettler {
 
   /** Returns the participants that hold no more locks, and finishes the others if their shards are reachable. */
   async finished(parts: readonly CommittedPart[]): Promise<ReadonlySet<CommittedPart>> {
-    const known: ShardHolds[] = []
+    const known: ShardLocks[] = []
     const finished = new Set<CommittedPart>()
     for (const part of parts) {
       const isHeld = await this.#isHeld(part, known)
@@ -65,7 +65,7 @@ export class Settler implements LockSettler {
   }
 
   /** Checks all shards in the participant's span. Undefined if one does not respond. `known` caches the queries. */
-  async #isHeld(part: CommittedPart, known: ShardHolds[]): Promise<boolean | undefined> {
+  async #isHeld(part: CommittedPart, known: ShardLocks[]): Promise<boolean | undefined> {
     const { start, end } = part.span
     let isHeld = false
     let from: Key | undefined = start
@@ -73,7 +73,7 @@ export class Settler implements LockSettler {
       const key: Key = from
       let shard = known.find(({ start, end }) => key >= start && (end === undefined || key < end))
       if (shard === undefined) {
-        shard = await this.#holdsAt(key)
+        shard = await this.#locksAt(key)
         known.push(shard)
       }
       if (shard.held === undefined) return undefined
@@ -84,12 +84,12 @@ export class Settler implements LockSettler {
   }
 
   /** Linearizably lists the locks of the key's shard. A released prepare revision is never held again. */
-  async #holdsAt(key: Key): Promise<ShardHolds> {
+  async #locksAt(key: Key): Promise<ShardLocks> {
     try {
       const { reply, shard } = await this.#ask(
         key,
         ({ shard, rangeEpoch }) => ({ kind: 'locks', shard, rangeEpoch }),
-        QUESTION_MS,
+        QUERY_TIMEOUT_MS,
       )
       assert(reply.kind === 'locks', `unexpected reply ${reply.kind} to a locks request`)
       return { start: shard.start, end: shard.end, held: new Set(reply.locks.map(({ holder }) => nameOf(holder))) }
@@ -123,7 +123,7 @@ export class Settler implements LockSettler {
     if (isCommitted === undefined) {
       const { clock } = this.#context()
       if (patienceMs > 0) await new Promise<void>((resolve) => clock.after(patienceMs, resolve))
-      isCommitted = (await this.#giveUp(holder)) ? await this.#verdict(holder) : false
+      isCommitted = (await this.#tryAbort(holder)) ? await this.#verdict(holder) : false
     }
     if (isCommitted === undefined) return
     await finishParts(this.#context(), [{ name: holder, span: { start: key, end: `${key}\0` }, isCommitted }])
@@ -146,7 +146,7 @@ export class Settler implements LockSettler {
   }
 
   /** Tries to abort an undecided attempt. Returns true if it committed first. */
-  async #giveUp({ id, home, deadlineMs }: KvHolder): Promise<boolean> {
+  async #tryAbort({ id, home, deadlineMs }: KvHolder): Promise<boolean> {
     const { reply } = await this.#ask(home, ({ shard, rangeEpoch }) => ({
       kind: 'write',
       shard,

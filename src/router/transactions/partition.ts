@@ -27,7 +27,7 @@ interface Growing {
 }
 
 /** Returns one piece per affected shard, in key order. */
-export function cutTransaction(whole: KvTransaction, view: View): Piece[] {
+export function partitionTransaction(whole: KvTransaction, view: View): Piece[] {
   const byShard = new Map<Shard, Growing>()
   let pieces: Growing[] = []
   const pieceAt = (key: Key): Growing => {
@@ -60,10 +60,10 @@ export function cutTransaction(whole: KvTransaction, view: View): Piece[] {
 }
 
 /** Partitions a piece again after a split. The indexes still refer to the whole transaction. */
-export function cutAgain({ transaction, checks, ranges, operations }: Piece, view: View): Piece[] {
+export function repartition({ transaction, checks, ranges, operations }: Piece, view: View): Piece[] {
   const placesIn = (places: readonly number[], own: readonly number[]): number[] =>
     own.map((position) => present(places[position], 'an index'))
-  return cutTransaction(transaction, view).map((piece) => ({
+  return partitionTransaction(transaction, view).map((piece) => ({
     ...piece,
     checks: placesIn(checks, piece.checks),
     ranges: placesIn(ranges, piece.ranges),

@@ -5,29 +5,29 @@
 import { extended, present } from '../../base/index.ts'
 import type { KvOperation, KvOperationResult, KvWrite } from '../../machine/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
-import { unwrittenReads, withReads } from '../reads-between.ts'
-import type { Repetition } from '../repetition.ts'
+import { unwrittenReads, withReads } from '../batch-reads.ts'
+import type { IdempotentRetry } from '../idempotent-retry.ts'
 import { until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, Router } from '../types.ts'
-import { type AcrossAnswer, commitAcross } from './commit-across.ts'
-import { rememberedResults } from './remembered.ts'
+import { type AcrossAnswer, commitCrossShard } from './cross-shard-commit.ts'
+import { storedResults } from './stored-results.ts'
 
-export interface BatchAcross {
+export interface CrossShardBatch {
   readonly operations: readonly KvOperation[]
   readonly options: CallOptions
   readonly deadlineMs: number
-  readonly repetition: Repetition | undefined
+  readonly repetition: IdempotentRetry | undefined
 }
 
 /** The limit on retries after concurrent writes invalidate the reads. */
 const READS_MAX = 10
 
 /** Returns the results of all operations. A revision outside the primary shard is 0 if a lock resolver finished it. */
-export async function batchAcross(
+export async function crossShardBatch(
   context: RoutingContext,
   router: Pick<Router, 'getMany'>,
-  { operations, options, deadlineMs, repetition }: BatchAcross,
+  { operations, options, deadlineMs, repetition }: CrossShardBatch,
 ): Promise<AcrossAnswer> {
   const writes = operations.flatMap((operation): KvWrite[] => (operation.kind === 'get' ? [] : [operation]))
   const home = present(writes[0], 'a write operation').key
@@ -35,7 +35,7 @@ export async function batchAcross(
   const places = operations.map(({ kind }) => (kind === 'get' ? undefined : written++))
   const keys = unwrittenReads(operations)
   const remembered = async (): Promise<readonly KvOperationResult[] | undefined> =>
-    repetition && (await rememberedResults(context, home, repetition, until(context, options, deadlineMs)))
+    repetition && (await storedResults(context, home, repetition, until(context, options, deadlineMs)))
   // A failed read must not hide that an earlier request with this idempotency key committed.
   const before = await remembered()
   if (before !== undefined) return { results: before, isRemembered: true }
@@ -44,7 +44,7 @@ export async function batchAcross(
     const found = keys.length === 0 ? [] : await router.getMany(keys, extended(left, { consistency: 'linearizable' }))
     const checks = keys.map((key, i) => ({ key, revision: found[i]?.revision ?? 0 }))
     try {
-      const answer = await commitAcross(context, {
+      const answer = await commitCrossShard(context, {
         transaction: { checks, ranges: [], operations: writes },
         options,
         deadlineMs,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Replica, Shard, ShardMap } from '../../shard-map/index.ts'
 import type { ReplicaSurvey, StoreSurvey } from '../../src/protocol/index.ts'
-import { outlookOf, type ShardOutlook } from '../../src/router/recovery/outlook.ts'
+import { planRecovery, type ShardOutlook } from '../../src/router/recovery/plan.ts'
 
 const ROLES = { '+': 'incoming', '-': 'outgoing', '?': 'learner' } as const
 
@@ -66,7 +66,7 @@ function outlook(
     },
   ])
   const known: ShardMap | undefined = map && { version: 1, placement: undefined, shards: map, stores: [] }
-  const [placement, ...data] = outlookOf({ surveys: new Map(surveys), map: known })
+  const [placement, ...data] = planRecovery({ surveys: new Map(surveys), map: known })
   assert.deepEqual([placement?.shard.id, placement?.state], [1, 'gone'], 'nobody here has the placement driver')
   return data
 }

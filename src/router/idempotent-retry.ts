@@ -10,7 +10,7 @@ import type { ErrorValue } from '../protocol/index.ts'
  * The router's estimate of cluster time, used to date first attempts. An error of a minute is tolerated. A shard
  * rejects a time outside its window and returns its own.
  */
-export class HeardTime {
+export class ClusterTimeEstimate {
   readonly #clock: Clock
   #heard: { readonly clusterMs: number; readonly atMs: number } | undefined
 
@@ -30,14 +30,14 @@ export class HeardTime {
 }
 
 /** The state of an idempotent request, or of one shard's share of it, across all attempts. */
-export class Repetition {
+export class IdempotentRetry {
   readonly #key: string
   readonly #fingerprint: number
-  readonly #time: HeardTime
+  readonly #time: ClusterTimeEstimate
   #askedMs: number
   #lost: ErrorValue | undefined
 
-  constructor(key: string, fingerprint: number, time: HeardTime) {
+  constructor(key: string, fingerprint: number, time: ClusterTimeEstimate) {
     this.#key = key
     this.#fingerprint = fingerprint
     this.#time = time
@@ -45,8 +45,8 @@ export class Repetition {
   }
 
   /** Creates the state for a share of the request, which inherits any unknown outcome. */
-  part(): Repetition {
-    const part = new Repetition(this.#key, this.#fingerprint, this.#time)
+  part(): IdempotentRetry {
+    const part = new IdempotentRetry(this.#key, this.#fingerprint, this.#time)
     part.#lost = this.#lost
     if (this.#lost !== undefined) part.#askedMs = this.#askedMs
     return part

@@ -1,9 +1,9 @@
 import { locate, type Shard, type ShardId } from '../../../shard-map/index.ts'
 import type { Reply, ShardRequest } from '../../protocol/index.ts'
 import type { Channel } from '../channel.ts'
-import type { Holder, ShardOutlook } from './outlook.ts'
+import { ask } from './inventory.ts'
+import type { Holder, ShardOutlook } from './plan.ts'
 import type { RecoveryView } from './recovery-view.ts'
-import { ask } from './survey-all.ts'
 
 /**
  * Unfreezes shards whose merge operator may have been lost in a recovery. As in a normal rollback
