@@ -99,7 +99,7 @@ test('an unreachable store is skipped and named, and one that fails later blocks
       ['s1', 's2', 's3', 'client'].filter((id) => id !== silent),
     )
     const started = await ask(cluster, { what: 'compact', shard, dryRun: false })
-    await assert.rejects(ask(cluster, { what: 'compact', shard, dryRun: false }), /does the same already/)
+    await assert.rejects(ask(cluster, { what: 'compact', shard, dryRun: false }), { code: 'OPERATOR_CONFLICT' })
     await put(cluster, 3)
     const cancelled = await ask(cluster, { what: 'cancel-operator', operator: String(started.id) })
     assert.equal(cancelled.state, 'cancelled')

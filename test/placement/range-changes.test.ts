@@ -160,7 +160,7 @@ test('a state without range-change records derives them from its operators, and 
   for (const wrong of ['x', [2], [2, 0, -1], [2, 7, 500], ['2', 0, 500], [2, null, 500]])
     assert.equal(
       (PlacementMachine.restore(withNotes(wrong)) as { reason?: string }).reason,
-      'the operators are damaged',
+      'the operators are corrupt',
     )
 })
 

@@ -234,7 +234,9 @@ export function isPinned(reply: Reply | string): reply is PinnedReply {
 }
 
 function otherKeys(): FlotillaError {
-  return new FlotillaError(errorValue('INVALID_ARGUMENT', 'the requested keys must be inside the range of the snapshot'))
+  return new FlotillaError(
+    errorValue('INVALID_ARGUMENT', 'the requested keys must be inside the range of the snapshot'),
+  )
 }
 
 function earlier(left: Key | undefined, right: Key | undefined): Key | undefined {

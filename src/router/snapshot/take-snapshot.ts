@@ -81,11 +81,11 @@ export async function takeSnapshot(
       isBackup: options.isBackup === true,
     })
     if (!('error' in result)) return result
-    const { error, isFinal, usedBarrier: hasRested } = result
+    const { error, isFinal, usedBarrier } = result
     if (options.signal?.aborted === true)
       throw new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
     if (isFinal) throw new FlotillaError(error)
-    if (hasRested) tries++
+    if (usedBarrier) tries++
     const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** round)
     if (tries >= TRIES_MAX || clock.nowMs() + pauseMs >= deadlineMs) throw notTaken(error)
     await new Promise<void>((resolve) => {
@@ -202,7 +202,7 @@ function unanswered({ view }: RoutingContext, store: StoreId, shards: readonly S
 }
 
 function refused({ view, refresher }: RoutingContext, store: StoreId, error: ErrorValue): Refusal {
-  const refusal = { error, isFinal: false, hasRested: false }
+  const refusal = { error, isFinal: false, usedBarrier: false }
   switch (error.code) {
     case 'NOT_LEADER':
       if (error.shard !== undefined) view.learnLeader(error.shard, error.leader === store ? undefined : error.leader)

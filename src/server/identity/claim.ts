@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import { askStore, type StoreInstance, type Reply, type Request } from '../../protocol/index.ts'
+import { askStore, type Reply, type Request, type StoreInstance } from '../../protocol/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { checkRegistration } from './bootstrap.ts'
 import { alreadyRunningError, fencedError, IdentityError } from './identity-error.ts'

@@ -1,4 +1,4 @@
-import type { StoreInstance, ProcessInfo } from '../../protocol/index.ts'
+import type { ProcessInfo, StoreInstance } from '../../protocol/index.ts'
 
 /**
  * A fatal store identity conflict. Messages describe both processes, so that the operator can find the unexpected one.
@@ -18,7 +18,11 @@ const ONE_ID_EACH =
   'Stop one of them, or use a different store.id. Clusters that share a broker must have different cluster.id values'
 
 /** `other` is undefined if the running instance did not identify itself. The 0.2.0 demo matches "runs already". */
-export function alreadyRunningError(self: StoreInstance, cluster: string, other: StoreInstance | undefined): IdentityError {
+export function alreadyRunningError(
+  self: StoreInstance,
+  cluster: string,
+  other: StoreInstance | undefined,
+): IdentityError {
   const who = other === undefined ? 'a process of an older release' : describe(other.whereabouts)
   const message = `store ${self.store} of cluster ${cluster} runs already: ${who}. This instance (${describe(self.whereabouts)}) is exiting without joining the cluster. ${ONE_ID_EACH}`
   return new IdentityError('STORE_LOCKED', message)

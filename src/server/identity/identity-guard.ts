@@ -1,6 +1,12 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock, Logger, Random, Timer } from '../../base/index.ts'
-import { decodeWord, encodeWord, type GivenUpStore, type StoreInstance, type ProcessInfo } from '../../protocol/index.ts'
+import {
+  decodeWord,
+  encodeWord,
+  type GivenUpStore,
+  type ProcessInfo,
+  type StoreInstance,
+} from '../../protocol/index.ts'
 import type { SmallRecord } from '../../storage/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
 import { type Admission, stampedSession, type Transport } from '../../transport/index.ts'
