@@ -187,7 +187,12 @@ export const STATE_DECODERS: readonly Decoder[] = [
     covers: [
       'src/machine/kv/command.ts#decodeKvCommand',
       'src/machine/kv/expire-command.ts#decodeExpire',
-      'src/machine/kv/idempotency/envelope.ts#decodeOnce',
+      'src/machine/kv/idempotency/envelope.ts#decodeIdempotent',
+'src/machine/kv/basic-commands.ts#decodeOperations',
+'src/machine/kv/basic-commands.ts#decodeDeleteRange',
+'src/machine/kv/basic-commands.ts#decodeWatched',
+'src/machine/kv/basic-commands.ts#decodeRaise',
+'src/machine/kv/result-codec.ts#readSummary',
       'src/machine/kv/operation-codec.ts#readOperation',
       'src/machine/kv/txn/transaction-command.ts#decodeTransaction',
       'src/machine/kv/txn/transaction-codec.ts#readTransaction',
@@ -206,7 +211,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'outcome',
-    covers: ['src/machine/kv/idempotency/dedup-record.ts#decodeOutcome'],
+    covers: ['src/machine/kv/idempotency/dedup-record.ts#decodeDedupRecord', 'src/machine/kv/result-codec.ts#readStoredResults', 'src/machine/kv/result-codec.ts#readRangeResult'],
     decode: (bytes) => decodeDedupRecord(bytes) !== undefined,
     seeds: [
       encodeDedupRecord(7, { kind: 'operations', results: [{ kind: 'put', revision: 5 }] }, 9_000),
@@ -230,7 +235,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'decision',
-    covers: ['src/machine/kv/txn/transaction-record.ts#decodeDecision'],
+    covers: ['src/machine/kv/txn/transaction-record.ts#decodeTransactionRecord'],
     decode: (bytes) => decodeTransactionRecord(bytes) !== undefined,
     seeds: [
       encodeTransactionRecord({ isCommitted: false }, 9_000),
@@ -244,7 +249,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'staged write',
-    covers: ['src/machine/kv/txn/write-intent.ts#decodeStaged'],
+    covers: ['src/machine/kv/txn/write-intent.ts#decodeIntent'],
     decode: (bytes) => decodeIntent(bytes) !== undefined,
     seeds: [encodeIntent({ kind: 'delete' }), encodeIntent({ kind: 'put', record: encodeRecord(1, BODY) })],
     allows: (error) => error instanceof AssertionFailure,
@@ -271,7 +276,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
     name: 'kv machine state',
     covers: [
       'src/machine/kv/machine-state.ts#readState',
-      'src/machine/kv/txn/lock-codec.ts#readHolds',
+      'src/machine/kv/txn/lock-codec.ts#readLockSets',
       'src/machine/kv/txn/lock-codec.ts#readHolder',
     ],
     decode: (bytes) =>

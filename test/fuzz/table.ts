@@ -21,11 +21,9 @@ export const DECODERS: readonly Decoder[] = [
 const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/machine/byte-reader.ts#ByteReader': 'the tool of decoders; each of its readers is in the table',
   'src/protocol/decoded.ts#decoded': 'makes the result of a decoder',
-  'src/machine/kv/command.ts#needsRecord': 'asks something of a decoded operation',
   'src/server/diagnostics/read-metrics.ts#readMetrics': 'reads counters of this process',
   'src/server/diagnostics/read-metrics.ts#readStore': 'reads counters of this process',
   'src/server/diagnostics/read-metrics.ts#readGatewayMetrics': 'reads counters of this process',
-  'src/server/diagnostics/metric-sampler.ts#FigureReader': 'reads counters of this process',
   'src/testing/list-transactions.ts#readList': 'asks a cluster for a list',
   'src/testing/padded-values.ts#decodeValue': 'reads what the simulation has written',
   'src/console/api/reads.ts#readData': 'asks a gateway, and hands its answer on',

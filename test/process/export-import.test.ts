@@ -190,7 +190,7 @@ test('an existing file or another export is not modified', async () => {
   writeFileSync(file, 'mine\n')
   const exists = await flotilla(['export', '--file', file])
   assert.deepEqual([exists.exitCode, exists.stdout], [2, ''])
-  assert.match(exists.stderr, /exists already\n {2}try: flotilla export --file \S+ --resume/)
+  assert.match(exists.stderr, /INVALID_ARGUMENT.*\n {2}try: flotilla export --file \S+ --resume/)
   assert.equal((await flotilla(['export', '--file', file, '--resume'])).exitCode, 2)
   assert.equal(readFileSync(file, 'utf8'), 'mine\n')
 })

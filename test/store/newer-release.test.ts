@@ -179,7 +179,7 @@ test('a saved state in a newer format is rejected with an upgrade hint', () => {
   for (const [saved, reason] of [
     [record(14, 0), /operator kind 14 is unknown to this release/],
     [record(0, 16), /operator step 16 is unknown to this release/],
-    [[1], /the operators are damaged/],
+    [[1], /the operators are corrupt/],
   ] as const) {
     const state = pack([1, map, 2, 0, [], [2, [saved], [], []], []])
     assert.throws(() => createMachine(driver, state), reason)
