@@ -151,7 +151,9 @@ test('a standby cluster keeps replicating through crashes, and takes over', asyn
   const back = await mirror(second, first, '--until-caught-up', '--replace')
   assert.equal(back.exitCode, 0, back.stderr)
   const { copied, differed } = JSON.parse(back.stdout.trimEnd().split('\n').at(-1) ?? '') as MirrorLine
-  assert.deepEqual({ copied, differed }, { copied: expected.size - 1, differed: 2 })
+  assert.equal(copied, expected.size - 1)
+  // Copying rounds TTLs up, so the reverse mirror may also extend the keys that have one.
+  assert.ok(differed >= 2 && differed <= 2 + KEYS / 100, `${differed} keys differed`)
   assert.deepEqual(await contentsOf(first), await contentsOf(second))
 })
 
