@@ -1,4 +1,4 @@
-/** A process with a router and no store, such as an application that connects over the broker: the other kind of gateway. */
+/** A simulated process with a router and no store, like an application connected over NATS. */
 import { createRouter, type Router } from '../router/index.ts'
 import { CONNECTIONS, FrameTransport } from '../transport/index.ts'
 import type { Network, SimulatedWire } from './network.ts'

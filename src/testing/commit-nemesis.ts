@@ -1,6 +1,4 @@
-/**
- * Deaths and pauses right after a step of a transaction over several shards: of the router that commits it, and of the stores that lead the shards that it has to do with. A row of the list in `nemesis.ts`.
- */
+/** Nemesis actions that kill or pause the coordinator or a shard leader just after a step of two-phase commit. */
 import { decodeKvCommand } from '../machine/index.ts'
 import type { NemesisAction } from './nemesis-action.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
@@ -12,9 +10,9 @@ type Step = 'prepare' | 'decide' | 'finish'
 const STEPS: readonly Step[] = ['prepare', 'decide', 'finish']
 const VICTIMS = ['coordinator', 'leader'] as const
 const DOWN_MS_MAX = 3_000
-/** After a step was applied, so that its answer is under way or not. */
+/** A short random delay, so that the step's response may or may not have been sent. */
 const AFTER_MS_MAX = 3
-/** Longer than an attempt lasts, and than a leader leads unheard. */
+/** Longer than a transaction attempt and than an election timeout. */
 const PAUSE_MS_MAX = 14_000
 
 export const COMMIT_ACTIONS: readonly NemesisAction[] = [

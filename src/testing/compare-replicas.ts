@@ -1,4 +1,4 @@
-/** At the end of a run: whether replicas that applied the same entries hold the same data, record by record, and nothing that was only laid ready. */
+/** The final check that replicas hold identical records and no write intents. */
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import { isSideRow, kindOfSideRow, SIDE_ROW_STAGED } from '../base/index.ts'
 import { DataStoreError, sideRowsOf } from '../storage/index.ts'
@@ -16,7 +16,10 @@ interface Copy {
   readonly machine: string
 }
 
-/** What keeps replicas from being compared: some have not applied all that others have, or nobody all that was committed: an overlay that is full makes them wait. */
+/**
+ * Returns why replicas cannot be compared yet: some have not applied all committed entries, for example because the
+ * overlay is full.
+ */
 export function hasSettled(world: World): string[] {
   const reasons: string[] = []
   for (const [group, stores] of holders(world)) {
@@ -33,7 +36,7 @@ export async function compareReplicas(world: World): Promise<{ message: string; 
     const read = await Promise.all(stores.map((store) => readCopy(store, group).catch(unlessDamaged)))
     const copies = read.filter((copy) => copy !== undefined)
     const [first, ...others] = copies
-    // Clients have ended, and no shard has a lock.
+    // Clients have stopped and all locks are released, so no intent may remain.
     const staged = [...(first?.records.keys() ?? [])].find(
       (row) => isSideRow(row) && kindOfSideRow(row) === SIDE_ROW_STAGED,
     )
@@ -61,7 +64,7 @@ function holders(world: World): Map<number, SimulatedStore[]> {
   return byGroup
 }
 
-/** What lies on a disk that was damaged, and nobody has read since, is found by the search for damage some day, and is no copy until then. */
+/** Skips a replica with latent corruption, which the scrubber would eventually find. */
 function unlessDamaged(error: unknown): undefined {
   if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED') throw error
 }

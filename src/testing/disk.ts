@@ -1,8 +1,7 @@
 /**
- * One store's disk: the files of the log and the ordered engine of the data, with the faults of real ones. It outlives processes; each
- * process gets its own view of it with `attach`, which ends with that process. The models of what survives are those of `MemoryFiles`
- * (unsynced bytes are lost, kept, torn or replaced by zeros, sector by sector; what a failed write left readable goes with the power) and `MemoryDisk` (writes are atomic and ordered); this file
- * adds time, chance and errors.
+ * A store's simulated disk, with log files and a data engine. It outlives processes, which access it through `attach`.
+ * It adds latency and errors to two crash models. In `MemoryFiles`, unsynced sectors may be lost, kept, torn or zeroed,
+ * and the data of a failed write disappears on power loss. In `MemoryDisk`, writes are atomic and ordered.
  */
 import { crc32 } from 'node:zlib'
 import { assert, FORMAT_FIRST, type SeededRandom } from '../base/index.ts'
@@ -23,14 +22,14 @@ import type { SimulatedProcess } from './simulated-process.ts'
 export interface DiskSpeed {
   readonly syncUsMin: number
   readonly syncUsMax: number
-  /** Syncs of a thousand that take up to `stallUsMax`. */
+  /** The rate of syncs that stall for up to `stallUsMax`. */
   readonly stallPerMille: number
   readonly stallUsMax: number
 }
 
 export const FAST_DISK: DiskSpeed = { syncUsMin: 120, syncUsMax: 400, stallPerMille: 0, stallUsMax: 0 }
 
-/** What a disk held at one moment, as a snapshot of the volume would have it. */
+/** A point-in-time copy, like a volume snapshot. */
 export interface DiskCopy {
   readonly files: MemoryFiles
   readonly data: MemoryDisk
@@ -39,20 +38,19 @@ export interface DiskCopy {
   readonly format: number
 }
 
-/** What a broken disk answers. */
 export type DiskError = 'EIO' | 'ENOSPC'
 
 const SECTOR_BYTES = 512
-/** As many as LevelDB's write-ahead file may hold. */
+/** Models the recent writes that exist only in LevelDB's write-ahead log. */
 const LOSABLE_WRITES = 12
 
 export class SimulatedDisk {
   speed: DiskSpeed = FAST_DISK
-  /** Bytes were changed behind the store's back: what it says of its data is excused from here on. */
+  /** Corruption was injected, so the store may report it. */
   isDamaged = false
-  /** An older copy took its place: nothing that it held since may take part. */
+  /** The disk was rolled back to an older copy, whose replicas must not participate. */
   isSetBack = false
-  /** Errors that the present process was given and may end with. */
+  /** The number of errors injected into the current process, which justify its exit. */
   errorsGiven = 0
   readonly #random: SeededRandom
   readonly #counts: FaultCounts
@@ -60,15 +58,15 @@ export class SimulatedDisk {
   #data: MemoryDisk
   #incarnation: string
   #process: SimulatedProcess | undefined
-  /** Writes of the log under way. */
+  /** Log writes in flight. */
   #writing = 0
-  /** Writes of the data engine under way, in order. */
+  /** Engine writes in flight, in order. */
   #committing: (() => void)[] = []
   #dataError: DiskError | undefined
   #stamps: string | undefined
-  /** Under way to the disk. */
+  /** A generation record that is not durable yet. */
   #stampsToBe: string | undefined
-  /** What the directory is marked with. */
+  /** The directory's format marker. */
   #format = FORMAT_FIRST
 
   constructor(random: SeededRandom, counts: FaultCounts) {
@@ -83,7 +81,7 @@ export class SimulatedDisk {
     return this.#incarnation
   }
 
-  /** Whether a write of the log is under way. */
+  /** Whether a log write is in flight. */
   get isWriting(): boolean {
     return this.#writing > 0
   }
@@ -92,7 +90,7 @@ export class SimulatedDisk {
     return this.#data
   }
 
-  /** What is written down of stamps. */
+  /** The durable directory generation record. */
   get stamps(): string | undefined {
     return this.#stamps
   }
@@ -108,7 +106,7 @@ export class SimulatedDisk {
     return { files: this.#files.copy(), data, incarnation, stamps, format }
   }
 
-  /** The disk holds what is in the copy from now on, and nothing else. */
+  /** Replaces the disk's contents with a copy. */
   putBack({ files, data, incarnation, stamps, format }: DiskCopy): void {
     assert(this.#process === undefined, 'a disk is replaced while no process uses it')
     this.#files = this.#newFiles()
@@ -120,7 +118,7 @@ export class SimulatedDisk {
     this.isSetBack = true
   }
 
-  /** Where `process` writes down its stamps. */
+  /** The generation record as `process` accesses it. */
   stampsOf(process: SimulatedProcess): SmallRecord {
     return {
       read: () => this.#stamps,
@@ -140,7 +138,7 @@ export class SimulatedDisk {
     }
   }
 
-  /** Where `process` writes down what log and data may hold. */
+  /** The format marker as `process` accesses it. */
   markOf(process: SimulatedProcess): FormatMark {
     const now = (): number => this.#format
     return {
@@ -165,17 +163,17 @@ export class SimulatedDisk {
     return this.#files.usedBytes
   }
 
-  /** From now on the disk serves this process; the files it answers are dead when the process is. */
+  /** Returns a file system for this process, which stops working when the process dies. */
   attach(process: SimulatedProcess): FileSystem {
     this.#process = process
     this.#writing = 0
-    // A disk that nobody made room on is still full, and what broke since the last process ended is still broken.
+    // A full disk, and faults injected while no process ran, carry over.
     const isSound = !this.#files.isFaulty && this.#dataError === undefined
     this.errorsGiven = isSound ? 0 : 1
     return new ProcessFiles(this.#files, process)
   }
 
-  /** The process is gone; the machine, and with it what the page cache holds, is still there. */
+  /** Simulates a process crash. The page cache survives. */
   kill(): void {
     this.#settleSome()
     this.#files.kill()
@@ -184,7 +182,7 @@ export class SimulatedDisk {
     this.#process = undefined
   }
 
-  /** The power went: what was not synced may be lost, in part or whole. */
+  /** Simulates power loss. Unsynced data may be lost in part or in full. */
   losePower(): void {
     this.#settleSome()
     this.#files.crash()
@@ -193,7 +191,7 @@ export class SimulatedDisk {
     this.#process = undefined
   }
 
-  /** An empty disk in its place. */
+  /** Replaces the disk with an empty one. */
   wipe(): void {
     assert(this.#process === undefined, 'a disk is replaced while no process uses it')
     this.#files = this.#newFiles()
@@ -205,35 +203,35 @@ export class SimulatedDisk {
     this.isSetBack = false
   }
 
-  /** The log's next `operation` fails, and every later one until the process has ended. */
+  /** Fails this kind of log operation until the process exits. */
   breakLog(operation: FaultyOperation, error: DiskError): void {
     this.errorsGiven++
     this.#counts.add(`disk-${operation}-${error}`)
     this.#files.break(operation, error)
   }
 
-  /** The log's disk has room for so many bytes more. */
+  /** Limits the log's free space. */
   fill(freeBytes: number): void {
     this.errorsGiven++
     this.#counts.add('disk-full')
     this.#files.capacityBytes = this.#files.usedBytes + freeBytes
   }
 
-  /** The data engine's next write fails, and every later one until the process has ended. */
+  /** Fails engine writes until the process exits. */
   breakData(error: DiskError): void {
     this.errorsGiven++
     this.#counts.add(`data-write-${error}`)
     this.#dataError = error
   }
 
-  /** Ends everything that was broken, except what was damaged for good. */
+  /** Clears all faults except corruption. */
   heal(): void {
     this.#files.heal()
     this.#dataError = undefined
     this.speed = FAST_DISK
   }
 
-  /** Flips a bit of the log. False when there is nothing to damage. */
+  /** Flips a bit in the log. Returns false if the log is empty. */
   flipBit(): boolean {
     const place = this.#anyPlace(1)
     if (place === undefined) return false
@@ -262,7 +260,7 @@ export class SimulatedDisk {
     return this.#damaged('data-bit-flip')
   }
 
-  /** Damage in the data engine that only opening can meet: writes missing from the middle, a part of the records, or what it needs to open at all. */
+  /** Injects corruption that is detected at open: missing batches, missing records, or an engine that cannot open. */
   damageEngine(): boolean {
     assert(this.#process === undefined, 'an engine loses files while no process uses it')
     const { losable } = this.#data
@@ -305,7 +303,7 @@ export class SimulatedDisk {
     return { path, offset: bytes === 1 ? offset : offset - (offset % SECTOR_BYTES) }
   }
 
-  /** Writes of the data engine that were under way: the first few of them had reached the disk. */
+  /** Applies a random prefix of the engine writes in flight. */
   #settleSome(): void {
     const committing = this.#committing
     this.#committing = []
@@ -369,7 +367,7 @@ export class SimulatedDisk {
   }
 }
 
-/** The files as one process sees them: nothing it does after its death reaches the disk. */
+/** A process's view of the files. Operations after its death have no effect. */
 class ProcessFiles implements FileSystem {
   readonly #files: MemoryFiles
   readonly #process: SimulatedProcess
@@ -443,7 +441,7 @@ class ProcessFile implements File {
   }
 }
 
-/** What a process opens after its death. */
+/** The file returned to a dead process. */
 class DeadFile implements File {
   readonly size = 0
 
@@ -452,7 +450,7 @@ class DeadFile implements File {
   }
 
   appendAndSync(): void {
-    // Nobody waits for the report any more.
+    // The callback is never invoked.
   }
 
   close(): void {

@@ -1,7 +1,4 @@
-/**
- * What people do to a cluster through its placement driver, at any moment, beside faults: operators by hand, some of them cancelled, stores that are
- * drained and taken back, and the death of the leader of group 1. Rows of the list in `nemesis.ts`.
- */
+/** Nemesis actions on the placement driver: manual operators, cancellations, draining, and killing its leader. */
 import { type HandRequest, PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import type { OperateRequest } from '../protocol/index.ts'
 import type { NemesisAction } from './nemesis-action.ts'
@@ -29,7 +26,7 @@ export const DRIVER_ACTIONS: readonly NemesisAction[] = [
     family: 'driver',
     weight: 2,
     run(world) {
-      // Ids are counted from 1; the newest ones are the likeliest to run.
+      // Operator ids start at 1, so a small id is likely to exist.
       const operator = String(world.random.between(1, 12))
       if (!askDriver(world, { what: 'cancel-operator', operator })) return undefined
       world.counts.add('cancel')
@@ -93,7 +90,7 @@ function drawRequest(world: World): HandRequest | undefined {
   }
 }
 
-/** False when there is nobody to ask. */
+/** Returns false if no gateway is running. */
 export function askDriver(world: World, request: OperateRequest): boolean {
   const gateway = world.random.pick(world.gateways())
   if (gateway === undefined) return false

@@ -1,4 +1,4 @@
-/** How often each kind of fault really happened: a run that injected nothing proves nothing. */
+/** Counts the injected faults by kind, to show what a run has exercised. */
 export class FaultCounts {
   readonly #counts = new Map<string, number>()
 

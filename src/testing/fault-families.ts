@@ -1,4 +1,4 @@
-/** The kinds of things that can go wrong in a simulation, by name. `fault-plan.ts` says how often each does. */
+/** The fault families. `fault-plan.ts` sets their rates. */
 export const FAULT_FAMILIES = [
   'loss',
   'duplication',

@@ -1,6 +1,6 @@
 /**
- * What goes wrong in a run, as data. In a swarm (Groce et al., "Swarm testing", 2012) each seed draws its own mix: faults that are always on
- * together hide what only some of them would show.
+ * The fault plan of a run. Each seed enables a random subset of faults (Groce et al., "Swarm Testing", 2012), because
+ * faults that are always combined can mask bugs.
  */
 
 import { SeededRandom } from '../base/index.ts'
@@ -8,7 +8,7 @@ import type { DiskSpeed } from './disk.ts'
 import { FAULT_FAMILIES, type FaultFamily } from './fault-families.ts'
 import { CALM_NETWORK, type NetworkFaults } from './network.ts'
 
-/** Drawn by numbers of their own, so that older seeds go on to do what they did, apart from these. */
+/** These use separate random streams, so that they do not change the other faults of existing seeds. */
 const LATER_FAMILIES = ['identity', 'sleep', 'commit'] as const satisfies readonly FaultFamily[]
 const OLDER_FAMILIES = FAULT_FAMILIES.filter((family) => !LATER_FAMILIES.some((later) => later === family))
 
@@ -16,13 +16,13 @@ export interface FaultPlan {
   readonly families: ReadonlySet<FaultFamily>
   readonly network: NetworkFaults
   readonly disk: DiskSpeed
-  /** Clocks run wrong by at most this much. */
+  /** The maximum clock drift. */
   readonly driftPerMillionMax: number
-  /** Between two things that the nemesis does, on average. */
+  /** The mean interval between nemesis actions. */
   readonly actionEveryMs: number
 }
 
-/** `families`: those that may happen; undefined draws a mix. */
+/** If `families` is undefined, a random subset is used. */
 export function planFaults(seed: number, families: readonly FaultFamily[] | undefined): FaultPlan {
   const random = new SeededRandom(seed, 'faults')
   const chosen = new Set(families ?? random.sample(OLDER_FAMILIES, random.between(150, 700)))

@@ -1,4 +1,4 @@
-/** Frames in words, for traces: what Raft said, which requests and answers went along. Called only when somebody wants to read a trace. */
+/** Decodes frames into trace lines, only when a trace is printed. */
 import { decodeRaftMessage, decodeReply, decodeRequest } from '../protocol/index.ts'
 import type { Message } from '../raft/index.ts'
 import { type FrameEntry, readFrame } from '../transport/index.ts'
@@ -43,7 +43,7 @@ function describeEntry({ kind, body }: FrameEntry): Described {
       const decoded = decodeReply(body)
       return {
         text: decoded.ok ? `reply ${shorten(decoded.value)}` : `reply of ${body.length} bytes`,
-        // Whose answer it is stands in its request; what it means, in what the client says.
+        // A response does not name its group. The request and the client's trace line give the context.
         groups: [],
       }
     }

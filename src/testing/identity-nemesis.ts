@@ -1,8 +1,8 @@
 /**
- * Confusion about who a store is, beside faults: a disk that is put back to an earlier state, and a second process under a store's id, on an empty disk or on an
- * older copy. Rows of the list in `nemesis.ts`.
+ * Nemesis actions on store identity: a rolled-back disk, and a duplicate process on an empty disk or an old copy.
  *
- * A copy counts as older once every other store has written down that this one has come further. Before that nobody can know, and the promise does not hold (docs/operating.md).
+ * A copy is used only after every other store has recorded a later directory generation. Until then, a rollback is
+ * undetectable; see docs/operations/failures.md.
  */
 import { readStamps } from '../server/index.ts'
 import type { DiskCopy } from './disk.ts'
@@ -38,7 +38,7 @@ export const IDENTITY_ACTIONS: readonly NemesisAction[] = [
     run(world) {
       const store = world.random.pick(world.stores)
       if (store === undefined || store.isLost || !isRegistered(world, store)) return undefined
-      // While the only founder is down, nobody whom the newcomer asks could tell him of it.
+      // While the sole initial member is down, no peer could tell the duplicate about it.
       const { stores: founders } = world.settings.cluster.bootstrap
       if (founders.length === 1 && founders[0] === store.id) return undefined
       const livesMs = world.random.between(100, TWIN_MS_MAX)
@@ -55,13 +55,13 @@ export const IDENTITY_ACTIONS: readonly NemesisAction[] = [
   },
 ]
 
-/** Before that, the first of two that are as new as each other becomes the store. */
+/** Before registration, whichever of two new instances comes first becomes the store. */
 function isRegistered({ stores }: World, { id, disk }: SimulatedStore): boolean {
   const maps = stores.flatMap(({ node }) => (node === undefined ? [] : [node.store.map.map]))
   return maps.some((map) => map.stores.some((info) => info.id === id && info.incarnation === disk.incarnation))
 }
 
-/** Copies the store's disk now, and hands out the copy when it is known to be old, if the store may lose its data then. */
+/** Copies the disk now, and calls `use` once the copy is detectably stale, if the cluster can tolerate the loss. */
 function whenOld(world: World, store: SimulatedStore, use: (copy: DiskCopy) => void): void {
   const copy = store.disk.copy()
   const { hasFaults } = world
@@ -72,7 +72,7 @@ function whenOld(world: World, store: SimulatedStore, use: (copy: DiskCopy) => v
       (life) => life.store === store.id && life.incarnation === copy.incarnation && life.stamp > stamp + 1,
     ) === true
   const look = (): void => {
-    // What goes wrong ends with the faults.
+    // Cancel when the fault phase ends or the disk is replaced.
     if (world.hasFaults !== hasFaults || store.isLost || store.disk.incarnation !== copy.incarnation) return
     if (!world.stores.every(isKnown)) world.later(LOOK_EVERY_MS, look)
     else if (mayLoseData(world, store)) use(copy)

@@ -1,6 +1,6 @@
 /**
- * The entry point `flotilla/testing`: a whole cluster in one thread, from one seed, in virtual time, with everything going wrong that can; and
- * the checks that say whether a cluster, simulated or real, kept its promises.
+ * The entry point `flotilla/testing`: a deterministic cluster simulator with fault injection, and checkers for
+ * simulated or real histories.
  */
 export {
   type Action,

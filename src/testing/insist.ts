@@ -1,14 +1,14 @@
-/** Requests to a cluster in which everything is well: they must succeed soon. */
+/** Retries requests to a healed cluster, where they must succeed in bounded time. */
 import { FlotillaError } from '../protocol/index.ts'
 import type { Router } from '../router/index.ts'
 import type { Gateway } from './simulated-client.ts'
 import type { World } from './world.ts'
 
-/** Virtual time within which an answer must have come. */
+/** The limit in virtual time. */
 const INSIST_MS_MAX = 60_000
 const POLL_MS = 50
 
-/** Asks until it is answered; fails the world when that takes too long. Undefined when the world or the gateway has ended. */
+/** Retries until success, and fails the run on timeout. Undefined if the run or the gateway has ended. */
 export async function insist<T>(
   world: World,
   gateway: Gateway,
@@ -28,7 +28,7 @@ export async function insist<T>(
   }
 }
 
-/** A store that came back without its data ends for good as soon as it hears from the cluster that it had some. */
+/** A store that restarted without its data exits permanently once the cluster rejects it. */
 function isLost(world: World, gateway: Gateway): boolean {
   return world.stores.some((store) => store.id === gateway.process.name && store.isLost)
 }

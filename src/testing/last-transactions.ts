@@ -1,4 +1,4 @@
-/** The last look at what transactions left behind, when nothing goes wrong any more: every list as it is, and the sum of all accounts, through every gateway. */
+/** Final reads of the transaction workloads: every list, and an audit of all accounts through every gateway. */
 import type { Key } from '../../shard-map/index.ts'
 import { FORMAT_LOCKS } from '../base/index.ts'
 import { insist } from './insist.ts'
@@ -8,12 +8,12 @@ import type { World } from './world.ts'
 
 const TIMEOUT_MS = 3_000
 
-/** Where stores were lost before anybody committed a transaction, nobody can. */
+/** A store lost before the first transaction blocks the format upgrade that transactions need. */
 function canCommit({ stores }: World): boolean {
   return stores.some(({ node }) => (node?.store.formats.inUse ?? 0) >= FORMAT_LOCKS)
 }
 
-/** What transactions hold although all of them have ended. */
+/** Reports locks that are still held. */
 export function heldKeys({ stores }: World): string[] {
   return stores.flatMap(({ id, node, isLost }) =>
     isLost
@@ -30,7 +30,7 @@ export async function lastTransactions(world: World): Promise<void> {
   for (const { steps } of recorder.transactions) for (const step of steps) if (step.kind !== 'scan') keys.add(step.key)
   for (const [position, gateway] of world.gateways().entries()) {
     const client = `last reader at ${gateway.process.name}`
-    // One of them reads all: the others would find the same.
+    // One gateway is enough for reading all lists.
     for (const key of position === 0 ? keys : []) {
       const calledMs = world.nowMs
       const list = await insist(world, gateway, `read ${key}`, (router) => readList(router, key, TIMEOUT_MS))

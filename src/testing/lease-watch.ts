@@ -1,14 +1,14 @@
-/** Finds the leases of a simulated cluster at one moment, and for each the voters that are not bound by a promise. `check/leases.ts` judges them. */
+/** Collects the current leases and their unfortified voters for `check/leases.ts`. */
 import type { ReplicaId } from '../raft/index.ts'
 import type { Node } from '../server/index.ts'
 import type { Replica } from '../store/index.ts'
 import type { Electorate, LeaseView } from './check/index.ts'
 
-/** A store that runs, on a disk that can be trusted. */
+/** A running store with a healthy disk. */
 export interface RunningStore {
   readonly id: string
   readonly node: Node
-  /** It answers nothing now, and must not be made to look at its clocks: that would hide from it how long its machine has slept. */
+  /** A paused store serves no reads. Reading its clocks here would hide the length of a suspension from it. */
   readonly isPaused: boolean
 }
 
@@ -28,7 +28,7 @@ export function leasesOf(stores: readonly RunningStore[]): LeaseView[] {
   return leases
 }
 
-/** A voter that does not run, or cannot be looked at, is not counted as free. */
+/** A voter that is stopped or cannot be observed does not count as free. */
 function electorate(leader: Replica, voters: readonly ReplicaId[], stores: readonly RunningStore[]): Electorate {
   const free: string[] = []
   for (const { id, node } of stores) {

@@ -1,6 +1,6 @@
 /**
- * What simulated clients do with lifetimes: each on a key of its own, so that what it sees has one explanation (`check/lifetimes.ts`). After an answer that never came nobody knows what the key has,
- * and the client goes on with another one.
+ * The TTL workload. Each client uses its own key, so results are unambiguous, and switches to a new key after an
+ * unknown outcome.
  */
 import type { Key } from '../../shard-map/index.ts'
 import { latin1ToBytes, type SeededRandom } from '../base/index.ts'

@@ -1,6 +1,6 @@
 /**
- * Transactions over lists that only grow, whose history `check/transactions.ts` judges, and plain operations on the same lists. A list has a place, and its key a number: when it is full, its clients go on with
- * the next one of that place, which is absent until somebody begins it.
+ * The list-append workload for `check/transactions.ts`, with transactions and plain operations. Lists are numbered
+ * within a few key prefixes (places). When one is full, clients continue with the next number.
  */
 import type { Key } from '../../shard-map/index.ts'
 import type { KvCheck, KvCondition, KvWrite } from '../machine/index.ts'
@@ -12,15 +12,15 @@ import { reservedKey } from './reserved-keys.ts'
 
 const PLACES = 6
 const LENGTH_MAX = 8
-/** Before all lists of a place, and behind those of others. */
+/** The key prefix of each place. */
 export const LIST_PLACES: readonly Key[] = Array.from({ length: PLACES }, (_, place) =>
   reservedKey(place, `list.${place}`),
 )
 
-/** Lists of one place that a scan may find; more are never begun. */
+/** The scan limit, above the number of lists that a place ever has. */
 const SCANNED_MAX = 1_000
 
-/** A list as it was found, with what has to be so when somebody relies on it. */
+/** A list with its read-set entry. */
 interface Found extends FoundList, KvCheck {}
 
 function keyOf(place: number, number: number): Key {
@@ -46,7 +46,7 @@ export function listsIn(items: readonly { readonly key: Key; readonly value: Uin
   return lists.map(({ key, value }) => ({ key, elements: elementsOf(value) }))
 }
 
-/** Who finds a full list goes on with the next one. */
+/** Moves on to the next list if this one is full. */
 function noteLength({ fullLists }: DrawContext, place: number, { key, elements }: FoundList): void {
   const number = fullLists.get(place) ?? 0
   if (elements.length >= LENGTH_MAX && key === keyOf(place, number)) fullLists.set(place, number + 1)
@@ -82,7 +82,7 @@ export function planListTransaction(context: DrawContext): PlannedCommit {
         reads.push({ kind: 'read', key, elements })
         const appended = drawElements(context)
         const isWritten = appended.length > 0
-        // The condition of the write may say the same as a check.
+        // A write condition can replace the read-set entry.
         const isChecked = !isWritten || random.chance(700)
         if (isChecked) checks.push({ key, revision })
         if (isWritten) operations.push(append(context, list, appended, isChecked ? { kind: 'none' } : unchanged(list)))
@@ -96,13 +96,13 @@ export function planListTransaction(context: DrawContext): PlannedCommit {
     ended(recorder, span, outcome) {
       recorder.transaction({ client, steps, ...span, outcome }, steps)
       if (outcome === 'committed') return
-      // What it read may belong to several moments, and each of them counts.
+      // The reads may be from different times, so each is recorded as its own transaction.
       for (const read of reads) recorder.transaction({ client, steps: [read], ...span, outcome: 'committed' }, read)
     },
   }
 }
 
-/** Most often one, and at times none or two. */
+/** Usually one element, sometimes none or two. */
 function drawElements({ random, newValue }: DrawContext): readonly string[] {
   if (random.chance(350)) return []
   return random.chance(100) ? [newValue(), newValue()] : [newValue()]
@@ -144,7 +144,7 @@ async function scanPlace(
   }
 }
 
-/** Plain reads, one right after the other, are transactions of one. So a client that has seen one half of a transaction looks for the other. */
+/** Consecutive plain reads, each recorded as a transaction. They expose a partly visible commit. */
 export const LIST_GET: OperationKind = {
   weight: 8,
   draw(context): PlannedOperation {
@@ -172,7 +172,7 @@ export const LIST_GET: OperationKind = {
   },
 }
 
-/** So is a plain write that happens only if nothing has changed since the list was read. */
+/** A compare-and-set put, recorded as a transaction. */
 export const LIST_PUT: OperationKind = {
   weight: 6,
   draw(context): PlannedOperation {
@@ -194,7 +194,7 @@ export const LIST_PUT: OperationKind = {
       },
       ended(recorder, span, end) {
         if (list === undefined) {
-          // A gateway that stops in order lets go of its clients and ends what they have begun.
+          // A draining gateway may complete the operation after its client has disconnected.
           if (end.kind === 'lost')
             recorder.transaction({ client, steps: [{ kind: 'append', key, element }], ...span, outcome: 'unknown' })
           return

@@ -1,6 +1,6 @@
 /**
- * Merges as the placement driver carries them out, with somebody dying right after a step of theirs: the leader of group 1, or of one of the two
- * shards. Rows of the list in `nemesis.ts`; merges without a driver are in `shard-nemesis.ts`.
+ * Nemesis actions that kill the placement leader or a shard leader at a step of a merge operator. `shard-nemesis.ts`
+ * covers merges without the placement driver.
  */
 import { isStoreOperator, PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import type { OperatorRecord, PlacementMachine } from '../machine/index.ts'
@@ -9,7 +9,7 @@ import type { NemesisAction } from './nemesis-action.ts'
 import type { SimulatedStore } from './simulated-store.ts'
 import type { World } from './world.ts'
 
-/** So long somebody waits for the step after which a store is to die. */
+/** How long to wait for the chosen step. */
 const WATCHED_MS_MAX = 10_000
 const LOOK_MS = 2
 const DOWN_MS_MAX = 2_000
@@ -53,14 +53,14 @@ function startMerge(world: World): string | undefined {
   return `asks the placement driver to merge shards ${one.id} and ${other.id}`
 }
 
-/** Merges that run, as far as the leader of group 1 knows. */
+/** The running merges, according to the placement leader. */
 export function runningMerges(world: World): readonly OperatorRecord[] {
   // Group 1 runs no other machine.
   const driver = world.changer.leader(PLACEMENT_SHARD)?.replica.machine as PlacementMachine | undefined
   return [...(driver?.operators.running.values() ?? [])].filter(({ plan }) => plan.kind === 'merge')
 }
 
-/** Whether a shard may have stopped for it. */
+/** Whether the merge may have frozen its source shard. */
 export function hasStopped({ steps }: OperatorRecord): boolean {
   return steps.some(({ step, state }) => step.what === 'prepare-merge' && state !== 'waiting')
 }

@@ -1,4 +1,4 @@
-/** One kind of thing that a nemesis does, and what it must not do. */
+/** The nemesis action type, and the limits of the failure model. */
 import type { Shard } from '../../shard-map/index.ts'
 import type { FaultFamily } from './fault-families.ts'
 import type { SimulatedStore } from './simulated-store.ts'
@@ -7,13 +7,13 @@ import type { World } from './world.ts'
 export interface NemesisAction {
   readonly name: string
   readonly family: FaultFamily
-  /** How often, compared with the others that may happen. */
+  /** Relative frequency. */
   readonly weight: number
-  /** Answers what it did, for the trace; undefined when there was nothing to do it to. */
+  /** Returns a description for the trace, or undefined if there was no target. */
   run(world: World): string | undefined
 }
 
-/** Damage for good must leave every group a majority of whole copies. */
+/** Permanent data loss must leave every group a majority of intact replicas. */
 export function mayLoseData(world: World, store: SimulatedStore): boolean {
   const bad = new Set(
     world.stores.filter((each) => each.isLost || each.disk.isDamaged || each.disk.isSetBack || world.hasTwin(each)),
@@ -22,7 +22,10 @@ export function mayLoseData(world: World, store: SimulatedStore): boolean {
   return bad.size <= world.lossesMax && everyGroupKeepsMajority(world, bad)
 }
 
-/** Also where repair has taken a silent voter away and not replaced it yet. A learner may be made a voter before anybody notices that its data are gone. */
+/**
+ * Accounts for voters that repair has removed but not replaced, and for learners that may be promoted before their data
+ * loss is detected.
+ */
 function everyGroupKeepsMajority(world: World, bad: ReadonlySet<SimulatedStore>): boolean {
   const lost = new Set([...bad].map(({ id }) => id))
   const newest = new Map<number, Shard>()
@@ -33,7 +36,7 @@ function everyGroupKeepsMajority(world: World, bad: ReadonlySet<SimulatedStore>)
         newest.set(group, shard)
     }
   }
-  // While nobody is up, nobody can say which groups there are.
+  // The groups are unknown while no store runs.
   if (newest.size === 0) return false
   return [...newest.values()].every(({ replicas }) =>
     (['incoming', 'outgoing'] as const).every((half) => {

@@ -1,7 +1,6 @@
 /**
- * What goes wrong on purpose, one action at a time, at moments drawn by chance. Each action belongs to a family of faults and happens only in
- * runs that have that family. Changes of the topology are actions like any other: whatever operators the cluster knows (split, merge, move,
- * add or remove a replica) gets a row in NEMESIS_ACTIONS.
+ * The nemesis injects faults and topology changes at random times. An action runs only if its fault family is enabled.
+ * Each kind of operator needs an entry in NEMESIS_ACTIONS.
  */
 import { COMMIT_ACTIONS } from './commit-nemesis.ts'
 import { DRIVER_ACTIONS } from './driver-nemesis.ts'
@@ -18,7 +17,7 @@ const DOWN_MS_MAX = 8_000
 const PARTITION_MS_MAX = 10_000
 
 function downFor(world: World): number {
-  // Half of them are back before anybody misses them for long.
+  // Half of the outages are brief.
   return world.random.chance(500) ? world.random.between(1, 300) : world.random.between(300, DOWN_MS_MAX)
 }
 
@@ -35,7 +34,7 @@ function crash(world: World, how: 'kill' | 'power'): string | undefined {
   return `${how} ${store.id}, back in ${downMs} ms`
 }
 
-/** Cuts between two sets of addresses, whole or in one direction, for a while. */
+/** Temporarily partitions two sets of addresses, in one or both directions. */
 function partition(world: World): string {
   const { random, network } = world
   const addresses = world.addresses()
@@ -256,7 +255,7 @@ export const NEMESIS_ACTIONS: readonly NemesisAction[] = [
   ...COMMIT_ACTIONS,
 ]
 
-/** Begins one action after the other until `until` says so. */
+/** Runs random actions until `isOver` returns true. */
 export function runNemesis(world: World, isOver: () => boolean): void {
   const possible = NEMESIS_ACTIONS.filter(({ family }) => world.plan.families.has(family))
   const total = possible.reduce((sum, { weight }) => sum + weight, 0)

@@ -1,7 +1,6 @@
 /**
- * The simulated network: one broker and the connections to it, with the semantics of NATS (at most once, in order per connection and
- * subject) and, where a run asks for it, worse ones: frames repeated and out of order, which no broker does and which must not harm safety
- * either. Connections are `SimulatedWire`s under the real `FrameTransport`; nothing above the `Wire` port is simulated.
+ * The simulated network, with NATS semantics: at most once, and ordered per connection and subject. It can also
+ * duplicate and reorder frames, which must not affect safety. Everything above the `Wire` port is production code.
  */
 
 import { crc32 } from 'node:zlib'
@@ -12,15 +11,15 @@ import type { Hosts } from './hosts.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { Timeline } from './timeline.ts'
 
-/** What happens to frames by chance. */
+/** Random per-frame faults. */
 export interface NetworkFaults {
   readonly lostPerMille: number
   readonly repeatedPerMille: number
-  /** Frames that may overtake what left before them. */
+  /** Frames that may overtake earlier ones. */
   readonly reorderedPerMille: number
   readonly delayUsMin: number
   readonly delayUsMax: number
-  /** Frames that take up to `spikeUsMax`; what leaves behind them on the same link waits. */
+  /** Frames delayed by up to `spikeUsMax`, along with later frames on the link. */
   readonly spikePerMille: number
   readonly spikeUsMax: number
   /** Bytes that may wait for one connection before the broker drops it as a slow consumer. */
@@ -38,12 +37,12 @@ export const CALM_NETWORK: NetworkFaults = {
   pendingBytesMax: Number.POSITIVE_INFINITY,
 }
 
-/** The way of one connection's frames to one subject. */
+/** The path from one connection to one subject. */
 interface Link {
   readonly from: string
   readonly to: string
   readonly subject: string
-  /** Nothing arrives before this: what left earlier comes first. */
+  /** The earliest arrival time that preserves order. */
   busyUntilUs: number
 }
 
@@ -52,7 +51,7 @@ interface Subscription {
   readonly deliver: (bytes: Uint8Array) => void
 }
 
-/** Told of each frame that leaves; for traces. */
+/** Called for each published frame, for traces. */
 export type FrameObserver = (fate: 'sent' | 'lost' | 'cut', from: string, to: string, bytes: Uint8Array) => void
 
 export class Network {
@@ -63,7 +62,7 @@ export class Network {
   readonly #timeline: Timeline
   readonly #random: SeededRandom
   readonly #counts: FaultCounts
-  /** In the order in which they began: several processes may listen where one should. */
+  /** In subscription order. Duplicate processes can share a subject. */
   readonly #subscriptions = new Map<string, readonly Subscription[]>()
   readonly #wires = new Set<SimulatedWire>()
   readonly #cuts = new Set<string>()
@@ -112,7 +111,7 @@ export class Network {
     }
   }
 
-  /** The broker ends: all connections are lost, and all frames under way. */
+  /** Stops the broker, dropping all connections and frames in flight. */
   stopBroker(): void {
     if (!this.#isUp) return
     this.#counts.add('broker-stop')
@@ -120,14 +119,14 @@ export class Network {
     for (const wire of [...this.#wires]) wire.setOpen(false)
   }
 
-  /** A broker starts; every process finds it after a time of its own. */
+  /** Starts the broker. Processes reconnect after individual delays. */
   startBroker(): void {
     if (this.#isUp) return
     this.#isUp = true
     for (const wire of this.#wires) this.#reconnect(wire, this.#random.between(1_000, 250_000))
   }
 
-  /** The broker drops connections of one process for whatever reason; the process reconnects. */
+  /** Drops some connections of one process, which then reconnects. */
   disconnect(address: string): void {
     for (const wire of [...this.#wires])
       if (wire.address === address && wire.isOpen && !this.#random.chance(400)) this.#drop(wire, 'disconnect')
@@ -142,13 +141,13 @@ export class Network {
     this.#cuts.delete(`${from}>${to}`)
   }
 
-  /** Frames of one address to another wait until then, and arrive in order afterwards. */
+  /** Holds the frames from one address to another until `untilUs`, preserving their order. */
   clog(from: string, to: string, untilUs: number): void {
     this.#clogs.set(`${from}>${to}`, untilUs)
     this.#counts.add('clog')
   }
 
-  /** Ends everything that was switched on from outside. */
+  /** Removes all injected faults. */
   heal(): void {
     this.faults = CALM_NETWORK
     this.#cuts.clear()
@@ -163,7 +162,7 @@ export class Network {
     this.#subscriptions.set(subject, [...this.#listeners(subject), { wire, deliver }])
   }
 
-  /** Whether anybody listens, also who sleeps. The broker forgets the subscriptions of a connection that is lost. */
+  /** Whether the subject has a connected subscriber, even a paused one. */
   hasListener(subject: string): boolean {
     return this.#listeners(subject).some(({ wire }) => wire.isOpen)
   }
@@ -241,7 +240,7 @@ export class Network {
     receiver.process.arrival(
       dueUs + latencyUs - this.#timeline.nowUs,
       () => {
-        // A connection that was lost meanwhile, on either side, takes what was under way with it; so does a cut.
+        // A disconnect on either side, or a partition, drops frames in flight.
         if (receiver.run !== receivedOn) return
         receiver.pendingBytes -= bytes.length
         if (wire.lostRun === sentOn) return
@@ -279,11 +278,11 @@ export class SimulatedWire implements Wire {
   #onChange: (() => void) | undefined
   #isOpen = false
   #isClosed = false
-  /** Counts connections made and lost. */
+  /** The connection generation, incremented on connect and disconnect. */
   run = 0
-  /** On their way to this connection, or waiting because its process sleeps. */
+  /** Bytes in flight to this connection, or queued while its process is paused. */
   pendingBytes = 0
-  /** The latest run that the broker ended, and with it the frames that were under way. */
+  /** The last generation that the broker dropped, along with its frames in flight. */
   lostRun = -1
   /** The host of its broker. */
   broker = 0
@@ -299,14 +298,13 @@ export class SimulatedWire implements Wire {
     return this.#isOpen
   }
 
-  /** Whether a living process still holds it. */
   get isAttached(): boolean {
     return !this.#isClosed && this.process.isAlive
   }
 
   publish(subject: string, bytes: Uint8Array): boolean {
     if (!this.#isOpen) return false
-    // A dead process does not learn that it is dead.
+    // A dead process must not observe its own death.
     if (!this.process.effect()) return true
     let link = this.#links.get(subject)
     if (link === undefined) {

@@ -1,6 +1,6 @@
 /**
- * What a simulated client can ask for: each kind of operation knows how to draw one, how to perform it on a router and what to write into the
- * history for each way it can end. The list at the end is the workload; a new kind of request gets a row there.
+ * The operations of simulated clients. Each kind generates a request, performs it and records its outcome. Add a new
+ * kind to the list at the end.
  */
 import type { Key } from '../../shard-map/index.ts'
 import { assert } from '../base/index.ts'
@@ -32,12 +32,12 @@ function drawCondition(context: DrawContext, key: Key): Condition {
   return { kind: 'none' }
 }
 
-/** What an error says of a write: certainly nothing, or nobody knows. */
+/** Maps a failure to `none` or `unknown`. */
 function failedOutcome(end: OperationEnd): Outcome {
   return end.kind === 'error' && end.error.outcome === 'none' ? { kind: 'none' } : { kind: 'unknown' }
 }
 
-/** Transactions over several shards do not always know the revisions that their writes took: those are 0. */
+/** A cross-shard transaction may report revision 0 for its writes, meaning unknown. */
 function outcomeOf(result: KvOperationResult, returnedMs = 0): Outcome {
   switch (result.kind) {
     case 'put':
@@ -51,7 +51,7 @@ function outcomeOf(result: KvOperationResult, returnedMs = 0): Outcome {
     }
     case 'get': {
       if (!result.found) return { kind: 'read', found: undefined }
-      // What the same request wrote before.
+      // The request read its own write.
       if (result.revision === 0) return { kind: 'unknown' }
       return { kind: 'read', found: { value: decodeValue(result.value), revision: result.revision } }
     }
@@ -184,7 +184,7 @@ const SCAN: OperationKind = {
           reverse: request.reverse,
           itemsMax: request.itemsMax,
           ...span,
-          // What has a lifetime is not in the history that pages are compared with.
+          // Reserved keys have their own histories.
           items: items
             .filter(({ key }) => !isReserved(key))
             .map(({ key, value, revision }) => ({
@@ -193,7 +193,7 @@ const SCAN: OperationKind = {
               revision,
             })),
           next,
-          // An age that is rounded to nothing is an age all the same.
+          // A bound of 0 would mark the page as linearizable.
           stalenessMs: isStale ? Math.max(1, stalenessMs) : stalenessMs,
         })
       },
@@ -214,7 +214,7 @@ const ATOMIC_BATCH: OperationKind = {
 function drawBatch(context: DrawContext, atomic: boolean): PlannedOperation {
   const { random } = context
   const actions: { key: Key; action: Action; operation: KvOperation }[] = []
-  // Neighbours more often than not share a shard, which an atomic batch needs.
+  // Adjacent keys usually share a shard.
   const first = random.below(context.keys.length)
   const count = random.between(2, 4)
   for (let i = 0; i < count; i++) {
@@ -272,7 +272,7 @@ function batchOutcome(end: OperationEnd, position: number, isFirstOnKey: boolean
       return { kind: 'refused', revision: item.error.revision ?? undefined }
     return item.error.outcome === 'none' ? { kind: 'none' } : { kind: 'unknown' }
   }
-  // What refused a later operation on the key may have been an earlier one of the batch, which never happened either.
+  // A later condition on the key may have failed against an earlier operation of this aborted batch.
   if (end.kind === 'error' && end.error.index === position && end.error.code === 'PRECONDITION_FAILED' && isFirstOnKey)
     return { kind: 'refused', revision: end.error.revision ?? undefined }
   return failedOutcome(end)
@@ -284,7 +284,7 @@ const DELETE_RANGE: OperationKind = {
     const [one, other] = [pickKey(context), pickKey(context)]
     const start = one < other ? one : other
     const before = one < other ? other : `${one}\0`
-    // What others rely on stays.
+    // Spare the reserved keys.
     const end = start < RESERVED_IN_THE_MIDDLE && before > RESERVED_IN_THE_MIDDLE ? RESERVED_IN_THE_MIDDLE : before
     const covered = [...new Set(context.keys)].filter((key) => key >= start && key < end)
     return {
@@ -296,7 +296,7 @@ const DELETE_RANGE: OperationKind = {
         if (ending.kind === 'error' && ending.error.outcome === 'none') return
         for (const key of covered) {
           const operation = { client: context.client, key, ...span }
-          // Nobody is told which keys it found; but each of them was absent at some moment of a range delete that succeeded.
+          // The response does not list the keys, but each was absent at some time during a successful range delete.
           recorder.operation({
             ...operation,
             action: { kind: 'delete', condition: { kind: 'none' } },
@@ -327,7 +327,7 @@ export const OPERATION_KINDS: readonly OperationKind[] = [
   SNAPSHOT,
 ]
 
-/** What may be answered while the cluster is in trouble; CROSS_SHARD is an atomic batch over two shards, which the drawing does not avoid. */
+/** The errors allowed under faults. CROSS_SHARD occurs because generated atomic batches may span shards. */
 const EXPECTED_CODES: ReadonlySet<string> = new Set([
   'PRECONDITION_FAILED',
   'CROSS_SHARD',
@@ -344,7 +344,7 @@ const EXPECTED_CODES: ReadonlySet<string> = new Set([
   'SNAPSHOT_LOST',
 ])
 
-/** The error as one that clients may see; undefined when it is none. */
+/** Returns the error if it is an allowed one. */
 export function expectedError(error: unknown): FlotillaError | undefined {
   return error instanceof FlotillaError && EXPECTED_CODES.has(error.code) ? error : undefined
 }

@@ -1,4 +1,4 @@
-/** Values of simulated clients: a text, and behind it bytes that only make some of them long. */
+/** Values of simulated clients: an identifying text followed by padding of random length. */
 import { bytesToLatin1, latin1ToBytes, type SeededRandom } from '../base/index.ts'
 
 const PADDING = '|'

@@ -1,4 +1,4 @@
-/** What the operations of simulated clients are made of: where they are drawn from, and how each is performed and written down. Only types. */
+/** The types shared by the simulated workloads. */
 import type { Key } from '../../shard-map/index.ts'
 import type { Clock, SeededRandom } from '../base/index.ts'
 import type { KvCondition } from '../machine/index.ts'
@@ -6,14 +6,14 @@ import type { FlotillaError } from '../protocol/index.ts'
 import type { CommitRequest, Router } from '../router/index.ts'
 import type { Recorder } from './recorder.ts'
 
-/** The keys that nobody but one client uses. */
+/** The private keys of one client. */
 export interface OwnKeys {
   readonly current: Key
-  /** Nobody knows what it has by now: from here on there is another one. */
+  /** Switches to a new key after an unknown outcome. */
   abandon(): void
 }
 
-/** One write that a client may send again and again, to a key that nobody else uses. */
+/** An idempotent write to a private key. */
 export interface RepeatedRequest {
   readonly name: string
   readonly key: Key
@@ -22,9 +22,9 @@ export interface RepeatedRequest {
   readonly condition: KvCondition
 }
 
-/** What one client has asked for by name. */
+/** The idempotent requests of one client. */
 export interface OwnRequests {
-  /** What it does next: a request, new or not, or a look at a key. */
+  /** Returns the next step: a new request, a retry, or a key to read. */
   draw(context: DrawContext): RepeatedRequest | Key
   answered(request: RepeatedRequest, revision: number | undefined): void
 }
@@ -32,18 +32,18 @@ export interface OwnRequests {
 /** How a transaction ended, as far as its client knows. */
 export type CommitEnd = 'committed' | 'aborted' | 'unknown'
 
-/** One transaction: what it reads and writes, and what that says of the cluster. */
+/** A generated transaction. */
 export interface PlannedCommit {
   /** For traces. */
   readonly text: string
   readonly keys: readonly Key[]
-  /** Reads, and answers what is to be written as long as that is still so. */
+  /** Performs the reads, and returns the read set and the writes. */
   read(router: Router, timeoutMs: number): Promise<CommitRequest>
-  /** `span` begins with the first attempt. Comes again when more is known: what it says then replaces what it said before. */
+  /** Records the outcome. `span` starts at the first attempt. A later call replaces the record. */
   ended(recorder: Recorder, span: Span, end: CommitEnd): void
 }
 
-/** One that was sent under a name, and may be sent again. */
+/** A transaction sent with an idempotency key. */
 export interface SentCommit {
   readonly planned: PlannedCommit
   readonly request: CommitRequest
@@ -51,16 +51,16 @@ export interface SentCommit {
   readonly calledMs: number
 }
 
-/** What one client has sent by name. */
+/** The idempotent transactions of one client. */
 export interface OwnCommits {
-  /** One without an answer, or one that was answered, to be sent again. */
+  /** Picks an unresolved or committed transaction to retry. */
   again(random: SeededRandom): { readonly sent: SentCommit; readonly isAnswered: boolean } | undefined
   open(sent: SentCommit): void
-  /** No longer open; `isAnswered`: it was committed. */
+  /** Marks it resolved. `isAnswered` means that it committed. */
   closed(sent: SentCommit, isAnswered: boolean): void
 }
 
-/** What an operation is drawn from. */
+/** The client state from which operations are generated. */
 export interface DrawContext {
   readonly client: string
   /** Virtual time. */
@@ -69,14 +69,14 @@ export interface DrawContext {
   readonly random: SeededRandom
   /** The last revision this client saw of a key. */
   readonly seen: Map<Key, number>
-  /** A value that nobody else writes. */
+  /** Returns a unique value. */
   readonly newValue: () => string
-  /** A name that no other batch has. */
+  /** Returns a unique batch id. */
   readonly newBatch: () => string
   readonly ownKeys: OwnKeys
   readonly requests: OwnRequests
   readonly commits: OwnCommits
-  /** Of each place for lists, how many of them this client has seen grow to their full length. */
+  /** By place, the number of full lists that this client has seen. */
   readonly fullLists: Map<number, number>
 }
 
@@ -86,16 +86,18 @@ export interface Span {
   readonly returnedMs: number
 }
 
-/** One operation, drawn and ready. */
+/** A generated operation. */
 export interface PlannedOperation {
   /** For traces. */
   readonly text: string
   /** For the report. */
   readonly kind: string
   readonly keys: readonly Key[]
-  /** Rejects with a FlotillaError. The answer goes to `ended`. `clock`: that of the process where it is done. */
+  /**
+   * Resolves with the result for `ended`, or rejects with a FlotillaError. `clock` belongs to the gateway's process.
+   */
   perform(router: Router, timeoutMs: number, clock: Clock): Promise<unknown>
-  /** Writes down how it ended: with an answer, with an error, or with neither (undefined: nobody will ever know). */
+  /** Records the response, the error, or the loss of both. */
   ended(recorder: Recorder, span: Span, end: OperationEnd): void
 }
 

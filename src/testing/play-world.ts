@@ -1,9 +1,9 @@
-/** Lets the time of a simulated world pass, as fast as this process can, while the real one keeps out. */
+/** Runs a simulation as fast as possible, with access to real time and randomness blocked. */
 import { closeRealWorld } from './real-world-guard.ts'
 import { runTurns } from './turns.ts'
 import type { World } from './world.ts'
 
-/** Until `script` has ended the world or it has failed. */
+/** Resolves when `script` ends the run or the run fails. */
 export async function playWorld(world: World, script: () => Promise<void>): Promise<void> {
   const openRealWorld = closeRealWorld()
   const stopListening = hearRejections((error) => world.onError(world.timeline.current, error))
@@ -18,7 +18,7 @@ export async function playWorld(world: World, script: () => Promise<void>): Prom
   }
 }
 
-/** A rejected promise that nobody looked at ends the process whose event it was; other listeners are not asked meanwhile. */
+/** Attributes unhandled rejections to the current simulated process, and suspends other listeners. */
 function hearRejections(hear: (error: unknown) => void): () => void {
   const others = process.listeners('unhandledRejection')
   process.removeAllListeners('unhandledRejection')

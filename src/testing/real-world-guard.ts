@@ -1,6 +1,5 @@
 /**
- * Closes the real world while a simulation runs: code that then asks the machine for time, chance or a timer gets an error that names the leak.
- * A simulation with a leak would not repeat, and would not notice.
+ * Makes real clocks, timers and random sources throw during a simulation. Using one would silently break determinism.
  */
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
@@ -10,7 +9,7 @@ import { assert } from '../base/index.ts'
 
 type Holder = Record<string, unknown>
 
-/** Where the real world can be reached, by holder and name. */
+/** The sources of nondeterminism, by object and property. */
 const DOORS: readonly (readonly [string, Holder, readonly string[]])[] = [
   ['global', globalThis as unknown as Holder, ['setTimeout', 'setInterval', 'setImmediate', 'Date']],
   ['node:timers', timers as unknown as Holder, ['setTimeout', 'setInterval', 'setImmediate']],
@@ -27,7 +26,7 @@ const DOORS: readonly (readonly [string, Holder, readonly string[]])[] = [
 
 let isClosed = false
 
-/** Returns how to open it again. One simulation at a time. */
+/** Returns a function that restores them. Not reentrant. */
 export function closeRealWorld(): () => void {
   assert(!isClosed, 'one simulation at a time in a process: another one runs')
   isClosed = true
@@ -38,7 +37,7 @@ export function closeRealWorld(): () => void {
       const leak = function leak(): never {
         throw new Error(`a simulation reached the real world: ${where}.${name}`)
       }
-      // A Date made of a given time is a pure value; only "now" is the real world's.
+      // Constructing a Date from a given time is deterministic and stays allowed.
       const value = name === 'Date' ? dateWithoutNow(leak) : leak
       Object.defineProperty(holder, name, { value, configurable: true, writable: true })
       undo.push(() => {

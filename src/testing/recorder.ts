@@ -1,6 +1,6 @@
 /**
- * Writes down what clients did and saw, for the checkers. Times are virtual milliseconds. What is still open when its process dies, or when
- * the run ends, has an unknown outcome.
+ * Records client histories in virtual milliseconds. An operation that is pending when its process dies or the run ends
+ * has an unknown outcome.
  */
 import type {
   Audit,
@@ -22,18 +22,18 @@ export class Recorder {
   readonly #repeated: RepeatedStep[] = []
   readonly #transactions = new Map<object, ListTransaction>()
   readonly #audits: Audit[] = []
-  /** What clients were told and cannot be, where no history is needed to say so. */
+  /** Violations that a client has detected directly. */
   readonly complaints: string[] = []
   readonly #snapshots: SnapshotSeen[] = []
   readonly counts = { done: 0, refused: 0, none: 0, unknown: 0 }
-  /** How many of each kind were done. */
+  /** Successful operations by kind. */
   readonly kinds = new Map<string, number>()
 
   get history(): History {
     return { operations: this.#operations, staleReads: this.#staleReads, pages: this.#pages }
   }
 
-  /** Client operations that ended, in whatever way. */
+  /** The number of finished operations, with any outcome. */
   get total(): number {
     const { done, refused, none, unknown } = this.counts
     return done + refused + none + unknown
@@ -47,7 +47,7 @@ export class Recorder {
     this.#staleReads.push(read)
   }
 
-  /** What happened to keys that have one writer each. */
+  /** The history of the TTL workload. */
   get lifetimes(): readonly LifetimeStep[] {
     return this.#lifetimes
   }
@@ -56,7 +56,7 @@ export class Recorder {
     this.#lifetimes.push(step)
   }
 
-  /** Of requests that were sent again, to keys that have one writer each. */
+  /** The history of the idempotency workload. */
   get repetitions(): readonly RepeatedStep[] {
     return this.#repeated
   }
@@ -65,17 +65,17 @@ export class Recorder {
     this.#repeated.push(step)
   }
 
-  /** Over the lists that only grow. */
+  /** The list-append history. */
   get transactions(): readonly ListTransaction[] {
     return [...this.#transactions.values()]
   }
 
-  /** `id`: what is known of a transaction replaces what was. */
+  /** Replaces any earlier record with the same `id`. */
   transaction(transaction: ListTransaction, id: object = transaction): void {
     this.#transactions.set(id, transaction)
   }
 
-  /** Sums of all accounts. */
+  /** The audits of the bank workload. */
   get audits(): readonly Audit[] {
     return this.#audits
   }

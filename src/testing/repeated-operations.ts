@@ -1,6 +1,6 @@
 /**
- * What simulated clients do with idempotency keys: each on keys of its own, so that what it sees has one explanation (`check/repetitions.ts`). A request without an answer is sent again, through whatever gateway,
- * until it has one; and now and then one that was answered, too.
+ * The idempotency workload, on private keys. A client retries through any gateway until it gets a response, and
+ * sometimes retries a completed request.
  */
 import type { Key } from '../../shard-map/index.ts'
 import { latin1ToBytes } from '../base/index.ts'
@@ -10,7 +10,7 @@ import type { RepeatedStep } from './check/index.ts'
 import type { DrawContext, OperationKind, OwnRequests, PlannedOperation, RepeatedRequest } from './planned-operation.ts'
 import { reservedKey } from './reserved-keys.ts'
 
-/** Answered ones that may be sent again. */
+/** The number of completed requests kept for retries. */
 const REMEMBERED_MAX = 4
 
 export class RepeatedRequests implements OwnRequests {
@@ -33,7 +33,7 @@ export class RepeatedRequests implements OwnRequests {
     if (roll < 40) return key
     const revision = this.#revisions.get(key)
     const name = newValue()
-    // Nobody else writes there, so it holds the first time, and does not when it has happened.
+    // With a single writer, the condition holds on the first apply and would fail on a second.
     const condition: KvCondition =
       revision === undefined || random.chance(400) ? { kind: 'none' } : { kind: 'revision', revision }
     this.#open = { name, key, value: roll < 50 ? undefined : name, condition }

@@ -1,6 +1,6 @@
 /**
- * One replica as the checks see it, and what was last shown of it: reads the living replica, keeps a handful of numbers, and makes entries only
- * when they are asked for. Cheap enough to be asked after every event.
+ * A `ReplicaView` of a live replica, with change detection. It reads entries lazily, so it is cheap enough to poll
+ * after every event.
  */
 import { crc32 } from 'node:zlib'
 import type { Replica } from '../store/index.ts'
@@ -17,9 +17,9 @@ const ROLES = {
 export class ReplicaWatch implements ReplicaView {
   readonly replicaSeen: Replica
   readonly store: string
-  /** Whether a write of this store's log is under way, in which case nobody knows what is durable. */
+  /** Whether a log write is in flight, which makes the durable state unknown. */
   readonly #isWriting: () => boolean
-  /** Undefined where nobody stands before the machine. */
+  /** Undefined if the state machine is not instrumented. */
   readonly #state: StateWatch | undefined
   #term = -1
   #role = ''
@@ -40,12 +40,12 @@ export class ReplicaWatch implements ReplicaView {
     this.#state?.look()
   }
 
-  /** Whether anything is new since the last call that answered true. */
+  /** Whether the replica has changed since this last returned true. */
   hasChanged(): boolean {
     const { raft, appliedIndex, log } = this.replicaSeen
     const { term, role, commitIndex } = raft
     const lastIndex = log.lastIndex()
-    // The core has entries that the log is about to get: not before then is it of one piece.
+    // The view is inconsistent until the core's new entries reach the log.
     if (raft.lastIndex > lastIndex && commitIndex > lastIndex) return false
     const lastTerm = raft.termOf(lastIndex) ?? 0
     if (
@@ -109,11 +109,11 @@ export class ReplicaWatch implements ReplicaView {
       const entries = log.entries(index, index + 1, 1)
       const entry = typeof entries === 'string' ? undefined : entries[0]
       if (entry === undefined) return undefined
-      // Of nothing zlib says one thing or another, by whether there is memory behind the array.
+      // zlib's CRC of an empty array depends on whether the array has a backing buffer.
       const hash = entry.data.length === 0 ? entry.type.length : crc32(entry.data, entry.type.length)
       return { term: entry.term, hash }
     } catch {
-      // A disk that was told to fail, or whose bytes were damaged: this copy of the entry cannot be looked at.
+      // An injected disk fault makes this entry unreadable.
       return undefined
     }
   }

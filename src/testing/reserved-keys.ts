@@ -1,13 +1,14 @@
 /**
- * Keys that only some kinds of operations use, which rely on what they wrote: nothing else writes or deletes them. They lie in three places of the key space, so that most worlds have them in several shards.
+ * Keys reserved for specific workloads, which other operations never modify. They use three prefixes, so that they
+ * usually span several shards.
  */
 import type { Key } from '../../shard-map/index.ts'
 
-/** No other key of a simulation begins so. */
+/** No other simulated key has this prefix. */
 export const RESERVED_IN_THE_MIDDLE = 'V~'
 const PLACES = ['!', '~', RESERVED_IN_THE_MIDDLE] as const
 
-/** Those of one number lie side by side. */
+/** Keys with the same number are adjacent. */
 export function reservedKey(number: number, name: string): Key {
   return `${PLACES[number % PLACES.length]}${name}`
 }

@@ -1,6 +1,6 @@
 /**
- * What must stay bounded in a simulated store, measured every now and then: a leak that a real cluster would take weeks to die of passes these bounds within
- * a minute of virtual time, because they are set for the load of a simulation and not for what production allows.
+ * Samples a store's resource use. The bounds are sized for the simulated load, so a leak that would take weeks in
+ * production exceeds them within a virtual minute.
  */
 import { PLAN_SETTINGS_DEFAULT } from '../../shard-map/index.ts'
 import { LIMITS } from '../base/index.ts'
@@ -10,14 +10,14 @@ import type { WorldSettings } from './world-settings.ts'
 
 /** The overlay may pass its bound by what one turn applies. */
 const OVERLAY_SLACK_BYTES = LIMITS.applyBytesPerTurnMax
-/** Looks at a store between two measurements of what is not a plain number. */
+/** The sampling interval, in events, for the costlier measurements. */
 const LOOKS_PER_MEASUREMENT = 256
-/** Parts of one operation of a client on the way at once, and what stores ask each other for by themselves. */
+/** Concurrent requests per client operation, and background requests between stores. */
 const REQUESTS_PER_CLIENT = 4
 const REQUESTS_OF_STORES = 32
-/** Times `compactEntries`: laggards, transfers of snapshots and what is not flushed hold a log. */
+/** A multiple of `compactEntries`. Lagging followers, snapshot transfers and unflushed writes delay compaction. */
 const LOG_ENTRIES_FACTOR = 64
-/** Half a minute at the load of a simulation: a store whose disk breaks at every flush keeps its log for so long, and rightly. */
+/** Thirty seconds of simulated load, which a store rightly retains if every flush fails. */
 const LOG_ENTRIES_MIN = 8_000
 const LOG_BYTES_MAX = 4 * 1024 * 1024
 const QUEUED_ENTRIES_MAX = 1_000

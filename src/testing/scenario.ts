@@ -1,6 +1,6 @@
 /**
- * What happens in a simulated world, in order: a cluster is founded in calm, lives through faults under load, is left alone, and must then be
- * whole again: every store up, every shard writable through every gateway, replicas equal, and everything that clients saw explicable.
+ * The phases of a simulation: bootstrap, faults under load, healing and final checks. Every store must then be up,
+ * every shard writable through every gateway, all replicas equal and all histories valid.
  */
 
 import { PLACEMENT_SHARD, sameShard } from '../../shard-map/index.ts'
@@ -27,24 +27,24 @@ import type { World } from './world.ts'
 
 /** Virtual time within which a new cluster must serve. */
 const FOUNDING_MS_MAX = 60_000
-/** Stores may come up one after the other, with everything that first founders then do without the last ones. */
+/** Stores may start at different times, to exercise bootstrap with missing members. */
 const STAGGER_MS_MAX = 5_000
-/** Virtual time within which everything must be well again after the last fault. Covers the longest pause, stop and back-off. */
+/** The recovery deadline after the last fault. It covers the longest pause, outage and backoff. */
 const RECOVERY_MS_MAX = 60_000
 /**
- * Virtual time within which merges must have ended: a leader of group 1 may wait a minute, from when it became one, until all replicas of a shard are fit to be
- * stopped, which those on a damaged or lost disk never are; then comes the way back.
+ * The deadline for merges. A new placement leader may wait a minute for all replicas to become ready, which those on
+ * corrupt or lost disks never do, and then rolls back.
  */
 const MERGES_MS_MAX = 60_000 + RECOVERY_MS_MAX
-/** Virtual time of one attempt of a last read or write. */
+/** The timeout of one final read or write. */
 const LAST_TIMEOUT_MS = 3_000
 const POLL_MS = 50
-/** Virtual time for which a key may outlive its lifetime while everything is well, and leaders may still be moved. */
+/** The allowed expiry delay in a healthy cluster, where leaders may still move. */
 const OVERDUE_MS_MAX = 5_000
 const DAMAGED_ATTEMPTS_MAX = 5
 
 export interface ScenarioOptions {
-  /** How long faults go on. */
+  /** The duration of the fault phase. */
   readonly faultMs: number
 }
 
@@ -92,7 +92,7 @@ async function recover(world: World): Promise<void> {
     store.process?.spare()
     if (!store.isLost) store.start()
   }
-  // What was put back is replaced, which may have to wait for merges.
+  // Rolled-back replicas are rebuilt, which may have to wait for merges.
   const isSetBack = world.stores.some(({ disk }) => disk.isSetBack)
   const readyMsMax = RECOVERY_MS_MAX + (isSetBack ? MERGES_MS_MAX : 0)
   await within(world, readyMsMax, 'every store is ready again', () => notReady(world))
@@ -101,7 +101,7 @@ async function recover(world: World): Promise<void> {
     world.changer.forgotten().map((shard) => `shard ${shard} stopped for a merge that nobody goes on with`)
   await within(world, RECOVERY_MS_MAX, 'no shard is stopped for a merge of the placement driver', forgotten)
   await within(world, MERGES_MS_MAX, 'no merge of the placement driver is under way', () => [
-    // Until a shard has stopped, a merge may wait for a replica that is being made.
+    // Before freezing its source, a merge may wait for a replica to be created.
     ...runningMerges(world)
       .filter(hasStopped)
       .map(({ id, steps }) => `operator ${id}: ${JSON.stringify(steps)}`),
@@ -130,14 +130,14 @@ async function conclude(world: World): Promise<void> {
   await lastTransactions(world)
   await endLifetimes(world)
   await within(world, RECOVERY_MS_MAX, 'no transaction holds anything', () => heldKeys(world))
-  // Leaders may still be moved: everything must be true at one moment.
+  // Leaders may still move, so all conditions must hold at the same time.
   await within(
     world,
     RECOVERY_MS_MAX,
     'replicas have caught up, and every map says what the leaders have applied',
     () => [...hasSettled(world), ...outdatedMaps(world)],
   )
-  // Until then a store may have written by itself, so that its followers have to catch up once more.
+  // Stores may write in the background, so followers may have to catch up again.
   await within(world, RECOVERY_MS_MAX, 'every watch has heard all that it should, and nothing else', () => {
     const unsettled = hasSettled(world)
     return unsettled.length > 0 ? unsettled : world.unheard(true)
@@ -156,14 +156,14 @@ async function conclude(world: World): Promise<void> {
 
 function judge(world: World, verdict: Verdict): void {
   if (verdict.ok) return
-  // Many open outcomes on one key are more orders than anybody can try. That says nothing either way, so it is counted, and nothing is claimed.
+  // Many unknown outcomes on one key can exhaust the search budget. Count the run as undecided.
   if (verdict.kind === 'undecided') world.counts.add('(histories undecided)')
   else world.failHistory(verdict.reason, verdict.focus)
 }
 
 /**
- * Everything is well, so what has lived its time must go soon, in every shard. A new placement driver has to find the time first, so that a change of it is no calm. Where stores were lost before
- * anybody used lifetimes, nobody can.
+ * Checks that keys expire promptly in every shard of a healed cluster. It retries after a change of placement leader,
+ * which must first re-establish cluster time. It is skipped if a lost store blocks the format upgrade for TTLs.
  */
 async function endLifetimes(world: World): Promise<void> {
   const isInUse = world.stores.some(({ node }) => (node?.store.formats.inUse ?? 0) >= FORMAT_LIFETIMES)
@@ -173,7 +173,7 @@ async function endLifetimes(world: World): Promise<void> {
     const term = driverTerm(world)
     const late = await lateKey(world, `${attempt}`)
     if (late === undefined) break
-    // Who meets damage among what is due first looks whose keys it is about.
+    // Corruption in the expiry index delays expiry while the affected keys are identified.
     const isDamaged = world.stores.some(({ disk }) => disk.isDamaged) && attempt < DAMAGED_ATTEMPTS_MAX
     if (driverTerm(world) === term && !isDamaged)
       world.fail(`${late} had a lifetime of 1 s and is still there ${OVERDUE_MS_MAX} ms after it`, undefined, [late])
@@ -181,7 +181,7 @@ async function endLifetimes(world: World): Promise<void> {
   world.counts.add('(lifetimes ended in calm)')
 }
 
-/** A key in every shard, with a short life; answers one that is still there long after it. */
+/** Writes a key with a short TTL to every shard, and returns one that is overdue. */
 async function lateKey(world: World, name: string): Promise<string | undefined> {
   const [gateway] = world.gateways()
   if (gateway === undefined) return undefined
@@ -205,7 +205,7 @@ function driverTerm(world: World): number {
   return Math.max(...world.stores.map(({ node }) => node?.store.replicas.get(PLACEMENT_SHARD)?.raft.term ?? 0))
 }
 
-/** Stores that do not know the time, or know another one than the first that does. */
+/** Reports stores whose cluster time is unknown or disagrees with the others. */
 function withoutTime(world: World): string[] {
   const times = world.stores.flatMap(({ id, node, isLost }) =>
     node === undefined || isLost ? [] : [{ id, lowMs: node.store.time.low(), highMs: node.store.time.high() ?? 0 }],
@@ -216,7 +216,7 @@ function withoutTime(world: World): string[] {
     .map(({ id, lowMs, highMs }) => `${id} knows ${lowMs} to ${highMs}, others ${common}`)
 }
 
-/** The history with the ages that stores stated on their own clocks turned into what they are at most on ours. */
+/** Returns the history with staleness bounds widened for clock drift. */
 function withDrift(world: World): History {
   const { operations, staleReads, pages } = world.recorder.history
   const longest = 1 / (1 - world.plan.driftPerMillionMax / 1e6)
@@ -227,7 +227,7 @@ function withDrift(world: World): History {
   return { operations, staleReads: staleReads.map(stretch), pages: pages.map(stretch) }
 }
 
-/** Waits until `missing` names nothing any more; fails the world after `ms`. */
+/** Waits until `missing` returns nothing, and fails the run after `ms`. */
 async function within(world: World, ms: number, what: string, missing: () => readonly string[]): Promise<void> {
   const deadlineMs = world.nowMs + ms
   for (;;) {
@@ -241,7 +241,9 @@ async function within(world: World, ms: number, what: string, missing: () => rea
   }
 }
 
-/** Why the cluster does not serve; replicas whose data was damaged for good are excused, and so are those that should have been split off them. */
+/**
+ * Returns why the cluster has not recovered. Corrupt replicas, and those that would have split from them, are exempt.
+ */
 function notReady(world: World): string[] {
   return world.stores.flatMap((store) => {
     if (store.isLost) return []

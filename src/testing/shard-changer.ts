@@ -1,6 +1,6 @@
 /**
- * Changes shards of a simulated cluster as a placement driver does that may stop in the middle of anything: asks the leaders for one step after the
- * other, asks again when an answer is lost, and gives up when it takes too long or faults end. Several changes go on at once, also of the same shard.
+ * Drives shard changes like a placement driver that may stop at any step. It retries lost requests, and abandons a
+ * change on timeout or at the end of the fault phase. Changes run concurrently, even on one shard.
  */
 import { type Key, PLACEMENT_SHARD, type Shard } from '../../shard-map/index.ts'
 import type { SeededRandom } from '../base/index.ts'
@@ -13,13 +13,13 @@ import type { EventOwner } from './timeline.ts'
 type ShardChange = Extract<Request, { readonly epoch: Shard['epoch'] }>
 
 const ASK_TIMEOUT_MS = 1_500
-/** After this the process is taken for dead or asleep. */
+/** After this, the sending process is considered dead or paused. */
 const ASK_PATIENCE_MS = 3_000
 const PAUSE_MS_MAX = 400
-/** So long one step is asked for again and again. */
+/** The retry period for one step. */
 const STEP_MS_MAX = 15_000
 
-/** So long everything that was left in the middle is put in order. */
+/** The time allowed for cleaning up abandoned changes. */
 const SETTLE_MS_MAX = 60_000
 
 interface Leader {
@@ -27,7 +27,7 @@ interface Leader {
   readonly replica: Replica
 }
 
-/** What it needs of the world around it. */
+/** The part of `World` that it uses. */
 interface Surroundings {
   readonly stores: readonly SimulatedStore[]
   readonly random: SeededRandom
@@ -44,7 +44,7 @@ interface Surroundings {
 export class ShardChanger {
   readonly #world: Surroundings
   #underWay = 0
-  /** Shards that were stopped for a merge here, and not by the placement driver. */
+  /** Shards frozen for a merge by this class, as opposed to the placement driver. */
   readonly #stopped = new Set<number>()
   #isStopped = false
 
@@ -52,12 +52,12 @@ export class ShardChanger {
     this.#world = world
   }
 
-  /** No step begins any more, and none is asked for again. */
+  /** Stops starting and retrying steps. */
   stop(): void {
     this.#isStopped = true
   }
 
-  /** Once more, for what was left in the middle: no shard is to wait for a merge that nobody goes on with. */
+  /** Cleans up, so that no shard stays frozen for an abandoned merge. */
   async settle(): Promise<void> {
     this.#isStopped = false
     const deadlineMs = this.#world.nowMs + SETTLE_MS_MAX
@@ -69,7 +69,7 @@ export class ShardChanger {
     this.#isStopped = true
   }
 
-  /** Also where nobody leads at this moment, so that `prepared` does not know of it. */
+  /** Includes leaderless shards, which `prepared` misses. */
   #hasStopped(): boolean {
     return this.#world.stores.some(({ node }) =>
       [...(node?.store.replicas.values() ?? [])].some(({ group, merging }) => {
@@ -83,7 +83,7 @@ export class ShardChanger {
     return this.#underWay === 0
   }
 
-  /** Who leads the shard, as far as anybody can tell. */
+  /** The shard's current leader, if any. */
   leader(shard: number): Leader | undefined {
     const leaders = this.#world.stores.flatMap((store) => {
       const replica = store.node?.store.replicas.get(shard)
@@ -92,7 +92,7 @@ export class ShardChanger {
     return leaders.sort((a, b) => b.replica.raft.term - a.replica.raft.term)[0]
   }
 
-  /** Shards that have a leader, without the placement driver's. */
+  /** The data shards that have a leader. */
   shards(): Shard[] {
     return this.#world
       .shardIds()
@@ -113,7 +113,7 @@ export class ShardChanger {
     })
   }
 
-  /** A new replica on `to` in the place of the one on `from`. */
+  /** Replaces the replica on `from` with a new one on `to`. */
   move({ id }: Shard, from: string, to: string, votersMin: number): void {
     this.#begin(async () => {
       const replica = await this.#allocate(1)
@@ -129,7 +129,7 @@ export class ShardChanger {
     })
   }
 
-  /** `givesUp`: the source is prepared and then released again. */
+  /** With `givesUp`, the merge is prepared but not committed. */
   merge(target: Shard, source: Shard, givesUp: boolean): void {
     this.#begin(async () => {
       const { id: shard, epoch } = source
@@ -147,7 +147,7 @@ export class ShardChanger {
     })
   }
 
-  /** Releases a shard that was prepared for a merge, unless that has happened. */
+  /** Unfreezes a prepared shard, unless the merge has committed. */
   rollBack(source: Shard, target: Shard): void {
     this.#begin(async () => {
       const heir = this.shards().find(
@@ -162,7 +162,7 @@ export class ShardChanger {
     })
   }
 
-  /** Shards that were prepared for a merge and wait, with what they wait for. */
+  /** The shards prepared for a merge, with their targets. */
   prepared(): { readonly source: Shard; readonly target: Shard }[] {
     return this.shards().flatMap((source) => {
       const merging = this.leader(source.id)?.replica.merging
@@ -170,7 +170,7 @@ export class ShardChanger {
     })
   }
 
-  /** Shards that wait for a merge that nobody goes on with. */
+  /** The shards that are frozen for a merge that this class did not start. */
   forgotten(): number[] {
     return this.prepared().flatMap(({ source }) => (this.#stopped.has(source.id) ? [] : [source.id]))
   }
@@ -201,7 +201,7 @@ export class ShardChanger {
     return (await this.#insist({ kind: 'change-membership', shard, epoch, step }))?.kind === 'shards'
   }
 
-  /** Asks the leaders until there is an answer for good. */
+  /** Retries at the current leader until it gets a final response. */
   async #insist(request: ShardChange): Promise<Reply | undefined> {
     const world = this.#world
     const deadlineMs = world.nowMs + STEP_MS_MAX
@@ -222,7 +222,7 @@ export class ShardChanger {
     return reply?.kind === 'allocate-ids' ? reply.first : undefined
   }
 
-  /** Undefined when nobody answers. */
+  /** Undefined if there is no response. */
   #ask(store: SimulatedStore, request: Request): Promise<Reply | undefined> {
     const { process, node } = store
     if (process === undefined || node === undefined) return Promise.resolve(undefined)

@@ -1,7 +1,4 @@
-/**
- * Changes of shards as things that happen to a cluster at any moment, beside faults: splits, moves and merges. Rows of the list in `nemesis.ts`; how a change
- * is carried through is `shard-changer.ts`.
- */
+/** Nemesis actions that split, move and merge shards through `shard-changer.ts`. */
 import { type Key, mergeShards, type Shard } from '../../shard-map/index.ts'
 import type { NemesisAction } from './nemesis-action.ts'
 import { TRANSACTION_CUTS } from './transaction-operations.ts'
@@ -14,7 +11,7 @@ function contains({ start, end }: Shard, key: string): boolean {
   return key > start && (end === undefined || key < end)
 }
 
-/** Also between keys that transactions use together. */
+/** Sometimes splits between keys that transactions use together. */
 function pickCut({ random, settings }: World): Key | undefined {
   return random.pick(random.chance(300) ? TRANSACTION_CUTS : settings.load.keys)
 }
@@ -45,7 +42,7 @@ function move(world: World): string | undefined {
   const shard = world.random.pick(world.changer.shards())
   if (shard === undefined) return undefined
   const { replicas } = shard
-  // What an earlier change left behind when it gave up comes first.
+  // First clean up after an abandoned change.
   if (replicas.some(({ role }) => role === 'incoming' || role === 'outgoing')) {
     world.changer.leaveJoint(shard)
     return `asks shard ${shard.id} to leave its joint membership`
@@ -56,7 +53,7 @@ function move(world: World): string | undefined {
     return `asks shard ${shard.id} to remove the learner on ${learner.store}`
   }
   const from = world.random.pick(replicas)?.store
-  // A second process under a store's id may be the one that takes the replica, and its disk goes with it.
+  // A duplicate process might receive the replica, and its disk is discarded with it.
   const free = world.stores.filter(
     (each) => !each.isLost && !world.hasTwin(each) && replicas.every(({ store }) => store !== each.id),
   )
@@ -77,7 +74,7 @@ function merge(world: World): string | undefined {
     const source = shards.find(({ start }) => start === target.end)
     return source === undefined ? [] : [{ target, source }]
   })
-  // Those on the same stores, or there would hardly ever be one that can be merged.
+  // Prefer co-located pairs, because few others can merge.
   const fitting = pairs.filter(({ target, source }) => mergeShards(target, source).ok)
   const pair = world.random.pick(fitting.length > 0 ? fitting : pairs)
   if (pair === undefined) return undefined

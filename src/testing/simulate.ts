@@ -1,4 +1,4 @@
-/** Runs one seed from beginning to end: the entry point for tests, for the command line and for programs that test what they build on Flotilla. */
+/** Runs one simulation from a seed. */
 import { planFaults } from './fault-plan.ts'
 import { playWorld } from './play-world.ts'
 import { playScenario } from './scenario.ts'
@@ -15,7 +15,13 @@ const TRACE_LINES_MAX = 400
 /** How long before the first operation of a counterexample its trace begins, in virtual milliseconds. */
 const TRACE_LEAD_MS = 20
 
-/** One simulation at a time in a process: the real world is closed while it runs. Never rejects for what the cluster does. */
+/**
+ * Runs a simulation. Only one may run per process, because it blocks real timers. Failures of the cluster are reported
+ * in the result.
+ * @example
+ * const result = await simulate({ seed: 7 })
+ * if (!result.ok) console.error(result.failure?.message)
+ */
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
   const { seed, ticks = TICKS_DEFAULT, onLine } = options
   const plan = planFaults(seed, options.faults)
@@ -46,8 +52,8 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
 }
 
 /**
- * What led to a failure, without what certainly has nothing to do with it. What was noticed long after it happened is played once more, because nobody
- * keeps the lines of a whole run.
+ * Returns the trace lines relevant to a failure. The trace is a ring buffer, so a failure that was detected late
+ * requires a replay.
  */
 async function relevantTrace(
   world: World,

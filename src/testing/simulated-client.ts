@@ -1,6 +1,6 @@
 /**
- * One client of a simulated cluster: one operation at a time, through one gateway after the other, with deadlines of its own, and never
- * silent about what it saw. A gateway is the router of a store, or that of a process of its own which is no store.
+ * A sequential client with its own deadlines, which records every operation. Its gateway is the router of a store or of
+ * a client process.
  */
 import type { Key } from '../../shard-map/index.ts'
 import type { SeededRandom } from '../base/index.ts'
@@ -14,14 +14,13 @@ import type { SimulatedProcess } from './simulated-process.ts'
 import type { Timeline } from './timeline.ts'
 import { SentCommits } from './transaction-operations.ts'
 
-/** Where requests can be handed in. */
 export interface Gateway {
   readonly process: SimulatedProcess
   readonly router: Router
 }
 
 export interface ClientHooks {
-  /** Gateways that run now. */
+  /** The running gateways. */
   gateways(): readonly Gateway[]
   /** For the trace. */
   note(kind: 'invoke' | 'return' | 'lost', client: string, keys: readonly Key[], text: string): void
@@ -35,7 +34,7 @@ export interface ClientSettings {
   readonly timeoutMsMax: number
 }
 
-/** How long after its deadline an operation may end: slots of timers, sweeps, drift, the way back. */
+/** The allowed overrun of a deadline: timer resolution, sweeps, drift and the response's delay. */
 const HANG_SLACK_MS = 600
 const HANDOVER_US_MAX = 400
 
@@ -85,7 +84,7 @@ export class SimulatedClient {
     return this.#open === undefined
   }
 
-  /** The process that commits a transaction for this client now. */
+  /** The coordinator of this client's pending transaction, if any. */
   get commitsOn(): SimulatedProcess | undefined {
     return this.#open?.planned.kind.endsWith('transaction') === true ? this.#open.gateway.process : undefined
   }
@@ -94,12 +93,12 @@ export class SimulatedClient {
     this.#think()
   }
 
-  /** Begins nothing new. */
+  /** Starts no further operations. */
   stop(): void {
     this.#isStopped = true
   }
 
-  /** A process died: a caller that waited for its answer will never have one. */
+  /** Records a pending operation on a dead process as lost. */
   processGone(process: SimulatedProcess): void {
     if (this.#gateway?.process === process) this.#gateway = undefined
     const open = this.#open
@@ -154,12 +153,12 @@ export class SimulatedClient {
     )
   }
 
-  /** Nothing hangs past its deadline, unless its process sleeps. */
+  /** Fails the run if an operation outlasts its deadline while its process is not paused. */
   #watch(open: OpenOperation, waitMs: number): void {
     this.#timeline.schedule((waitMs + HANG_SLACK_MS) * 1000, 'world', undefined, () => {
       if (this.#open !== open) return
       const { process } = open.gateway
-      // A process that slept gets the whole time once more.
+      // The deadline restarts after a pause.
       const sinceUs = Math.max(open.calledUs, process.pausedUntilUs)
       const leftUs = sinceUs + (open.timeoutMs + HANG_SLACK_MS) * 1000 - this.#timeline.nowUs
       if (leftUs > 0) {
@@ -177,7 +176,7 @@ export class SimulatedClient {
     if (this.#open !== open) return
     this.#open = undefined
     const { planned, gateway } = open
-    // A dead process answers nobody.
+    // A dead process delivers no response.
     const ending: OperationEnd = gateway.process.isAlive ? end : { kind: 'lost' }
     const { counts, kinds } = this.#recorder
     if (ending.kind === 'answer') {
@@ -194,7 +193,7 @@ export class SimulatedClient {
           ? 'done'
           : 'lost'
     this.#hooks.note(ending.kind === 'lost' ? 'lost' : 'return', this.name, planned.keys, `${planned.text}: ${shown}`)
-    // A client that was let down tries another gateway.
+    // Usually switch gateways after a failure.
     if (ending.kind !== 'answer' && this.#random.chance(600)) this.#gateway = undefined
     this.#think()
   }

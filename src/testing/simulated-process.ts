@@ -1,25 +1,24 @@
 /**
- * One process of a simulation from its start to its death: its clock, its chance, its pauses. A dead process keeps running its promises to
- * their end, as objects do, but nothing it does reaches anybody: every port asks `effect` first. A restart makes a new one.
+ * One simulated process, with its own clock, random source and pauses. Its promises keep running after its death, so
+ * every port calls `effect` before acting.
  */
 import type { Clock, SeededRandom, Timer } from '../base/index.ts'
 import type { EventOwner, ScheduledEvent, Timeline } from './timeline.ts'
 
-/** How long `soon` takes at most: the rest of a turn. */
+/** The maximum delay of `soon`. */
 const TURN_US_MAX = 40
 /** How late a timer fires at most on a machine that is not busy. */
 const TIMER_LATE_US_MAX = 900
-/** After a pause, timers wait for what the queued messages cause at once: Node polls for input before it looks at its timers. */
+/** After a pause, queued input is processed before timers fire. */
 const WAKE_TIMERS_AFTER_US = 2 * TURN_US_MAX
-/** By then every process has looked at its clocks again. */
+/** A process has read its clocks within this time after resuming. */
 const WAKE_NOTICED_US = 100_000
-/** 2026-01-01, for everybody's wall clock. */
+/** Wall clocks start at 2026-01-01. */
 const WALL_START_MS = 1_767_225_600_000
 
 export interface ProcessClockSettings {
-  /** Local seconds per million real ones, minus a million: how fast its clock runs. */
+  /** Clock drift in parts per million. */
   readonly driftPerMillion: number
-  /** How far its wall clock is off. */
   readonly wallOffsetMs: number
 }
 
@@ -34,12 +33,12 @@ export class SimulatedProcess implements EventOwner {
   readonly #onDeath: (process: SimulatedProcess) => void
   #isAlive = true
   #pausedUntilUs = 0
-  /** The time that its machine has slept through never was for the monotonic clock: before the last sleep, and in it. */
+  /** Time in earlier suspensions, and the latest suspension. The monotonic clock excludes both. */
   #sleptBeforeUs = 0
   #sleep = { fromUs: 0, untilUs: 0 }
   #deferred: ScheduledEvent[] = []
   #wallOffsetMs: number
-  /** When the latest `soon` is due: they keep their order. */
+  /** The time of the last `soon` callback, to preserve their order. */
   #soonUs = 0
   #effectsLeft = Number.POSITIVE_INFINITY
 
@@ -75,7 +74,7 @@ export class SimulatedProcess implements EventOwner {
     return this.#pausedUntilUs
   }
 
-  /** Asked by every port before something of this process reaches the world. False once it is dead. */
+  /** Called before every externally visible effect. Returns false if the process is dead. */
   effect(): boolean {
     if (!this.#isAlive) return false
     if (--this.#effectsLeft >= 0) return true
@@ -84,23 +83,23 @@ export class SimulatedProcess implements EventOwner {
     return false
   }
 
-  /** It dies right before its next effect but `count`: in the middle of whatever it then does. */
+  /** Kills the process in mid-operation, after `count` more effects. */
   dieAfterEffects(count: number): void {
     this.#effectsLeft = Math.min(this.#effectsLeft, count)
   }
 
-  /** What would have killed it in the middle of something does not come any more. */
+  /** Cancels `dieAfterEffects`. */
   spare(): void {
     if (this.#isAlive) this.#effectsLeft = Number.POSITIVE_INFINITY
   }
 
-  /** Nothing of it reaches anybody from here on. The one who calls this sees to the disk and the connections. */
+  /** Suppresses all further effects. The caller handles the disk and the connections. */
   die(): void {
     this.#isAlive = false
     this.#deferred = []
   }
 
-  /** Stops it like SIGSTOP: what arrives waits. */
+  /** Pauses the process like SIGSTOP. Input is queued. */
   pause(durationUs: number): void {
     const until = this.#timeline.nowUs + durationUs
     if (!this.#isAlive || until <= this.#pausedUntilUs) return
@@ -108,7 +107,7 @@ export class SimulatedProcess implements EventOwner {
     this.#timeline.schedule(durationUs, 'world', undefined, () => this.#wake())
   }
 
-  /** Its machine sleeps, as one that is suspended does: only the wall clock goes on. */
+  /** Suspends the machine. Only the wall clock advances. */
   sleep(durationUs: number): void {
     if (!this.#isAlive || this.#timeline.nowUs < this.#pausedUntilUs) return
     const { nowUs } = this.#timeline
@@ -117,7 +116,10 @@ export class SimulatedProcess implements EventOwner {
     this.pause(durationUs)
   }
 
-  /** Nobody sets the clock of a machine that sleeps: one that is set back by as much as it slept would hide that it did. */
+  /**
+   * Ignored around a suspension: setting the clock back by the same amount would hide it, which is outside the failure
+   * model.
+   */
   jumpWallClock(byMs: number): void {
     const { untilUs } = this.#sleep
     if (untilUs > 0 && this.#timeline.nowUs < untilUs + WAKE_NOTICED_US) return
@@ -128,7 +130,7 @@ export class SimulatedProcess implements EventOwner {
     this.#deferred.push(event)
   }
 
-  /** Something from outside: a frame, the end of a write. */
+  /** Schedules an external event, such as a frame or an I/O completion. */
   arrival(delayUs: number, run: () => void, detail = 0): ScheduledEvent {
     return this.#timeline.schedule(delayUs, 'arrival', this, run, detail)
   }
@@ -158,7 +160,7 @@ export class SimulatedProcess implements EventOwner {
     const dueMs = this.#localMs() + Math.max(0, delayMs)
     const fire = (): void => {
       const leftMs = dueMs - this.#localMs()
-      // Its machine has slept meanwhile. Below that only fractions differ.
+      // Reschedule if a suspension stopped the clock. Smaller differences are rounding errors.
       if (leftMs < 0.01) run()
       else timer = this.#timeline.schedule((leftMs * 1000) / this.#rate, 'timer', this, fire)
     }

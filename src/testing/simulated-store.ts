@@ -1,7 +1,6 @@
 /**
- * One store of a simulated cluster over all its lives: its disk stays, its processes come and go. The store itself is the real one, composed
- * by the same code as in production; this file gives it a disk, connections, a clock and chance, and ends it in all the ways in which
- * processes end. What the ends mean for the cluster's promise is the world's affair.
+ * A store across restarts, with one disk and successive processes. It runs the production composition root on simulated
+ * ports.
  */
 import { type EventRecord, type EventSink, silentLogger } from '../base/index.ts'
 import { composeNode, type Node } from '../server/index.ts'
@@ -21,14 +20,13 @@ export interface StoreSettings {
   readonly overlayBytes: number
 }
 
-/** What the world wants to know of a store. */
 export interface StoreHooks {
   newProcess(name: string): SimulatedProcess
   onEvent(store: SimulatedStore, event: EventRecord): void
   onUp(store: SimulatedStore): void
-  /** It speaks under its id from now on. */
+  /** Called once the process has claimed its id. */
   onSpeaks?(): void
-  /** The process ended by itself: it could not start, or could not go on. */
+  /** Called if the process fails to start or exits by itself. */
   onEnded(store: SimulatedStore, reason: unknown): void
 }
 
@@ -44,7 +42,7 @@ export class SimulatedStore {
   #isStopping = false
   /** Processes started so far. */
   lives = 0
-  /** It will not be started again: its data is gone for good. */
+  /** Its data is permanently lost, and it will not restart. */
   isLost = false
 
   constructor(id: string, disk: SimulatedDisk, network: Network, settings: StoreSettings, hooks: StoreHooks) {
@@ -74,11 +72,11 @@ export class SimulatedStore {
     this.#process = process
     this.#isStopping = false
     this.lives++
-    // The first steps are an event of the process, so that it can die in the middle of them.
+    // Start-up runs as an event of the process, so that it can crash during it.
     process.soon(() => this.#open(process))
   }
 
-  /** Ends in order, as on SIGTERM. */
+  /** Shuts down gracefully, as on SIGTERM. */
   async stop(): Promise<void> {
     const node = this.#node
     const process = this.#process
@@ -89,7 +87,7 @@ export class SimulatedStore {
     if (this.#process === process) this.#destroy('kill')
   }
 
-  /** The process dies now. `power`: the machine with it, so that what was not synced may be lost. */
+  /** Kills the process. With `power`, unsynced data may be lost too. */
   crash(how: 'kill' | 'power'): void {
     if (this.#process !== undefined) this.#destroy(how)
   }

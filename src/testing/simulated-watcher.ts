@@ -1,6 +1,6 @@
 /**
- * One watch of a simulated cluster, over many connections: it comes back wherever it likes, often in the middle of what it was just told, and is slow at times. What it heard is
- * judged when everything is over (`check/watched-changes.ts`).
+ * A watcher that is sometimes slow, and resumes through random gateways, often in the middle of a batch. Its events are
+ * checked at the end of the run.
  */
 import type { Key } from '../../shard-map/index.ts'
 import type { SeededRandom } from '../base/index.ts'
@@ -37,7 +37,7 @@ export class SimulatedWatcher {
   #token: string | undefined
   #changes: KeyChange[] = []
   #beganMs: number | undefined
-  /** Those that ended because the past was gone. */
+  /** Earlier watches that ended because their history was compacted. */
   readonly #ended: Hearing[] = []
 
   constructor(name: string, timeline: Timeline, random: SeededRandom, keys: readonly Key[], hooks: WatcherHooks) {
@@ -63,7 +63,7 @@ export class SimulatedWatcher {
     if (this.#connection?.gateway.process === process) this.#later(this.#random.below(PAUSE_MS_MAX))
   }
 
-  /** What it has heard, the present run last; `isWhole`: everything is over. */
+  /** The recorded watches, with the current one last. `isWhole` means that writes have stopped. */
   hearings(isWhole: boolean): readonly Hearing[] {
     return [...this.#ended, this.#hearing(isWhole)]
   }
@@ -100,9 +100,9 @@ export class SimulatedWatcher {
     connection.watch = router.watch({ ...this.#request, from: this.#token })
     for (;;) {
       const events = await connection.watch.next()
-      // A dead process tells nobody anything.
+      // A dead process delivers nothing.
       if (this.#connection !== connection || !process.isAlive || events === undefined) return
-      // A watcher that comes back does so from anywhere.
+      // Sometimes disconnect after a random prefix of the batch.
       const isLeaving = this.#random.chance(60)
       const heard = isLeaving ? events.slice(0, 1 + this.#random.below(events.length)) : events
       for (const event of heard) this.#hear(event)

@@ -1,4 +1,4 @@
-/** What people ask of a simulation and what it tells them. Only types, and none of the cluster inside of it: their users compile nothing else. */
+/** The options and result of a simulation. These public types must not import cluster internals. */
 import type { Key } from '../../shard-map/index.ts'
 import type { HighestUse } from './check/index.ts'
 import type { FaultFamily } from './fault-families.ts'
@@ -12,13 +12,13 @@ export interface WorldWishes {
 }
 
 export interface SimulationOptions extends WorldWishes {
-  /** A whole number from 0 to 2^53. It decides everything that the other options leave open. */
+  /** An integer from 0 to 2^53. It determines everything that the other options do not. */
   readonly seed: number
-  /** How long faults go on, in ticks of 50 virtual milliseconds; 1,200 when absent. */
+  /** The duration of the fault phase, in ticks of 50 virtual milliseconds. Defaults to 1,200. */
   readonly ticks?: number | undefined
-  /** Which families of faults may happen; a mix drawn from the seed when absent. */
+  /** The enabled fault families. By default, the seed selects a subset. */
   readonly faults?: readonly FaultFamily[] | undefined
-  /** Gets every line of the trace as it happens. Slow. */
+  /** Receives every trace line, which slows the run. */
   readonly onLine?: ((line: string) => void) | undefined
 }
 
@@ -42,7 +42,7 @@ export interface SimulationResult {
   readonly operationKinds: Readonly<Record<string, number>>
   /** How often each kind of fault happened. */
   readonly faults: Readonly<Record<string, number>>
-  /** The most that any store used of what must stay bounded. */
+  /** The peak use of each bounded resource. */
   readonly resources: readonly HighestUse[]
   readonly families: readonly FaultFamily[]
   readonly shape: string
@@ -53,7 +53,7 @@ export interface SimulationFailure {
   readonly timeMs: number
   readonly group: number | undefined
   readonly keys: readonly Key[] | undefined
-  /** When it happened, in virtual milliseconds, where that was long before it was noticed. */
+  /** The virtual time range of a failure that was detected later. */
   readonly fromMs?: number
   readonly toMs?: number
 }

@@ -1,6 +1,6 @@
 /**
- * What simulated clients do with snapshots: take one of some keys or of all, wait, so that shards change and stores die meanwhile, and read it. All other clients write to these keys, one after the other, so
- * whatever a snapshot tears apart is noticed (`check/snapshots.ts`). So is half of a transaction, because what a snapshot has of lists and accounts is judged like a transaction that only reads.
+ * The snapshot workload: take a snapshot, wait while shards change and stores crash, then read it. `check/snapshots.ts`
+ * checks its consistency. Its lists and accounts are also checked as a read-only transaction.
  */
 import type { Key } from '../../shard-map/index.ts'
 import { type Clock, LIMITS } from '../base/index.ts'
@@ -51,14 +51,14 @@ export const SNAPSHOT: OperationKind = {
           .sort((a, b) => (a.key < b.key ? -1 : 1))
           .map(({ key, value, revision }) => ({ key, value: decodeValue(value), revision }))
         if (!reading.isByKey) {
-          // Transactions are in it as a whole or not at all.
+          // A snapshot must contain all of a transaction or none of it.
           const span = { calledMs, returnedMs: takenMs }
           const step = { kind: 'scan', ...range, found: listsIn(items) } as const
           recorder.transaction({ client, steps: [step], ...span, outcome: 'committed' })
           if (isAll) recorder.audit({ client, ...span, balances: balancesIn(items) })
         }
         recorder.snapshot({ client, ...range, calledMs, takenMs, items: seen })
-        // Each key by itself, like any other read of that time.
+        // Also record a read of each key.
         const page = {
           client,
           ...range,

@@ -1,7 +1,7 @@
 /**
- * The state of one replica as its machine makes it: stands between the state machine and its data, reports each entry that goes through, and keeps a
- * fingerprint of all records up to date, so that replicas can be compared after every event and not only at the end. It begins with one
- * scan of what is there, when a replica starts, has taken in a snapshot, or got another range. It changes nothing.
+ * Instruments a replica's state machine without changing its behaviour. It reports applied entries and maintains a hash
+ * of all records, so that replicas can be compared after every event. It rescans the data after a start, a Raft
+ * snapshot or a range change.
  */
 import { crc32 } from 'node:zlib'
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
@@ -14,13 +14,13 @@ import type { KeyChange } from './check/index.ts'
 export interface StateHooks {
   /** An entry with a command is about to be applied. */
   command(command: Uint8Array): void
-  /** From here on, what is applied follows `index`. */
+  /** Subsequent entries follow `index`. */
   starts(index: number): void
   /** An entry was applied; `hash` as in an `EntryView`, undefined where it held no command. */
   applied(index: number, term: number, hash: number | undefined): void
-  /** An entry of a data shard has changed these, as anybody could see them. */
+  /** The visible changes made by one entry of a data shard. */
   changed(changes: readonly KeyChange[]): void
-  /** The scan is over: this was the state at `index`. */
+  /** The scan has finished, giving the state hash at `index`. */
   scanned(index: number, term: number, stateHash: number): void
 }
 
@@ -37,12 +37,12 @@ export class StateWatch {
   #end: string | undefined
   /** Fingerprints by key; undefined until the scan is over. */
   #records: Map<DataKey, number> | undefined
-  /** What was written since the scan began: null for a deletion. */
+  /** Writes since the scan began; null for a deletion. */
   #since = new Map<DataKey, number | null>()
-  /** Of all fingerprints, modulo 2^32: in whatever order they came. */
+  /** The order-independent sum of all fingerprints, modulo 2^32. */
   #sum = 0
   #scans = 0
-  /** The entry that is being applied, or was last: its command comes after its index. */
+  /** The current or last applied entry. Its index is reported before its command. */
   #entry: { readonly index: number; readonly term: number; hash: number | undefined } | undefined
 
   constructor(replica: Replica, data: DataStore, hooks: StateHooks) {
@@ -52,14 +52,14 @@ export class StateWatch {
     const appliedTo = replica.appliedTo.bind(replica)
     replica.appliedTo = (index, term) => {
       this.#report()
-      // Another machine came with a snapshot, and nobody has looked since: what it holds is not known yet.
+      // A snapshot may have replaced the machine, whose state is then unknown until the next poll.
       if (replica.machine === this.#machine) this.#entry = { index, term, hash: undefined }
       else hooks.starts(index)
       appliedTo(index, term)
     }
   }
 
-  /** Looks whether there is something new to stand in front of. Cheap when there is not. */
+  /** Instruments a new machine or range. Cheap if neither has changed. */
   look(): void {
     const { machine, installing, shard } = this.#replica
     this.#report()
@@ -68,11 +68,11 @@ export class StateWatch {
     this.#start = shard.start
     this.#end = shard.end
     this.#scan().catch(() => {
-      // The disk does not let itself be read, or the store is closing: this state is not known, which is always allowed.
+      // The disk failed or the store is closing. The state hash is optional.
     })
   }
 
-  /** Of the records and the machine's own state; undefined while it is not known. */
+  /** The hash of the records and the machine state, if known. */
   get hash(): number | undefined {
     const { machine, installing } = this.#replica
     if (this.#records === undefined || machine !== this.#machine || installing) return undefined
@@ -109,7 +109,7 @@ export class StateWatch {
       },
       put: (key, value) => {
         const revision = recordRevision(value) ?? 0
-        // A record that was put again as it was, with another lifetime, is no change.
+        // Rewriting a record with only a new TTL is not a change.
         const isOld = revision <= before || changes.some((change) => change.revision === revision)
         if (!isOld) changes.push({ key, revision, isDeletion: false })
         this.#wrote(key, fingerprint(key, value))
@@ -122,7 +122,7 @@ export class StateWatch {
       },
       keepChanges: (withPrevious) => data.keepChanges(withPrevious),
       forgetDue: (key, dueMs) => data.forgetDue(key, dueMs),
-      // Compared at the end, when replicas are.
+      // Metadata rows are compared only at the end of the run.
       putMetadata: (row, value) => data.putMetadata(row, value),
       deleteMetadata: (row) => data.deleteMetadata(row),
       putLazily: (row) => data.putLazily(row),
@@ -171,7 +171,7 @@ export class StateWatch {
   }
 }
 
-/** Of each key what an entry left behind. */
+/** Keeps the last change of each key. */
 function lastOfEach(changes: readonly KeyChange[]): readonly KeyChange[] {
   return [...new Map(changes.map((change) => [change.key, change])).values()]
 }

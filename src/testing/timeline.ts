@@ -1,25 +1,21 @@
 /**
- * Virtual time and everything that will happen in it: events ordered by (time, sequence). It knows nothing of stores, networks or disks; it
- * asks only whether the process an event belongs to is alive and awake. Each event that runs goes into the trace hash, so that two runs
- * that agree in the hash did the same things at the same times.
- *
- * Between two events the promises that the first one settled must have run to their end: the driver of `step` sees to it (`turns.ts`).
+ * The discrete-event queue, ordered by virtual time and sequence number. Each executed event is added to the trace
+ * hash, which verifies determinism. The caller of `step` must drain microtasks between events (`turns.ts`).
  */
 import { TraceHash } from './trace-hash.ts'
 
-/** What an event brings: the order in which a process that slept meets them. */
+/** Determines the order of deferred events when a process resumes. */
 export type EventKind = 'arrival' | 'soon' | 'timer' | 'world'
 
 const KIND_CODES = { arrival: 1, soon: 2, timer: 3, world: 4 } as const satisfies Record<EventKind, number>
 
 /** The process that an event belongs to. */
 export interface EventOwner {
-  /** Counts processes of one simulation; part of the trace. */
+  /** A sequence number, included in the trace hash. */
   readonly number: number
   readonly isAlive: boolean
-  /** Asleep (SIGSTOP) until then. */
   readonly pausedUntilUs: number
-  /** Keeps the event for when the process wakes. */
+  /** Queues the event until the process resumes. */
   defer(event: ScheduledEvent): void
 }
 
@@ -28,7 +24,7 @@ export class ScheduledEvent {
   sequence: number
   readonly kind: EventKind
   readonly owner: EventOwner | undefined
-  /** What tells this event from others of its kind, for the trace hash. */
+  /** Distinguishes events of one kind in the trace hash. */
   readonly detail: number
   run: (() => void) | undefined
 
@@ -75,12 +71,12 @@ export class Timeline {
     this.#hooks = hooks
   }
 
-  /** Microseconds since the simulation began; always whole. */
+  /** Whole microseconds since the start. */
   get nowUs(): number {
     return this.#nowUs
   }
 
-  /** Whose event runs, or ran last: to whom a rejected promise belongs. */
+  /** The owner of the current or last event, to which unhandled rejections are attributed. */
   get current(): EventOwner | undefined {
     return this.#current
   }
@@ -105,7 +101,7 @@ export class Timeline {
     return event
   }
 
-  /** Puts back an event that waited for its process to wake. */
+  /** Requeues a deferred event. */
   reschedule(event: ScheduledEvent, delayUs: number): void {
     event.timeUs = this.#nowUs + delayUs
     event.sequence = this.#sequence++
@@ -135,7 +131,7 @@ export class Timeline {
       try {
         run()
       } catch (error) {
-        // What an event of a process throws ends that process, as it would end a real one; the owner of the timeline judges.
+        // An uncaught exception kills the process. The hook decides whether that fails the run.
         this.#hooks.onError(owner, error)
       }
       return true

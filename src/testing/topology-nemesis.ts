@@ -1,13 +1,13 @@
 /**
- * Stores that come and go, beside faults: one joins, one is decommissioned, one is away for so long that its replicas are made anew elsewhere and then comes
- * back, one dies for good. Rows of the list in `nemesis.ts`.
+ * Nemesis actions on membership: a store joins, is decommissioned, returns after its replicas were replaced, or dies
+ * permanently.
  */
 import { askDriver } from './driver-nemesis.ts'
 import { mayLoseData, type NemesisAction } from './nemesis-action.ts'
 import type { World } from './world.ts'
 
 const JOINED_MAX = 2
-/** A store is down after this instead of minutes, so that repair has something to do in the time of a run. */
+/** Much shorter than in production, so that repair runs within a simulation. */
 const DOWN_AFTER_MS = 4_000
 const AWAY_MS_MIN = 6_000
 const AWAY_MS_MAX = 25_000

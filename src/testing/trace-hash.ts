@@ -1,6 +1,4 @@
-/**
- * The fingerprint of a run: 64 bits over a sequence of numbers, two multiplicative hashes side by side. For telling runs apart, not for secrets.
- */
+/** A non-cryptographic 64-bit fingerprint of a run, made of two multiplicative hashes. */
 export class TraceHash {
   #low = 0x811c9dc5
   #high = 0x9e3779b9

@@ -1,19 +1,16 @@
-/**
- * The last things that happened, kept in a ring and put into words only when somebody asks, because most runs end well. Frames are kept as
- * bytes and read then.
- */
+/** A ring buffer of recent events. They are formatted on demand, because most runs pass. */
 import type { Key } from '../../shard-map/index.ts'
 
 export interface TraceLine {
   readonly timeUs: number
   readonly actor: string
-  /** What it is about, where that is known: lines about other groups and keys can then be left out. */
+  /** The groups and keys concerned, if known, for filtering. */
   readonly groups: readonly number[] | undefined
   readonly keys: readonly Key[] | undefined
   readonly text: string
 }
 
-/** A line, or what makes lines of it when asked. */
+/** A line, or a function that produces lines on demand. */
 export type TraceItem = TraceLine | (() => readonly TraceLine[])
 
 export interface TraceFilter {
@@ -29,7 +26,7 @@ const RING_SIZE = 1 << 14
 export class Trace {
   readonly #ring: (TraceItem | undefined)[] = new Array(RING_SIZE)
   #next = 0
-  /** Where lines go as they happen, if anywhere. */
+  /** Optionally receives each line immediately. */
   readonly #live: ((line: TraceLine) => void) | undefined
 
   constructor(live: ((line: TraceLine) => void) | undefined) {
@@ -42,7 +39,7 @@ export class Trace {
     for (const line of typeof item === 'function' ? item() : [item]) this.#live(line)
   }
 
-  /** At most `linesMax` of the last lines, oldest first, without those that are certainly about something else. */
+  /** Returns the last `linesMax` lines that pass the filter, oldest first. */
   last(linesMax: number, filter: TraceFilter): TraceLine[] {
     const lines: TraceLine[] = []
     for (let back = 1; back <= Math.min(RING_SIZE, this.#next) && lines.length < linesMax; back++) {
@@ -55,7 +52,7 @@ export class Trace {
   }
 }
 
-/** Not certainly about something else, or from another time. */
+/** False only if the line is certainly irrelevant. */
 export function concerns(line: TraceLine, { group, keys, fromMs, toMs }: TraceFilter): boolean {
   if (fromMs !== undefined && line.timeUs < fromMs * 1000) return false
   if (toMs !== undefined && line.timeUs > toMs * 1000) return false

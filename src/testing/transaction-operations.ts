@@ -1,6 +1,6 @@
 /**
- * What simulated clients do with transactions: they read, decide by what they read, and commit. Most have a name, under which one without an answer is sent again through whatever gateway until it has one; and now
- * and then one that was answered, too. What a transaction is about is the affair of `list-transactions.ts` and `transfers.ts`.
+ * Runs the transactions of the list-append and bank workloads. Most have an idempotency key and are retried through any
+ * gateway until they get a response. Some are retried after committing.
  */
 import type { Key } from '../../shard-map/index.ts'
 import type { SeededRandom } from '../base/index.ts'
@@ -15,12 +15,12 @@ import type {
 } from './planned-operation.ts'
 import { ACCOUNTS, planTransfer } from './transfers.ts'
 
-/** Where shards can be cut so that transactions span them. */
+/** Split keys that make transactions span shards. */
 export const TRANSACTION_CUTS: readonly Key[] = [...ACCOUNTS, ...LIST_PLACES]
 
-/** Answered ones that may be sent again. */
+/** The number of committed transactions kept for retries. */
 const REMEMBERED_MAX = 3
-/** They say for certain that this attempt met something else than was read. */
+/** Errors that prove that an attempt failed validation. */
 const CONFLICTS: ReadonlySet<string> = new Set(['TRANSACTION_CONFLICT', 'PRECONDITION_FAILED'])
 
 export class SentCommits implements OwnCommits {
@@ -33,7 +33,7 @@ export class SentCommits implements OwnCommits {
     return sent === undefined ? undefined : { sent, isAnswered: true }
   }
 
-  /** One at a time is remembered; what became of an earlier one stays unknown. */
+  /** Only one is tracked. The outcome of an earlier one stays unknown. */
   open(sent: SentCommit): void {
     this.#open = sent
   }
@@ -66,7 +66,7 @@ function commit({ commits, random, newValue }: DrawContext, planned: PlannedComm
     async perform(router, timeoutMs) {
       const halfMs = Math.floor(timeoutMs / 2)
       request = await planned.read(router, halfMs)
-      // About half of them are answered while their locks are still held.
+      // About half return before their intents are resolved.
       return router.commit(request, {
         timeoutMs: halfMs,
         idempotencyKey: name,
@@ -78,7 +78,7 @@ function commit({ commits, random, newValue }: DrawContext, planned: PlannedComm
       const isNothing = end.kind === 'error' && end.error.outcome === 'none'
       const outcome = end.kind === 'answer' ? 'committed' : isNothing ? 'aborted' : 'unknown'
       planned.ended(recorder, span, outcome)
-      // Nobody remembers what only reads.
+      // Read-only transactions have no deduplication record.
       if (name === undefined || isNothing || request.operations.length === 0) return
       const sent = { planned, request, name, calledMs: span.calledMs }
       if (outcome === 'unknown') commits.open(sent)

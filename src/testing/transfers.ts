@@ -1,5 +1,6 @@
 /**
- * Transactions that move amounts between accounts, or read all of them: their sum is 0 at every moment. An account with nothing is as good as one that is absent, and often becomes it.
+ * The bank workload: transfers and audits over accounts that always sum to 0. An absent account has balance 0, and
+ * empty accounts are often deleted.
  */
 import type { Key } from '../../shard-map/index.ts'
 import type { KvCheck, KvWrite } from '../machine/index.ts'
@@ -20,7 +21,7 @@ export function planTransfer(context: DrawContext): PlannedCommit {
   return context.random.chance(350) ? planAudit(context.client) : planPayment(context)
 }
 
-/** Reads all accounts, and has that confirmed as one moment. */
+/** Reads all accounts and validates the read set. */
 export function planAudit(client: string): PlannedCommit {
   let balances: readonly Account[] = []
   return {
@@ -56,12 +57,12 @@ function planPayment({ random }: DrawContext): PlannedCommit {
       return { checks: accounts.map(checkOf), ranges: [], operations }
     },
     ended() {
-      // The next audit tells.
+      // Audits verify the result.
     },
   }
 }
 
-/** What all accounts had, where these records are all that there were. */
+/** Extracts all balances from a complete set of records. */
 export function balancesIn(items: readonly { readonly key: Key; readonly value: Uint8Array }[]): Audit['balances'] {
   return ACCOUNTS.map((key) => {
     const found = items.find((item) => item.key === key)

@@ -1,12 +1,12 @@
 /**
- * Drives a simulation: one event per turn of Node's own loop, so that between two events every promise has run to its end. Immediates are
- * armed many at a time, because Node empties the queue of promises between any two of them, and a turn of the whole loop per event would
- * cost several times as much. This is the one place of a simulation that touches the real event loop.
+ * Runs one simulation event per immediate, so that microtasks drain between events. Immediates are queued in batches,
+ * which is several times cheaper than one event-loop iteration each. This is the simulator's only use of the real event
+ * loop.
  */
 const ARMED = 2048
 const realSetImmediate = setImmediate
 
-/** Calls `step` until it answers false. */
+/** Calls `step` until it returns false. */
 export function runTurns(step: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     let armed = 0
@@ -17,7 +17,7 @@ export function runTurns(step: () => boolean): Promise<void> {
         try {
           isOver = !step()
         } catch (error) {
-          // A mistake of the simulator itself; events' own errors do not come up to here.
+          // A simulator bug. Errors thrown by events are handled by the timeline.
           isOver = true
           reject(error)
         }

@@ -1,5 +1,6 @@
 /**
- * What is not as it should be once faults are over and time has passed. Being ready is less: it says that a store can serve, whatever becomes of single shards.
+ * Reports why a store has not converged after healing. This is stricter than readiness, which ignores individual
+ * shards.
  */
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import type { Node } from '../server/index.ts'
@@ -14,7 +15,7 @@ export function unsettled({ store }: Node, hasCorruptDisk = false): string[] {
     .filter(({ code }) => !(hasCorruptDisk && (code === 'corrupt' || code === 'no-replica')))
     .map(({ message }) => message)
   const { map, replicas, damaged, unansweredMs } = store
-  // A learner comes into being while its shard is served elsewhere, and a map may lag behind a merge.
+  // A learner may not exist yet, and the map may lag behind a merge.
   const missing = map.map.shards.filter(
     (shard) =>
       store.mergedInto(shard.id) === undefined &&

@@ -1,7 +1,4 @@
-/**
- * Looks at the replicas of a store after each of its events and hands what is new to the checks of a whole cluster (`check/`), together with
- * the maps that stores adopt and the sizes that must stay bounded.
- */
+/** Observes a store after each event, and passes its replicas, shard map and resource use to the invariant checks. */
 import type { ShardMap } from '../../shard-map/index.ts'
 import type { Node } from '../server/index.ts'
 import type { Replica } from '../store/index.ts'
@@ -16,18 +13,17 @@ interface SeenStore {
   readonly replicas: Map<number, ReplicaWatch>
   readonly resources: ResourceWatch
   map: ShardMap | undefined
-  /** Things happened on it that nobody saw: what is seen later does not follow what was seen before. */
+  /** Some events were not observed, so later observations would appear discontinuous. */
   isBlind: boolean
 }
 
-/** Hears of each command that a replica of a data shard is about to apply. */
+/** Called before a data replica applies a command. */
 export type CommandListener = (store: string, group: number, command: Uint8Array) => void
 
 export class StoreWatch {
   readonly checks = new ClusterChecks()
-  /** What the replicas changed. */
   readonly changes = new AppliedChanges()
-  /** False once there was a store that could not be looked at. */
+  /** False once any store has gone unobserved. */
   seesAll = true
   onCommand: CommandListener | undefined
   readonly #settings: WorldSettings
@@ -52,7 +48,7 @@ export class StoreWatch {
     else this.checks.crashed(store)
   }
 
-  /** The store goes on, but cannot be looked at; what it does until its process ends is not judged. */
+  /** Stops checking a store until its process exits. */
   lookAway(store: string): void {
     this.seesAll = false
     const seen = this.#seen.get(store)
@@ -61,7 +57,7 @@ export class StoreWatch {
     this.checks.crashed(store)
   }
 
-  /** `isWriting`: whether a write of the log is under way. */
+  /** `isWriting` reports whether a log write is in flight. */
   look(store: string, node: Node, isWriting: () => boolean): void {
     let seen = this.#seen.get(store)
     if (seen === undefined) {
@@ -92,12 +88,12 @@ export class StoreWatch {
     seen.resources.look(node)
   }
 
-  /** After `look`: what happens on one store can make the lease of another one wrong. */
+  /** Call after `look`: an event on one store can invalidate a lease on another. */
   lookAtLeases(stores: readonly RunningStore[]): void {
     for (const lease of leasesOf(stores)) this.#judge(this.checks.observeLease(lease), lease.group)
   }
 
-  /** Everything is over and well: `nodes` are all that run. */
+  /** The final check. `nodes` must include all running stores. */
   atRest(nodes: readonly (readonly [store: string, node: Node])[], map: ShardMap): void {
     const views = nodes.flatMap(([store, node]) =>
       [...node.store.replicas.values()].map((replica) => new ReplicaWatch(store, replica, () => node.log.dirty)),
@@ -108,7 +104,7 @@ export class StoreWatch {
   #watchState(store: string, node: Node, replica: Replica): StateWatch {
     const { group, id } = replica
     const place = { group, replica: id, store }
-    // A dead process runs its promises to their end, and nobody is harmed by what they do.
+    // Ignore a dead process, whose promises still run without effect.
     const judge = (problem: () => Problem): void => {
       const seen = this.#seen.get(store)
       if (seen?.isBlind === false && seen.replicas.get(group)?.replicaSeen === replica) this.#judge(problem(), group)

@@ -1,4 +1,4 @@
-/** How a simulated world is built: sizes, limits, load. Drawn from the seed where nobody fixes them. */
+/** The size, limits and load of a simulation. The seed determines those that are not specified. */
 import type { Key } from '../../shard-map/index.ts'
 import { SeededRandom } from '../base/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../store/index.ts'
@@ -13,7 +13,7 @@ export interface WorldSettings {
   readonly clients: number
   /** Processes with a router and no store. */
   readonly clientProcesses: number
-  /** Watches that go on through everything. */
+  /** Watches that last for the whole run. */
   readonly watchers: number
   readonly load: ClientSettings
 }
@@ -41,7 +41,7 @@ export function drawWorld(seed: number, wishes: WorldWishes): WorldSettings {
       },
       raft: {
         ...RAFT_SETTINGS_DEFAULT,
-        // Small, so that logs are cut and snapshots are sent all the time.
+        // Small, to force frequent log compaction and snapshots.
         compactEntries: random.between(4, 120),
         maxInflight: random.between(1, 32),
         maxMessageBytes: random.between(512, 64 * 1024),

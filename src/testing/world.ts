@@ -1,7 +1,4 @@
-/**
- * One simulated world: time, network, disks, stores, clients, and what goes wrong between them. It composes and keeps the books; what happens
- * in which order is `scenario.ts`, what is right is `check/`.
- */
+/** The composition root of a simulation: time, network, disks, stores and clients. `scenario.ts` defines the phases. */
 
 import { type Key, locate, PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import { AssertionFailure, type EventRecord, SeededRandom } from '../base/index.ts'
@@ -36,7 +33,7 @@ export class World {
   readonly counts = new FaultCounts()
   readonly timeline: Timeline
   readonly trace: Trace
-  /** The nemesis's chance; everybody else has streams of their own. */
+  /** The nemesis's random stream. Other components have their own. */
   readonly random: SeededRandom
   readonly network: Network
   readonly recorder = new Recorder()
@@ -44,7 +41,7 @@ export class World {
   readonly #stores: SimulatedStore[]
   readonly clients: readonly SimulatedClient[]
   readonly watchers: readonly SimulatedWatcher[]
-  /** Copies of the data that may be lost for good. */
+  /** The number of replicas per group that may be lost permanently. */
   readonly lossesMax: number
   failure: SimulationFailure | undefined
   readonly #watch: StoreWatch
@@ -52,7 +49,7 @@ export class World {
   readonly #storeOf = new Map<SimulatedProcess, SimulatedStore>()
   #processes = 0
   #isOver = false
-  /** While false, faults neither begin nor stay. */
+  /** True during the fault phase. */
   hasFaults = false
   readonly #twins = new Set<SimulatedStore>()
   #twinsStarted = 0
@@ -109,7 +106,7 @@ export class World {
     })
   }
 
-  /** What is wrong with what the watchers heard; `isWhole`: nothing changes any more, and they had time to hear of everything. */
+  /** Returns watch violations. `isWhole` means that writes have stopped and watchers have had time to catch up. */
   unheard(isWhole: boolean): string[] {
     const { changes, seesAll } = this.#watch
     return this.watchers.flatMap((watcher) =>
@@ -117,7 +114,7 @@ export class World {
     )
   }
 
-  /** Founders, and those that have joined. */
+  /** The initial stores and those that have joined. */
   get stores(): readonly SimulatedStore[] {
     return this.#stores
   }
@@ -136,8 +133,8 @@ export class World {
   }
 
   /**
-   * Another process under the id of `store`, on a disk of its own, for a while. It is no store of the world: nobody asks it for anything on purpose. Where it takes the place of
-   * one that was cut off, what that one has on its disk is old from then on.
+   * Temporarily runs a duplicate of `store` on its own disk. Clients do not use it. If it takes over the id from a
+   * partitioned original, the original's disk becomes stale.
    */
   startTwin(store: SimulatedStore, copy: DiskCopy | undefined, livesMs: number): void {
     const { id } = store
@@ -165,12 +162,12 @@ export class World {
     this.later(livesMs, () => this.#endTwin(twin))
   }
 
-  /** Whether another process may be about to take the place of this store. */
+  /** Whether a duplicate of this store is running. */
   hasTwin({ id }: SimulatedStore): boolean {
     return [...this.#twins].some((twin) => twin.id === id)
   }
 
-  /** What is left of them ends with the faults. */
+  /** Stops all duplicates. */
   endTwins(): void {
     for (const twin of this.#twins) this.#endTwin(twin)
   }
@@ -191,14 +188,14 @@ export class World {
     return this.timeline.nowUs / 1000
   }
 
-  /** The most that any store used of what must stay bounded. */
+  /** The peak use of each bounded resource. */
   highestUse(): readonly HighestUse[] {
     return this.#watch.checks.highestUse()
   }
 
   // Steps of a scenario
 
-  /** Client processes live as long as the world; they can sleep and be cut off. */
+  /** Client processes never crash, but can be paused and partitioned. */
   startClientProcesses(): void {
     for (let i = 1; i <= this.settings.clientProcesses; i++) {
       const process = this.#newProcess(`app${i}`)
@@ -215,7 +212,6 @@ export class World {
     this.timeline.schedule(ms * 1000, 'world', undefined, run)
   }
 
-  /** Nothing happens any more. */
   end(): void {
     this.#isOver = true
   }
@@ -226,7 +222,7 @@ export class World {
     this.#isOver = true
   }
 
-  /** Fails for what the clients' history does not allow: noticed at the end, it happened before. */
+  /** Fails the run for a history violation, which occurred before it was detected. */
   failHistory(reason: string, focus: HistoryFocus | undefined): void {
     if (focus === undefined) {
       this.fail(reason)
@@ -243,17 +239,17 @@ export class World {
     this.trace.add({ timeUs: this.timeline.nowUs, actor, groups, keys, text })
   }
 
-  /** The last look, when nothing is under way any more. */
+  /** The final invariant check. */
   checkAtRest(): void {
     const nodes = this.stores.flatMap(({ id, node, isLost, disk }) =>
       node === undefined || isLost || disk.isDamaged || disk.isSetBack ? [] : [[id, node] as const],
     )
     const map = nodes[0]?.[1].store.map.map
-    // Where copies were damaged, leaders may live on stores that are not looked at.
+    // Skip it if any store is unobserved, because that store may hold a leader.
     if (map !== undefined && nodes.length === this.stores.length) this.#watch.atRest(nodes, map)
   }
 
-  // What a nemesis acts on
+  // Nemesis targets
 
   /** Stores' routers and those of processes without a store. */
   gateways(): readonly Gateway[] {
@@ -310,24 +306,24 @@ export class World {
     })
   }
 
-  /** Asks a gateway for something whose answer does not matter to the history. */
+  /** Sends a request that is not recorded in the history. */
   ask(gateway: Gateway, run: (router: Router) => Promise<unknown>): void {
     gateway.process.arrival(0, () => {
       run(gateway.router).catch(() => {
-        // Refused, late or impossible: a nemesis has no claim to success.
+        // Nemesis requests may fail.
       })
     })
   }
 
-  // Ends of processes
+  // Process exits
 
-  /** An event threw, or a promise was rejected and nobody looked. */
+  /** Handles an uncaught exception or an unhandled rejection. */
   onError(owner: EventOwner | undefined, error: unknown): void {
     if (!(owner instanceof SimulatedProcess)) {
       this.fail(`the simulator itself failed: ${errorText(error)}`)
       return
     }
-    // What a dead process still runs into is nobody's business.
+    // Errors in a dead process are irrelevant.
     if (!owner.isAlive) return
     const store = this.#storeOf.get(owner)
     if (store === undefined || !this.#isExcused(store, error)) {
@@ -349,18 +345,18 @@ export class World {
     if (!store.isLost) this.startLater(store, this.random.between(1, RESTART_MS_MAX))
   }
 
-  /** May this store end with this error? A failed assertion is a bug whatever the disk did. */
+  /** Whether an injected fault explains this exit. A failed assertion is always a bug. */
   #isExcused(store: SimulatedStore, error: unknown): boolean {
     if (error instanceof AssertionFailure) return false
     if (store.isLost) return true
-    // Somebody else has its place, or had it.
+    // A rollback or a duplicate explains an identity conflict.
     if (error instanceof Error && error.name === 'IdentityError') return store.disk.isSetBack || this.#twinsStarted > 0
     const isStorage = error instanceof LogStoreError || error instanceof DataStoreError
     return isStorage && (store.disk.errorsGiven > 0 || store.disk.isDamaged)
   }
 
   #onProcessDeath(process: SimulatedProcess): void {
-    // Its crash becomes an event of its own, after the event that it died in.
+    // Handle the crash in a separate event, after the current one.
     this.later(0, () => {
       const store = this.#storeOf.get(process)
       if (store?.process !== process) return
@@ -406,7 +402,7 @@ export class World {
     const store = this.#storeOf.get(owner as SimulatedProcess)
     if (store?.node === undefined || store.isLost || store.process?.isAlive !== true) return
     const { disk, id, node } = store
-    // A log that cannot be read looks like one with holes, and looking for them would tell the store of damage that it has not met.
+    // An unreadable log would appear to have holes, and reading it would reveal latent corruption to the store.
     if (isSound(disk)) this.#watch.look(id, node, () => disk.isWriting)
     else this.#watch.lookAway(id)
     this.#watch.lookAtLeases(this.#running())
@@ -441,7 +437,7 @@ export class World {
     if (type === 'formats_raised') this.#checkMarks(store, Number(data?.format))
   }
 
-  /** From now on logs may hold what older releases do not know: none of them must be able to open a store's directory. */
+  /** After a format upgrade, every directory must be marked, so that older releases cannot open it. */
   #checkMarks(driver: SimulatedStore, format: number): void {
     this.counts.add('(formats raised)')
     for (const { id, incarnation, state } of driver.node?.store.map.map.stores ?? []) {

@@ -1,6 +1,6 @@
 /**
- * Entries go through a state machine in the order of the log, each exactly once, and none that is not committed. Fed by code that can see the machine at
- * work; a start or a snapshot says from where it goes on.
+ * Checks that a state machine applies only committed entries, in log order and exactly once. A restart or a Raft
+ * snapshot sets a new starting index.
  */
 import type { CommittedLedger } from './committed-ledger.ts'
 import { type Problem, placeOf } from './views.ts'
@@ -11,7 +11,7 @@ export interface AppliedEntry {
   readonly store: string
   readonly index: number
   readonly term: number
-  /** As in an `EntryView`, of the command that went through the machine; undefined where none did. */
+  /** The command's hash, as in `EntryView`; undefined if the entry had no command. */
   readonly hash: number | undefined
 }
 
@@ -23,7 +23,7 @@ export class AppliedOrder {
     this.#ledger = ledger
   }
 
-  /** The machine on this store holds the state as of `index`: it was started from its data, or from a snapshot. */
+  /** Records that the state machine was loaded at `index`, from disk or from a snapshot. */
   startsFrom({ group, replica, store, index }: Omit<AppliedEntry, 'term' | 'hash'>): Problem {
     const place = placeOf({ group, replica, store })
     const before = this.#applied.get(place)

@@ -1,10 +1,10 @@
 /**
- * Atomic batches across keys: one command, so all of it took effect or nothing, at one moment. Keys are judged one by one, so what one key proves about
- * an atomic batch whose answer was lost has to be told to its other keys: once anybody saw a part of it, all of it had happened.
+ * Propagates atomicity between keys, which are otherwise checked independently. If any write of an atomic batch with an
+ * unknown outcome was observed, all its writes had taken effect by then.
  */
 import type { Operation } from './history.ts'
 
-/** The same operations; those of which another key proves that they took effect say by when. */
+/** Returns the operations, with `happenedByMs` set where another key proves that they took effect. */
 export function settleAtomicBatches(operations: readonly Operation[]): readonly Operation[] {
   const batchOfValue = new Map<string, string>()
   const writers = new Map<string, number>()

@@ -1,4 +1,4 @@
-/** Accounts between which transactions move amounts: a reader that sees all of them at one moment finds the same sum as everybody else. */
+/** The bank test: transfers preserve the total, so every consistent read of all accounts must find the same sum. */
 import { describeMoment } from './operation-text.ts'
 import { PASSED, type Verdict, violation } from './verdict.ts'
 

@@ -1,6 +1,6 @@
 /**
- * All checks of a running cluster behind one surface, for a host that calls them after its events (`views.ts` says when). Each method answers
- * with the first problem, in words; a host that gets one stops, because what follows a broken invariant means nothing.
+ * The invariants of a running cluster; `views.ts` describes when to call each method. A method returns the first
+ * violation. The caller must then stop, because later results are meaningless.
  */
 import { type AppliedEntry, AppliedOrder } from './applied-order.ts'
 import { CommittedLedger } from './committed-ledger.ts'
@@ -24,7 +24,7 @@ export class ClusterChecks {
   readonly #states = new StateEquality(this.#ledger)
   readonly #resources = new ResourceBounds()
 
-  /** A replica after an event. Costs little where nothing changed. */
+  /** Checks a replica after an event. Cheap if nothing has changed. */
   observe(view: ReplicaView): Problem {
     return (
       this.#progress.observe(view) ??
@@ -62,7 +62,7 @@ export class ClusterChecks {
     return this.#resources.observe(resource)
   }
 
-  /** A process ended, in whatever way. */
+  /** Records a process exit of any kind. */
   crashed(store: string): void {
     this.#progress.crashed(store)
     this.#ledger.crashed(store)
@@ -71,13 +71,15 @@ export class ClusterChecks {
     this.#epochs.crashed(store)
   }
 
-  /** A process ended and its disk is empty. */
+  /** Records a process exit with the loss of its disk. */
   wiped(store: string): void {
     this.crashed(store)
     this.#progress.wiped(store)
   }
 
-  /** Faults are over, nothing is under way, everybody had time. `replicas` are all members of all groups, and nobody else. */
+  /**
+   * The final check, after the cluster has healed and converged. `replicas` must be exactly the members of all groups.
+   */
   atRest(replicas: readonly ReplicaView[], map: MapView): Problem {
     for (const view of replicas) {
       const problem = this.observe(view)

@@ -1,28 +1,27 @@
 /**
- * The memory of everything that any replica ever called committed, independent of all stores: (group, index) -> (term, hash). State-machine safety
- * (Raft, Figure 3) says that no replica ever commits something else there, and leader completeness that every later leader has it. A store
- * that starts again is compared anew over all that its log still has.
+ * Records every entry that any replica has committed, as (group, index) -> (term, hash), to check state machine safety
+ * and leader completeness (Raft, Figure 3). After a restart, a store's whole log is compared again.
  */
 import { type EntryView, type Problem, placeOf, type ReplicaView } from './views.ts'
 
 interface Committed extends EntryView {
-  /** The lowest term in which somebody is known to have called it committed. */
+  /** The lowest term in which the entry was observed as committed. */
   readonly seenInTerm: number
 }
 
 export class CommittedLedger {
   readonly #groups = new Map<number, Map<number, Committed>>()
   readonly #highest = new Map<number, number>()
-  /** Up to where each replica of this run was compared. */
+  /** The last index compared, per replica. */
   readonly #compared = new Map<string, number>()
-  /** Elections that were judged, by place: the term. */
+  /** The last term checked for leader completeness, per replica. */
   readonly #judged = new Map<string, number>()
 
   observe(view: ReplicaView): Problem {
     return this.#compareCommitted(view) ?? this.#judgeLeader(view)
   }
 
-  /** Its memory is gone: what comes up from disk is compared from its beginning. */
+  /** Makes the next observation compare the recovered log from its start. */
   crashed(store: string): void {
     for (const place of this.#compared.keys()) if (place.endsWith(`/${store}`)) this.#compared.delete(place)
     for (const place of this.#judged.keys()) if (place.endsWith(`/${store}`)) this.#judged.delete(place)
@@ -32,7 +31,7 @@ export class CommittedLedger {
     return this.#groups.get(group)?.get(index)
   }
 
-  /** The highest index of the group that anybody called committed. */
+  /** The group's highest observed commit index. */
   highest(group: number): number {
     return this.#highest.get(group) ?? 0
   }

@@ -1,11 +1,8 @@
 /**
- * Makes a history of one key that no order explains as small as it can be while still proving the same, and draws it. Called once a
- * search has failed; never decides anything itself.
- *
- * Only cuts that keep the proof are made:
- * - The end: at the earliest return with which no order is left. What was still running then is open.
- * - Operations that changed nothing: an order of all would, without them, be an order of the rest.
- * - The beginning: everything that had ended before a write began, when nothing else ran beside that write. The write becomes the state before.
+ * Minimises and renders a non-linearizable history of one key. Each reduction preserves the violation:
+ * - Truncate at the earliest response after which no linearization exists. Operations still running become unknown.
+ * - Remove operations without effect. A linearization of the whole history would also linearize the rest.
+ * - Remove the prefix before a write that overlaps no other operation. That write becomes the initial state.
  */
 import type { Operation } from './history.ts'
 import { describeDeed } from './operation-text.ts'
@@ -13,7 +10,7 @@ import { EMPTY_REGISTER, type RegisterState } from './register.ts'
 import { type SearchBudget, searchOrder } from './register-search.ts'
 import { type Verdict, violation } from './verdict.ts'
 
-/** Searches made to cut one counterexample. */
+/** The maximum number of searches per minimisation. */
 const CUTS_MAX = 400
 const TIMELINE_WIDTH = 44
 const ROWS_MAX = 40
@@ -23,7 +20,7 @@ interface Window {
   readonly operations: readonly Operation[]
 }
 
-/** A violation of many lines, and when it happened. `operations` are those of one key that `searchOrder` found impossible. */
+/** Returns a violation with a rendered timeline. `searchOrder` must have found `operations` impossible. */
 export function counterexample(key: string, operations: readonly Operation[], budget: SearchBudget): Verdict {
   const ended = cutEnd(operations, budget)
   const needed = dropReads(ended.operations, ended.last, budget)
@@ -42,7 +39,7 @@ function whole(operations: readonly Operation[]): Window {
   return { before: EMPTY_REGISTER, operations }
 }
 
-/** The history as it was known at `endMs`: what had not returned is open, and a read that had not returned is not there. */
+/** The history as of `endMs`: pending writes become unknown, and pending reads are dropped. */
 function knownAt(operations: readonly Operation[], endMs: number): readonly Operation[] {
   return operations.flatMap((operation): readonly Operation[] => {
     if (operation.calledMs > endMs) return []
@@ -75,7 +72,7 @@ function changesNothing({ action, outcome }: Operation): boolean {
   return outcome.kind === 'deleted' && !outcome.existed
 }
 
-/** Takes out operations that changed nothing, in runs that get shorter, as long as the rest is still impossible. */
+/** Removes ever shorter runs of operations without effect, as long as the rest remains non-linearizable. */
 function dropReads(
   operations: readonly Operation[],
   last: Operation | undefined,
@@ -92,7 +89,7 @@ function dropReads(
       if (isImpossible(whole(rest), budget)) kept = rest
     }
   }
-  // An unknown write that nothing needs any more would only take up a line.
+  // Also remove unknown writes that are no longer needed.
   for (const operation of kept) {
     if (operation.outcome.kind !== 'unknown' || cuts >= CUTS_MAX) continue
     const rest = kept.filter((other) => other !== operation)
@@ -159,7 +156,7 @@ function describeState({ value, revision }: RegisterState): string {
   return revision === undefined ? value : `${value} at ${revision}`
 }
 
-/** One line per operation: when it ran, as a bar from its call to its return, and what it was. */
+/** One line per operation, with a bar from its call to its return. */
 function timeline(operations: readonly Operation[], last: Operation | undefined): string[] {
   const shown = operations.slice(-ROWS_MAX)
   const fromMs = Math.min(...shown.map(({ calledMs }) => calledMs))

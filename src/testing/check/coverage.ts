@@ -1,6 +1,6 @@
 /**
- * Every key belongs to exactly one shard: in every map, and, once a cluster is at rest, in what the leaders of the groups themselves say. While
- * shards change, a leader may still hold a range that its followers have already given away, so leaders are asked only at rest.
+ * Checks that every key belongs to exactly one shard. This must hold in every shard map. The leaders' own ranges are
+ * checked only after convergence, because they may overlap during a split or merge.
  */
 import type { MapView, Problem, RangeView, ReplicaView } from './views.ts'
 
@@ -14,7 +14,7 @@ export function checkMapCoverage({ version, shards }: MapView): Problem {
   return problem === undefined ? undefined : `map ${version}: ${problem}`
 }
 
-/** `replicas` of all groups of a cluster at rest; `dataGroups` tells which of them keep data. */
+/** Takes all replicas of a converged cluster and the ids of its data groups. */
 export function checkLeaderCoverage(replicas: readonly ReplicaView[], dataGroups: ReadonlySet<number>): Problem {
   const leaders = new Map<number, ReplicaView>()
   for (const view of replicas) {

@@ -1,6 +1,6 @@
 /**
- * Epochs of a shard only grow, in what one process applied and in the versions of the map, and an epoch names one thing: with equal range epochs
- * a shard has equal bounds everywhere, with equal membership epochs equal voters.
+ * Checks that shard epochs never decrease, within a process or across map versions. Equal range epochs must have equal
+ * bounds, and equal membership epochs equal voters.
  */
 import { type EpochView, type MapView, type Problem, placeOf, type RangeView, type ReplicaView } from './views.ts'
 
@@ -22,10 +22,10 @@ export class EpochOrder {
     return this.#sameRange(group, epoch, view.range, store) ?? this.#sameVoters(view)
   }
 
-  /** A map of the placement driver, in the order of its versions; older and repeated ones are compared only in what they name. */
+  /** Checks a shard map. Monotonicity is not checked for a version older than one already seen. */
   observeMap({ version, shards }: MapView): Problem {
     for (const shard of shards) {
-      // What is left of a founding shard beside a child that reported first: an epoch that no shard has.
+      // Epoch 0 marks the remainder of a bootstrap shard whose child reported first.
       if (shard.epoch.range === 0) continue
       const before = this.#mapped.get(shard.id)
       if (version >= this.#mapVersion && before !== undefined && isBehind(shard.epoch, before))
@@ -38,7 +38,7 @@ export class EpochOrder {
     return undefined
   }
 
-  /** What was applied and not flushed is applied again after a restart, so a process may begin further back. */
+  /** Unflushed entries are replayed after a restart, so the next process may start at an earlier epoch. */
   crashed(store: string): void {
     for (const place of this.#applied.keys()) if (place.endsWith(`/${store}`)) this.#applied.delete(place)
   }
@@ -52,7 +52,7 @@ export class EpochOrder {
     return undefined
   }
 
-  /** A map may know that others have parts of a shard's range before it knows the shard's new epoch. */
+  /** The map may narrow a shard's range, from reports of other shards, before it learns the new epoch. */
   #withinRange(group: number, { range }: EpochView, { start, end }: RangeView, version: number): Problem {
     const known = this.#ranges.get(`${group}/${range}`)
     if (known === undefined) return undefined

@@ -1,21 +1,22 @@
 /**
- * Puts together, from what all transactions read, how each list grew and who appended what. Refuses what no order of transactions could explain: elements from nowhere, twice, of a transaction that was aborted
- * or had only half happened, and lists of which neither begins with the other. What orders the rest allows is the affair of `transaction-order.ts`.
+ * Reconstructs the version order of each list in a list-append history. It rejects unwritten or duplicate elements,
+ * aborted and intermediate reads, and reads of which neither is a prefix of the other. `transaction-order.ts` derives
+ * dependencies from the result.
  */
 import type { FoundList, ListStep, ListTransaction } from './list-history.ts'
 import { describeList, describeTransaction } from './transaction-text.ts'
 import { undecided, type Verdict, violation } from './verdict.ts'
 
-/** Transactions are named by their places in the history. */
+/** Transactions are identified by their index in the history. */
 export interface GrownList {
   readonly key: string
-  /** In the order in which they were appended, as far as anybody has read. */
+  /** The longest observed version of the list. */
   readonly elements: string[]
-  /** Who appended each of them. */
+  /** The transaction that appended each element. */
   readonly authors: number[]
-  /** Who read the list, and how many elements it had before his own. */
+  /** Each reader, with the length that it saw excluding its own appends. */
   readonly readers: { readonly reader: number; readonly length: number }[]
-  /** What was appended for certain, and never read. */
+  /** Committed appends that were never read. */
   readonly unread: { readonly author: number; readonly element: string }[]
 }
 
@@ -29,7 +30,7 @@ export function growLists(history: readonly ListTransaction[]): GrownLists {
   return verdict === undefined ? { kind: 'lists', lists: growth.lists } : { kind: 'refused', verdict }
 }
 
-/** An element of a list and the transaction that appended it. */
+/** By key and element, the appending transaction. */
 type Authors = Map<string, Map<string, number>>
 
 class Growth {
@@ -38,7 +39,7 @@ class Growth {
   readonly #authors: Authors = new Map()
   /** Sorted. */
   #keys: readonly string[] = []
-  /** Those that are known to have happened, in the order in which that was found out. */
+  /** Transactions known to have committed, in order of discovery. */
   readonly #happened = new Set<number>()
 
   constructor(history: readonly ListTransaction[]) {
@@ -49,7 +50,7 @@ class Growth {
     const ambiguous = this.#findAuthors()
     if (ambiguous !== undefined) return undecided(ambiguous)
     for (const [place, { outcome }] of this.#history.entries()) if (outcome === 'committed') this.#happened.add(place)
-    // Reading may show that more have happened, which then come last.
+    // A read can prove that another transaction committed, which extends this iteration.
     for (const place of this.#happened) {
       const problem = this.#replay(place)
       if (problem !== undefined) return problem
@@ -77,7 +78,7 @@ class Growth {
     return undefined
   }
 
-  /** Takes in what one transaction read. */
+  /** Processes the reads of one transaction. */
   #replay(place: number): Verdict | undefined {
     const own = new Map<string, string[]>()
     const lengths = new Map<string, number>()
@@ -119,7 +120,7 @@ class Growth {
     return [...found, ...absent]
   }
 
-  /** Compares the first `length` elements with what others have read, and goes on where they ended. */
+  /** Compares the first `length` elements with the known list, and extends it. */
   #read(reader: number, { key, elements }: FoundList, length: number): Verdict | undefined {
     const list = this.#listOf(key)
     const known = Math.min(length, list.elements.length)
@@ -166,7 +167,7 @@ class Growth {
     }
   }
 
-  /** Who appends several elements to one list does so at one moment: nobody finds only the first of them. */
+  /** Detects intermediate reads, which see only some of a transaction's appends to a list. */
   #findHalves(): Verdict | undefined {
     for (const { key, authors, readers, unread } of this.lists.values()) {
       const halfRead = unread.find(({ author }) => author === authors.at(-1))?.author
@@ -200,7 +201,7 @@ class Growth {
   }
 }
 
-/** The place of the first key that is not below `start`. */
+/** The index of the first key at or after `start`. */
 function firstFrom(keys: readonly string[], start: string): number {
   let low = 0
   let high = keys.length

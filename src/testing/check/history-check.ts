@@ -1,6 +1,6 @@
 /**
- * All that a recorded history must keep, in one call: pages by themselves, revisions, and then one order per key for writes, reads, stale reads and pages
- * together. The cheap checks come first, because what they say is easier to read.
+ * Checks a whole history: scan pages, revision order, and then per-key linearizability of all reads and writes. The
+ * cheap checks run first, because their reports are easier to read.
  */
 import { settleAtomicBatches } from './atomic-batches.ts'
 import type { History, Operation } from './history.ts'
@@ -11,7 +11,7 @@ import { readOfStaleRead } from './stale-reads.ts'
 import { type Verdict, worstOf } from './verdict.ts'
 
 export interface HistoryOptions extends LinearizabilityOptions {
-  /** How much older than it says a stale answer may be, in milliseconds of the history's clock. */
+  /** Tolerance added to the reported staleness of a read, in milliseconds. */
   readonly stalenessSlackMs?: number
 }
 
@@ -21,7 +21,7 @@ export function checkHistory(history: History, options: HistoryOptions = {}): Ve
   return checkLinearizable(operationsOf(history, options.stalenessSlackMs), options)
 }
 
-/** Everything the history knows of single keys. */
+/** Converts the history to single-key operations. */
 function operationsOf({ operations, staleReads, pages }: History, slackMs = 0): readonly Operation[] {
   const keys = new Set(operations.map(({ key }) => key))
   const all = [...operations]

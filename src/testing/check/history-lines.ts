@@ -1,6 +1,6 @@
 /**
- * A history of operations as JSON lines, one operation per line, so that a history recorded anywhere can be kept and judged later. The
- * names are those of `Operation`. Reading believes nothing: a line that is no operation is named with its number.
+ * Serialises a history as JSON lines, one `Operation` per line. The parser validates each line and reports the first
+ * malformed one.
  */
 import type { Action, Condition, Operation, Outcome } from './history.ts'
 
@@ -31,7 +31,7 @@ function parseLine(line: string): Operation | string {
   try {
     parsed = JSON.parse(line)
   } catch {
-    // The only error of JSON.parse is text that is not JSON, and that is the answer.
+    // JSON.parse throws only on a syntax error.
     return 'not JSON'
   }
   const fields = fieldsOf(parsed)
@@ -44,7 +44,7 @@ function parseLine(line: string): Operation | string {
   if (action === undefined) return 'action is none of get, put, delete'
   const outcome = outcomeOf(fields.outcome)
   if (outcome === undefined) return 'outcome is not known or lacks a field'
-  // JSON has no infinity; the return of what never returned may be missing.
+  // An operation with an unknown outcome may omit its return time.
   const ended = typeof returnedMs === 'number' ? returnedMs : undefined
   if (ended === undefined && outcome.kind !== 'unknown') return 'returnedMs is no number'
   const operation = { client, key, action, calledMs, returnedMs: ended ?? calledMs, outcome }

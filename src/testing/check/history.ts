@@ -1,8 +1,7 @@
 /**
- * What clients did and saw, as plain data: the input of every check that judges from outside. Written by the drivers of a cluster (the simulator,
- * tests against processes, a program that records its own calls); read by the checkers in this folder. Nothing in here measures time: a moment
- * is a number in milliseconds of any one clock, and where two moments are equal the checkers assume that the operations overlap, so
- * a recorder with a coarse clock loses strength but never accuses anybody wrongly.
+ * The history types: client operations and their outcomes, as input for the checkers. Times are milliseconds on any
+ * single clock. Operations with equal times count as concurrent, so a coarse clock weakens the check but causes no
+ * false violations.
  */
 
 export type Condition =
@@ -21,22 +20,24 @@ export type Outcome =
   /** The key was seen with its revision, but without its value, as in a scan for keys only. */
   | { readonly kind: 'listed'; readonly revision: number }
   | { readonly kind: 'written'; readonly revision: number }
-  /** `revision` is the one the delete took, where the client was told. */
+  /** `revision` is the delete's own revision, if the client received it. */
   | { readonly kind: 'deleted'; readonly existed: boolean; readonly revision?: number }
   /** The condition did not hold; the revision is that of the key then, undefined when it was absent. */
   | { readonly kind: 'refused'; readonly revision: number | undefined }
-  /** The cluster promised that it did not happen. */
+  /** The cluster guaranteed that the operation had no effect. */
   | { readonly kind: 'none' }
-  /** Nobody knows: a write may take effect at any moment after its call, once, or never. */
+  /** The write may take effect once at any time after its call, or never. */
   | {
       readonly kind: 'unknown'
-      /** Something else proves that it did take effect, by this moment. Set by checkers; recorders leave it out. */
+      /**
+       * Set by checkers when other operations prove that the write had taken effect by this time. Recorders omit it.
+       */
       readonly happenedByMs?: number
     }
 
 /** Operations of one batch on one key take effect in the order of their positions; those of an atomic batch with nothing between them. */
 export interface BatchPlace {
-  /** Names the batch in its history. */
+  /** Unique within the history. */
   readonly id: string
   readonly position: number
   readonly atomic: boolean
@@ -53,25 +54,25 @@ export interface Operation {
   readonly batch?: BatchPlace
 }
 
-/** A read that any replica may answer from what it has. */
+/** A read served from any replica's local state. */
 export interface StaleRead {
   readonly client: string
   readonly key: string
   readonly calledMs: number
   readonly returnedMs: number
   readonly found: { readonly value: string; readonly revision: number } | undefined
-  /** How old the answer said it may be at most. */
+  /** The staleness bound in the response. */
   readonly stalenessMs: number
 }
 
 export interface ScannedItem {
   readonly key: string
-  /** Undefined where only keys were asked for. */
+  /** Undefined in a keys-only scan. */
   readonly value: string | undefined
   readonly revision: number
 }
 
-/** One page of a scan: what was asked and what came. Keys are compared unit by unit, as strings of one unit per byte. */
+/** The request and response of one scan page. Keys are Latin-1 strings, one character per byte. */
 export interface ScanPage {
   readonly client: string
   /** Inclusive. */
@@ -85,7 +86,7 @@ export interface ScanPage {
   readonly items: readonly ScannedItem[]
   /** Where the next page begins (its `start`, or with `reverse` its `end`); undefined when the range was read to its end. */
   readonly next: string | undefined
-  /** How old the answer said it may be; 0 for linearizable pages. */
+  /** The staleness bound in the response; 0 for a linearizable page. */
   readonly stalenessMs: number
 }
 

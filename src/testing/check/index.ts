@@ -1,6 +1,6 @@
 /**
- * The checkers: functions and small recorders over plain data that decide whether a cluster kept its promises. Pure: no I/O, clock or chance, so any recorded
- * history can be judged again. Used by the simulator, by tests against real processes, and by programs through `flotilla/testing`.
+ * History and invariant checkers, used by the simulator, the process tests and `flotilla/testing`. They are pure, so
+ * any recorded history can be checked again.
  */
 export type { AppliedEntry } from './applied-order.ts'
 export { type Audit, checkAudits } from './audits.ts'

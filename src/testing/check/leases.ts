@@ -1,10 +1,10 @@
 /**
- * What must be true while a leader would answer a read without asking anybody (Thesis §6.4.1). A history shows a wrong lease only when a client happens to read
- * in the few milliseconds in which it matters; this is asked at every moment, and also refuses a lease that nobody has profited from yet.
+ * The invariants of a leader lease (Thesis §6.4.1). A history exposes an invalid lease only if a read falls within a
+ * window of milliseconds, so these are checked after every event, even if no read uses the lease.
  */
 import type { LeaseView, Problem } from './views.ts'
 
-/** Of the group, on any store. */
+/** The group's latest state across all stores. */
 export interface Newest {
   /** The highest term that had a leader. */
   readonly ledTerm: number

@@ -1,16 +1,16 @@
 /**
- * Lifetimes, as one client sees those of keys that nobody else writes: a key is there until its time is up, does not come back when it has gone, and one that was written without a lifetime stays.
- * That it goes at all is asked when everything is well (`scenario.ts`), because without a leader or a placement driver nothing has to go.
+ * Checks TTLs on single-writer keys: a key exists until its expiry time, never reappears, and never expires without a
+ * TTL. Eventual expiry is checked after healing (`scenario.ts`), because it requires a leader and a placement driver.
  */
 import { PASSED, type Verdict, violation } from './verdict.ts'
 
-/** An operation with a certain end. Those of one key are in the order in which their client made them. */
+/** An operation with a known outcome. The steps of a key are in program order. */
 export interface LifetimeStep {
   readonly client: string
   readonly key: string
   readonly calledMs: number
   readonly returnedMs: number
-  readonly action: /** `ttlMs`: undefined for a key that is to stay. */
+  readonly action: /** `ttlMs` is undefined for a key without a TTL. */
     | { readonly kind: 'put'; readonly value: string; readonly ttlMs: number | undefined }
     | { readonly kind: 'touch'; readonly found: boolean; readonly ttlMs: number }
     | { readonly kind: 'get'; readonly value: string | undefined }
@@ -19,11 +19,11 @@ export interface LifetimeStep {
 
 interface Held {
   readonly value: string
-  /** It must be there at every moment before. */
+  /** The key must exist until this time. */
   readonly untilMs: number
 }
 
-/** `fastest`: how many seconds the cluster's clock may count in one of the history's. */
+/** `fastest` is the maximum rate of the cluster's clock relative to the history's. */
 export function checkLifetimes(steps: readonly LifetimeStep[], fastest = 1): Verdict {
   const held = new Map<string, Held | undefined>()
   for (const step of steps) {
@@ -50,7 +50,7 @@ function isFound(action: Exclude<LifetimeStep['action'], { kind: 'put' }>): bool
   return action.kind === 'get' ? action.value !== undefined : action.found
 }
 
-/** What cannot be, as a clause. */
+/** Describes the violation, if any. */
 function contradiction({ action, returnedMs }: LifetimeStep, before: Held | undefined): string | undefined {
   if (action.kind === 'put') return undefined
   if (!isFound(action)) {

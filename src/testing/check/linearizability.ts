@@ -1,8 +1,7 @@
 /**
- * Decides whether what clients saw can be explained by one order of operations in which each took effect at one moment between its call and its
- * return (Herlihy and Wing, 1990). Keys are checked one by one: linearizability is a local property. Usable on any recorded history.
- *
- * A put whose answer was lost is easier to place when its value is its own; values written more than once are allowed and cost time.
+ * The linearizability checker (Herlihy and Wing, 1990). Keys are checked independently, because linearizability is a
+ * local property. Repeated values are allowed, but unique values make the search faster for writes with an unknown
+ * outcome.
  */
 import { counterexample } from './counterexample.ts'
 import type { Operation } from './history.ts'
@@ -14,13 +13,18 @@ import { undecided, type Verdict, violation, worstOf } from './verdict.ts'
 const STEPS_MAX = 1_000_000
 
 export interface LinearizabilityOptions {
-  /** Operations that the search may try for one key before it gives up. */
+  /** The search budget per key. */
   readonly stepsMax?: number
-  /** A time box: asked now and then, and true ends the search. */
+  /** Polled during the search. Returning true ends it. */
   readonly isOver?: () => boolean
 }
 
-/** Checks all keys. A key that the budget does not suffice for is `undecided`, never passed. */
+/**
+ * Checks all keys. If the budget runs out, the verdict is `undecided`, never a pass.
+ * @example
+ * const verdict = checkLinearizable(operations)
+ * if (!verdict.ok) console.error(verdict.reason)
+ */
 export function checkLinearizable(history: readonly Operation[], options: LinearizabilityOptions = {}): Verdict {
   const { stepsMax = STEPS_MAX, isOver } = options
   const budget: SearchBudget = isOver === undefined ? { stepsMax } : { stepsMax, isOver }
@@ -57,18 +61,21 @@ function checkKey(key: string, operations: readonly Operation[], budget: SearchB
   }
 }
 
-/** What did not happen, and reads that nobody heard the answer of, say nothing. */
+/** Rejected operations and reads without a response constrain nothing. */
 function isRelevant({ outcome, action }: Operation): boolean {
   return outcome.kind !== 'none' && !(outcome.kind === 'unknown' && action.kind === 'get')
 }
 
 interface Written {
   readonly writers: Operation[]
-  /** The revision of the only writer, and who said so. */
+  /** The observed revision, if the value has a single writer. */
   revision: number | undefined
 }
 
-/** What no order could explain, said plainly: values from nowhere, values of writes that were refused, two revisions of one write. */
+/**
+ * Detects simple violations without a search: unwritten values, values of rejected writes, and one write with two
+ * revisions.
+ */
 function findImpossibleValue(operations: readonly Operation[]): string | undefined {
   const values = new Map<string, Written>()
   for (const operation of operations) {

@@ -1,7 +1,7 @@
 /**
- * Transactions over lists, as plain data: the input of `transactions.ts`. A list lies at a key, begins empty (the key is absent) and only grows, and no element is appended to it twice. So a reader of it
- * tells the whole order in which it was written. Written by the drivers of a cluster; plain operations are transactions of one step or two: a `get` reads, and a `put` on the condition that
- * nothing has changed since a list was read reads and appends.
+ * The list-append history, the input of `transactions.ts`. Each key holds an initially empty, append-only list of
+ * unique elements, so a read reveals the order of its writes. A plain `get` is a read transaction, and a
+ * compare-and-set `put` is a read followed by an append.
  */
 
 export interface FoundList {
@@ -9,11 +9,11 @@ export interface FoundList {
   readonly elements: readonly string[]
 }
 
-/** Steps take effect in their order: who reads what he has appended finds it. */
+/** Steps take effect in order, so a transaction reads its own appends. */
 export type ListStep =
   /** An absent key has no elements. */
   | ({ readonly kind: 'read' } & FoundList)
-  /** All lists from `start` (inclusive) to `end` (exclusive; undefined is the end of the key space). What is not among them was absent. */
+  /** All lists in [start, end); an undefined `end` is unbounded. Keys that are not listed were absent. */
   | {
       readonly kind: 'scan'
       readonly start: string
@@ -25,10 +25,10 @@ export type ListStep =
 export interface ListTransaction {
   readonly client: string
   readonly steps: readonly ListStep[]
-  /** In milliseconds of the history's clock. Equal moments count as overlapping. */
+  /** Milliseconds on the history's clock. Equal times count as concurrent. */
   readonly calledMs: number
   /** Ignored where the outcome is unknown. */
   readonly returnedMs: number
-  /** `aborted`: the cluster promised that nothing of it happened. What such a transaction read proves nothing, as long as nobody sees that it happened. */
+  /** `aborted` guarantees no effect. A transaction's reads are checked only if it is known to have committed. */
   readonly outcome: 'committed' | 'aborted' | 'unknown'
 }

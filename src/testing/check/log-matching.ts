@@ -1,19 +1,19 @@
 /**
- * Log matching (Raft, Figure 3): if two logs have an entry with the same index and term, the logs are equal up to there. Held by induction: an
- * (index, term) has one content and one term before it, for ever, on every store. Looks only at the end of a log that changed.
+ * Log matching (Raft, Figure 3): logs that share an (index, term) are identical up to it. Checked by induction: each
+ * (index, term) has one content and one preceding term on all stores. Only the changed suffix of a log is inspected.
  */
 import { type Problem, placeOf, type ReplicaView } from './views.ts'
 
 interface Made {
   readonly hash: number
-  /** The term of the entry before it, where anybody knew it. */
+  /** The term of the preceding entry, if known. */
   previousTerm: number | undefined
 }
 
 export class LogMatching {
   /** By group, index and term. */
   readonly #made = new Map<number, Map<number, Map<number, Made>>>()
-  /** The terms of each replica's log when it was last looked at. */
+  /** The terms in each replica's log at its last observation. */
   readonly #logs = new Map<string, Map<number, number>>()
   readonly #ends = new Map<string, { readonly index: number; readonly term: number | undefined }>()
 
@@ -40,7 +40,7 @@ export class LogMatching {
     return undefined
   }
 
-  /** What comes up from disk is looked at from its beginning. */
+  /** Makes the next observation inspect the recovered log from its start. */
   crashed(store: string): void {
     for (const place of this.#logs.keys()) {
       if (!place.endsWith(`/${store}`)) continue

@@ -1,6 +1,6 @@
 /**
- * Election safety (Raft, Figure 3): at most one leader can be elected in one term of one group. Remembers every leader ever seen, also those of
- * stores that are gone, since a term is never given twice.
+ * Election safety (Raft, Figure 3): at most one leader per group and term. Leaders are remembered even after their
+ * store is lost.
  */
 import type { Problem, ReplicaView } from './views.ts'
 

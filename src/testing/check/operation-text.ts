@@ -1,4 +1,4 @@
-/** Operations in words, for people who read a counterexample. One line each; nothing parses them. */
+/** Formats operations for counterexamples, one per line. */
 import { unreachable } from '../../base/index.ts'
 import type { Action, Condition, Operation, Outcome } from './history.ts'
 
@@ -7,12 +7,11 @@ export function describeOperation({ client, action, calledMs, returnedMs, outcom
   return `  [${describeMoment(calledMs)} - ${returned}] ${client}: ${describeDeed(action, outcome)}`
 }
 
-/** What was asked and what came of it. */
 export function describeDeed(action: Action, outcome: Outcome): string {
   return `${describeAction(action)} -> ${describeOutcome(outcome)}`
 }
 
-/** A moment in milliseconds, with no more digits than it has. */
+/** Formats milliseconds with at most one decimal. */
 export function describeMoment(ms: number): string {
   return Number.isInteger(ms) ? `${ms}` : ms.toFixed(1)
 }

@@ -1,13 +1,13 @@
 /**
- * Looks for transactions of which each must come before the next one and the last before the first: in the order that lists show, with real time added, where who had returned comes before who was called later.
- * Answers the shortest such circle.
+ * Finds a shortest cycle in the transaction dependency graph extended with real-time order.
  *
- * A shortest circle needs time once at most. If A had returned before B was called, and C before D, then A had returned before D was called or C before B, and either is a short cut. So nothing is searched
- * but the graph of lists: for a way from a transaction back to itself, or to one that had returned before the first was called.
+ * A shortest cycle has at most one real-time edge. If A returned before B was called, and C before D, then A precedes D
+ * or C precedes B, and either edge shortens the cycle. It therefore suffices to search the dependency graph for a path
+ * from a transaction to itself, or to one that returned before it was called.
  */
 import type { Precedence, Reason, TransactionOrder } from './transaction-order.ts'
 
-/** When a transaction ran; one without an answer has no end. */
+/** The duration of a transaction. It is unbounded if the outcome is unknown. */
 export interface Interval {
   readonly calledMs: number
   readonly returnedMs: number
@@ -16,11 +16,11 @@ export interface Interval {
 export interface CircleStep {
   readonly from: number
   readonly to: number
-  /** Undefined: `from` had returned before `to` was called. */
+  /** Undefined for a real-time edge. */
   readonly reason: Reason | undefined
 }
 
-/** Edges that are followed to find a shorter circle than the first one. Some tenths of a second. */
+/** The edge budget for shortening the first cycle found; a fraction of a second. */
 const STEPS_MAX = 10_000_000
 
 export function findCircle(order: TransactionOrder, intervals: readonly Interval[]): readonly CircleStep[] | undefined {
@@ -33,14 +33,17 @@ export function findCircle(order: TransactionOrder, intervals: readonly Interval
   return shortest
 }
 
-/** Tarjan's algorithm for strongly connected components, without recursion: it meets everything that comes after a transaction before it is done with that one. */
+/**
+ * Iterative Tarjan's algorithm for strongly connected components. It completes all successors of a node before the
+ * node.
+ */
 class Contradictions {
   readonly #followers: TransactionOrder['followers']
   readonly #intervals: readonly Interval[]
   readonly #places: Int32Array
   readonly #lowest: Int32Array
   readonly #isOpen: Uint8Array
-  /** The earliest return of a transaction and all that must come after it. */
+  /** The earliest return time of a transaction and its successors. */
   readonly #earliestMs: Float64Array
   readonly #open: number[] = []
   readonly #found: number[] = []
@@ -55,7 +58,7 @@ class Contradictions {
     this.#earliestMs = new Float64Array(followers.length).fill(Number.POSITIVE_INFINITY)
   }
 
-  /** Transactions that come before themselves, or before one that had returned when they were called. */
+  /** Returns the transactions that precede themselves, or one that returned before they were called. */
   find(): readonly number[] {
     for (let root = 0; root < this.#followers.length; root++) if (this.#places[root] === 0) this.#walk(root)
     return this.#found
@@ -87,7 +90,7 @@ class Contradictions {
     if (place < (this.#lowest[node] as number)) this.#lowest[node] = place
   }
 
-  /** `node` and all that were entered after it and are open lead to one another. */
+  /** Pops the strongly connected component rooted at `node`. */
   #close(node: number): void {
     const members = this.#open.splice(this.#open.lastIndexOf(node))
     let afterMs = Number.POSITIVE_INFINITY
@@ -103,13 +106,13 @@ class Contradictions {
   }
 }
 
-/** Breadth first, so that the first circle is a shortest one of those that have the start in them. */
+/** Breadth-first search for a shortest cycle through a given transaction. */
 class CircleSearch {
   /** Edges followed so far, by all searches. */
   steps = 0
   readonly #order: TransactionOrder
   readonly #intervals: readonly Interval[]
-  /** By node: from where it was reached first, and why. */
+  /** The edge by which each node was first reached. */
   #reached = new Map<number, CircleStep>()
 
   constructor(order: TransactionOrder, intervals: readonly Interval[]) {
@@ -117,12 +120,12 @@ class CircleSearch {
     this.#intervals = intervals
   }
 
-  /** A circle with fewer transactions than `sizeMax`, if there is one. */
+  /** Returns a cycle of fewer than `sizeMax` transactions, if any. */
   from(start: number, sizeMax: number): readonly CircleStep[] | undefined {
     const calledMs = this.#intervals[start]?.calledMs ?? 0
     this.#reached = new Map()
     let level = [start]
-    // A way of n edges back to the start has n transactions; one that time closes has one more.
+    // A path of n edges back to the start has n transactions. Closing it with a real-time edge adds one.
     for (let length = 1; length < sizeMax && level.length > 0; length++) {
       const next: number[] = []
       let beforeCall: number | undefined
@@ -152,7 +155,7 @@ class CircleSearch {
     return way
   }
 
-  /** Bundles are passed through, by the first that comes: they are no transactions. */
+  /** Bundle nodes are not transactions, and are expanded on their first visit. */
   *#followersOf(from: number): Generator<Precedence> {
     for (const edge of this.#order.followers[from] ?? []) {
       this.steps++

@@ -1,7 +1,6 @@
 /**
- * What only ever moves forward. Within one run of a process: term, commit index, applied index, the vote of a term. Across restarts: what was
- * durable stays, so a term never falls below a durable one and a durable vote is never cast again. Applied never passes commit, commit never
- * the end of the log.
+ * Monotonicity checks. Within a process, the term, commit index and applied index never decrease, and a vote never
+ * changes. A durable term and vote also survive restarts. Always: applied <= commit <= last index.
  */
 import { type HardStateView, type Problem, placeOf, type ReplicaView } from './views.ts'
 
@@ -25,12 +24,12 @@ export class ProgressOrder {
     return problem
   }
 
-  /** What was only in memory may be gone. */
+  /** Forgets volatile state. */
   crashed(store: string): void {
     forget(this.#seen, store)
   }
 
-  /** The disk is empty too. */
+  /** Forgets durable state too. */
   wiped(store: string): void {
     forget(this.#seen, store)
     forget(this.#durable, store)

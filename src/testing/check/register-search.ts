@@ -1,13 +1,12 @@
 /**
- * The search for one order of the operations of one key that explains all of them: that of Wing and Gong (1993), with the memory of
- * states already tried of Lowe (2017). At each point of the order the next operation is one that was called before every other
- * operation still missing had returned. Called by `linearizability.ts` and by what cuts counterexamples small.
+ * Searches for a linearization of one key, using the algorithm of Wing and Gong (1993) with Lowe's memoisation (2017).
+ * A candidate for the next position is any operation called before all remaining operations returned.
  *
- * A search over all orders would drown in operations whose outcome is unknown, so orders are left out that prove nothing new:
- * - A write with a known revision waits for those with lower ones: revisions grow in the order of effects.
- * - An operation that is known to change nothing is put next at once where it fits: whatever order works later works with it here too.
- * - An unknown write is followed by one that looks at what it left; if nobody looks, leaving it out says the same.
- * - Of unknown writes that differ in nothing anybody could see, the one called first stands for all.
+ * Unknown outcomes would make the search explode, so redundant orders are pruned:
+ * - Writes with known revisions are placed in revision order.
+ * - An operation without effect is placed as soon as it fits, which excludes no valid order.
+ * - An unknown write must be followed by an operation that observes it. Otherwise, omitting it is equivalent.
+ * - Of indistinguishable unknown writes, only the earliest is tried.
  */
 import { present } from '../../base/index.ts'
 import type { Operation } from './history.ts'
@@ -15,15 +14,15 @@ import { applyOperation, EMPTY_REGISTER, type RegisterState } from './register.t
 import { TriedStates } from './tried-states.ts'
 
 export interface SearchBudget {
-  /** Operations tried in all, per key. */
+  /** The maximum number of search steps per key. */
   readonly stepsMax: number
-  /** Asked now and then; true ends the search undecided. */
+  /** Polled during the search. Returning true ends it as undecided. */
   readonly isOver?: () => boolean
 }
 
 export interface SearchResult {
   readonly kind: 'explained' | 'impossible' | 'undecided'
-  /** Positions in the list handed in, the longest order found, and what the key holds after it. */
+  /** The longest linearization found, as input indices, and the state after it. */
   readonly order: readonly number[]
   readonly state: RegisterState
 }
@@ -39,15 +38,15 @@ interface Step {
   /** Steps of the same batch that come directly before and after it. */
   readonly previous: number
   readonly next: number
-  /** Equal for unknown writes that nobody can tell apart. */
+  /** Equal for indistinguishable unknown writes. */
   readonly twin: string | undefined
-  /** Names it in a set of unknown writes; 0 where it is none, or where others of its batch wait for it. */
+  /** Its bit in a set of unknown writes; 0 for other operations, and if later steps of its batch depend on it. */
   readonly bit: bigint
 }
 
 interface Frame {
   readonly state: RegisterState
-  /** The last step was an unknown write, and nobody has looked yet. */
+  /** The last step was an unknown write that has not been observed yet. */
   readonly isUnseen: boolean
   readonly candidates: readonly number[]
   next: number
@@ -56,7 +55,7 @@ interface Frame {
 const NOBODY = -1
 const CLOCK_EVERY_STEPS = 1024
 
-/** `operations` are all of one key, in any order, without those that certainly did not happen and without reads that were never answered. */
+/** `operations` belong to one key, in any order. They must exclude rejected operations and reads without a response. */
 export function searchOrder(
   operations: readonly Operation[],
   budget: SearchBudget,
@@ -73,13 +72,16 @@ class Search {
   readonly #done: boolean[]
   readonly #required: readonly number[]
   readonly #optional: readonly number[]
-  /** Unknown writes that others of their batch wait for: having them in the order is no mere loss. */
+  /**
+   * Unknown writes that later steps of their batch depend on. Using one enables those steps, so subset pruning does not
+   * apply.
+   */
   readonly #linked: readonly number[]
   /** Required writes with known revisions, lowest first. */
   readonly #byRevision: readonly number[]
   readonly #order: number[] = []
   readonly #tried = new TriedStates()
-  /** Values that somebody read; all others look the same. */
+  /** Values that were read. All other values are indistinguishable. */
   readonly #seenValues: ReadonlySet<string>
   /** The unknown writes in the order, by their bits. */
   #used = 0n
@@ -173,7 +175,7 @@ class Search {
     const required = lowerBound(this.#required, index)
     if (this.#required[required] === index) this.#firstRequired = Math.min(this.#firstRequired, required)
     if (this.#step(index).revision !== undefined) {
-      // Known revisions are put in their order, so the one taken back is the last one put.
+      // Known revisions are placed in order, so backtracking removes the highest.
       this.#firstRevision--
     }
   }
@@ -189,7 +191,7 @@ class Search {
     return { state, isUnseen, candidates: this.#candidates(state, isUnseen), next: 0 }
   }
 
-  /** What may come next. Those whose outcome is known come first. */
+  /** The possible next operations, with known outcomes first. */
   #candidates(state: RegisterState, isUnseen: boolean): readonly number[] {
     const inside = this.#openBatch()
     if (inside !== undefined) return this.#isInTurn(inside, this.#step(inside)) ? [inside] : []
@@ -222,7 +224,7 @@ class Search {
       const changesNothing =
         step.previous === NOBODY &&
         step.next === NOBODY &&
-        // What became of an unknown one, whatever proves that it happened, may be what a later read needs.
+        // An unknown write cannot be placed greedily, even if it took effect: a later read may depend on its position.
         step.operation.outcome.kind !== 'unknown' &&
         applyOperation(step.operation, state, step.revision) === state
       if (changesNothing) return [index]
@@ -253,7 +255,7 @@ class Search {
     return this.#tried.wasTried(`${held}|${revision}|${highest}|${isUnseen}|${this.#frontier()}`, this.#used)
   }
 
-  /** Which operations are in the order, written briefly, but for the unknown writes that have a bit. */
+  /** A compact key for the set of placed operations, excluding unknown writes that have a bit. */
   #frontier(): string {
     let text = `${this.#firstRequired}:`
     let missing = this.#required.length - this.#firstRequired - this.#left
@@ -268,7 +270,7 @@ class Search {
   }
 }
 
-/** Whether an operation can tell what the key held before it. */
+/** Whether an operation observes the previous state. */
 function looks({ action, outcome }: Operation): boolean {
   switch (action.kind) {
     case 'get':
@@ -304,7 +306,7 @@ function stepsOf(operations: readonly Operation[]): readonly Step[] {
     const isUnknown = outcome.kind === 'unknown'
     let revision: number | undefined
     if (outcome.kind === 'written' || (outcome.kind === 'deleted' && outcome.existed)) revision = outcome.revision
-    // A value that was read, and that one put alone wrote, names that put: it did take effect.
+    // Reading a unique value proves that its put took effect.
     else if (isUnknown && action.kind === 'put' && written.get(action.value) === 1) revision = seen.get(action.value)
     const happenedByMs = outcome.kind === 'unknown' ? outcome.happenedByMs : undefined
     const isOptional = isUnknown && revision === undefined && happenedByMs === undefined
@@ -340,7 +342,7 @@ function neighbours(operations: readonly Operation[]): { readonly previous: numb
   const lastOf = new Map<string, number>()
   operations.forEach(({ batch, action, outcome }, index) => {
     if (batch === undefined) return
-    // Where nobody knows whether its condition held, it may be missing from the order although the rest of the batch is there.
+    // A conditional write with an unknown outcome may have failed while the rest of its batch applied.
     const isConditional = action.kind !== 'get' && action.condition.kind !== 'none'
     if (outcome.kind === 'unknown' && !batch.atomic && isConditional) return
     const last = lastOf.get(batch.id)
@@ -353,7 +355,7 @@ function neighbours(operations: readonly Operation[]): { readonly previous: numb
   return { previous, next }
 }
 
-/** The first place whose element is not below `value`. */
+/** The index of the first element at or above `value`. */
 function lowerBound(sorted: readonly number[], value: number): number {
   let low = 0
   let high = sorted.length

@@ -1,9 +1,6 @@
 /**
- * One key as a sequential object: what it holds, and what each operation may answer and leaves behind. It knows nothing of time or order; the
- * search beside it tries orders, and asks here whether a step fits.
- *
- * Revisions strictly grow in the order of effects. Where the revision of a write is not known (its answer was lost), the state is *unbound*: the
- * first operation that saw a revision in that state settles it.
+ * The sequential model of one key. Revisions strictly increase. After a write with an unknown outcome, the revision is
+ * unbound until an operation observes it.
  */
 import { unreachable } from '../../base/index.ts'
 import type { Condition, Operation } from './history.ts'
@@ -11,19 +8,19 @@ import type { Condition, Operation } from './history.ts'
 export interface RegisterState {
   /** Undefined when the key is absent. */
   readonly value: string | undefined
-  /** Undefined when the key is absent, or nobody has said yet which revision it has. */
+  /** Undefined if the key is absent or the revision is unbound. */
   readonly revision: number | undefined
-  /** The highest revision that an effect so far is known to have taken; all later ones are greater. */
+  /** The highest known revision. Later writes must exceed it. */
   readonly highest: number
 }
 
 export const EMPTY_REGISTER: RegisterState = { value: undefined, revision: undefined, highest: 0 }
 
 /**
- * The state after `operation`, or undefined when it could not have had its outcome in `state`. The very same object where it changes
- * nothing. An unknown write that would change nothing is refused: leaving it out of the order says the same.
+ * Returns the state after `operation`, the same object if it is unchanged, or undefined if the outcome is impossible.
+ * An unknown write without effect is rejected, because omitting it is equivalent.
  *
- * @param knownRevision of a put whose answer was lost, where a read told it.
+ * @param knownRevision The revision of an unknown put, if a read has revealed it.
  */
 export function applyOperation(
   operation: Operation,
@@ -61,7 +58,7 @@ export function applyOperation(
   const existed = before.value !== undefined
   if (outcome.kind === 'unknown') {
     if (existed) return absentAfter(before.highest)
-    // The others of a batch wait for it, so there it has its place even when it finds nothing.
+    // Later steps of a batch depend on it, so it is placed even without effect.
     return operation.batch === undefined ? undefined : before
   }
   if (outcome.existed !== existed) return undefined
@@ -74,7 +71,7 @@ function absentAfter(highest: number): RegisterState {
   return { value: undefined, revision: undefined, highest }
 }
 
-/** The state when its revision is `revision`, or undefined when it is another. */
+/** Binds the state's revision; undefined if it cannot be `revision`. */
 function bind(state: RegisterState, revision: number): RegisterState | undefined {
   if (state.revision !== undefined) return state.revision === revision ? state : undefined
   return revision > state.highest ? { value: state.value, revision, highest: revision } : undefined
@@ -92,7 +89,7 @@ function refuse(condition: Condition, seen: number | undefined, state: RegisterS
   return state.value === undefined || holdsForSeen ? undefined : bind(state, seen)
 }
 
-/** The state in which the condition holds: the same, or with its revision settled. */
+/** Returns the state, with its revision bound if necessary, if the condition can hold. */
 function satisfy(condition: Condition, state: RegisterState): RegisterState | undefined {
   switch (condition.kind) {
     case 'none':

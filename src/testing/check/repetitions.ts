@@ -1,16 +1,16 @@
 /**
- * Writes that are sent again, as one client sees those of keys that nobody else writes: each happens once, at the moment of its first answer or before, and is answered alike for ever. What was written
- * since stays, also when an attempt arrives that was given up long ago.
+ * Checks idempotent writes on single-writer keys. Each applies once, no later than its first response, and every retry
+ * gets the same response. A delayed attempt must not overwrite later writes.
  */
 import { PASSED, type Verdict, violation } from './verdict.ts'
 
-/** An answer. Those of one key are in the order in which their client got them; a request without one yet is followed by nothing but itself. */
+/** A response. The steps of a key are in program order, and a client retries a request until it gets one. */
 export interface RepeatedStep {
   readonly client: string
   readonly key: string
   readonly calledMs: number
   readonly returnedMs: number
-  readonly action: /** `value`: undefined for a delete; `revision`: undefined where it was refused although its condition held. */
+  readonly action: /** `value` is undefined for a delete. `revision` is undefined if the write was wrongly rejected. */
     | {
         readonly kind: 'write'
         readonly request: string
@@ -44,7 +44,7 @@ export function checkRepetitions(steps: readonly RepeatedStep[]): Verdict {
   return PASSED
 }
 
-/** What cannot be, as the end of a sentence. */
+/** Describes the violation, if any. */
 function contradiction({ action }: RepeatedStep, { value, revision, answers }: Known): string | undefined {
   if (action.kind === 'get') {
     const [found, written] = [JSON.stringify(action.value), JSON.stringify(value)]

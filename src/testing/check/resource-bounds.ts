@@ -1,6 +1,6 @@
 /**
- * Whatever a store holds on to has a limit and keeps it: queues, the bytes of a log, the overlay, calls that wait. Remembers the highest value seen of
- * each, so that a run can say how near it came and a limit that was never approached does not look proven.
+ * Checks the bounds on queues, logs, the overlay and pending calls. It records the peaks, to show which bounds a run
+ * has exercised.
  */
 import type { Problem, ResourceView } from './views.ts'
 

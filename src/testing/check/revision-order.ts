@@ -1,6 +1,6 @@
 /**
- * Revisions of one key strictly grow in the order of effects: of two writes of which one had returned before the other was called, the later has
- * the higher revision, and no two have the same. Linearizability says so too, but this costs one pass over a history of any length.
+ * Checks that the revisions of a key are unique and follow real-time order. Linearizability implies this, but this
+ * check needs no search.
  */
 import type { Operation } from './history.ts'
 import { byKey } from './linearizability.ts'

@@ -1,11 +1,11 @@
 /**
- * Scans, page by page: the order is right, no key comes twice or from outside, and every key of the part that was read is either among the items or was
- * absent at some moment of the page. The last is decided by the search for an order: a page is one read per key.
+ * Checks that scan pages are ordered, within range and free of duplicates. For completeness, each page is converted to
+ * one read per key and checked for linearizability.
  */
 import type { Operation, ScanPage } from './history.ts'
 import { PASSED, type Verdict, violation } from './verdict.ts'
 
-/** What a page says by itself, without knowing what was written. */
+/** Checks the structure of a page. */
 export function checkPage(page: ScanPage): Verdict {
   const { items, reverse, start, end, next, itemsMax } = page
   const problem = (what: string): Verdict =>
@@ -27,7 +27,7 @@ export function checkPage(page: ScanPage): Verdict {
   return PASSED
 }
 
-/** The page as reads of single keys. `keys` are all that the history knows; `slackMs` is added to the age that a stale page admits. */
+/** Converts a page to reads of the history's `keys`. `slackMs` is added to a stale page's bound. */
 export function readsOfPage(page: ScanPage, keys: Iterable<string>, slackMs = 0): Operation[] {
   const { client, reverse, next, returnedMs, stalenessMs } = page
   const calledMs = page.calledMs - (stalenessMs > 0 ? stalenessMs + slackMs : 0)

@@ -1,6 +1,7 @@
 /**
- * Snapshots of many keys: one moment must explain all of what was seen. For each moment between the call and the answer it is asked whether every key could have had what the snapshot shows: its write had begun, and no later
- * write of the key had ended. So a reader that sees a write sees what was acknowledged before that write began, whatever shards the two keys lie in. That each key alone is right is judged elsewhere, with all other reads.
+ * Checks that a snapshot is consistent across keys. There must be one time during its creation at which, for every key,
+ * the observed write had started and no later write had finished. Individual keys are also checked for linearizability
+ * elsewhere.
  */
 import type { Operation, ScannedItem } from './history.ts'
 import { PASSED, type Verdict, violation, worstOf } from './verdict.ts'
@@ -11,17 +12,17 @@ export interface SnapshotSeen {
   /** Undefined is the end of the key space. */
   readonly end: string | undefined
   readonly calledMs: number
-  /** When it was there; it may have been read long after that. */
+  /** When the snapshot was created. It may have been read much later. */
   readonly takenMs: number
-  /** All that it had. */
+  /** Its complete contents. */
   readonly items: readonly ScannedItem[]
 }
 
-/** What can have changed a key. */
+/** A write that may have taken effect. */
 interface Change {
   readonly calledMs: number
   readonly returnedMs: number
-  /** Undefined where nobody was told. */
+  /** Undefined if unknown. */
   readonly revision: number | undefined
   /** Undefined for a deletion. */
   readonly value: string | undefined
@@ -55,7 +56,7 @@ function checkSnapshot(snapshot: SnapshotSeen, all: ReadonlyMap<string, readonly
   const items = new Map(snapshot.items.map((item) => [item.key, item]))
   const keys = [...all].filter(([key]) => key >= start && (end === undefined || key < end))
   const isInside = (ms: number): boolean => ms >= calledMs && ms <= takenMs
-  // What may be becomes so when something begins: no other moments need to be tried.
+  // A state becomes possible only when a write starts, so only those times are tried.
   const moments = new Set([calledMs])
   for (const [, changes] of keys)
     for (const change of changes) if (isInside(change.calledMs)) moments.add(change.calledMs)
@@ -78,14 +79,14 @@ function checkSnapshot(snapshot: SnapshotSeen, all: ReadonlyMap<string, readonly
 function mayBe(item: ScannedItem | undefined, changes: readonly Change[], ms: number): boolean {
   if (item === undefined) return !changes.some((change) => isThere(change, changes, ms))
   const writer = changes.find(({ value }) => value === item.value)
-  // Where nobody knows the write, only its revision says anything.
+  // If the writer is not in the history, only the revision constrains the time.
   if (writer !== undefined && writer.calledMs > ms) return false
   return !changes.some(
     ({ revision, returnedMs }) => revision !== undefined && revision > item.revision && returnedMs < ms,
   )
 }
 
-/** Whether the key certainly existed then because of this write. */
+/** Whether this write guarantees that the key existed at `ms`. */
 function isThere(write: Change, changes: readonly Change[], ms: number): boolean {
   if (write.value === undefined || write.returnedMs >= ms) return false
   return !changes.some(({ value, calledMs, revision }) => {

@@ -1,6 +1,6 @@
 /**
- * Replicas of one group that have applied equally much are equal, and a snapshot that claims an index holds the state of that index. Finds what is
- * applied twice, not at all or differently, without knowing what a state is. Remembers one hash per group and index, across all restarts.
+ * Checks that replicas and Raft snapshots at the same applied index have the same state hash, across restarts. This
+ * detects duplicated, skipped and nondeterministic applies.
  */
 import type { CommittedLedger } from './committed-ledger.ts'
 import type { Problem, ReplicaView } from './views.ts'
@@ -9,9 +9,9 @@ export interface SnapshotClaim {
   readonly group: number
   readonly index: number
   readonly term: number
-  /** Of the state inside the snapshot, made as that of a `ReplicaView`. */
+  /** The hash of the snapshot's state, as in `ReplicaView`. */
   readonly stateHash: number
-  /** Who made it or took it in. */
+  /** The store that created or installed it. */
   readonly store: string
 }
 

@@ -1,15 +1,15 @@
 /**
- * Which transactions must come before which others, as a graph: what each list says of those who appended to it and read it. The words are those of Adya ("Weak consistency", 1999): an append after another one
- * (write-write), a read of an append (write-read), a read that an append comes after (read-write). Time is no edge here: `order-circle.ts` adds it.
+ * Builds the transaction dependency graph of Adya ("Weak Consistency", 1999) from list histories. The cycle search adds
+ * real-time order.
  */
 import type { GrownList } from './grown-lists.ts'
 
 /** Why one transaction comes before another one. */
 export interface Reason {
-  /** The later one: appended behind what the earlier appended; read what it appended; appended what the earlier one did not find. */
+  /** A write-write, write-read or read-write dependency, respectively. */
   readonly kind: 'appended-behind' | 'read' | 'appended-unseen'
   readonly key: string
-  /** Whose place tells the order. */
+  /** The element that establishes the dependency. */
   readonly element: string
 }
 
@@ -19,11 +19,11 @@ export interface Precedence {
 }
 
 export interface TransactionOrder {
-  /** By transaction; behind those that there are come the bundles. */
+  /** Adjacency lists: transactions first, then bundles. */
   readonly followers: readonly (readonly Precedence[])[]
   /**
-   * From this number on, nodes are no transactions. A bundle stands for all pairs of those who lead to it and those it leads to, where many transactions come before many others: an edge to it has the kind of the
-   * reason, and the edge from it has the element.
+   * The index of the first bundle node. A bundle represents all edges from its predecessors to its successors, which
+   * avoids a quadratic number. Its incoming edges carry the kind, and its outgoing edges the element.
    */
   readonly bundlesFrom: number
 }
@@ -52,7 +52,7 @@ export function orderTransactions(count: number, lists: Iterable<GrownList>): Tr
   return { followers, bundlesFrom: count }
 }
 
-/** What nobody has read lies behind all that was read, in whatever order. */
+/** Unread appends follow all observed elements, in unknown order. */
 function orderUnread(
   { key, authors, readers, unread }: GrownList,
   followers: Precedence[][],
@@ -61,7 +61,7 @@ function orderUnread(
   if (unread.length === 0) return
   const elementOf = new Map(unread.map(({ author, element }) => [author, element]))
   const readAll = readers.filter(({ length }) => length === authors.length).map(({ reader }) => reader)
-  // They read the same and appended to it: of two such, each must come before the other. Others of them add nothing to that.
+  // Two transactions that read the same version and append to it already form a cycle, so two suffice.
   const both = readAll.filter((reader) => elementOf.has(reader)).slice(0, 2)
   const isBoth = new Set(readAll.filter((reader) => elementOf.has(reader)))
   const bundle = followers.length

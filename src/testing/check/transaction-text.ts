@@ -1,10 +1,10 @@
-/** Transactions over lists in words, for people who read why a history was refused. One line each; nothing parses them. */
+/** Formats list-append transactions for counterexamples, one per line. */
 import type { ListStep, ListTransaction } from './list-history.ts'
 import { describeMoment } from './operation-text.ts'
 
-/** Of longer lists only the last elements, and those around the place in question, say something. */
+/** The number of elements shown per list. */
 const SHOWN_MAX = 6
-/** Of the lists that a scan found. */
+/** The number of lists shown per scan. */
 const FOUND_MAX = 8
 
 export function describeTransaction({ client, steps, calledMs, returnedMs, outcome }: ListTransaction): string {
@@ -27,7 +27,7 @@ function describeStep(step: ListStep): string {
   }
 }
 
-/** @param place of the element that matters; the last one when absent. */
+/** @param place The index of the relevant element; by default the last. */
 export function describeList(elements: readonly string[], place = elements.length - 1): string {
   const to = Math.min(elements.length, Math.max(place + 1, SHOWN_MAX))
   const from = Math.max(0, to - SHOWN_MAX)

@@ -1,6 +1,6 @@
 /**
- * Decides whether transactions over lists were strictly serializable: whether one order of all of them, in which each takes effect at one moment between its call and its return, explains everything that was read.
- * Linear in the length of the history and of what was read, because lists tell their own order.
+ * Checks a list-append history for strict serializability. Lists reveal their own version order, so the cost is linear
+ * in the size of the history.
  */
 
 import { growLists } from './grown-lists.ts'
@@ -11,7 +11,7 @@ import { orderTransactions } from './transaction-order.ts'
 import { describeTransaction } from './transaction-text.ts'
 import { PASSED, type Verdict, violation } from './verdict.ts'
 
-/** What the history names twice as an element of one list leaves the verdict `undecided`. */
+/** The verdict is `undecided` if the history appends the same element to a list twice. */
 export function checkTransactions(history: readonly ListTransaction[]): Verdict {
   const grown = growLists(history)
   if (grown.kind === 'refused') return grown.verdict
@@ -68,7 +68,7 @@ function describeReason(
   }
 }
 
-/** The name under which textbooks have it, where there is one. */
+/** Classifies a cycle as a known anomaly, if possible. */
 function nameAnomaly(circle: readonly CircleStep[]): string {
   const kinds = circle.map(({ reason }) => reason?.kind ?? 'time')
   const keys = new Set(circle.flatMap(({ reason }) => reason?.key ?? []))

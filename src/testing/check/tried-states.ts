@@ -1,15 +1,13 @@
 /**
- * The memory of a search for an order: the states from which it went on, and with which unknown writes already used up. A state that was tried with
- * no more of them used need not be tried again: every order that works from here works from there too, because an unknown write may also never
- * happen. Filled and asked by `register-search.ts`, which says what a state is; knows nothing of operations.
- *
- * Without this, two orders that differ only in which lost writes they used would be two different states, and there are exponentially many of those.
+ * Memoises the states visited by the linearizability search, with the unknown writes consumed on the way. A state is
+ * pruned if it was visited with a subset of those writes, because an unused unknown write may always be omitted.
+ * Otherwise, the number of states would be exponential in the unknown writes.
  */
 export class TriedStates {
-  /** Of each state the smallest sets, none of which holds another. */
+  /** The minimal sets per state. */
   readonly #usedBy = new Map<string, readonly bigint[]>()
 
-  /** Whether `state` was tried with `used` or with some of them; if not, it counts as tried from now on. */
+  /** Whether `state` was visited with a subset of `used`. If not, records the visit. */
   wasTried(state: string, used: bigint): boolean {
     const known = this.#usedBy.get(state)
     if (known === undefined) {

@@ -1,9 +1,7 @@
-/**
- * The answer of every checker. There is no third word beside a pass and a failure: a check that ran out of its budget has not passed, and says so.
- */
+/** The result of a checker. A check that exhausts its budget is `undecided` and does not pass. */
 export type Verdict =
   | { readonly ok: true }
-  /** `reason` is for people and may have many lines; `focus` says where in the history to look, where that is known. */
+  /** `reason` may have several lines. `focus` locates the violation in the history, if known. */
   | {
       readonly ok: false
       readonly kind: 'violation' | 'undecided'

@@ -1,27 +1,24 @@
 /**
- * What the checks of a running cluster look at: plain data about one replica, one map or one store at one moment. Code that runs a cluster in one
- * thread (the simulator) makes these and hands them to `ClusterChecks`; nothing in this folder knows how a replica is built.
- *
- * When to hand over what:
- * - a `ReplicaView` after every event in which the replica may have changed: after each turn of its store for the replicas that were dirty, and
- *   of all replicas once a store has started. Skipping moments is allowed (less is seen), inventing them is not.
- * - `crashed` when a process ends in whatever way, before its successor is observed; `wiped` too when its disk was emptied.
- * - a `MapView` whenever the placement driver's machine has applied something, and of any store that adopted a newer map.
- * - a `LeaseView` of every lease in the cluster after every event of any store, once its replicas were observed.
- * - `applied` for each entry that goes through a state machine, where the host can intercept that; the views alone find most of it too.
+ * The plain-data inputs of `ClusterChecks`. The caller reports:
+ * - a `ReplicaView` for each replica after start-up and after every event that may change it. Skipping observations
+ *   only weakens the checks.
+ * - `crashed` when a process exits, before observing its successor, and `wiped` if its disk was emptied.
+ * - a `MapView` whenever the placement state machine applies an entry or a store adopts a newer map.
+ * - a `LeaseView` for every lease after every event, once the replicas have been observed.
+ * - `applied` for each applied entry, if it can intercept them. The views alone detect most of the same faults.
  */
 
 export type StoreName = string
 
 export interface EntryView {
   readonly term: number
-  /** Of the entry's type and bytes; equal for equal entries and hardly ever for others. */
+  /** A hash of the entry's type and data. */
   readonly hash: number
 }
 
 export interface HardStateView {
   readonly term: number
-  /** 0 for nobody. */
+  /** 0 if there is no vote. */
   readonly votedFor: number
 }
 
@@ -45,10 +42,10 @@ export interface ReplicaView {
   readonly votedFor: number
   readonly commitIndex: number
   readonly appliedIndex: number
-  /** Of the log as the core sees it, durable or not. */
+  /** The bounds of the log, including entries that are not durable yet. */
   readonly firstIndex: number
   readonly lastIndex: number
-  /** Undefined where the index is not in the log (compacted, or beyond the end). Asked only for what is new. */
+  /** Undefined if the index is compacted or past the end. Called only for new entries. */
   entry(index: number): EntryView | undefined
   /** The hard state that is known to be durable, undefined while a write of one is under way. */
   readonly durable: HardStateView | undefined
@@ -56,16 +53,16 @@ export interface ReplicaView {
   readonly epoch: EpochView
   readonly range: RangeView
   readonly voters: readonly number[]
-  /** Of data, machine state and descriptor at `appliedIndex`; undefined where nobody computed it, which is always allowed. */
+  /** An optional hash of the data, machine state and descriptor at `appliedIndex`. */
   readonly stateHash: number | undefined
 }
 
-/** A leader that would now answer a read without asking anybody. */
+/** A leader that could serve a lease read now. */
 export interface LeaseView {
   readonly group: number
   readonly store: StoreName
   readonly term: number
-  /** What it would have applied before it answers. */
+  /** The index that it would apply before responding. */
   readonly readIndex: number
   /** One, or two while its membership is joint. */
   readonly electorates: readonly Electorate[]
@@ -73,7 +70,7 @@ export interface LeaseView {
 
 export interface Electorate {
   readonly voters: number
-  /** The stores of those among them that no promise keeps from voting, or that have voted in a later term. */
+  /** The stores of voters that are not fortified, or have voted in a later term. */
   readonly free: readonly StoreName[]
 }
 
@@ -88,7 +85,7 @@ export interface MapView {
   readonly shards: readonly ShardView[]
 }
 
-/** Something that must stay bounded: a queue, the bytes of a log, an overlay, calls that wait. */
+/** A bounded resource, such as a queue, the log or the overlay. */
 export interface ResourceView {
   readonly store: StoreName
   readonly name: string
@@ -96,10 +93,10 @@ export interface ResourceView {
   readonly valueMax: number
 }
 
-/** A sentence that says what does not hold, undefined when nothing is wrong. */
+/** A description of a violation, or undefined. */
 export type Problem = string | undefined
 
-/** One replica of one group on one store. Another one that takes its place there later has promised nothing yet. */
+/** Identifies a replica. A later replica on the same store has a different key and inherits no state. */
 export function placeOf({ group, replica, store }: Pick<ReplicaView, 'group' | 'replica' | 'store'>): string {
   return `${group}/${replica}/${store}`
 }

@@ -1,6 +1,6 @@
 /**
- * What a watch promises, judged over what replicas applied: of each key exactly the run of its changes from where the watch began, each once and in order, until it ended. A key that it
- * was told first is told as it is; what comes later must follow without a gap.
+ * Checks watches against the changes that replicas applied. For each key, a watch must deliver every change since its
+ * start exactly once and in order, with no gap after the initial scan.
  */
 import type { Problem } from './views.ts'
 
@@ -42,21 +42,21 @@ export class AppliedChanges {
   }
 }
 
-/** What one watch heard from where it began. One that says that it begins again is another. */
+/** The events of one watch. A reset starts a new record. */
 export interface Hearing {
   readonly name: string
   readonly start: string
   readonly end: string | undefined
-  /** It wanted to be told first what was there. */
+  /** Whether it requested an initial scan. */
   readonly isInitial: boolean
-  /** When it said that it hears of everything; undefined while it has not. */
+  /** When the watch was established; undefined until then. */
   readonly beganMs: number | undefined
   readonly changes: readonly KeyChange[]
-  /** Nothing changes any more, and it had the time to hear of all. */
+  /** Writes have stopped, and the watch has had time to catch up. */
   readonly isWhole: boolean
 }
 
-/** `isComplete`: replicas whose work nobody saw may have applied something before all others. */
+/** `isComplete` is false if an unobserved replica may have applied a change first. */
 export function checkHearing(hearing: Hearing, applied: AppliedChanges, isComplete: boolean): Problem {
   const heard = new Map<string, KeyChange[]>()
   for (const change of hearing.changes) {
@@ -97,15 +97,15 @@ function checkKey(
   if (beganMs === undefined) return undefined
   const first = heard[0] === undefined ? applied.length : (places.get(heard[0].revision) ?? 0)
   const due = applied.findIndex(({ atMs }) => atMs > beganMs)
-  // Where it ended before, what it did not hear may still have been on its way.
+  // If the watch ended early, undelivered changes may still have been in flight.
   if (isComplete && due >= 0 && due < first && (isWhole || heard.length > 0))
     return `revision ${applied[due]?.revision} was applied after the watch had begun, and not told`
   if (!isWhole) return undefined
   const last = applied[applied.length - 1]
-  // A later one was told where nobody saw it being applied.
+  // A delivered revision can exceed the last observed one if an unobserved replica applied it.
   if (last === undefined || (heard.at(-1)?.revision ?? 0) >= last.revision) return undefined
   if (heard.length > 0) return `revision ${last.revision}, the last, was not told`
-  // Nor was it, if it was deleted where nobody saw it.
+  // An unobserved replica may also have deleted the key.
   return isComplete && isInitial && !last.isDeletion
     ? `it is there, at revision ${last.revision}, and was not told`
     : undefined
