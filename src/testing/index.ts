@@ -42,6 +42,6 @@ export {
   type StoreName,
   type Verdict,
 } from './check/index.ts'
-export { FAULT_FAMILIES, type FaultFamily } from './fault-families.ts'
+export { FAULT_FAMILIES, type FaultFamily } from './nemesis/fault-families.ts'
 export { simulate, TICK_MS, TICKS_DEFAULT } from './simulate.ts'
 export type { SimulationFailure, SimulationOptions, SimulationResult } from './simulation.ts'

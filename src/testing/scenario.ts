@@ -15,15 +15,15 @@ import {
   type History,
   type Verdict,
 } from './check/index.ts'
-import { compareReplicas, hasSettled } from './compare-replicas.ts'
-import { runHostNemesis } from './host-nemesis.ts'
-import { insist } from './insist.ts'
-import { heldKeys, lastTransactions } from './last-transactions.ts'
-import { hasStopped, runningMerges } from './merge-nemesis.ts'
-import { runNemesis } from './nemesis.ts'
-import type { Gateway } from './simulated-client.ts'
-import { unsettled } from './unsettled.ts'
-import type { World } from './world.ts'
+import { compareReplicas, hasSettled } from './monitors/compare-replicas.ts'
+import { unsettled } from './monitors/unsettled.ts'
+import { runHostNemesis } from './nemesis/host-nemesis.ts'
+import { hasStopped, runningMerges } from './nemesis/merge-nemesis.ts'
+import { runNemesis } from './nemesis/nemesis.ts'
+import type { World } from './sim/world.ts'
+import { heldKeys, lastTransactions } from './workloads/last-transactions.ts'
+import { retryUntilSuccess } from './workloads/retry.ts'
+import type { Gateway } from './workloads/simulated-client.ts'
 
 /** Virtual time within which a new cluster must serve. */
 const FOUNDING_MS_MAX = 60_000
@@ -51,7 +51,7 @@ export interface ScenarioOptions {
 /** Runs the world to its end; the verdict is `world.failure`. */
 export async function playScenario(world: World, { faultMs }: ScenarioOptions): Promise<void> {
   await found(world)
-  await endure(world, faultMs)
+  await injectFaults(world, faultMs)
   await recover(world)
   await conclude(world)
   world.end()
@@ -67,7 +67,7 @@ async function found(world: World): Promise<void> {
   world.note('scenario', 'the cluster is founded')
 }
 
-async function endure(world: World, faultMs: number): Promise<void> {
+async function injectFaults(world: World, faultMs: number): Promise<void> {
   for (const client of world.clients) client.start()
   for (const watcher of world.watchers) watcher.start()
   await world.sleep(1_000)
@@ -188,12 +188,12 @@ async function lateKey(world: World, name: string): Promise<string | undefined> 
   const keys = firstKeysOfShards(world).map((key) => `${key}-brief-${name}`)
   const options = { timeoutMs: LAST_TIMEOUT_MS, ttlSeconds: 1 }
   for (const key of keys)
-    await insist(world, gateway, `write ${key}`, (router) =>
+    await retryUntilSuccess(world, gateway, `write ${key}`, (router) =>
       router.put(key, new Uint8Array(3), { kind: 'none' }, options),
     )
   await world.sleep((1000 + OVERDUE_MS_MAX) / (1 - world.plan.driftPerMillionMax / 1e6))
   for (const key of keys) {
-    const answer = await insist(world, gateway, `read ${key}`, (router) =>
+    const answer = await retryUntilSuccess(world, gateway, `read ${key}`, (router) =>
       router.get(key, { timeoutMs: LAST_TIMEOUT_MS, consistency: 'linearizable' }),
     )
     if (answer?.found !== undefined) return key
@@ -273,7 +273,7 @@ function firstKeysOfShards(world: World): string[] {
 
 async function lastRead(world: World, gateway: Gateway, key: string): Promise<void> {
   const calledMs = world.nowMs
-  const answer = await insist(world, gateway, `read ${key}`, (router) =>
+  const answer = await retryUntilSuccess(world, gateway, `read ${key}`, (router) =>
     router.get(key, { timeoutMs: LAST_TIMEOUT_MS, consistency: 'linearizable' }),
   )
   if (answer === undefined) return
@@ -293,7 +293,7 @@ async function lastRead(world: World, gateway: Gateway, key: string): Promise<vo
 }
 
 async function lastWrite(world: World, gateway: Gateway, key: string): Promise<void> {
-  await insist(world, gateway, `write ${key}`, (router) =>
+  await retryUntilSuccess(world, gateway, `write ${key}`, (router) =>
     router.put(key, new Uint8Array(3), { kind: 'none' }, { timeoutMs: LAST_TIMEOUT_MS }),
   )
 }

@@ -1,11 +1,11 @@
 /** Runs one simulation from a seed. */
-import { planFaults } from './fault-plan.ts'
-import { playWorld } from './play-world.ts'
+import { planFaults } from './nemesis/fault-plan.ts'
 import { playScenario } from './scenario.ts'
+import { playWorld } from './sim/play-world.ts'
+import { concerns, lineText, type TraceLine } from './sim/trace.ts'
+import { World } from './sim/world.ts'
+import { drawWorld } from './sim/world-settings.ts'
 import type { SimulationFailure, SimulationOptions, SimulationResult } from './simulation.ts'
-import { concerns, lineText, type TraceLine } from './trace.ts'
-import { World } from './world.ts'
-import { drawWorld } from './world-settings.ts'
 
 /** Milliseconds of virtual time in one tick: that of Raft's default. */
 export const TICK_MS = 50

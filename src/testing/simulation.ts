@@ -1,7 +1,7 @@
 /** The options and result of a simulation. These public types must not import cluster internals. */
 import type { Key } from '../../shard-map/index.ts'
 import type { HighestUse } from './check/index.ts'
-import type { FaultFamily } from './fault-families.ts'
+import type { FaultFamily } from './nemesis/fault-families.ts'
 
 export interface WorldWishes {
   readonly stores?: number | undefined

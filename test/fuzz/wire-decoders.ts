@@ -273,7 +273,11 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'reply',
-    covers: ['src/protocol/reply-codec.ts#decodeReply', 'src/machine/kv/result-codec.ts#readWireResults', ...IN_REPLIES],
+    covers: [
+      'src/protocol/reply-codec.ts#decodeReply',
+      'src/machine/kv/result-codec.ts#readWireResults',
+      ...IN_REPLIES,
+    ],
     decode: (bytes) => decodeReply(bytes).ok,
     seeds: [...samples(hotReply, encodeReply), ...samples(coldReply, encodeReply)],
   },

@@ -2,13 +2,13 @@
 // Runs in a process of its own: simulations disable real time and randomness.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { planFaults } from '../../src/testing/fault-plan.ts'
-import type { Hosts } from '../../src/testing/hosts.ts'
 import { simulate } from '../../src/testing/index.ts'
-import { playWorld } from '../../src/testing/play-world.ts'
-import type { SimulatedStore } from '../../src/testing/simulated-store.ts'
-import { World } from '../../src/testing/world.ts'
-import { drawWorld } from '../../src/testing/world-settings.ts'
+import { planFaults } from '../../src/testing/nemesis/fault-plan.ts'
+import type { Hosts } from '../../src/testing/sim/hosts.ts'
+import { playWorld } from '../../src/testing/sim/play-world.ts'
+import type { SimulatedStore } from '../../src/testing/sim/simulated-store.ts'
+import { World } from '../../src/testing/sim/world.ts'
+import { drawWorld } from '../../src/testing/sim/world-settings.ts'
 import { TEST_SEED } from '../support/seed.ts'
 
 /** The seed decides on which broker each store starts. */

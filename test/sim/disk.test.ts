@@ -4,10 +4,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
 import type { File } from '../../src/storage/index.ts'
-import { SimulatedDisk } from '../../src/testing/disk.ts'
-import { FaultCounts } from '../../src/testing/fault-counts.ts'
-import { SimulatedProcess } from '../../src/testing/simulated-process.ts'
-import { Timeline } from '../../src/testing/timeline.ts'
+import { FaultCounts } from '../../src/testing/nemesis/fault-counts.ts'
+import { SimulatedDisk } from '../../src/testing/sim/disk.ts'
+import { SimulatedProcess } from '../../src/testing/sim/simulated-process.ts'
+import { Timeline } from '../../src/testing/sim/timeline.ts'
 
 class Machine {
   readonly timeline = new Timeline({

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import * as crypto from 'node:crypto'
 import { test } from 'node:test'
-import { closeRealWorld } from '../../src/testing/real-world-guard.ts'
+import { closeRealWorld } from '../../src/testing/sim/real-world-guard.ts'
 
 const DOORS: Readonly<Record<string, () => unknown>> = {
   'Date.now': () => Date.now(),

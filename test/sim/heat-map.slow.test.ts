@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
-import { planFaults } from '../../src/testing/fault-plan.ts'
-import { playWorld } from '../../src/testing/play-world.ts'
-import { World } from '../../src/testing/world.ts'
-import { drawWorld } from '../../src/testing/world-settings.ts'
+import { planFaults } from '../../src/testing/nemesis/fault-plan.ts'
+import { playWorld } from '../../src/testing/sim/play-world.ts'
+import { World } from '../../src/testing/sim/world.ts'
+import { drawWorld } from '../../src/testing/sim/world-settings.ts'
 
 interface Heat {
   readonly from: string

@@ -5,13 +5,13 @@
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FAULT_FAMILIES, type FaultFamily } from '../../src/testing/fault-families.ts'
-import { planFaults } from '../../src/testing/fault-plan.ts'
-import { NEMESIS_ACTIONS } from '../../src/testing/nemesis.ts'
-import { playWorld } from '../../src/testing/play-world.ts'
-import { unsettled } from '../../src/testing/unsettled.ts'
-import { World } from '../../src/testing/world.ts'
-import { drawWorld } from '../../src/testing/world-settings.ts'
+import { unsettled } from '../../src/testing/monitors/unsettled.ts'
+import { FAULT_FAMILIES, type FaultFamily } from '../../src/testing/nemesis/fault-families.ts'
+import { planFaults } from '../../src/testing/nemesis/fault-plan.ts'
+import { NEMESIS_ACTIONS } from '../../src/testing/nemesis/nemesis.ts'
+import { playWorld } from '../../src/testing/sim/play-world.ts'
+import { World } from '../../src/testing/sim/world.ts'
+import { drawWorld } from '../../src/testing/sim/world-settings.ts'
 
 /** What each action is counted as, in one of its forms or the other. */
 const COUNTED_AS: Readonly<Record<string, readonly string[]>> = {

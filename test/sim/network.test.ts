@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
-import { FaultCounts } from '../../src/testing/fault-counts.ts'
-import { CALM_NETWORK, Network, type NetworkFaults, type SimulatedWire } from '../../src/testing/network.ts'
-import { SimulatedProcess } from '../../src/testing/simulated-process.ts'
-import { Timeline } from '../../src/testing/timeline.ts'
+import { FaultCounts } from '../../src/testing/nemesis/fault-counts.ts'
+import { CALM_NETWORK, Network, type NetworkFaults, type SimulatedWire } from '../../src/testing/sim/network.ts'
+import { SimulatedProcess } from '../../src/testing/sim/simulated-process.ts'
+import { Timeline } from '../../src/testing/sim/timeline.ts'
 
 interface Pair {
   readonly timeline: Timeline

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
-import { SimulatedProcess } from '../../src/testing/simulated-process.ts'
-import { Timeline } from '../../src/testing/timeline.ts'
-import { runTurns } from '../../src/testing/turns.ts'
+import { SimulatedProcess } from '../../src/testing/sim/simulated-process.ts'
+import { Timeline } from '../../src/testing/sim/timeline.ts'
+import { runTurns } from '../../src/testing/sim/turns.ts'
 
 function makeTimeline(): Timeline {
   return new Timeline({

@@ -4,12 +4,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeRecord } from '../../src/machine/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
-import { planFaults } from '../../src/testing/fault-plan.ts'
-import { playWorld } from '../../src/testing/play-world.ts'
+import { planFaults } from '../../src/testing/nemesis/fault-plan.ts'
 import { playScenario } from '../../src/testing/scenario.ts'
-import type { SimulatedStore } from '../../src/testing/simulated-store.ts'
-import { World } from '../../src/testing/world.ts'
-import { drawWorld } from '../../src/testing/world-settings.ts'
+import { playWorld } from '../../src/testing/sim/play-world.ts'
+import type { SimulatedStore } from '../../src/testing/sim/simulated-store.ts'
+import { World } from '../../src/testing/sim/world.ts'
+import { drawWorld } from '../../src/testing/sim/world-settings.ts'
 
 const SHARD = 2
 const FAULT_MS = 2_000

@@ -12,8 +12,8 @@ import assert from 'node:assert/strict'
 import { syncBuiltinESMExports } from 'node:module'
 import timerPromises from 'node:timers/promises'
 import { SeededRandom } from '../../src/base/index.ts'
-import { ScheduledEvent, Timeline } from '../../src/testing/timeline.ts'
-import { runTurns } from '../../src/testing/turns.ts'
+import { ScheduledEvent, Timeline } from '../../src/testing/sim/timeline.ts'
+import { runTurns } from '../../src/testing/sim/turns.ts'
 
 /** One event-loop iteration. It must take time, or a client that never sleeps would starve all timers. */
 const IMMEDIATE_US = 200

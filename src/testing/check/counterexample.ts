@@ -5,7 +5,7 @@
  * - Remove the prefix before a write that overlaps no other operation. That write becomes the initial state.
  */
 import type { Operation } from './history.ts'
-import { describeDeed } from './operation-text.ts'
+import { describeCall } from './operation-text.ts'
 import { EMPTY_REGISTER, type RegisterState } from './register.ts'
 import { type SearchBudget, searchOrder } from './register-search.ts'
 import { type Verdict, violation } from './verdict.ts'
@@ -141,12 +141,12 @@ function draw(key: string, total: number, window: Window, last: Operation | unde
   ]
   if (last !== undefined)
     lines.push(
-      `until this returned (marked *) there was an order: ${last.client}: ${describeDeed(last.action, last.outcome)}`,
+      `until this returned (marked *) there was an order: ${last.client}: ${describeCall(last.action, last.outcome)}`,
     )
   const stuck = sorted.filter((operation) => !explained.has(operation) && operation.outcome.kind !== 'unknown')
   lines.push(
     `the longest order has ${order.length} of them and ends, holding ${describeState(state)}; these then have no place:`,
-    ...stuck.slice(0, ROWS_MAX).map(({ client, action, outcome }) => `  ${client}: ${describeDeed(action, outcome)}`),
+    ...stuck.slice(0, ROWS_MAX).map(({ client, action, outcome }) => `  ${client}: ${describeCall(action, outcome)}`),
   )
   return lines.join('\n')
 }
@@ -172,7 +172,7 @@ function timeline(operations: readonly Operation[], last: Operation | undefined)
     const to = isOpen ? TIMELINE_WIDTH - 1 : Math.round((returnedMs - fromMs) * scale)
     const bar = to > from ? `|${'-'.repeat(to - from - 1)}${isOpen ? '>' : '|'}` : '|'
     const mark = operation === last ? '*' : ' '
-    return `${mark} ${client.padEnd(clientWidth)}  ${' '.repeat(from)}${bar.padEnd(TIMELINE_WIDTH - from)}  ${describeDeed(action, outcome)}`
+    return `${mark} ${client.padEnd(clientWidth)}  ${' '.repeat(from)}${bar.padEnd(TIMELINE_WIDTH - from)}  ${describeCall(action, outcome)}`
   })
   const omitted = operations.length - shown.length
   const scaleLine = `  ${' '.repeat(clientWidth)}  ${fromMs} ms ${'.'.repeat(8)} ${toMs} ms`

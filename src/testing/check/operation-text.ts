@@ -4,10 +4,10 @@ import type { Action, Condition, Operation, Outcome } from './history.ts'
 
 export function describeOperation({ client, action, calledMs, returnedMs, outcome }: Operation): string {
   const returned = outcome.kind === 'unknown' ? '...' : describeMoment(returnedMs)
-  return `  [${describeMoment(calledMs)} - ${returned}] ${client}: ${describeDeed(action, outcome)}`
+  return `  [${describeMoment(calledMs)} - ${returned}] ${client}: ${describeCall(action, outcome)}`
 }
 
-export function describeDeed(action: Action, outcome: Outcome): string {
+export function describeCall(action: Action, outcome: Outcome): string {
   return `${describeAction(action)} -> ${describeOutcome(outcome)}`
 }
 

@@ -2,7 +2,7 @@
  * Builds the transaction dependency graph of Adya ("Weak Consistency", 1999) from list histories. The cycle search adds
  * real-time order.
  */
-import type { GrownList } from './grown-lists.ts'
+import type { ListVersions } from './list-versions.ts'
 
 /** Why one transaction comes before another one. */
 export interface Reason {
@@ -28,7 +28,7 @@ export interface TransactionOrder {
   readonly bundlesFrom: number
 }
 
-export function orderTransactions(count: number, lists: Iterable<GrownList>): TransactionOrder {
+export function orderTransactions(count: number, lists: Iterable<ListVersions>): TransactionOrder {
   const followers: Precedence[][] = Array.from({ length: count }, () => [])
   const add = (from: number, to: number, reason: Reason): void => {
     if (from !== to) followers[from]?.push({ to, reason })
@@ -54,7 +54,7 @@ export function orderTransactions(count: number, lists: Iterable<GrownList>): Tr
 
 /** Unread appends follow all observed elements, in unknown order. */
 function orderUnread(
-  { key, authors, readers, unread }: GrownList,
+  { key, authors, readers, unread }: ListVersions,
   followers: Precedence[][],
   add: (from: number, to: number, reason: Reason) => void,
 ): void {

@@ -3,27 +3,27 @@
  * in the size of the history.
  */
 
-import { growLists } from './grown-lists.ts'
+import { type CycleStep, findCycle } from './cycle-search.ts'
 import type { ListTransaction } from './list-history.ts'
+import { inferListVersions } from './list-versions.ts'
 import { describeMoment } from './operation-text.ts'
-import { type CircleStep, findCircle } from './order-circle.ts'
 import { orderTransactions } from './transaction-order.ts'
 import { describeTransaction } from './transaction-text.ts'
 import { PASSED, type Verdict, violation } from './verdict.ts'
 
 /** The verdict is `undecided` if the history appends the same element to a list twice. */
 export function checkTransactions(history: readonly ListTransaction[]): Verdict {
-  const grown = growLists(history)
+  const grown = inferListVersions(history)
   if (grown.kind === 'refused') return grown.verdict
   const intervals = history.map(({ calledMs, returnedMs, outcome }) => ({
     calledMs,
     returnedMs: outcome === 'unknown' ? Number.POSITIVE_INFINITY : returnedMs,
   }))
-  const circle = findCircle(orderTransactions(history.length, grown.lists.values()), intervals)
+  const circle = findCycle(orderTransactions(history.length, grown.lists.values()), intervals)
   return circle === undefined ? PASSED : refuse(history, circle)
 }
 
-function refuse(history: readonly ListTransaction[], circle: readonly CircleStep[]): Verdict {
+function refuse(history: readonly ListTransaction[], circle: readonly CycleStep[]): Verdict {
   const involved = circle.map(({ from }) => history[from] as ListTransaction)
   const nameOf = (place: number): string => `T${circle.findIndex(({ from }) => from === place) + 1}`
   const because = circle.map(({ from, to, reason }) => {
@@ -49,7 +49,7 @@ function refuse(history: readonly ListTransaction[], circle: readonly CircleStep
 function describeReason(
   earlier: string,
   later: string,
-  reason: CircleStep['reason'],
+  reason: CycleStep['reason'],
   before: ListTransaction | undefined,
   after: ListTransaction | undefined,
 ): string {
@@ -69,7 +69,7 @@ function describeReason(
 }
 
 /** Classifies a cycle as a known anomaly, if possible. */
-function nameAnomaly(circle: readonly CircleStep[]): string {
+function nameAnomaly(circle: readonly CycleStep[]): string {
   const kinds = circle.map(({ reason }) => reason?.kind ?? 'time')
   const keys = new Set(circle.flatMap(({ reason }) => reason?.key ?? []))
   const count = (kind: (typeof kinds)[number]): number => kinds.filter((each) => each === kind).length

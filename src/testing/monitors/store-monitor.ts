@@ -1,0 +1,129 @@
+/** Observes a store after each event, and passes its replicas, shard map and resource use to the invariant checks. */
+import type { ShardMap } from '../../../shard-map/index.ts'
+import type { Node } from '../../server/index.ts'
+import type { Replica } from '../../store/index.ts'
+import { AppliedChanges, ClusterChecks, type MapView, type Problem } from '../check/index.ts'
+import type { WorldSettings } from '../sim/world-settings.ts'
+import { leasesOf, type RunningStore } from './lease-monitor.ts'
+import { ReplicaMonitor } from './replica-monitor.ts'
+import { ResourceMonitor } from './resource-monitor.ts'
+import { StateMonitor } from './state-monitor.ts'
+
+interface SeenStore {
+  readonly replicas: Map<number, ReplicaMonitor>
+  readonly resources: ResourceMonitor
+  map: ShardMap | undefined
+  /** Some events were not observed, so later observations would appear discontinuous. */
+  isBlind: boolean
+}
+
+/** Called before a data replica applies a command. */
+export type CommandListener = (store: string, group: number, command: Uint8Array) => void
+
+export class StoreMonitor {
+  readonly checks = new ClusterChecks()
+  readonly changes = new AppliedChanges()
+  /** False once any store has gone unobserved. */
+  seesAll = true
+  onCommand: CommandListener | undefined
+  readonly #settings: WorldSettings
+  readonly #fail: (message: string, group: number | undefined) => void
+  readonly #seen = new Map<string, SeenStore>()
+  readonly #nowMs: () => number
+
+  constructor(
+    settings: WorldSettings,
+    nowMs: () => number,
+    fail: (message: string, group: number | undefined) => void,
+  ) {
+    this.#settings = settings
+    this.#nowMs = nowMs
+    this.#fail = fail
+  }
+
+  /** `wiped`: its disk is empty now. */
+  processGone(store: string, wiped: boolean): void {
+    this.#seen.delete(store)
+    if (wiped) this.checks.wiped(store)
+    else this.checks.crashed(store)
+  }
+
+  /** Stops checking a store until its process exits. */
+  lookAway(store: string): void {
+    this.seesAll = false
+    const seen = this.#seen.get(store)
+    if (seen === undefined || seen.isBlind) return
+    seen.isBlind = true
+    this.checks.crashed(store)
+  }
+
+  /** `isWriting` reports whether a log write is in flight. */
+  look(store: string, node: Node, isWriting: () => boolean): void {
+    let seen = this.#seen.get(store)
+    if (seen === undefined) {
+      const resources = new ResourceMonitor(store, this.#settings, (resource) =>
+        this.#judge(this.checks.observeResource(resource), undefined),
+      )
+      seen = { replicas: new Map(), resources, map: undefined, isBlind: false }
+      this.#seen.set(store, seen)
+    }
+    if (seen.isBlind) return
+    for (const replica of node.store.replicas.values()) {
+      let watch = seen.replicas.get(replica.group)
+      if (watch?.replicaSeen !== replica) {
+        const state = this.#watchState(store, node, replica)
+        watch = new ReplicaMonitor(store, replica, () => node.log.dirty || isWriting(), state)
+        seen.replicas.set(replica.group, watch)
+      }
+      watch.lookAtState()
+      if (!replica.installing && watch.hasChanged()) this.#judge(this.checks.observe(watch), replica.group)
+    }
+    for (const [group, reason] of node.store.damaged)
+      this.#fail(`group ${group} is called damaged on ${store}, whose disk is sound: ${reason}`, group)
+    const { map } = node.store.map
+    if (map !== seen.map) {
+      seen.map = map
+      if (map.version > 0) this.#judge(this.checks.observeMap(mapView(map)), undefined)
+    }
+    seen.resources.look(node)
+  }
+
+  /** Call after `look`: an event on one store can invalidate a lease on another. */
+  lookAtLeases(stores: readonly RunningStore[]): void {
+    for (const lease of leasesOf(stores)) this.#judge(this.checks.observeLease(lease), lease.group)
+  }
+
+  /** The final check. `nodes` must include all running stores. */
+  atRest(nodes: readonly (readonly [store: string, node: Node])[], map: ShardMap): void {
+    const views = nodes.flatMap(([store, node]) =>
+      [...node.store.replicas.values()].map((replica) => new ReplicaMonitor(store, replica, () => node.log.dirty)),
+    )
+    this.#judge(this.checks.atRest(views, mapView(map)), undefined)
+  }
+
+  #watchState(store: string, node: Node, replica: Replica): StateMonitor {
+    const { group, id } = replica
+    const place = { group, replica: id, store }
+    // Ignore a dead process, whose promises still run without effect.
+    const judge = (problem: () => Problem): void => {
+      const seen = this.#seen.get(store)
+      if (seen?.isBlind === false && seen.replicas.get(group)?.replicaSeen === replica) this.#judge(problem(), group)
+    }
+    return new StateMonitor(replica, node.data, {
+      command: (command) => this.onCommand?.(store, group, command),
+      starts: (index) => judge(() => this.checks.startsFrom({ ...place, index })),
+      applied: (index, term, hash) => judge(() => this.checks.applied({ ...place, index, term, hash })),
+      changed: (changes) => judge(() => this.changes.applied(changes, this.#nowMs())),
+      scanned: (index, term, stateHash) =>
+        judge(() => this.checks.observeSnapshot({ group, index, term, stateHash, store })),
+    })
+  }
+
+  #judge(problem: Problem, group: number | undefined): void {
+    if (problem !== undefined) this.#fail(problem, group)
+  }
+}
+
+function mapView({ version, shards }: ShardMap): MapView {
+  return { version, shards }
+}

@@ -1,0 +1,186 @@
+/**
+ * A store across restarts, with one disk and successive processes. It runs the production composition root on simulated
+ * ports.
+ */
+import { type EventRecord, type EventSink, silentLogger } from '../../base/index.ts'
+import { composeNode, type Node } from '../../server/index.ts'
+import { openSegmentLog } from '../../storage/index.ts'
+import type { RaftSettings } from '../../store/index.ts'
+import { CONNECTIONS, FrameTransport } from '../../transport/index.ts'
+import type { SimulatedDisk } from './disk.ts'
+import type { Network, SimulatedWire } from './network.ts'
+import type { SimulatedProcess } from './simulated-process.ts'
+
+export const CLUSTER_ID = 'sim'
+
+export interface StoreSettings {
+  readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
+  readonly raft: RaftSettings
+  readonly segmentBytes: number
+  readonly overlayBytes: number
+}
+
+export interface StoreHooks {
+  newProcess(name: string): SimulatedProcess
+  onEvent(store: SimulatedStore, event: EventRecord): void
+  onUp(store: SimulatedStore): void
+  /** Called once the process has claimed its id. */
+  onSpeaks?(): void
+  /** Called if the process fails to start or exits by itself. */
+  onEnded(store: SimulatedStore, reason: unknown): void
+}
+
+export class SimulatedStore {
+  readonly id: string
+  readonly disk: SimulatedDisk
+  readonly #network: Network
+  readonly #settings: StoreSettings
+  readonly #hooks: StoreHooks
+  #process: SimulatedProcess | undefined
+  #node: Node | undefined
+  #wires: SimulatedWire[] = []
+  #isStopping = false
+  /** Processes started so far. */
+  lives = 0
+  /** Its data is permanently lost, and it will not restart. */
+  isLost = false
+
+  constructor(id: string, disk: SimulatedDisk, network: Network, settings: StoreSettings, hooks: StoreHooks) {
+    this.id = id
+    this.disk = disk
+    this.#network = network
+    this.#settings = settings
+    this.#hooks = hooks
+  }
+
+  get process(): SimulatedProcess | undefined {
+    return this.#process
+  }
+
+  /** The running store; undefined while it starts and while there is none. */
+  get node(): Node | undefined {
+    return this.#node
+  }
+
+  get isStopping(): boolean {
+    return this.#isStopping
+  }
+
+  start(): void {
+    if (this.#process !== undefined) return
+    const process = this.#hooks.newProcess(this.id)
+    this.#process = process
+    this.#isStopping = false
+    this.lives++
+    // Start-up runs as an event of the process, so that it can crash during it.
+    process.soon(() => this.#open(process))
+  }
+
+  /** Shuts down gracefully, as on SIGTERM. */
+  async stop(): Promise<void> {
+    const node = this.#node
+    const process = this.#process
+    if (node === undefined || process === undefined || this.#isStopping) return
+    this.#isStopping = true
+    await node.store.handOver()
+    await node.close()
+    if (this.#process === process) this.#destroy('kill')
+  }
+
+  /** Kills the process. With `power`, unsynced data may be lost too. */
+  crash(how: 'kill' | 'power'): void {
+    if (this.#process !== undefined) this.#destroy(how)
+  }
+
+  #open(process: SimulatedProcess): void {
+    const { id, disk } = this
+    const files = disk.attach(process)
+    const { bootstrap, raft, segmentBytes, overlayBytes } = this.#settings
+    const { clock, random } = process
+    const events: EventSink = {
+      emit: (event) => {
+        if (process.isAlive) this.#hooks.onEvent(this, event)
+      },
+      wants: () => false,
+    }
+    composeNode(
+      {
+        id,
+        address: `${id}:7000`,
+        labels: {},
+        overlayBytes,
+        bootstrap,
+        raft,
+        clock,
+        random,
+        logger: silentLogger,
+        events,
+        openTransport: async (incarnation, instance) => {
+          this.#hooks.onSpeaks?.()
+          const wires = this.#connect(process, id, CONNECTIONS.store)
+          return new FrameTransport(
+            { clusterId: CLUSTER_ID, address: id, incarnation, clock, random, ...instance },
+            wires,
+            this.#network.brokerPort('store', wires),
+          )
+        },
+        shared: {
+          cluster: CLUSTER_ID,
+          whereabouts: { host: id, directory: `the disk of ${id}`, pid: process.number, sinceMs: clock.wallMs() },
+          openAsker: async () => {
+            const address = `asks-${process.number}`
+            const wires = this.#connect(process, address, CONNECTIONS.client)
+            return new FrameTransport(
+              { clusterId: CLUSTER_ID, address, incarnation: '', clock, random },
+              wires,
+              this.#network.brokerPort('client', wires),
+            )
+          },
+        },
+      },
+      {
+        incarnation: disk.incarnation,
+        openLog: () => openSegmentLog({ files, segmentBytes, random, logger: silentLogger }),
+        engine: { kind: 'memory', disk: disk.data },
+        formatMark: disk.markOf(process),
+        stamps: disk.stampsOf(process),
+        release: async () => {},
+      },
+    ).then(
+      (node) => {
+        if (!process.isAlive) return
+        this.#node = node
+        node.failed.then((error) => this.#end(process, error))
+        this.#hooks.onUp(this)
+      },
+      (error: unknown) => this.#end(process, error),
+    )
+  }
+
+  /** By channel. */
+  #connect(process: SimulatedProcess, address: string, connections: typeof CONNECTIONS.store): SimulatedWire[] {
+    const wireOf: SimulatedWire[] = []
+    for (const channels of connections) {
+      const wire = this.#network.connect(process, address)
+      this.#wires.push(wire)
+      for (const channel of channels) wireOf[channel] = wire
+    }
+    return wireOf
+  }
+
+  #end(process: SimulatedProcess, reason: unknown): void {
+    if (!process.isAlive) return
+    this.#destroy('kill')
+    this.#hooks.onEnded(this, reason)
+  }
+
+  #destroy(how: 'kill' | 'power'): void {
+    this.#process?.die()
+    for (const wire of this.#wires) this.#network.detach(wire)
+    this.#wires = []
+    this.#node = undefined
+    this.#process = undefined
+    if (how === 'kill') this.disk.kill()
+    else this.disk.losePower()
+  }
+}

@@ -1,0 +1,63 @@
+/** The size, limits and load of a simulation. The seed determines those that are not specified. */
+import type { Key } from '../../../shard-map/index.ts'
+import { SeededRandom } from '../../base/index.ts'
+import { RAFT_SETTINGS_DEFAULT } from '../../store/index.ts'
+import type { WorldWishes } from '../simulation.ts'
+import type { ClientSettings } from '../workloads/simulated-client.ts'
+import type { StoreSettings } from './simulated-store.ts'
+
+export interface WorldSettings {
+  readonly brokers: number
+  readonly seed: number
+  readonly cluster: StoreSettings
+  readonly clients: number
+  /** Processes with a router and no store. */
+  readonly clientProcesses: number
+  /** Watches that last for the whole run. */
+  readonly watchers: number
+  readonly load: ClientSettings
+}
+
+const REPLICAS_MAX = 3
+const CHARACTERS = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
+
+export function drawWorld(seed: number, wishes: WorldWishes): WorldSettings {
+  const random = new SeededRandom(seed, 'world')
+  const drawnStores = random.chance(800) ? 3 : random.between(1, 5)
+  const storeCount = wishes.stores ?? drawnStores
+  const drawnShards = random.between(1, 4)
+  const drawnClients = random.between(3, 8)
+  const keyCount = random.between(4, 16)
+  const keys = new Set<Key>()
+  while (keys.size < keyCount) keys.add(`${random.pick([...CHARACTERS])}${random.pick([...CHARACTERS])}`)
+  const timeoutMsMax = random.between(300, 4_000)
+  return {
+    seed,
+    cluster: {
+      bootstrap: {
+        stores: Array.from({ length: storeCount }, (_, number) => `s${number + 1}`),
+        replicas: Math.min(REPLICAS_MAX, storeCount),
+        shards: wishes.shards ?? drawnShards,
+      },
+      raft: {
+        ...RAFT_SETTINGS_DEFAULT,
+        // Small, to force frequent log compaction and snapshots.
+        compactEntries: random.between(4, 120),
+        maxInflight: random.between(1, 32),
+        maxMessageBytes: random.between(512, 64 * 1024),
+      },
+      segmentBytes: random.between(4 * 1024, 64 * 1024),
+      overlayBytes: random.between(2 * 1024, 256 * 1024),
+    },
+    brokers: wishes.brokers ?? 1,
+    clients: wishes.clients ?? drawnClients,
+    clientProcesses: random.between(0, 2),
+    watchers: new SeededRandom(seed, 'watchers').between(0, 3),
+    load: {
+      keys: [...keys].sort(),
+      thinkMsMax: random.between(20, 400),
+      timeoutMsMin: Math.min(timeoutMsMax, 100),
+      timeoutMsMax,
+    },
+  }
+}

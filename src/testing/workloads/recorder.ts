@@ -1,0 +1,98 @@
+/**
+ * Records client histories in virtual milliseconds. An operation that is pending when its process dies or the run ends
+ * has an unknown outcome.
+ */
+import type {
+  Audit,
+  History,
+  LifetimeStep,
+  ListTransaction,
+  Operation,
+  RepeatedStep,
+  ScanPage,
+  SnapshotSeen,
+  StaleRead,
+} from '../check/index.ts'
+
+export class Recorder {
+  readonly #operations: Operation[] = []
+  readonly #staleReads: StaleRead[] = []
+  readonly #pages: ScanPage[] = []
+  readonly #lifetimes: LifetimeStep[] = []
+  readonly #repeated: RepeatedStep[] = []
+  readonly #transactions = new Map<object, ListTransaction>()
+  readonly #audits: Audit[] = []
+  /** Violations that a client has detected directly. */
+  readonly complaints: string[] = []
+  readonly #snapshots: SnapshotSeen[] = []
+  readonly counts = { done: 0, refused: 0, none: 0, unknown: 0 }
+  /** Successful operations by kind. */
+  readonly kinds = new Map<string, number>()
+
+  get history(): History {
+    return { operations: this.#operations, staleReads: this.#staleReads, pages: this.#pages }
+  }
+
+  /** The number of finished operations, with any outcome. */
+  get total(): number {
+    const { done, refused, none, unknown } = this.counts
+    return done + refused + none + unknown
+  }
+
+  operation(operation: Operation): void {
+    this.#operations.push(operation)
+  }
+
+  staleRead(read: StaleRead): void {
+    this.#staleReads.push(read)
+  }
+
+  /** The history of the TTL workload. */
+  get lifetimes(): readonly LifetimeStep[] {
+    return this.#lifetimes
+  }
+
+  lifetime(step: LifetimeStep): void {
+    this.#lifetimes.push(step)
+  }
+
+  /** The history of the idempotency workload. */
+  get repetitions(): readonly RepeatedStep[] {
+    return this.#repeated
+  }
+
+  repeated(step: RepeatedStep): void {
+    this.#repeated.push(step)
+  }
+
+  /** The list-append history. */
+  get transactions(): readonly ListTransaction[] {
+    return [...this.#transactions.values()]
+  }
+
+  /** Replaces any earlier record with the same `id`. */
+  transaction(transaction: ListTransaction, id: object = transaction): void {
+    this.#transactions.set(id, transaction)
+  }
+
+  /** The audits of the bank workload. */
+  get audits(): readonly Audit[] {
+    return this.#audits
+  }
+
+  audit(audit: Audit): void {
+    this.#audits.push(audit)
+  }
+
+  get snapshots(): readonly SnapshotSeen[] {
+    return this.#snapshots
+  }
+
+  snapshot(snapshot: SnapshotSeen): void {
+    this.#snapshots.push(snapshot)
+  }
+
+  page(page: ScanPage): void {
+    this.#pages.push(page)
+  }
+}

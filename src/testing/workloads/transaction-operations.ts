@@ -1,0 +1,112 @@
+/**
+ * Runs the transactions of the list-append and bank workloads. Most have an idempotency key and are retried through any
+ * gateway until they get a response. Some are retried after committing.
+ */
+import type { Key } from '../../../shard-map/index.ts'
+import type { SeededRandom } from '../../base/index.ts'
+import { LIST_PLACES, planListTransaction } from './list-transactions.ts'
+import type {
+  DrawContext,
+  OperationKind,
+  OwnCommits,
+  PlannedCommit,
+  PlannedOperation,
+  SentCommit,
+} from './planned-operation.ts'
+import { ACCOUNTS, planTransfer } from './transfers.ts'
+
+/** Split keys that make transactions span shards. */
+export const TRANSACTION_CUTS: readonly Key[] = [...ACCOUNTS, ...LIST_PLACES]
+
+/** The number of committed transactions kept for retries. */
+const REMEMBERED_MAX = 3
+/** Errors that prove that an attempt failed validation. */
+const CONFLICTS: ReadonlySet<string> = new Set(['TRANSACTION_CONFLICT', 'PRECONDITION_FAILED'])
+
+export class SentCommits implements OwnCommits {
+  readonly #answered: SentCommit[] = []
+  #open: SentCommit | undefined
+
+  again(random: SeededRandom): ReturnType<OwnCommits['again']> {
+    if (this.#open !== undefined) return random.chance(700) ? { sent: this.#open, isAnswered: false } : undefined
+    const sent = random.chance(60) ? random.pick(this.#answered) : undefined
+    return sent === undefined ? undefined : { sent, isAnswered: true }
+  }
+
+  /** Only one is tracked. The outcome of an earlier one stays unknown. */
+  open(sent: SentCommit): void {
+    this.#open = sent
+  }
+
+  closed(sent: SentCommit, isAnswered: boolean): void {
+    if (this.#open === sent) this.#open = undefined
+    if (!isAnswered || this.#answered.includes(sent)) return
+    this.#answered.push(sent)
+    if (this.#answered.length > REMEMBERED_MAX) this.#answered.shift()
+  }
+}
+
+export const TRANSACTION: OperationKind = {
+  weight: 22,
+  draw(context): PlannedOperation {
+    const again = context.commits.again(context.random)
+    if (again !== undefined) return repeat(context, again.sent, again.isAnswered)
+    const planned = context.random.chance(700) ? planListTransaction(context) : planTransfer(context)
+    return commit(context, planned)
+  },
+}
+
+function commit({ commits, random, newValue }: DrawContext, planned: PlannedCommit): PlannedOperation {
+  const name = random.chance(700) ? newValue() : undefined
+  let request: SentCommit['request'] | undefined
+  return {
+    kind: 'transaction',
+    text: `${planned.text}${name === undefined ? '' : ` as ${name}`}`,
+    keys: planned.keys,
+    async perform(router, timeoutMs) {
+      const halfMs = Math.floor(timeoutMs / 2)
+      request = await planned.read(router, halfMs)
+      // About half return before their intents are resolved.
+      return router.commit(request, {
+        timeoutMs: halfMs,
+        idempotencyKey: name,
+        revisions: planned.text.length % 2 === 0,
+      })
+    },
+    ended(recorder, span, end) {
+      if (request === undefined) return
+      const isNothing = end.kind === 'error' && end.error.outcome === 'none'
+      const outcome = end.kind === 'answer' ? 'committed' : isNothing ? 'aborted' : 'unknown'
+      planned.ended(recorder, span, outcome)
+      // Read-only transactions have no deduplication record.
+      if (name === undefined || isNothing || request.operations.length === 0) return
+      const sent = { planned, request, name, calledMs: span.calledMs }
+      if (outcome === 'unknown') commits.open(sent)
+      else commits.closed(sent, true)
+    },
+  }
+}
+
+function repeat({ client, commits }: DrawContext, sent: SentCommit, isAnswered: boolean): PlannedOperation {
+  const { planned, request, name, calledMs } = sent
+  return {
+    kind: 'repeated-transaction',
+    text: `again ${planned.text} as ${name}`,
+    keys: planned.keys,
+    perform: (router, timeoutMs) => router.commit(request, { timeoutMs, idempotencyKey: name }),
+    ended(recorder, { returnedMs }, end) {
+      const isConflict = end.kind === 'error' && end.error.outcome === 'none' && CONFLICTS.has(end.error.code)
+      if (isAnswered) {
+        if (isConflict)
+          recorder.complaints.push(
+            `${client} at ${returnedMs} ms: transaction ${name} was committed, and its repetition refused with ${end.error.code} (${end.error.message}): ${planned.text}`,
+          )
+        return
+      }
+      if (end.kind === 'answer') {
+        planned.ended(recorder, { calledMs, returnedMs }, 'committed')
+        commits.closed(sent, true)
+      } else if (isConflict) commits.closed(sent, false)
+    },
+  }
+}
