@@ -1,6 +1,4 @@
-/**
- * The entry point of `npm run bench` and `flotilla bench`: gives the program its clock, its output and its exit code. `npm run bench -- --help` explains the rest.
- */
+/** The entry point of `npm run bench` and `flotilla bench`. */
 import { randomInt } from 'node:crypto'
 import { NPM_COMMAND, runProgram } from './program.ts'
 import { systemClock } from './system-clock.ts'
@@ -10,15 +8,15 @@ const RUN_ID_MIN = 1_000_000
 const KEEP_ALIVE_INTERVAL_MS = 60_000
 
 for (const [signal, exitCode] of Object.entries(SIGNAL_EXIT_CODES)) {
-  // Exiting runs the hooks that end every child and remove its data.
+  // Exit hooks kill the child processes and remove their data.
   process.on(signal, () => process.exit(exitCode))
 }
 
-// A parent that started this process over a channel and is gone cannot stop it any more. The channel alone does not hold the process.
+// Exit if the parent process dies. The IPC channel must not keep this process alive.
 process.on('disconnect', () => process.exit(SIGNAL_EXIT_CODES.SIGHUP))
 process.channel?.unref()
 
-// The clock's timers do not hold the process, and between two systems nothing else does.
+// Clock timers do not keep the process alive, and nothing else does between two systems.
 const keepAlive = setInterval(() => {}, KEEP_ALIVE_INTERVAL_MS)
 process.exitCode = await runProgram(process.argv.slice(2), {
   clock: systemClock,

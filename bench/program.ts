@@ -1,4 +1,4 @@
-/** The command line of the benchmark: flags, help, and which command they lead to. Measures nothing itself. */
+/** The benchmark's command line. */
 import { tmpdir } from 'node:os'
 import { Command, CommanderError, Option } from 'commander'
 import { AssertionFailure, type Clock } from '../src/base/index.ts'
@@ -59,17 +59,17 @@ Exit codes: 0 ok, 1 failed or a wrong read, 2 usage, 130 interrupted.`
 
 export interface ProgramContext {
   readonly clock: Clock
-  /** What people type before the words, for help and for the record. */
+  /** The invocation prefix, for help and reports. */
   readonly command: string
-  /** Where `run` over HTTP to Flotilla goes unless it is told; undefined for the usual ports. */
+  /** The default endpoints of `run` for Flotilla over HTTP; undefined for the standard ports. */
   readonly endpoints: string | undefined
-  /** Tells values of this run from those of earlier ones. */
+  /** Distinguishes this run's values from earlier ones. */
   readonly runId: number
   readonly print: (line: string) => void
   readonly printError: (line: string) => void
 }
 
-/** Runs the words after the program's name and answers the exit code. */
+/** Runs the command and returns its exit code. */
 export async function runProgram(words: readonly string[], context: ProgramContext): Promise<number> {
   let exitCode = 0
   const help = helpText(context.command)
@@ -114,9 +114,9 @@ export async function runProgram(words: readonly string[], context: ProgramConte
   return exitCode
 }
 
-/** Turns what a command rejected with into an exit code and a sentence; what is not an operating error goes on and crashes. */
+/** Prints an expected error and returns the exit code. Other errors are rethrown. */
 function failure(error: unknown, context: ProgramContext): number {
-  // Commander has already printed help or its complaint.
+  // Commander has already printed the help or the error.
   if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_USAGE
   if (error instanceof UsageError) {
     context.printError(`error: ${error.message}`)
@@ -127,7 +127,7 @@ function failure(error: unknown, context: ProgramContext): number {
   return EXIT_FAILED
 }
 
-/** Our own, or one with a code: of the system, of the NATS client, of Flotilla's. */
+/** An OperatingError, or a system, NATS or Flotilla error with a code. */
 function isOperatingError(error: Error): boolean {
   const isProgrammerError = error instanceof AssertionFailure || error instanceof TypeError
   return error instanceof OperatingError || ('code' in error && !isProgrammerError)
@@ -147,31 +147,31 @@ function addRun(program: Command, action: (flags: RunFlags) => Promise<void>): v
   const endpoints = TARGETS.map((target) => `${target} ${DEFAULT_ENDPOINTS[target]}`).join('; ')
   program
     .command('run')
-    .description('load a cluster that is already running')
-    .option('-t, --target <name>', `what to load: ${TARGETS.join(', ')}`, 'flotilla-http')
+    .description('benchmark a running cluster')
+    .option('-t, --target <name>', `system to benchmark: ${TARGETS.join(', ')}`, 'flotilla-http')
     .option('-e, --endpoints <list>', `comma-separated (default: ${endpoints})`)
     .option(
       '-w, --workload <name>',
-      `what to do: ${WORKLOADS.join(', ')}, or transactions: ${TRANSACTIONS_FORM}`,
+      `workload: ${WORKLOADS.join(', ')}, or transactions: ${TRANSACTIONS_FORM}`,
       'put',
     )
     .option('--read-ratio <share>', 'share of gets in a mix, 0 to 1', '0.5')
     .option('-c, --connections <n>', 'operations in flight; over HTTP each has a connection of its own', '64')
-    .option('-r, --rate <n>', 'operations per second of an open loop (default: closed loop, as fast as answers come)')
+    .option('-r, --rate <n>', 'operations per second in an open loop (default: closed loop)')
     .option('-d, --duration <time>', 'length of the measured window, as 500ms, 10s or 2m', '10s')
     .option('--warm-up <time>', 'load before the measured window', '2s')
     .option('-s, --value-bytes <n>', 'size of a value, at least 24', '256')
     .option('-k, --keys <n>', 'number of keys', '10000')
-    .option('--distribution <name>', 'which keys: uniform, zipfian, sequential, single', 'uniform')
-    .option('--key-prefix <text>', 'what all keys contain; loads at the same time need different ones', 'bench')
+    .option('--distribution <name>', 'key distribution: uniform, zipfian, sequential, single', 'uniform')
+    .option('--key-prefix <text>', 'text included in every key; concurrent runs need different values', 'bench')
     .option('--key-layout <name>', 'spread: first characters differ; prefix: all keys begin alike', 'spread')
-    .option('--seed <n>', 'chooses the sequence of keys', '1')
-    .option('--timeout <time>', 'an operation unanswered for this long is an error', '10s')
+    .option('--seed <n>', 'seed for the key sequence', '1')
+    .option('--timeout <time>', 'operation timeout', '10s')
     // Not a default: help would print the secret.
     .addOption(new Option('--token <token>', 'bearer token').env('FLOTILLA_TOKEN'))
     .option(
       '--leaders',
-      'over HTTP: send every operation to the store that leads its key, as a client with a map does',
+      'over HTTP: send each operation directly to its shard leader',
       false,
     )
     .option('--no-preload', 'do not write all keys before a load that reads')
@@ -179,7 +179,7 @@ function addRun(program: Command, action: (flags: RunFlags) => Promise<void>): v
     .action(action)
 }
 
-/** Of the commands that start databases themselves. */
+/** Flags of the commands that start their own servers. */
 interface ServersFlags {
   readonly keys: string
   readonly valueBytes: string
@@ -192,9 +192,9 @@ function addServersOptions(command: Command): Command {
   return command
     .option('-k, --keys <n>', 'number of keys, all written before anything is measured', '10000')
     .option('-s, --value-bytes <n>', 'size of a value', '256')
-    .option('--dir <path>', 'where the data goes while it runs; must be a disk', tmpdir())
+    .option('--dir <path>', 'directory for temporary data; must be on a disk', tmpdir())
     .option('--json <file>', 'also write everything as JSON')
-    .option('--enforce', 'exit 1 when what is demanded is missed')
+    .option('--enforce', 'exit with code 1 if a target is missed')
 }
 
 function parseServersFlags(flags: ServersFlags) {
@@ -222,12 +222,12 @@ function addCompare(program: Command, action: (flags: CompareFlags) => Promise<v
     .command('compare')
     .description('start Flotilla, etcd and JetStream one after the other on this machine and print ratios')
     .option('--rounds <n>', 'how often each workload is measured on each system; the order rotates', '5')
-    .option('-d, --duration <time>', 'each measured window', '3s')
+    .option('-d, --duration <time>', 'measurement time per workload', '3s')
     .option('--warm-up <time>', 'load before each window', '2s')
-    .option('--run-in <time>', 'mixed load before the first window, on each way to reach a system', '40s')
+    .option('--run-in <time>', 'duration of the initial mixed load, for each client type', '40s')
     .option('--systems <list>', `some of ${SYSTEMS.join(', ')} (default: all that are installed)`)
-    .option('--workloads <list>', `some of ${WORKLOAD_WORDS.join(', ')}, which is all of transactions (default: all)`)
-    .option('--all-goals', `then also judge these parts of scale: ${GOAL_PARTS.join(', ')}`)
+    .option('--workloads <list>', `some of ${WORKLOAD_WORDS.join(', ')}; the last selects all transaction workloads (default: all)`)
+    .option('--all-goals', `also run these parts of scale: ${GOAL_PARTS.join(', ')}`)
   addServersOptions(command).action(action)
 }
 
@@ -255,8 +255,8 @@ interface OverloadFlags extends ServersFlags {
 function addOverload(program: Command, action: (flags: OverloadFlags) => Promise<void>): void {
   const command = program
     .command('overload')
-    .description('start a cluster on this machine, find its peak, and ask for several times that')
-    .option('--factor <n>', 'how many times the peak is asked for', '5')
+    .description('start a local cluster, measure its peak throughput, and overload it')
+    .option('--factor <n>', 'offered load as a multiple of the peak', '5')
     .option('-d, --duration <time>', 'length of the overload', '60s')
     .option('--peak-connections <n>', 'connections while the peak is measured', '256')
     .option('-c, --connections <n>', 'connections of the overload; each carries one request at a time', '2000')
@@ -292,21 +292,21 @@ function addScale(program: Command, action: (flags: ScaleFlags) => Promise<void>
   const command = program
     .command('scale')
     .description(
-      'start clusters on this machine and tell what many shards, a slow disk, idle shards, a killed store and ending keys cost',
+      'start local clusters and measure many shards, a slow disk, idle shards, failover and mass expiry',
     )
     .option('--parts <list>', `some of ${SCALE_PARTS.join(', ')} (default: all)`)
-    .option('--shards <n>', 'shards under load, beside a cluster with as many as it comes with', SCALE_DEFAULTS.shards)
-    .option('--idle-shards <n>', 'shards that nobody uses', SCALE_DEFAULTS.idleShards)
-    .option('--sync-delay <time>', 'how much longer one disk of three takes for each sync', SCALE_DEFAULTS.syncDelay)
+    .option('--shards <n>', 'number of shards under load, compared with the default count', SCALE_DEFAULTS.shards)
+    .option('--idle-shards <n>', 'number of idle shards', SCALE_DEFAULTS.idleShards)
+    .option('--sync-delay <time>', 'delay added to each sync on one of three stores', SCALE_DEFAULTS.syncDelay)
     .option('--kills <n>', 'how often a store is killed', SCALE_DEFAULTS.kills)
-    .option('--ending-keys <n>', 'keys with a lifetime', SCALE_DEFAULTS.endingKeys)
+    .option('--ending-keys <n>', 'number of keys with a TTL', SCALE_DEFAULTS.endingKeys)
     .option(
       '--ending-spread <time>',
-      'from the end of the first of them to that of the last',
+      'time between the first and the last expiry',
       SCALE_DEFAULTS.endingSpread,
     )
     .option('--rounds <n>', 'how often each load is measured on each cluster', '5')
-    .option('-d, --duration <time>', 'each measured window', '3s')
+    .option('-d, --duration <time>', 'measurement time per workload', '3s')
     .option(
       '--run-in <time>',
       'mixed load before the first window; for failover, full load before the first kill',

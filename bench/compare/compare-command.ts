@@ -1,4 +1,4 @@
-/** `bench compare`: finds what is installed, runs the rounds, prints and judges. The composition root of a comparison. */
+/** `bench compare`: detects the installed systems, runs the rounds and evaluates the ratios. */
 import { writeFileSync } from 'node:fs'
 import type { Clock } from '../../src/base/index.ts'
 import { hasEnoughKeys, KeySpace } from '../load/index.ts'
@@ -24,19 +24,19 @@ export interface CompareOptions {
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
-  /** Undefined is all that are installed. */
+  /** Defaults to all installed systems. */
   readonly systems: readonly string[] | undefined
-  /** Undefined is all. */
+  /** Defaults to all workloads. */
   readonly workloads: readonly string[] | undefined
   readonly directory: string
   readonly jsonFile: string | undefined
-  /** Whether a missed bound is exit code 1. */
+  /** Whether to exit with 1 if a bound is missed. */
   readonly enforce: boolean
-  /** What was typed, for the record. */
+  /** The command line, for the report. */
   readonly command: string
 }
 
-/** What a further measurement found. */
+/** The result of an additional measurement. */
 export interface Judged {
   /** For the JSON file. */
   readonly report: unknown
@@ -47,15 +47,18 @@ const TIMEOUT_MS = 10_000
 const NOT_JUDGED =
   'The goals for many shards, a slow disk, idle shards and failover were not judged: --all-goals adds them.'
 const NOTES = [
-  'Every system has three members on loopback and its data on the same disk, and runs alone: the others stand still meanwhile (SIGSTOP).',
+  'Each system has three members on loopback and uses the same disk. The other systems are paused (SIGSTOP) while it runs.',
   'Each round measures one system right after the other, and the order rotates.',
-  'Before anything is measured every system serves the same load, for the time of --run-in on each way to reach it.',
-  'A transaction reads its keys, and writes all of them if none has changed since; after a conflict it begins anew at once.',
+  'Every system first serves the same load for --run-in on each client type.',
+  'A transaction reads its keys and writes them if none has changed. It retries immediately after a conflict.',
   'Flotilla and etcd acknowledge a write when a quorum has fsynced it. JetStream acknowledges from memory and syncs every',
-  'two minutes. Ratios are taken within each round; the median of them is judged.',
+  'two minutes. Ratios are computed per round, and their median is reported.',
 ]
 
-/** Answers the exit code: 0, or 1 when Flotilla returned a wrong value or, with `enforce`, a bound was missed. `judgeRest` measures the goals that need no peer. */
+/**
+ * Returns exit code 1 if Flotilla returned a wrong value or, with `enforce`, missed a bound. `judgeRest` measures the
+ * goals that need no other system.
+ */
 export async function compareCommand(
   options: CompareOptions,
   clock: Clock,
@@ -83,7 +86,7 @@ export async function compareCommand(
     printTables(samples, judged, workloads, print)
     const names = workloads.map((workload) => workload.name)
     const report = { machine, versions, options, medians: medianRows(samples, names), ratios: judged, samples }
-    // Before the rest, which may fail.
+    // Write the report now, because the remaining measurements may fail.
     writeReport(options.jsonFile, report)
     const code = exitCode(samples, judged, options.enforce)
     print(judgeRest === undefined ? NOT_JUDGED : '')

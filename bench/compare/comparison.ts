@@ -1,8 +1,7 @@
 /**
- * Runs the rounds. All systems are started on empty data and loaded until they are warm; from then on only the one that is measured runs, and all others stand still.
- * Each workload is measured on one system after the other, round by round, because a machine may be twice as fast a few minutes later: what is compared was measured within
- * seconds. The order rotates, so that none always comes first or after the same neighbour. What is measured from a cold start comes last, on systems started anew for each window.
- * Reports progress through callbacks and prints nothing itself.
+ * Runs the rounds of a comparison. All systems start empty and are warmed up. Then only the measured system runs, and
+ * the others are paused. Machine speed can change by a factor of two within minutes, so each round measures a workload
+ * on all systems back to back, in rotating order. Cold-start workloads run last, with a fresh start per measurement.
  */
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,19 +19,19 @@ export interface ComparisonOptions {
   readonly rounds: number
   readonly durationMs: number
   readonly warmUpMs: number
-  /** How long every system serves a mix of reads and writes after its start before anything is measured, on each way by which it will be reached. */
+  /** The duration of the initial mixed load, per access method. */
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
   readonly timeoutMs: number
-  /** Must exist; every start gets an empty directory in it, removed afterwards. */
+  /** Must exist. Each system gets a temporary subdirectory. */
   readonly directory: string
   readonly clock: Clock
   readonly onSample: (sample: Sample) => void
   readonly onStart: (system: System) => void
 }
 
-/** What a system gets after a pause until it serves again: connections between its members may have to be made anew. */
+/** The time allowed to serve again after a pause, which may require reconnects. */
 const RESUME_MS_MAX = 30_000
 const RESUME_RETRY_MS = 100
 const RESUME_OPERATIONS = 64
@@ -41,7 +40,7 @@ export const KEY_PREFIX = 'bench'
 export const KEY_LAYOUT: KeyLayout = 'spread'
 const DISTRIBUTION: KeyDistribution = 'uniform'
 const RUN_IN_LANES = 64
-/** From a cold start: long enough to see how a system gets faster, and each window needs a start of its own. */
+/** Long enough to show warm-up. Rounds are few, because each needs a fresh start. */
 const COLD_MS = 10_000
 const COLD_ROUNDS_MAX = 2
 
@@ -51,7 +50,7 @@ interface Contender {
   readonly data: DataSet
 }
 
-/** Rejects when a system cannot be started, dies or does not come back from a pause; a comparison with a hole in it would be misread. */
+/** Rejects if a system fails to start, exits or does not resume, because partial results would mislead. */
 export async function runComparison(options: ComparisonOptions): Promise<Sample[]> {
   const contenders: Contender[] = []
   const samples: Sample[] = []
@@ -92,15 +91,15 @@ export function rotated<T>(items: readonly T[], by: number): T[] {
   return [...items.slice(start), ...items.slice(0, start)]
 }
 
-/** Starts a system, fills and warms it, and leaves it standing still. */
+/** Starts, preloads and warms up a system, then pauses it. */
 async function enter(system: System, options: ComparisonOptions): Promise<Contender> {
   const directory = join(options.directory, system.name)
-  // What a start before this one left is gone with it.
+  // Remove the data of an earlier start.
   rmSync(directory, { recursive: true, force: true })
   mkdirSync(directory)
   const running = await system.start(directory)
   try {
-    // All accesses reach the same keys, so one memory judges them all.
+    // All access methods use the same keys, so they share one ledger.
     const data = createDataSet(options.keyCount, KEY_PREFIX, KEY_LAYOUT, options.valueBytes, 1)
     await preloadKeys(running, data, options)
     if (options.runInMs > 0) await runIn(running, data, options)
@@ -149,7 +148,7 @@ async function load(
   return await measure(target, data, shape, running, options.clock)
 }
 
-/** Of a system that has served nothing but the writing of its keys; undefined when it cannot be reached this way. */
+/** Measures a system directly after preloading. Undefined if it lacks the access method. */
 async function takeCold(
   system: System,
   workload: Workload,
@@ -165,7 +164,7 @@ async function takeCold(
   }
 }
 
-/** Writes a few keys, again and again, until all of them were taken. */
+/** Retries a few writes until all succeed. */
 async function untilServing(
   running: RunningSystem,
   { access }: Workload,
@@ -193,7 +192,7 @@ async function untilServing(
       // No connection yet.
       reason = String(error)
     }
-    // Once more, because it says which process has ended meanwhile, if any.
+    // `resume` throws if a process has exited.
     running.resume()
     if (options.clock.nowMs() > deadlineMs)
       throw new OperatingError(`a system does not serve ${RESUME_MS_MAX / 1000} s after a pause: ${reason}`)
@@ -204,18 +203,18 @@ async function untilServing(
 const NO_SERVERS = { pids: [], metricsUrls: [] }
 
 /**
- * A server that will run for months is not judged by its first seconds, in which code is still compiled, caches are empty and files are
- * small; and the workload that happens to be measured first must not pay for all that.
+ * Warms up the JIT, caches and files, so that the first workload is not penalised and results reflect a long-running
+ * server.
  */
 async function runIn(running: RunningSystem, data: DataSet, options: ComparisonOptions): Promise<void> {
   const warm = options.workloads.filter(({ isCold }) => !isCold)
   const runIns = new Map<string, Workload>()
-  // One for each way to reach the system, and one for each kind of transactions, which take other paths through it.
+  // One per access method and per kind of transaction, because they use different code paths.
   for (const workload of warm) {
     const place = workload.transaction?.place
     const lanes = place === undefined ? RUN_IN_LANES : workload.lanes
     const kind = `${workload.access} ${place}`
-    // The first of its kind: those on a hot key come last, and are too few a second to warm anything.
+    // Use the first of each kind. Hot-key workloads are too slow to warm anything up.
     if (!runIns.has(kind)) runIns.set(kind, { ...workload, lanes, readRatio: 0.5 })
   }
   const times = { warmUpMs: 0, durationMs: options.runInMs }
@@ -223,7 +222,7 @@ async function runIn(running: RunningSystem, data: DataSet, options: ComparisonO
     if (canServe(running, workload)) await load(running, data, workload, 0, { ...options, ...times })
 }
 
-/** The same keys in the same order for every system of a round, others in the next. */
+/** All systems get the same key sequence within a round. */
 function seedOf(round: number): number {
   return round * 2 + 1
 }

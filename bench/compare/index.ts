@@ -1,4 +1,4 @@
-/** `bench compare`: Flotilla beside its peers on one machine, as ratios. */
+/** `bench compare`: measures Flotilla against other systems on one machine. */
 export { type CompareOptions, compareCommand, type Judged } from './compare-command.ts'
 export { type ComparisonOptions, rotated, runComparison } from './comparison.ts'
 export { median, medianRows, ratios, type Sample } from './judge.ts'

@@ -1,6 +1,6 @@
 /**
- * From samples to medians, ratios and verdicts. Pure. A ratio is taken within each round, where both systems met the same machine in the
- * same mood, and the median of these is judged.
+ * Computes medians, ratios and verdicts. Ratios are computed per round, where both systems had the same machine
+ * conditions, and the median ratio is evaluated.
  */
 import type { Measurement } from '../run/index.ts'
 import type { SystemName } from '../systems/index.ts'
@@ -42,7 +42,7 @@ export interface Ratio {
   readonly reached: boolean | undefined
 }
 
-/** The middle value; of an even number, the mean of the two in the middle. `undefined` of nothing. */
+/** Undefined for an empty list. */
 export function median(values: readonly number[]): number | undefined {
   const sorted = values.toSorted((left, right) => left - right)
   const upper = sorted[Math.floor(sorted.length / 2)]
@@ -86,7 +86,7 @@ function medianRow(workload: string, system: SystemName, measurements: readonly 
   }
 }
 
-/** Rules without a round in which both systems did something are left out. */
+/** Omits rules for which no round has results from both systems. */
 export function ratios(samples: readonly Sample[], rules: readonly RatioRule[]): Ratio[] {
   const judged: Ratio[] = []
   for (const rule of rules) {
@@ -126,7 +126,7 @@ function roundRatio(samples: readonly Sample[], rule: RatioRule, round: number):
   const own = figure('flotilla')
   if (rule.peer === undefined) return own === 0 ? undefined : own
   const peer = figure(rule.peer)
-  // A system that did nothing has no figure; dividing by it would pass any floor.
+  // Ignore zero results, because dividing by zero would pass any lower bound.
   return own === undefined || peer === undefined || own === 0 || peer === 0 ? undefined : own / peer
 }
 

@@ -1,4 +1,4 @@
-/** What a reader must know about the machine and the build to believe a number. */
+/** Describes the machine and the build for the report. */
 import { execFile } from 'node:child_process'
 import { statfsSync } from 'node:fs'
 import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'node:os'
@@ -11,7 +11,7 @@ export interface MachineFacts {
   readonly memoryGiB: number
   readonly kernel: string
   readonly node: string
-  /** Of the directory that holds the data: in memory, fsync costs nothing and the figures mean nothing. */
+  /** The data directory's file system. Results on tmpfs are meaningless, because fsync is free. */
   readonly fileSystem: string
   readonly loadAverage: number
   /** The commit of this package, with `+ changes` when files differ from it; `unknown` outside a repository. */
@@ -19,7 +19,7 @@ export interface MachineFacts {
   readonly startedAt: string
 }
 
-/** The magic numbers of `statfs(2)` that one meets. */
+/** Common `statfs(2)` magic numbers. */
 const FILE_SYSTEMS: ReadonlyMap<number, string> = new Map([
   [0xef53, 'ext4'],
   [0x58465342, 'xfs'],

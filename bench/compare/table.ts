@@ -69,7 +69,7 @@ function fixed(value: number | undefined): string {
   return value === undefined ? '-' : value.toFixed(1)
 }
 
-/** First column to the left, numbers to the right. */
+/** Left-aligns the first column and right-aligns the others. */
 function columns(rows: readonly (readonly string[])[]): string[] {
   const widths: number[] = []
   for (const row of rows) {

@@ -1,4 +1,4 @@
-/** What `compare` measures and what it demands, as data. Adding a workload or a bound is adding a row. */
+/** The workloads and bounds of `compare`. */
 import type { TransactionShape } from '../load/index.ts'
 import type { Access, SystemName } from '../systems/index.ts'
 
@@ -8,9 +8,9 @@ export interface Workload {
   readonly access: Access
   readonly lanes: number
   readonly readRatio: number
-  /** Instead of single puts and gets; `readRatio` means nothing then. */
+  /** If set, replaces puts and gets, and `readRatio` is ignored. */
   readonly transaction?: TransactionShape
-  /** Measured right after a start on empty data, without a run-in: what users meet after each restart. */
+  /** Measured directly after a fresh start, without warm-up. */
   readonly isCold?: true
 }
 
@@ -34,7 +34,7 @@ export const WORKLOADS: readonly Workload[] = [
 
 function transactions(place: TransactionShape['place'], isHot: boolean): Workload[] {
   const [name, title] = place === 'one-shard' ? ['', ''] : ['-shards', ', shards']
-  // Of those who want the same key only one gets on at a time; more than a few would measure how often they fail.
+  // Transactions on a hot key serialise, so more lanes would only measure conflicts.
   const lanes = isHot ? 8 : 64
   return [2, 10].map((keys) => ({
     name: `txn-${keys}${name}${isHot ? '-hot' : ''}`,
@@ -46,7 +46,7 @@ function transactions(place: TransactionShape['place'], isHot: boolean): Workloa
   }))
 }
 
-/** Names of workloads, and `txn` for all of transactions. */
+/** The workload names, and `txn` for all transaction workloads. */
 export const WORKLOAD_WORDS = [...WORKLOADS.map(({ name }) => name), 'txn']
 
 export function isWanted({ name, transaction }: Workload, words: readonly string[] | undefined): boolean {
@@ -66,9 +66,9 @@ export interface RatioRule {
   readonly workload: string
   readonly metric: Metric
   readonly peer?: SystemName
-  /** What is demanded: missing it fails. Without one the figure only informs. */
+  /** A required bound. Without one, the ratio is informational. */
   readonly bound?: Bound
-  /** What the project is on its way to. */
+  /** A target that is reported but not enforced. */
   readonly goal?: Bound
 }
 

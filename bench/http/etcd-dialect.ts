@@ -1,6 +1,6 @@
 /**
- * etcd over its HTTP gateway: JSON with base64 fields, `POST /v3/kv/put` and `/v3/kv/range`. A range is linearizable unless it says
- * `serializable`, which this does not. The value is found by searching the body, not by parsing it: the generator's cycles are the servers'.
+ * etcd's HTTP gateway: `POST /v3/kv/put` and linearizable `/v3/kv/range`, with base64 in JSON. The value is located
+ * without parsing the body, because the generator shares the CPU with the servers.
  */
 import type { HttpDialect } from './dialect.ts'
 
@@ -20,7 +20,7 @@ export function etcdDialect(): HttpDialect {
     },
     readPut(lane, status, _body, observer) {
       if (status === 200) observer.putDone(lane)
-      // A client error was refused before it was proposed; of any other failure etcd does not say what became of the write.
+      // A 4xx response means that the write was not proposed. Any other failure has an unknown outcome.
       else observer.failed(lane, `HTTP_${status}`, status >= 400 && status < 500 ? 'none' : 'unknown')
     },
     readGet(lane, status, body, observer) {

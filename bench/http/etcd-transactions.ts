@@ -1,6 +1,6 @@
 /**
- * Transactions in etcd's words: `POST /v3/kv/txn` with ranges alone, which etcd answers without its log, and then with comparisons of `mod_revision` and puts.
- * 64-bit numbers are texts in its JSON, and fields with their default value are left out.
+ * etcd transactions: a read-only `POST /v3/kv/txn`, which bypasses its log, then one with `mod_revision` comparisons
+ * and puts. Its JSON encodes 64-bit integers as strings and omits default values.
  */
 import type { FoundKey } from '../load/index.ts'
 import { base64 } from './etcd-dialect.ts'
@@ -27,7 +27,7 @@ export const etcdTransactions: TransactionDialect = {
   },
   readCommitted(status, body) {
     if (status === 200) return (JSON.parse(body.toString()) as TxnAnswer).succeeded === true
-    // As for a put: only a client error was surely refused.
+    // Only a 4xx response guarantees no effect.
     return { code: `HTTP_${status}`, outcome: status >= 400 && status < 500 ? 'none' : 'unknown' }
   },
 }

@@ -2,7 +2,7 @@
 import type { HttpDialect } from './dialect.ts'
 import { readProblem } from './problem.ts'
 
-/** `headers` go out with every request, each ending in CRLF: an authorization, for example. */
+/** `headers` are CRLF-terminated lines added to every request. */
 export function flotillaDialect(headers = ''): HttpDialect {
   return {
     name: 'flotilla-http',

@@ -1,4 +1,7 @@
-/** Transactions in Flotilla's words: `POST /batch` with gets, and `POST /txn` with conditions on revisions and puts, as `transact` sends them. */
+/**
+ * Flotilla transactions as `transact` sends them: `POST /batch` with gets, then `POST /txn` with revision conditions
+ * and puts.
+ */
 import type { FoundKey } from '../load/index.ts'
 import { readProblem } from './problem.ts'
 import type { Failure, TransactionDialect } from './transaction-dialect.ts'

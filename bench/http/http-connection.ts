@@ -1,7 +1,4 @@
-/**
- * One connection that carries one request at a time: writes it, parses the answer, and connects again after a loss. What requests and answers mean
- * is its handler's affair. Not a pool and not a client for general use. Made by the lanes of this folder.
- */
+/** A minimal HTTP connection with one request in flight. It reconnects after a failure. */
 import { connect, type Socket } from 'node:net'
 import { assert } from '../../src/base/index.ts'
 import { OperatingError } from '../operating-error.ts'
@@ -19,7 +16,7 @@ const REQUEST_BYTES_FIRST = 1024
 export interface AnswerHandler {
   /** `body` is only valid during the call. */
   answered(status: number, body: Buffer): void
-  /** There will be no answer. `sent`: some byte of the request may have left this process, so the server may have acted on it. */
+  /** The request failed without a response. If `sent`, the server may have received it. */
   lost(code: string, sent: boolean): void
 }
 
@@ -39,7 +36,7 @@ export class HttpConnection implements ResponseHandler {
   /** Resolves or rejects the first `connect`. */
   #onFirstConnect: ((error: Error | undefined) => void) | undefined
 
-  /** `index` is the lane's number, for messages. `readBuffer` is shared by all lanes of a target: bytes are consumed before the next read. */
+  /** `index` is the lane number. Lanes can share `readBuffer`, because each read is consumed synchronously. */
   constructor(index: number, endpoint: HttpEndpoint, handler: AnswerHandler, readBuffer: Buffer) {
     this.#index = index
     this.#endpoint = endpoint
@@ -51,7 +48,7 @@ export class HttpConnection implements ResponseHandler {
     this.#parser = new ResponseParser(this)
   }
 
-  /** Connects for the first time. Rejects with the socket's error; later losses are errors of single operations. */
+  /** Makes the first connection, or rejects with the socket error. Later failures affect single operations. */
   open(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#onFirstConnect = (error) => (error === undefined ? resolve() : reject(error))
@@ -64,12 +61,12 @@ export class HttpConnection implements ResponseHandler {
     this.#drop()
   }
 
-  /** The request to fill; `send` follows. */
+  /** Returns the buffer to fill before calling `send`. */
   begin(): RequestBuffer {
     assert(!this.#pending, `lane ${this.#index} has a request in flight`)
     this.#pending = true
     this.#sent = false
-    // An answer may overtake the tail of its request; then the socket still holds the old bytes.
+    // A response can arrive before its request is fully written, while the socket still holds the buffer.
     this.#request.reset(this.#socket !== undefined && this.#socket.writableLength > 0)
     return this.#request
   }
@@ -81,17 +78,17 @@ export class HttpConnection implements ResponseHandler {
       this.#sent = true
       this.#socket.write(this.#request.view())
     }
-    // While the connection is being made, `connect` sends what is pending.
+    // If still connecting, the request is sent once connected.
   }
 
-  /** Gives up on the request in flight, which is lost as `TIMEOUT` before this returns. */
+  /** Synchronously fails the pending request with `TIMEOUT`. */
   abandon(): void {
     if (this.#pending) this.#fail('TIMEOUT')
   }
 
   response(status: number, body: Buffer, reusable: boolean): void {
     if (!this.#pending) {
-      // Nobody asked: the connection is out of step, and a new one is cheaper than guessing.
+      // An unsolicited response means that the stream is out of sync.
       this.#drop()
       return
     }

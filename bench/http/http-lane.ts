@@ -1,4 +1,4 @@
-/** Puts and gets over one connection, in the words of a dialect. Made by `HttpTarget`. */
+/** Puts and gets over one HTTP connection. */
 import type { Lane, LaneObserver } from '../load/index.ts'
 import type { HttpDialect } from './dialect.ts'
 import { type AnswerHandler, HttpConnection, type HttpEndpoint } from './http-connection.ts'

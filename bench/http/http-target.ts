@@ -1,6 +1,6 @@
 /**
- * A database behind HTTP endpoints. Without a directory of leaders a lane is one connection, and lanes are spread round-robin over the
- * endpoints; with one, every operation goes straight to the endpoint that leads its key. Called by the composition of a run.
+ * A load target over HTTP. Lanes are spread round-robin over the endpoints or, with a leader directory, route each
+ * operation to its key's leader.
  */
 import type { Lane, LaneObserver, Target } from '../load/index.ts'
 import type { HttpDialect } from './dialect.ts'
@@ -44,7 +44,7 @@ export class HttpTarget implements Target {
       await leaders?.refresh()
       await Promise.all(this.#lanes.map((lane) => lane.open()))
     } catch (error) {
-      // Lanes that did connect must not outlive a target that could not be opened.
+      // Close the lanes that did connect.
       await this.close()
       throw error
     }
@@ -58,12 +58,12 @@ export class HttpTarget implements Target {
     this.#lanes = []
   }
 
-  /** Leaders move; an operation that goes to yesterday's is forwarded there, so a late refresh costs time and no errors. */
+  /** Refreshes the leaders periodically. A stale entry only adds a forwarding hop. */
   #keepFresh(leaders: LeaderDirectory): void {
     this.#refreshing = setTimeout(() => {
       leaders.refresh().then(
         () => this.#again(leaders),
-        // Nobody answered: what is known stays the best guess, and the lanes count the errors.
+        // Keep the last known leaders. The lanes count any errors.
         () => this.#again(leaders),
       )
     }, REFRESH_INTERVAL_MS)

@@ -1,4 +1,4 @@
-/** Load over HTTP: one lean implementation for every database that speaks it. */
+/** The HTTP load generator, shared by all databases. */
 export type { HttpDialect } from './dialect.ts'
 export { etcdDialect } from './etcd-dialect.ts'
 export { etcdTransactions } from './etcd-transactions.ts'

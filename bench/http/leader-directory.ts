@@ -1,12 +1,12 @@
 /**
- * Which endpoint leads a key, as the database itself tells over HTTP, so that a load can go straight to leaders as a client with a map
- * does. One adapter per database. Asked for every operation, so `endpointOf` only looks things up; `refresh` asks the servers.
+ * Maps keys to the endpoints of their leaders, to imitate a client with a shard map. `endpointOf` is a local lookup on
+ * the hot path.
  */
 import { OperatingError } from '../operating-error.ts'
 import type { HttpEndpoint } from './http-connection.ts'
 
 export interface LeaderDirectory {
-  /** Asks the servers. Rejects when none of them knows. */
+  /** Queries the servers. Rejects if none can respond. */
   refresh(): Promise<void>
   /** Index of the endpoint that led `key` at the last refresh; 0 where that is not known. */
   endpointOf(key: string): number
@@ -84,7 +84,7 @@ interface ShardsAnswer {
   readonly next?: string | null
 }
 
-/** etcd has one leader for all keys; each member tells its own id and the leader's. */
+/** etcd has one leader. Each member reports its own id and the leader's. */
 export class EtcdLeader implements LeaderDirectory {
   readonly #endpoints: readonly HttpEndpoint[]
   #leader = 0
@@ -115,7 +115,7 @@ async function memberStatus(endpoint: HttpEndpoint): Promise<{ member: string; l
     const { header, leader } = (await answer.json()) as { header: { member_id: string }; leader: string }
     return { member: header.member_id, leader }
   } catch {
-    // A member that does not answer does not lead.
+    // Treat an unreachable member as a follower.
     return undefined
   }
 }
@@ -135,7 +135,7 @@ async function firstAnswer(
       await ask(endpoint)
       return
     } catch (error) {
-      // The next member may know.
+      // Try the next member.
       last = error
     }
   }

@@ -1,4 +1,4 @@
-/** What Flotilla says of a request that failed: RFC 9457 JSON with a code and an outcome. */
+/** Parses Flotilla's RFC 9457 error responses. */
 import { utf8Decode } from '../../src/base/index.ts'
 import type { WriteOutcome } from '../load/index.ts'
 
@@ -14,7 +14,7 @@ export function readProblem(status: number, body: Buffer): Problem {
   try {
     parsed = JSON.parse(utf8Decode(body) ?? '')
   } catch {
-    // Not JSON, so not a problem document: the status is all there is to count by.
+    // Not a problem document.
     return fallback
   }
   if (typeof parsed !== 'object' || parsed === null || !('code' in parsed) || typeof parsed.code !== 'string') {

@@ -1,7 +1,4 @@
-/**
- * The bytes of one request, written in place and handed to the socket as they are. One per lane, reused from request to request; grows to
- * the largest. Dialects fill it, `HttpLane` sends it.
- */
+/** A growable request buffer that each lane reuses and passes to its socket without copying. */
 export class RequestBuffer {
   #bytes: Buffer
   #length = 0
@@ -10,13 +7,13 @@ export class RequestBuffer {
     this.#bytes = Buffer.allocUnsafe(capacity)
   }
 
-  /** Forgets what was written. With `keep`, a socket still holds the old bytes, so a new buffer takes their place. */
+  /** Clears the buffer. With `keep`, allocates a new one, because the socket still holds the old. */
   reset(keep: boolean): void {
     this.#length = 0
     if (keep) this.#bytes = Buffer.allocUnsafe(this.#bytes.length)
   }
 
-  /** Appends text whose characters are all below 256. */
+  /** Appends Latin-1 text. */
   text(text: string): void {
     this.#reserve(text.length)
     this.#length += this.#bytes.write(text, this.#length, 'latin1')

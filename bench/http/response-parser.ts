@@ -1,14 +1,13 @@
 /**
- * Reads HTTP/1.1 responses (RFC 9112) off one connection that has one request in flight: status, framing by Content-Length, chunked
- * coding or the end of the connection, and the body's bytes. Not a general client: it ignores every header that does not frame the
- * message. Bytes may arrive cut anywhere. Used by `HttpLane` only.
+ * An incremental HTTP/1.1 response parser (RFC 9112). It reads the status and a body framed by Content-Length, chunked
+ * coding or connection close, and ignores other headers.
  */
 import { EMPTY_BYTES } from '../../src/base/index.ts'
 
 export interface ResponseHandler {
   /** `body` is only valid during the call. `reusable` says whether another request may follow on the connection. */
   response(status: number, body: Buffer, reusable: boolean): void
-  /** The bytes are not HTTP, or too many; the parser ignores everything after. */
+  /** The input is invalid or too large. The parser ignores the rest. */
   malformed(reason: string): void
 }
 
@@ -54,7 +53,7 @@ export class ResponseParser {
     else this.#held = Buffer.from(data.subarray(position))
   }
 
-  /** The connection has ended: completes a body that only its end delimits. Answers whether a response was cut off. */
+  /** Handles connection close, which completes an unframed body. Returns whether a response was truncated. */
   end(): boolean {
     if (this.#state === 'until-end') {
       this.#complete(this.#takeParts())
@@ -63,7 +62,7 @@ export class ResponseParser {
     return this.#state !== 'dead' && (this.#state !== 'head' || this.#held.length > 0)
   }
 
-  /** Consumes what it can from `position` on; the same position means that more bytes are needed. */
+  /** Returns the position after the consumed bytes, unchanged if more input is needed. */
   #step(data: Buffer, position: number): number {
     switch (this.#state) {
       case 'head':
@@ -115,7 +114,7 @@ export class ResponseParser {
 
   #beginBody(data: Buffer, start: number, contentLength: number, chunked: boolean): number {
     const status = this.#status
-    // Interim responses announce the real one.
+    // Skip interim responses.
     if (status < 200) return start
     if (status === 204 || status === 304) {
       this.#complete(EMPTY)
@@ -213,7 +212,7 @@ export class ResponseParser {
     this.#state = 'dead'
     this.#parts = []
     this.#handler.malformed(reason)
-    // Any position but the current one would do: a dead parser consumes everything.
+    // A failed parser consumes all input.
     return Number.MAX_SAFE_INTEGER
   }
 }

@@ -1,7 +1,4 @@
-/**
- * A lane that goes straight to leaders: it keeps one connection to each endpoint and sends every operation to the one that leads its key.
- * Like any lane it has one operation in flight. Made by `HttpTarget`.
- */
+/** A lane with one connection per endpoint, which sends each operation to its key's leader. */
 import type { Lane } from '../load/index.ts'
 import type { HttpLane } from './http-lane.ts'
 import type { LeaderDirectory } from './leader-directory.ts'

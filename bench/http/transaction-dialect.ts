@@ -1,4 +1,4 @@
-/** The port for how databases that speak HTTP say a transaction: one request that reads keys, and one that compares and writes them. */
+/** The database-specific encoding of a transaction: a read request, then a conditional write. */
 import type { FoundKey, WriteOutcome } from '../load/index.ts'
 import type { RequestBuffer } from './request-buffer.ts'
 
@@ -10,7 +10,7 @@ export interface Failure {
 export interface TransactionDialect {
   /** `host` is the value of the Host header. */
   writeRead(request: RequestBuffer, host: string, keys: readonly string[]): void
-  /** Asks for `values` to be written if all keys have the revisions that were `found`. */
+  /** Writes `values` on condition that all keys still have the revisions in `found`. */
   writeCommit(
     request: RequestBuffer,
     host: string,
@@ -20,6 +20,6 @@ export interface TransactionDialect {
   ): void
   /** One entry for each key that was asked for, in order. */
   readFound(status: number, body: Buffer): readonly FoundKey[] | Failure
-  /** Whether it was written; false is a conflict. */
+  /** Returns true if it committed, and false for a conflict. */
   readCommitted(status: number, body: Buffer): boolean | Failure
 }

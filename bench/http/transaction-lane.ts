@@ -1,4 +1,4 @@
-/** Transactions over one connection, in the words of a dialect. Made by `HttpTransactionTarget`. */
+/** Transactions over one HTTP connection. */
 import type { FoundKey, TransactionLane, TransactionObserver } from '../load/index.ts'
 import { type AnswerHandler, HttpConnection, type HttpEndpoint } from './http-connection.ts'
 import type { Failure, TransactionDialect } from './transaction-dialect.ts'
@@ -8,7 +8,7 @@ export class HttpTransactionLane implements TransactionLane, AnswerHandler {
   readonly #connection: HttpConnection
   readonly #dialect: TransactionDialect
   readonly #observer: TransactionObserver
-  /** What was asked for last; none while it commits. */
+  /** The number of keys in the pending read; undefined during a commit. */
   #wanted: number | undefined
 
   constructor(

@@ -1,4 +1,4 @@
-/** A database behind HTTP endpoints that does transactions: each lane is one connection, and lanes are spread round-robin over the endpoints. */
+/** A transaction target over HTTP, with one connection per lane, spread round-robin over the endpoints. */
 import type { TransactionLane, TransactionObserver, TransactionTarget } from '../load/index.ts'
 import type { HttpEndpoint } from './http-connection.ts'
 import { READ_BYTES } from './http-target.ts'
@@ -24,7 +24,7 @@ export class HttpTransactionTarget implements TransactionTarget {
     try {
       await Promise.all(this.#lanes.map((lane) => lane.open()))
     } catch (error) {
-      // Lanes that did connect must not outlive a target that could not be opened.
+      // Close the lanes that did connect.
       await this.close()
       throw error
     }

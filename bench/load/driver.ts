@@ -1,9 +1,6 @@
 /**
- * Runs one load of puts and gets and checks what comes back. Knows no protocol and opens no socket; a `Target` does. When operations start is the
- * `LaneLoop`'s affair. Called by `bench run`, by `compare` and by the tests, each with their clock.
- *
- * Nothing here allocates per operation except the ledger's note of a write, since the generator takes its cycles from the servers it
- * measures.
+ * Runs a load of puts and gets against a `Target` and verifies every read. `LaneLoop` schedules the operations. Only
+ * the ledger allocates per operation, because the generator shares the CPU with the servers.
  */
 import { assert, type Clock } from '../../src/base/index.ts'
 import type { KeySpace } from './key-space.ts'
@@ -18,7 +15,7 @@ export interface LoadOptions extends LoopOptions {
   readonly source: OperationSource
   readonly keys: KeySpace
   readonly values: ValueCodec
-  /** Judges the reads. Hand the same one to all runs on the same data. */
+  /** Verifies reads. All runs on the same data must share it. */
   readonly ledger: Ledger
 }
 
@@ -114,7 +111,7 @@ class LoadDriver implements LaneObserver, LaneWork {
     const state = this.#states[lane] as LaneState
     if (!state.isGet) {
       this.#options.ledger.writeSettled(state.key, state.write, outcome)
-      // The target may still hold the bytes of a write it gave up on.
+      // The target may still hold the buffer of an abandoned write.
       state.buffer = this.#options.values.createBuffer()
     }
     this.#loop.failed(lane, code, this.#clock.nowMs())

@@ -1,4 +1,4 @@
-/** The load generator's core: what to do, when, on which key, and whether the answers are right. Opens no sockets. */
+/** The protocol-independent core of the load generator. */
 
 export { SeededRandom } from '../../src/base/index.ts'
 export { type LoadOptions, runLoad } from './driver.ts'

@@ -1,7 +1,4 @@
-/**
- * Which key an operation touches: uniform, zipfian, sequential or always the same one. Answers key numbers in [0, count); `KeySpace` turns
- * a number into a key. Called by the operation source once per operation.
- */
+/** Key distributions: uniform, zipfian, sequential and single-key. They return key numbers in [0, count). */
 import { assert, type SeededRandom, unreachable } from '../../src/base/index.ts'
 
 export const KEY_DISTRIBUTIONS = ['uniform', 'zipfian', 'sequential', 'single'] as const
@@ -11,7 +8,7 @@ export interface KeyChooser {
   next(): number
 }
 
-/** The skew that YCSB made the custom: the hottest of 10,000 keys takes about a tenth of all operations. */
+/** YCSB's default skew. The hottest of 10,000 keys gets about a tenth of the operations. */
 export const ZIPFIAN_THETA = 0.99
 
 export function createKeyChooser(distribution: KeyDistribution, count: number, random: SeededRandom): KeyChooser {
@@ -30,7 +27,7 @@ export function createKeyChooser(distribution: KeyDistribution, count: number, r
   }
 }
 
-/** Every key in its order, then again from the first. */
+/** Cycles through all keys in order. */
 class SequentialChooser implements KeyChooser {
   readonly #count: number
   #next = 0
@@ -96,7 +93,7 @@ function zeta(count: number, theta: number): number {
   return sum
 }
 
-/** A number near the golden section of `count` without a common factor: its multiples fall far apart. */
+/** A stride near the golden section of `count` and coprime with it, whose multiples spread evenly. */
 function strideFor(count: number): number {
   let stride = Math.max(1, Math.floor(count * 0.6180339887))
   while (greatestCommonDivisor(stride, count) !== 1) stride++

@@ -1,14 +1,13 @@
 /**
- * Key numbers to key text and nothing else. Keys use only characters that need no escaping in a URL, in JSON and in a JetStream KV
- * key, so that every target stores the very same keys. Used by targets when they write a request.
+ * Maps key numbers to keys. These need no escaping in URLs, JSON or JetStream KV, so all targets store identical keys.
  */
 import { assert } from '../../src/base/index.ts'
 
-/** `spread`: the first characters differ, as with user names or UUIDs. `prefix`: all keys are neighbours, as with one table's rows. */
+/** `spread` varies the first characters, like UUIDs. `prefix` makes all keys adjacent, like the rows of one table. */
 export const KEY_LAYOUTS = ['spread', 'prefix'] as const
 export type KeyLayout = (typeof KEY_LAYOUTS)[number]
 
-/** Enough for any run on one machine; every key's text is kept once made. */
+/** Bounds the cache of generated keys. */
 export const KEY_COUNT_MAX = 10_000_000
 const INDEX_DIGITS = 8
 const SPREAD_RADIX = 36

@@ -1,6 +1,6 @@
 /**
- * When lanes work: keeps every lane busy (closed loop) or starts operations by a timetable (open loop), between warm-up and the end of the window, and records
- * how long each took. What an operation is, and whether its answer is right, is its `LaneWork`'s affair. Used by the drivers of this folder.
+ * Schedules operations on lanes in a closed or open loop, and records their latencies after the warm-up. A lane is one
+ * sequential client.
  */
 import { assert, type Clock, type Timer } from '../../src/base/index.ts'
 import { type LoadResult, ResultRecorder } from './result.ts'
@@ -25,18 +25,18 @@ export interface LoopOptions {
 
 export interface LaneWork {
   nextIsGet(): boolean
-  /** Starts an operation on a free lane; its end is told by `succeeded` or `failed`, never from within this. */
+  /** Starts an operation on a free lane. It must complete asynchronously, through `succeeded` or `failed`. */
   start(lane: number, isGet: boolean): void
-  /** Gives up on what the lane does; that is told by `failed`, too. */
+  /** Aborts the lane's operation, which must be reported through `failed`. */
   abandon(lane: number): void
 }
 
-/** A lane rests after a failure, so that a dead server is not asked a hundred thousand times a second. */
+/** Backoff after a failure, to avoid spinning on a dead server. */
 const REST_MS = 20
 const SWEEP_INTERVAL_MS = 50
 /**
- * Timers wake up to a millisecond late, sometimes two. Where a lane stood ready, that much lateness is the generator's and not the
- * servers', so it is not charged to them; any more is.
+ * Timers fire up to 2 ms late. If a lane was free, this much delay is attributed to the generator and excluded from
+ * latency.
  */
 const TIMER_LATENESS_MS_MAX = 2
 
@@ -66,7 +66,7 @@ export class LaneLoop {
   #busy = 0
   #resting = 0
   #stopped = false
-  /** Open loop: the last look at the timetable left no lane free, so whatever is late now is late because of the servers. */
+  /** Open loop: no lane was free at the last check, so any delay is caused by the servers. */
   #starved = false
   #cpuAtStartMs: number | undefined
   #cpuAtEndMs: number | undefined
@@ -88,7 +88,7 @@ export class LaneLoop {
     }))
   }
 
-  /** Whether no new work is to be begun, not even another attempt at the old. */
+  /** If true, no operation or retry may start. */
   get isOver(): boolean {
     return this.#stopped
   }
@@ -113,7 +113,7 @@ export class LaneLoop {
     return nowMs >= this.#windowStartMs
   }
 
-  /** The lane's operation goes on with another request, which has a timeout of its own. */
+  /** Restarts the timeout for the next request of a multi-step operation. */
   goesOn(lane: number, nowMs: number): void {
     const state = this.#states[lane]
     assert(state?.busy, `lane ${lane} goes on with an operation that it does not have`)
@@ -139,7 +139,7 @@ export class LaneLoop {
     })
   }
 
-  /** The lane's operation was given up because the run is over: neither a success nor a failure. */
+  /** Discards an operation at the end of the run, without counting it. */
   dropped(lane: number, nowMs: number): void {
     assert(this.#stopped, `lane ${lane} drops an operation although the run is not over`)
     this.#release(this.#settle(lane), nowMs)
@@ -153,7 +153,7 @@ export class LaneLoop {
     return state
   }
 
-  /** The lane is free: gives it its next operation, or ends the run when it was the last one. */
+  /** Starts the lane's next operation, or finishes the run. */
   #release(state: LaneState, nowMs: number): void {
     if (nowMs >= this.#windowEndMs) this.#stop(this.#windowEndMs)
     else if (this.#started >= this.#operationsMax && this.#busy === 0 && this.#resting === 0) this.#stop(nowMs)
@@ -177,7 +177,7 @@ export class LaneLoop {
     this.#work.start(state.index, state.isGet)
   }
 
-  /** Open loop: starts what is due as far as lanes are free, then sleeps until the next is. */
+  /** Open loop: starts due operations on free lanes, then sleeps until the next is due. */
   #pump(schedule: Schedule, nowMs: number): void {
     while (this.#idle.length > 0 && schedule.isDue(nowMs) && this.#started < this.#operationsMax) {
       const dueMs = schedule.take()
@@ -207,7 +207,7 @@ export class LaneLoop {
     this.#countUnstarted(nowMs)
   }
 
-  /** What was due and never found a lane has waited at least until now; leaving it out would flatter the percentiles. */
+  /** Records the wait of operations that never found a lane. Omitting them would understate latency. */
   #countUnstarted(nowMs: number): void {
     const schedule = this.#schedule
     if (schedule === undefined || this.#operationsMax !== Number.POSITIVE_INFINITY) return
@@ -231,7 +231,7 @@ export class LaneLoop {
     finish(this.recorder.result((this.#windowEndMs - this.#windowStartMs) / 1000, cpuMs))
   }
 
-  /** One timer for all lanes instead of one per operation: finds what timed out, and notices the end when nothing settles. */
+  /** One periodic timer detects timeouts on all lanes, and the end of a stalled run. */
   #armSweep(): void {
     this.#sweepTimer = this.#clock.after(SWEEP_INTERVAL_MS, () => {
       const nowMs = this.#clock.nowMs()

@@ -1,13 +1,13 @@
 /**
- * Latencies with a bounded relative error and without allocation per operation: buckets that double in width every 128 (the layout of
- * HdrHistogram). Records milliseconds, resolves 0.1 microseconds, keeps 7 bits of precision: a reported percentile is off by less than 0.8 %.
+ * An allocation-free latency histogram with the layout of HdrHistogram. Its resolution is 0.1 microseconds, and its 7
+ * bits of precision bound the error of a percentile to 0.8%.
  */
 import { assert } from '../../src/base/index.ts'
 
 const UNITS_PER_MS = 10_000
 const PRECISION_BITS = 7
 const SUB_BUCKETS = 1 << PRECISION_BITS
-/** Units fit 31 bits: 214 seconds, beyond any request timeout the driver accepts; longer ones are counted there. */
+/** Latencies are clamped to 214 seconds, above any permitted timeout. */
 const UNITS_MAX = 2 ** 31 - 1
 const BUCKETS = (31 - PRECISION_BITS + 1) * SUB_BUCKETS
 
@@ -32,7 +32,7 @@ export class LatencyRecorder {
   }
 
   record(latencyMs: number): void {
-    // Clocks are monotonic, but rounding of two readings may leave a trace below zero.
+    // Rounding can make a difference of two clock readings slightly negative.
     const ms = Math.max(latencyMs, 0)
     const bucket = bucketOf(Math.min(Math.round(ms * UNITS_PER_MS), UNITS_MAX))
     this.#counts[bucket] = (this.#counts[bucket] as number) + 1

@@ -1,14 +1,12 @@
 /**
- * What this process knows about the writes it made, and with that the judge of every read. Not a full linearizability checker: it looks at
- * one key at a time and needs constant work per operation, so it can watch every operation of a benchmark.
+ * Verifies every read against this process's writes, in constant time. It is weaker than a full linearizability check.
  *
- * Each write gets a number when it starts; numbers are times. A write is *known applied* once it was acknowledged, or once some read has
- * returned it. A read may not return a write that was known applied before another write of the key started which itself was known
- * applied before the read started (Herlihy and Wing, "Linearizability", 1990: real-time order). Writes that overlap may take effect in
- * either order, and a write with an unknown outcome may take effect at any later time.
+ * Writes are numbered in start order. A write is *known applied* once it is acknowledged or read. A read must not
+ * return write A if A was known applied before write B started, and B was known applied before the read started.
+ * Overlapping writes may apply in either order, and a write with an unknown outcome may apply at any later time.
  *
- * Per key it keeps the *floor*, the latest-started write known applied, and the writes that were in flight when the floor's write started:
- * exactly these older writes may still be read.
+ * Per key, the ledger keeps the *floor*, the latest-started write that is known applied. The only older writes that may
+ * still be read are those that were in flight when it started.
  */
 import { assert } from '../../src/base/index.ts'
 import type { ReadValue } from './value.ts'
@@ -27,10 +25,10 @@ interface ActiveWrite {
   readonly overlapping: readonly number[] | undefined
 }
 
-/** Refused writes are rare; past this many the oldest are forgotten, and only the phantom check gets weaker. */
+/** Bounds the set of rejected writes. Evicting one weakens only the phantom check. */
 const REFUSED_WRITES_MAX = 100_000
 
-/** What was known of the key when a read started. One per lane, reused. */
+/** The key's state at the start of a read. Each lane reuses one. */
 export interface ReadTicket {
   floor: number
   overlapping: readonly number[] | undefined
@@ -66,7 +64,7 @@ export class Ledger {
     if (outcome === 'unknown') return
     const write = this.#close(key, number)
     if (outcome === 'applied') {
-      // A read may have returned the value before its acknowledgement came; then nothing is left to learn.
+      // A read may already have confirmed this write.
       if (write !== undefined) this.#raiseFloor(key, write)
       return
     }
@@ -82,7 +80,7 @@ export class Ledger {
     ticket.overlapping = this.#overlapping[key]
   }
 
-  /** Judges an answer to the read that `ticket` started; `undefined` says that the key was absent. */
+  /** Verifies the result of the read that `ticket` started. `value` is undefined for an absent key. */
   readSettled(key: number, ticket: ReadTicket, value: ReadValue | undefined): Verdict {
     if (value === undefined) return ticket.floor === 0 ? 'ok' : 'lost'
     switch (value.kind) {

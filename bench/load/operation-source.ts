@@ -1,6 +1,6 @@
 /**
- * What comes next: put or get, on which key. Endless; the driver decides when to stop. One source feeds all lanes, so that a sequential
- * distribution is sequential over the whole run.
+ * An endless sequence of operations and keys. All lanes share it, so that a sequential distribution is sequential
+ * overall.
  */
 
 import { SeededRandom } from '../../src/base/index.ts'

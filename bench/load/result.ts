@@ -1,4 +1,4 @@
-/** What a run found, as plain data: the driver fills it, reports print it, `compare` divides it. */
+/** The result of a run. */
 import { LatencyRecorder, type LatencySummary } from './latency-recorder.ts'
 import type { Verdict } from './ledger.ts'
 
@@ -19,16 +19,16 @@ export interface LoadResult {
   readonly latency: LatencySummary
   readonly putLatency: LatencySummary
   readonly getLatency: LatencySummary
-  /** Of what succeeded, from when it was sent: in an open loop, without the wait for a free lane. */
+  /** The latency of successes from the time of sending, excluding any wait for a lane. */
   readonly serviceLatency: LatencySummary
-  /** Of what failed, from when it was sent. */
+  /** The latency of failures from the time of sending. */
   readonly failureLatency: LatencySummary
-  /** Of transactions: attempts within the window that wrote nothing, because a key had changed since it was read. */
+  /** Transaction attempts within the window that failed validation. */
   readonly conflicts: number
   /** Failures within the window, by code. */
   readonly errors: Readonly<Record<string, number>>
   readonly errorCount: number
-  /** Reads that broke linearizability or came back damaged, over the whole run including warm-up. */
+  /** Non-linearizable or corrupt reads, including those during warm-up. */
   readonly violations: Readonly<Record<Violation, number>>
   readonly violationCount: number
   /** Open loop: operations due within the window that never found a free lane. Their wait so far is in the latencies. */
@@ -37,7 +37,7 @@ export interface LoadResult {
   readonly generatorCpuUsPerOperation: number | undefined
 }
 
-/** Counts while a run is on; turned into a `LoadResult` at its end. */
+/** Accumulates a `LoadResult`. */
 export class ResultRecorder {
   readonly put = new LatencyRecorder()
   readonly get = new LatencyRecorder()

@@ -1,7 +1,6 @@
 /**
- * The timetable of an open loop: operation number i is due at `start + i / rate`, whatever the servers do. Latency counted from that
- * moment is free of coordinated omission (Tene, "How NOT to Measure Latency", 2013): a stall delays the operations that would have come
- * meanwhile, and their waiting counts. Pure arithmetic; the driver owns the timer.
+ * The open-loop schedule: operation i is due at `start + i / rate`. Measuring latency from that time avoids coordinated
+ * omission (Tene, "How NOT to Measure Latency", 2013).
  */
 import { assert } from '../../src/base/index.ts'
 
@@ -16,7 +15,6 @@ export class Schedule {
     this.#intervalMs = 1000 / ratePerSecond
   }
 
-  /** When the next operation that was not yet taken is due. */
   nextDueMs(): number {
     return this.#startMs + this.#issued * this.#intervalMs
   }
@@ -25,7 +23,7 @@ export class Schedule {
     return this.nextDueMs() <= nowMs
   }
 
-  /** Takes the next operation and answers when it was due. */
+  /** Consumes the next operation and returns its due time. */
   take(): number {
     const dueMs = this.nextDueMs()
     this.#issued++

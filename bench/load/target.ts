@@ -1,7 +1,6 @@
 /**
- * The port between the load driver and what it loads. A target opens lanes; a lane carries one operation at a time. Results come back
- * through one observer with three methods rather than promises, because the driver shares its two cores with the servers it measures.
- * Adapters: `http/` for everything that speaks HTTP, `targets/` for native clients.
+ * The interface between the load driver and a database. Each lane carries one operation at a time. Results use
+ * callbacks instead of promises, because the driver shares the CPU with the servers.
  */
 import type { WriteOutcome } from './ledger.ts'
 
@@ -10,10 +9,7 @@ export interface Lane {
   put(key: string, value: Buffer): void
   /** Starts a linearizable read. */
   get(key: string): void
-  /**
-   * Gives up on the operation in flight; the observer hears of it once, as `TIMEOUT`, before this returns, and nothing of that operation
-   * afterwards.
-   */
+  /** Synchronously fails the pending operation with `TIMEOUT`, and ignores its late result. */
   abandon(): void
 }
 

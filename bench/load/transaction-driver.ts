@@ -1,9 +1,8 @@
 /**
- * Runs one load of transactions: each reads some keys, and writes all of them if none has changed meanwhile. When one has, that is a conflict: it is
- * counted, and the same transaction begins anew at once, until it has written. So a throughput is one of transactions that were done, and a latency
- * counts from the first read.
+ * Runs a load of optimistic read-modify-write transactions. Conflicts are counted and retried immediately. Throughput
+ * counts commits, and latency is measured from the first read.
  *
- * Reads are judged as those of any load. A commit that succeeds is judged as a read, too: it says that the keys still had their values when it took effect.
+ * Reads are verified by the ledger. So is each commit, which asserts that the values were still current.
  */
 import { assert, type Clock } from '../../src/base/index.ts'
 import type { KeySpace } from './key-space.ts'
@@ -18,11 +17,11 @@ export interface TransactionLoadOptions extends LoopOptions {
   readonly chooser: TransactionKeys
   readonly keys: KeySpace
   readonly values: ValueCodec
-  /** Judges the reads. Hand the same one to all runs on the same data. */
+  /** Verifies reads. All runs on the same data must share it. */
   readonly ledger: Ledger
 }
 
-/** One key of a lane's transaction; used again for the next. */
+/** The reusable state for one key of a transaction. */
 interface Part {
   readonly ticket: ReadTicket
   readonly buffer: Buffer
@@ -55,7 +54,7 @@ class TransactionDriver implements TransactionObserver, LaneWork {
   readonly #clock: Clock
   readonly #loop: LaneLoop
   readonly #states: readonly LaneState[]
-  /** Of each key the revision that a transaction has replaced last. */
+  /** By key, the last revision that a transaction overwrote. */
   readonly #replaced: Float64Array
   #lanes: readonly TransactionLane[] = []
 
@@ -101,7 +100,7 @@ class TransactionDriver implements TransactionObserver, LaneWork {
       part.revision = revision
       part.read = value === undefined ? undefined : values.read(value)
       this.#judge(part)
-      // As it is now: what the commit says of the key's value holds later than this.
+      // Treat the commit's validation as a read that starts now.
       ledger.readStarted(part.key, part.ticket)
       part.write = ledger.writeStarted(part.key)
       values.write(part.buffer, part.key, part.write)
@@ -151,7 +150,7 @@ class TransactionDriver implements TransactionObserver, LaneWork {
 
   #judgeCommit(part: Part): void {
     this.#judge(part)
-    // Two transactions that replaced the same write: the second has not seen what the first one did.
+    // Two transactions overwrote the same revision: a lost update.
     if (this.#replaced[part.key] === part.revision) this.#loop.recorder.violations.lost++
     this.#replaced[part.key] = part.revision
   }

@@ -1,15 +1,15 @@
 /**
- * Which keys a transaction is about. Knows nothing of shards but that they are ranges of keys: keys of one shard are neighbours that begin with the same
- * character, where no new cluster is cut, and keys of several lie evenly over all that there are.
+ * Chooses transaction keys without a shard map. Single-shard groups are adjacent keys with the same first character,
+ * which bootstrap never separates. Cross-shard groups are spread evenly over the key space.
  */
 import { assert, type SeededRandom } from '../../src/base/index.ts'
 import type { KeySpace } from './key-space.ts'
 
 export interface TransactionShape {
-  /** That one transaction reads and writes. */
+  /** Keys per transaction. */
   readonly keys: number
   readonly place: 'one-shard' | 'several-shards'
-  /** Every transaction has one key in common with all others; without it no two at the same time share any. */
+  /** If true, all transactions share one key. Otherwise, concurrent transactions are disjoint. */
   readonly isHot: boolean
 }
 
@@ -18,11 +18,11 @@ type KeyGroup = readonly number[]
 export class TransactionKeys {
   /** Keys in each transaction. */
   readonly size: number
-  /** Of each lane. */
+  /** The key groups of each lane. */
   readonly #groups: readonly (readonly KeyGroup[])[]
   readonly #random: SeededRandom
 
-  /** There must be enough keys: ask `hasEnoughKeys`. */
+  /** Requires `hasEnoughKeys`. */
   constructor(keys: KeySpace, shape: TransactionShape, lanes: number, random: SeededRandom) {
     this.size = shape.keys
     this.#random = random
@@ -33,14 +33,14 @@ export class TransactionKeys {
     )
   }
 
-  /** Key numbers, each once, of the lane's next transaction. */
+  /** The distinct key numbers of the lane's next transaction. */
   next(lane: number): KeyGroup {
     const groups = this.#groups[lane] as readonly KeyGroup[]
     return groups[this.#random.below(groups.length)] as KeyGroup
   }
 }
 
-/** Whether `lanes` transactions at a time find keys of their own. */
+/** Whether there are enough keys for `lanes` concurrent transactions. */
 export function hasEnoughKeys(keys: KeySpace, shape: TransactionShape, lanes: number): boolean {
   return isEnough(groupsOf(keys, shape), shape, lanes)
 }
@@ -61,7 +61,7 @@ function groupsOf(keys: KeySpace, { keys: size, place, isHot }: TransactionShape
   return near.map(([, ...others]) => [hot, ...others])
 }
 
-/** Runs of `size` keys in key order, of which none has two first characters. */
+/** Groups of `size` adjacent keys with the same first character. */
 function neighbours(ordered: readonly number[], size: number, firstOf: (key: number) => string): KeyGroup[] {
   const groups: KeyGroup[] = []
   let group: number[] = []
@@ -76,7 +76,7 @@ function neighbours(ordered: readonly number[], size: number, firstOf: (key: num
   return groups
 }
 
-/** Groups of `size` keys with as many others between one and the next as there can be. */
+/** Groups of `size` keys that are as far apart as possible. */
 function apart(ordered: readonly number[], size: number): KeyGroup[] {
   const distance = Math.floor(ordered.length / size)
   return Array.from({ length: distance }, (_, first) =>

@@ -1,7 +1,4 @@
-/**
- * The port between the transaction driver and what it loads: a lane reads some keys, and then writes them if none of them has changed meanwhile. Adapters
- * are in `http/`.
- */
+/** The interface between the transaction driver and a database. */
 import type { WriteOutcome } from './ledger.ts'
 
 export interface FoundKey {
@@ -13,9 +10,9 @@ export interface FoundKey {
 export interface TransactionLane {
   /** Starts a linearizable read of all keys. */
   read(keys: readonly string[]): void
-  /** Starts to write `values`, all or none: only if each key still has the revision that was `found`. Keeps nothing of them once it has returned. */
+  /** Atomically writes `values` if every key still has its revision in `found`. Does not retain the arguments. */
   commit(keys: readonly string[], found: readonly FoundKey[], values: readonly Buffer[]): void
-  /** Gives up on what is in flight; the observer hears of it once, as `TIMEOUT`, before this returns. */
+  /** Synchronously fails the pending request with `TIMEOUT`. */
   abandon(): void
 }
 

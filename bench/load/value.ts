@@ -1,15 +1,15 @@
 /**
- * Values that can be checked: every byte of one is determined by the run, the key and the write that made it. Not a cryptographic proof,
- * only enough that a torn, mixed-up or stale value cannot pass for the right one. Written and read by the load driver.
+ * Self-describing values, which expose torn, misplaced and stale reads.
  *
- *   offset  size  meaning
- *   0       4     run id: values of earlier runs are recognised as such
- *   4       4     key number
- *   8       6     write number, counted over the whole run, never used twice
- *   14      2     zero
- *   16      4     length of the whole value
- *   20      4     CRC-32 of the filler followed by bytes 0 to 19
- *   24      ...   filler: the same pseudo-random bytes in every value, so that nothing compresses away
+ * | offset | size | meaning                                            |
+ * |--------|------|----------------------------------------------------|
+ * | 0      | 4    | run id, to recognise values of earlier runs        |
+ * | 4      | 4    | key number                                         |
+ * | 8      | 6    | write number, unique within the run                |
+ * | 14     | 2    | zero                                               |
+ * | 16     | 4    | total length                                       |
+ * | 20     | 4    | CRC-32 of the filler followed by bytes 0 to 19     |
+ * | 24     | ...  | pseudo-random filler, the same in every value      |
  */
 import { crc32 } from 'node:zlib'
 import { assert, SeededRandom } from '../../src/base/index.ts'
@@ -18,7 +18,7 @@ export const VALUE_BYTES_MIN = 24
 const CHECKED_HEAD_BYTES = 20
 const FILLER_SEED = 1
 
-/** What a read value says about itself; `undefined` fields do not exist: a value that fails the checksum is `corrupt`. */
+/** A decoded value: written by this run, written by another run, or corrupt. */
 export type ReadValue =
   | { readonly kind: 'own'; readonly key: number; readonly write: number }
   | { readonly kind: 'foreign' }
@@ -45,7 +45,7 @@ export class ValueCodec {
     return buffer
   }
 
-  /** Stamps `buffer`, which came from `createBuffer`. */
+  /** Writes the header into a buffer from `createBuffer`. */
   write(buffer: Buffer, key: number, write: number): void {
     buffer.writeUInt32LE(this.#runId, 0)
     buffer.writeUInt32LE(key, 4)
@@ -55,7 +55,7 @@ export class ValueCodec {
     buffer.writeUInt32LE(crc32(buffer.subarray(0, CHECKED_HEAD_BYTES), this.#fillerChecksum), CHECKED_HEAD_BYTES)
   }
 
-  /** Checks a value of any origin. Values of other runs may have other sizes, so the checksum is computed over what came. */
+  /** Decodes and verifies a value of any size, because other runs may use other sizes. */
   read(value: Uint8Array): ReadValue {
     if (value.length < VALUE_BYTES_MIN) return { kind: 'corrupt', reason: `${value.length} bytes are too few` }
     const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)

@@ -1,6 +1,6 @@
 /**
- * What the data store's operations cost on one thread: writes into the overlay, reads from overlay and engine, scans, flushes. Prints one line each. Run:
- * `node --expose-gc --import tsx bench/micro/data-store.ts [classic-level|memory]`.
+ * Measures overlay writes, reads, scans and flushes of the data store.
+ * Run: `node --expose-gc --import tsx bench/micro/data-store.ts [classic-level|memory]`.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
@@ -59,7 +59,7 @@ async function main(engine: DataEngine): Promise<void> {
   }
   const store = await openDataStore({ engine, overlayBytes: 64 << 20, clock, onFatal })
   const keys = Array.from({ length: KEYS }, (_, i) => keyOf(i))
-  // Values as they arrive: views of half a frame, next to each other.
+  // Imitate received values, which are adjacent views of one frame.
   const frame = Buffer.alloc(256 * 1024, 'v')
   const values = Array.from({ length: 1024 }, (_, i) => frame.subarray(i * VALUE_BYTES, (i + 1) * VALUE_BYTES))
   const own = Array.from({ length: 1024 }, () => Buffer.alloc(VALUE_BYTES, 'v'))

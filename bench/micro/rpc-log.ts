@@ -1,6 +1,6 @@
 /**
- * What the RPC log costs a store: CPU time per message, from the note on the hot path to the row on disk, of all threads. Two loads: read rounds (a heartbeat to
- * each of two followers and their answers) and writes (an append to each and its acknowledgement). Run: `node --import tsx bench/micro/rpc-log.ts [messages]`.
+ * Measures the RPC log's CPU time per message, over all threads, for heartbeat and append rounds with two followers.
+ * Run: `node --import tsx bench/micro/rpc-log.ts [messages]`.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
@@ -42,7 +42,7 @@ async function measure(what: string, messages: number, load: Load): Promise<void
     return user + system
   }
   await run(messages / 4)
-  // The turns themselves cost something too.
+  // Measure empty turns, to subtract their cost.
   const before = process.cpuUsage()
   for (let done = 0; done < messages; done += TURN) await new Promise((resolve) => setImmediate(resolve))
   const empty = process.cpuUsage(before)

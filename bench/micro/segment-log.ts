@@ -8,11 +8,10 @@ import type { Entry } from '../../src/raft/index.ts'
 import { type GroupLog, type LogStoreError, NodeFiles, openSegmentLog } from '../../src/storage/index.ts'
 
 /**
- * How fast the shared log takes entries on this disk, at what cost in CPU time, and how fast it recovers them.
+ * Measures the throughput, CPU cost and recovery time of the shared log, with compaction and garbage collection. Each
+ * sync writes `entries` entries of `bytes` bytes, spread over `groups`.
  *
- *   node --import tsx bench/micro/segment-log.ts [--groups 8] [--entries 64] [--bytes 100] [--syncs 5000] [--dir /tmp]
- *
- * `entries` of `bytes` each per sync, spread over `groups`; logs are compacted and garbage is collected as a store would.
+ * node --import tsx bench/micro/segment-log.ts [--groups 8] [--entries 64] [--bytes 100] [--syncs 5000] [--dir /tmp]
  */
 const { values } = parseArgs({
   options: {

@@ -1,9 +1,7 @@
 /**
- * What the transport costs: round trips per second between two transports in this process over a local broker, at a fixed number in
- * flight, with the CPU time they took. The broker runs in a process of its own when a nats-server is found, else in this one, which is
- * then said, because its work is part of the figure.
- *
- *   node --import tsx bench/micro/transport.ts [seconds per figure]
+ * Measures round trips per second and CPU time between two transports over a local broker. With the embedded broker,
+ * the CPU time includes the broker's work.
+ * Run: `node --import tsx bench/micro/transport.ts [seconds per measurement]`.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -85,7 +83,7 @@ const echo: TransportHandlers = {
   onState() {},
 }
 
-/** Keeps `inFlight` requests under way for a while; answers a line with the rates. */
+/** Keeps `inFlight` requests pending and returns a line with the rates. */
 async function roundTrips(a: Transport, b: Transport, inFlight: number, bytes: number): Promise<string> {
   const body = new Uint8Array(bytes).fill(7)
   let ended = 0

@@ -1,3 +1,3 @@
-/** `bench overload`: what becomes of a cluster that is asked for several times what it can do. */
+/** `bench overload`: measures a cluster at a multiple of its peak load. */
 export { type OverloadFigures, verdicts } from './judge.ts'
 export { type OverloadOptions, overloadCommand } from './overload-command.ts'

@@ -1,13 +1,13 @@
-/** What an overloaded cluster must still do, as bounds on figures. Pure. */
+/** The bounds that an overloaded cluster must meet. */
 import type { LoadResult } from '../load/index.ts'
 
 export interface OverloadFigures {
-  /** As fast as answers come, with few enough connections that nobody queues for long. */
+  /** A closed loop with few enough connections to avoid long queues. */
   readonly peak: LoadResult
   readonly overload: LoadResult
-  /** Half of the peak, from one second after the overload on. */
+  /** Half the peak rate, starting one second after the overload. */
   readonly after: LoadResult
-  /** Resident bytes of all stores together, one sample a second while overloaded; empty where the system does not tell. */
+  /** The total RSS of the stores, sampled every second during the overload; empty if unavailable. */
   readonly residentBytes: readonly number[]
 }
 
@@ -17,10 +17,10 @@ export interface Verdict {
 }
 
 const GOODPUT_MIN = 0.8
-/** Somebody who is refused is told so before this. */
+/** Rejections must be fast. */
 const REFUSAL_P99_MS_MAX = 500
 const ACCEPTED_P99_MS_MAX = 1000
-/** Between the first and the second half of the overload; what a heap does between two collections is less. */
+/** The allowed growth between the two halves of the overload, above normal heap fluctuation. */
 const MEMORY_GROWTH_MAX = 1.15
 
 export function verdicts({ peak, overload, after, residentBytes }: OverloadFigures): Verdict[] {
@@ -60,7 +60,7 @@ export function verdicts({ peak, overload, after, residentBytes }: OverloadFigur
   ]
 }
 
-/** The median of the second half over that of the first, from which the first seconds are left out. */
+/** The ratio of the medians of the two halves, excluding the first samples. */
 function growthOf(samples: readonly number[]): number | undefined {
   const settled = samples.slice(Math.floor(samples.length / 6))
   const middle = Math.floor(settled.length / 2)

@@ -1,6 +1,5 @@
 /**
- * `bench overload`: starts three stores and a broker, finds their peak, asks for several times that in an open loop, then for half of it. The composition
- * root of that measurement.
+ * `bench overload`: starts a cluster, measures its peak, offers a multiple of it in an open loop, and then half of it.
  */
 import { writeFileSync } from 'node:fs'
 import type { Clock, Timer } from '../../src/base/index.ts'
@@ -10,18 +9,18 @@ import { FlotillaSystem, type RunningSystem, residentBytes, withServersAndData }
 import { verdicts } from './judge.ts'
 
 export interface OverloadOptions {
-  /** How many times the peak is asked for. */
+  /** The offered load as a multiple of the peak. */
   readonly factor: number
   readonly durationMs: number
   readonly peakConnections: number
-  /** In an open loop over HTTP no more can be asked at a time. */
+  /** Bounds the number of requests in flight. */
   readonly connections: number
   readonly readRatio: number
   readonly keyCount: number
   readonly valueBytes: number
   readonly directory: string
   readonly jsonFile: string | undefined
-  /** Whether a missed bound is exit code 1. */
+  /** Whether to exit with 1 if a bound is missed. */
   readonly enforce: boolean
 }
 
@@ -33,7 +32,7 @@ const AFTER_SHARE = 0.5
 const TIMEOUT_MS = 10_000
 const SAMPLE_MS = 1_000
 
-/** Answers the exit code: 0, or 1 when a read was wrong or, with `enforce`, a bound was missed. */
+/** Returns exit code 1 if a read was wrong or, with `enforce`, a bound was missed. */
 export async function overloadCommand(
   options: OverloadOptions,
   clock: Clock,
@@ -132,7 +131,7 @@ async function loadPhase(
   return measurement
 }
 
-/** Resident memory of processes together, each second. */
+/** Samples the total RSS of processes every second. */
 class MemorySampler {
   readonly samples: number[] = []
   readonly #pids: readonly number[]

@@ -1,6 +1,4 @@
-/**
- * One measured load with its server-side costs: the step that `bench run` and `compare` share. Knows neither flags nor output.
- */
+/** Measures one load and its server-side costs, for `bench run` and `compare`. */
 import type { Clock } from '../../src/base/index.ts'
 import {
   type KeyDistribution,
@@ -20,7 +18,7 @@ import {
 } from '../load/index.ts'
 import { ServerMeter } from '../systems/index.ts'
 
-/** The data that several loads share: the same keys, and one memory of what was written. */
+/** The keys and the ledger that several loads share. */
 export interface DataSet {
   readonly keys: KeySpace
   readonly values: ValueCodec
@@ -73,7 +71,7 @@ export function createDataSet(
   }
 }
 
-/** Writes every key once, so that reads find something and what they find can be judged. */
+/** Writes every key once, so that reads can be verified. */
 export function preload(target: Target, data: DataSet, timeoutMs: number, clock: Clock): Promise<LoadResult> {
   const keyCount = data.keys.count
   return runLoad(target, {
@@ -110,7 +108,7 @@ export async function measure(
   )
 }
 
-/** The same for transactions; an operation is one that has written. */
+/** Measures transactions. Each commit counts as one operation. */
 export async function measureTransactions(
   target: TransactionTarget,
   data: DataSet,
@@ -140,7 +138,7 @@ async function withCosts(
     load,
     serverCpuUsPerOperation:
       costs.cpuMs === undefined || perOperation === undefined ? undefined : (costs.cpuMs * 1000) / perOperation,
-    // A load of reads may need no fsync at all; then the quotient says nothing.
+    // A read-only load may cause no fsync.
     operationsPerSync: costs.syncs === undefined || costs.syncs === 0 ? undefined : load.operations / costs.syncs,
   }
 }

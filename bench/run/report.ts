@@ -1,4 +1,4 @@
-/** A measurement as text for people. Pure: lines in, nothing printed here. */
+/** Formats a measurement as text. */
 import type { LatencySummary, LoadResult } from '../load/index.ts'
 import type { Measurement } from './measure.ts'
 import type { RunOptions } from './run-options.ts'

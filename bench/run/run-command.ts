@@ -1,4 +1,4 @@
-/** `bench run`: one load on a cluster that is already there. Makes the target, preloads, measures, prints. */
+/** `bench run`: preloads and measures an existing cluster. */
 import { writeFileSync } from 'node:fs'
 import { type Clock, unreachable } from '../../src/base/index.ts'
 import {
@@ -20,7 +20,7 @@ import { parseHttpEndpoint, type RunOptions, UsageError } from './run-options.ts
 
 const JETSTREAM_REPLICAS = 3
 
-/** Answers the exit code: 0, or 1 when a read was wrong or nothing succeeded. Rejects when the target cannot be reached. */
+/** Returns exit code 1 if a read was wrong or nothing succeeded. Rejects if the target is unreachable. */
 export async function runCommand(
   options: RunOptions,
   clock: Clock,

@@ -1,7 +1,4 @@
-/**
- * The options of `bench run` as a checked value: text from the command line in, numbers with units or a sentence about what is wrong out.
- * Pure; `program.ts` declares the flags and hands their texts over.
- */
+/** Parses and validates the flags of `bench run`. */
 import { durationToMs, LIMITS } from '../../src/base/index.ts'
 import type { HttpEndpoint } from '../http/index.ts'
 import {
@@ -19,7 +16,7 @@ export const TARGETS = ['flotilla-http', 'flotilla-native', 'etcd-http', 'jetstr
 export type TargetName = (typeof TARGETS)[number]
 
 export const WORKLOADS = ['put', 'get', 'mix'] as const
-/** As `compare` names them: the number of keys, whether they lie in several shards, whether one is common to all. */
+/** The workload names of `compare`: key count, cross-shard, and hot key. */
 const TRANSACTIONS = /^txn-([1-9]\d{0,2})(-shards)?(-hot)?$/
 export const TRANSACTIONS_FORM = 'txn-KEYS[-shards][-hot]'
 
@@ -30,7 +27,7 @@ export const DEFAULT_ENDPOINTS: Readonly<Record<TargetName, string>> = {
   jetstream: 'nats://127.0.0.1:4222',
 }
 
-/** What the flags say, as text. */
+/** The unparsed flags. */
 export interface RunFlags {
   readonly target: string
   readonly endpoints?: string
@@ -77,7 +74,7 @@ export interface RunOptions {
   readonly jsonFile: string | undefined
 }
 
-/** The user asked for something that cannot be: the message says what, and exit code 2 follows. */
+/** An invalid argument. The process exits with code 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
@@ -96,7 +93,7 @@ export function parseRunFlags(flags: RunFlags): RunOptions {
   if (!KEY_PREFIX_PATTERN.test(flags.keyPrefix)) {
     throw new UsageError(`--key-prefix ${flags.keyPrefix} may only contain letters, digits, "_", "-" and "/"`)
   }
-  // A line break in a token would end the header and begin another.
+  // A line break would allow header injection.
   if (flags.token !== undefined && !/^[\x21-\x7e]+$/.test(flags.token)) {
     throw new UsageError('--token may only contain printable ASCII without spaces')
   }
@@ -129,7 +126,7 @@ function workloadOf(text: string): (typeof WORKLOADS)[number] {
   throw new UsageError(`--workload ${text} is not one of ${WORKLOADS.join(', ')}, ${TRANSACTIONS_FORM}`)
 }
 
-/** Undefined for other workloads. Flags that a load of transactions would not obey are refused. */
+/** Undefined for other workloads. Rejects flags that transactions do not support. */
 function transactionOf(flags: RunFlags, target: TargetName): TransactionShape | undefined {
   const [, keys, shards, hot] = TRANSACTIONS.exec(flags.workload) ?? []
   if (keys === undefined) return undefined

@@ -1,4 +1,4 @@
-/** Measures both sides of failure detection: that a full load alone brings no election, and how long shards take no writes when a store is killed. */
+/** Measures failure detection: full load must cause no elections, and a killed store only a short write outage. */
 import type { Clock } from '../../src/base/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { createDataSet, measure } from '../run/index.ts'
@@ -8,7 +8,7 @@ import { leadersStay, pause, valuesOf } from './watching.ts'
 
 export interface FailoverOptions {
   readonly kills: number
-  /** For so long the cluster is under full load. */
+  /** The duration of the full load. */
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
@@ -45,7 +45,7 @@ export async function measureFailover(
   }
 }
 
-/** The schedulers pause meanwhile, so that nobody asks for an election by a split or a transfer. */
+/** Pauses the schedulers, so that splits and transfers cause no elections. */
 async function electionsUnderLoad(
   running: RunningFlotilla,
   { runInMs, keyCount, valueBytes }: FailoverOptions,
@@ -63,7 +63,7 @@ async function electionsUnderLoad(
   const written = runInMs === 0 ? 0 : (await measure(target, data, shape, running, clock)).load.operations
   const elections = (await electionsSoFar(running)) - before
   for (const { name } of schedulers) await ask(running, `/admin/schedulers/${name}/resume`, {})
-  // Puts that were all refused were no load.
+  // The load counts only if some puts succeeded.
   return { loadedMs: written > 0 ? runInMs : 0, elections }
 }
 
@@ -76,7 +76,9 @@ async function electionsSoFar(running: RunningFlotilla): Promise<number> {
   return sum
 }
 
-/** Kills a store that leads something, the next one each `turn`, and starts it again. Answers how long it took until every shard had taken a write. */
+/**
+ * Kills and restarts a store that has leaders, rotating by `turn`. Returns the time until every shard accepted a write.
+ */
 async function outage(running: RunningFlotilla, turn: number, clock: Clock): Promise<number> {
   await leadersStay(running, STILL_MS, clock)
   const listed = await ask<{ shards: ListedShard[] }>(running, '/admin/shards?limit=1000')
@@ -94,7 +96,7 @@ async function outage(running: RunningFlotilla, turn: number, clock: Clock): Pro
   return Math.max(...writtenMs) - killedMs
 }
 
-/** When a put was acknowledged. One that went to the dead leader may wait for long, so the next one does not wait for it. */
+/** Returns when the first put was acknowledged. Attempts overlap, because one sent to the dead leader may block. */
 async function firstWrite(url: URL, clock: Clock): Promise<number> {
   const deadlineMs = clock.nowMs() + OUTAGE_MS_MAX
   const waiting = new AbortController()

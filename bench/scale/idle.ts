@@ -1,4 +1,4 @@
-/** Measures a cluster that serves nobody: what it costs to exist, how fast it starts, and how fast its shards find leaders when a store dies. */
+/** Measures an idle cluster's resource use, start-up time and failover time. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '../../src/base/index.ts'
@@ -13,12 +13,12 @@ import {
 import type { IdleFigures } from './judge.ts'
 import { leadersStay, pause, sumOf } from './watching.ts'
 
-/** After a start code is compiled and garbage of the start is collected. */
+/** Allows JIT compilation and garbage collection to finish after start-up. */
 const SETTLE_MS = 45_000
 const STILL_MS = 10_000
 const IDLE_MS = 30_000
 const FAILOVER_MS_MAX = 60_000
-/** A scrape of 10,000 shards takes a store 20 ms, which its elections then lack. */
+/** Poll sparingly: a scrape of 10,000 shards takes 20 ms away from elections. */
 const POLL_MS = 250
 
 interface Resting {

@@ -1,4 +1,4 @@
-/** `bench scale`: Flotilla beside itself, with more shards, a worse disk or a store less. */
+/** `bench scale`: compares Flotilla with its own baseline under many shards, a slow disk and store failures. */
 export {
   type EndingFigures,
   endingVerdicts,

@@ -1,28 +1,28 @@
-/** What clusters with many shards, a slow disk, a killed store or ending keys should do, as goals on figures. Pure. */
+/** The goals of `bench scale`. */
 import type { Bound, RatioRule } from '../compare/index.ts'
 
 const atLeast = (value: number): Bound => ({ kind: 'floor', value })
 
-/** Beside the same cluster with eight shards. */
+/** Relative to the same cluster with eight shards. */
 export const MANY_SHARDS_RULES: readonly RatioRule[] = [
   { workload: 'http-put', metric: 'throughput', peer: 'baseline', goal: atLeast(0.85) },
   { workload: 'http-get', metric: 'throughput', peer: 'baseline', goal: atLeast(0.85) },
 ]
 
-/** Beside the same cluster with three equal disks. */
+/** Relative to the same cluster without a slow disk. */
 export const SLOW_DISK_RULES: readonly RatioRule[] = [
   { workload: 'http-put', metric: 'throughput', peer: 'baseline', goal: atLeast(0.8) },
   { workload: 'http-get', metric: 'throughput', peer: 'baseline', goal: atLeast(0.8) },
 ]
 
-/** Of three stores that serve nobody. */
+/** Results for three idle stores. */
 export interface IdleFigures {
   readonly shards: number
   /** Processor time of all stores and the broker, in cores. */
   readonly cores: number
   /** Messages a second that one store sends another. */
   readonly messagesPerSecond: number
-  /** More than a store with few shards takes, for each shard; undefined where the system does not tell. */
+  /** Additional memory per shard, relative to a store with few shards; undefined if unavailable. */
   readonly bytesPerShard: number | undefined
   readonly startMs: number
   /** From the death of a store until every shard had a leader again. */
@@ -69,10 +69,10 @@ export function idleVerdicts(figures: IdleFigures): Verdict[] {
   ]
 }
 
-/** Of a cluster under full load, and then with one store after the other killed. */
+/** Results of full load followed by repeated kills. */
 export interface FailoverFigures {
   readonly loadedMs: number
-  /** Won in that time, while nobody asked for any. */
+  /** Elections won during the load. */
   readonly elections: number
   /** For each kill, until every shard had taken a write. */
   readonly outagesMs: readonly number[]
@@ -97,21 +97,21 @@ export function failoverVerdicts({ loadedMs, elections, outagesMs }: FailoverFig
   ]
 }
 
-/** Of a cluster in which many keys with a lifetime end at about the same time, while others use it. */
+/** Results of mass expiry under a foreground load. */
 export interface EndingFigures {
   readonly keys: number
-  /** From the first end to the last one. */
+  /** The time between the first and the last expiry. */
   readonly spreadMs: number
   readonly calmP99Ms: number
   readonly p99Ms: number
-  /** Requests of the others that failed. */
+  /** Failed foreground requests. */
   readonly failures: number
-  /** From the last end until none was there any more. */
+  /** The time from the last expiry until all keys were deleted. */
   readonly lateMs: number
 }
 
 const P99_GROWTH_MAX = 2
-/** Beyond the time that the ends are spread over; very many at once take their time, so that others do not wait for them. */
+/** The allowed deletion delay. A burst gets longer, because deletions are paced to protect foreground requests. */
 const LATE_MS_MAX = 5_000
 const BURST_LATE_MS_MAX = 60_000
 

@@ -1,4 +1,4 @@
-/** Many keys with a lifetime end at about the same time: what others who use the cluster notice, and when the last key is gone. */
+/** Measures foreground latency and deletion delay when many keys expire together. */
 import { Agent, request } from 'node:http'
 import type { Clock } from '../../src/base/index.ts'
 import { OperatingError } from '../operating-error.ts'
@@ -17,11 +17,11 @@ export interface EndingOptions {
 
 const WRITERS = 8
 const KEYS_A_BATCH = 500
-/** What the writing of so many keys takes at least, on any machine, and some rest. */
+/** A conservative write rate and a margin, for scheduling the first expiry. */
 const WRITTEN_A_SECOND = 10_000
 const REST_MS = 20_000
 const CALM_MS = 15_000
-/** Far from what the cluster can do, so that waiting tells of disturbance and not of load. */
+/** Far below capacity, so that latency reflects interference and not queueing. */
 const FOREGROUND = {
   lanes: 64,
   readRatio: 0.5,
@@ -65,7 +65,7 @@ async function endings(
   await new Promise<void>((resolve) => clock.after(restMs, resolve))
   const calm = await load(CALM_MS, 2)
   const gone = untilGone(running, clock)
-  // Also what comes after the last end, as long as it keeps the stores busy.
+  // Include the deletions that continue after the last expiry.
   const busy = await load(endingSpreadMs + CALM_MS, 3)
   const lateMs = Math.max(0, (await gone) - firstEndMs - endingSpreadMs)
   return {
@@ -126,7 +126,7 @@ function post(url: URL, body: string, agent: Agent): Promise<void> {
   })
 }
 
-/** By the clock: when the last key was not there any more. */
+/** Returns the time at which the last key was gone. */
 async function untilGone({ metricsUrls }: RunningFlotilla, clock: Clock): Promise<number> {
   const url = new URL(`/kv?keys_only=true&limit=1&prefix=${encodeURIComponent(PREFIX)}`, metricsUrls[0]).href
   const deadlineMs = clock.nowMs() + GONE_MS_MAX

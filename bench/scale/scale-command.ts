@@ -1,4 +1,4 @@
-/** `bench scale`: starts clusters of the same program side by side, or one that serves nobody, prints and judges. The composition root of these measurements. */
+/** `bench scale`: starts the clusters, runs the selected measurements and evaluates the goals. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '../../src/base/index.ts'
@@ -21,7 +21,7 @@ import { measureEndings } from './lifetimes.ts'
 export const GOAL_PARTS = ['many-shards', 'slow-disk', 'idle', 'failover'] as const
 export const SCALE_PARTS = [...GOAL_PARTS, 'lifetimes'] as const
 
-/** As typed on the command line. The goals are stated for these. */
+/** The flag defaults, for which the goals are defined. */
 export const SCALE_DEFAULTS = {
   shards: '1000',
   idleShards: '10000',
@@ -46,7 +46,7 @@ export interface ScaleOptions {
   readonly valueBytes: number
   readonly directory: string
   readonly jsonFile: string | undefined
-  /** Whether a goal that is not reached is exit code 1. */
+  /** Whether to exit with 1 if a goal is missed. */
   readonly enforce: boolean
 }
 
@@ -60,7 +60,7 @@ interface Part {
   readonly isWrong: boolean
 }
 
-/** Answers the exit code. */
+/** Returns the exit code. */
 export async function scaleCommand(
   options: ScaleOptions,
   clock: Clock,

@@ -1,4 +1,4 @@
-/** Looks at a running cluster from outside: sums of its metrics, and when its leaders have come to rest. */
+/** Observes a running cluster through its metrics. */
 import type { Clock } from '../../src/base/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { fetchText } from '../systems/index.ts'
@@ -9,7 +9,7 @@ interface Watched {
 
 const SPREAD_MS_MAX = 600_000
 
-/** The placement driver hands leaders on until they are spread; it has finished when none has changed for `stillMs`. */
+/** Waits for leader balancing to finish: no leader has changed for `stillMs`. */
 export async function leadersStay(running: Watched, stillMs: number, clock: Clock): Promise<void> {
   const untilMs = clock.nowMs() + SPREAD_MS_MAX
   for (let before = -1; ; ) {
@@ -22,7 +22,7 @@ export async function leadersStay(running: Watched, stillMs: number, clock: Cloc
   }
 }
 
-/** A store that is too busy to answer counts as 0: for callers that ask again. */
+/** Sums a metric. A store that does not respond counts as 0, so callers must poll. */
 export async function sumOf(running: Watched, metric: string): Promise<number> {
   return (await valuesOf(running, metric)).reduce<number>((sum, value) => sum + (value ?? 0), 0)
 }

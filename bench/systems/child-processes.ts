@@ -1,7 +1,4 @@
-/**
- * The children a comparison starts: each in a record, so that all are ended at the end, on an interrupt, and when this process exits for
- * any reason. Knows no database. One instance per comparison, owned by its composition root.
- */
+/** Tracks the benchmark's child processes and kills them when it exits. */
 import { Subprocess } from '../../src/subprocess/index.ts'
 import { OperatingError } from '../operating-error.ts'
 
@@ -11,17 +8,19 @@ const STOP_GRACE_MS = 10_000
 export interface Child {
   readonly pid: number
   readonly name: string
-  /** The last output, for the message when something went wrong. */
+  /** The recent output, for error messages. */
   output(): string
   /** Undefined while it runs. */
   exited(): string | undefined
-  /** SIGTERM, and SIGKILL when that takes more than 10 s. Also of one that was paused. */
+  /** Sends SIGTERM, then SIGKILL after 10 s. Also works on a paused process. */
   stop(): Promise<void>
   /** SIGKILL; resolves when it has ended. */
   kill(): Promise<void>
 }
 
-/** How several children that serve together are paused and resumed. Resuming throws where one has ended: what the rest of them do would be misread. */
+/**
+ * Pauses and resumes the processes of one system. `resume` throws if one has exited, because results would be invalid.
+ */
 export function pausing(children: readonly Child[]): { readonly pause: () => void; readonly resume: () => void } {
   const tell = (signal: 'SIGSTOP' | 'SIGCONT') => (): void => {
     for (const child of children) if (child.exited() === undefined) process.kill(child.pid, signal)
@@ -45,13 +44,13 @@ export class ChildProcesses {
     process.on('exit', this.#killAll)
   }
 
-  /** Kills what still runs and forgets the exit hook. */
+  /** Kills the remaining processes and removes the exit hook. */
   close(): void {
     this.#killAll()
     process.off('exit', this.#killAll)
   }
 
-  /** Starts `command`. Rejects when it cannot be started at all; whether it gets ready is the caller's to find out. */
+  /** Rejects if the program cannot be started. It does not wait for readiness. */
   start(name: string, command: string, args: readonly string[], cwd: string): Promise<Child> {
     return new Promise((resolve, reject) => {
       let kept = ''

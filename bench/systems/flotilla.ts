@@ -1,7 +1,4 @@
-/**
- * Three Flotilla stores as real processes and one real nats-server between them, on loopback, with the configuration a user would write.
- * Everything the benchmark knows about starting Flotilla is in this file.
- */
+/** Runs three Flotilla stores and a nats-server on loopback, with a minimal configuration. */
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -21,7 +18,7 @@ import { fetchText, findProgram, freePorts, isListening, waitUntilReady } from '
 import type { RunningSystem, System, SystemName } from './system.ts'
 
 const STORES = ['s1', 's2', 's3']
-/** A founding of so many shards, on two cores. */
+/** The time allowed for bootstrap on two cores. */
 const READY_MS = 30_000
 const READY_MS_PER_SHARD = 20
 /** One client serves all lanes, as in an application; it batches what they send in one turn. */
@@ -29,9 +26,9 @@ const NATIVE_CLIENTS = 1
 
 export interface FlotillaShape {
   readonly name?: SystemName
-  /** That the cluster begins with; the default when absent. */
+  /** The bootstrap shard count. */
   readonly shards?: number
-  /** Each sync of the last store's log takes so much longer. */
+  /** The delay added to each log sync of the last store. */
   readonly slowSyncMs?: number
 }
 
@@ -39,7 +36,7 @@ export interface RunningFlotilla extends RunningSystem {
   /** In the order of `stores` and `metricsUrls`. */
   readonly storeIds: readonly string[]
   readonly stores: readonly Child[]
-  /** Starts a store again that has ended, and waits until the cluster is ready. */
+  /** Restarts an exited store and waits until the cluster is ready. */
   restart(index: number): Promise<void>
 }
 
@@ -72,7 +69,7 @@ export class FlotillaSystem implements System {
     return `flotilla ${manifest.version} with ${stdout.trim().replace(/: v?/, ' ')}`
   }
 
-  /** In a directory where it has run before it goes on with what is there. */
+  /** Reuses any existing data in `directory`. */
   async start(directory: string): Promise<RunningFlotilla> {
     const [brokerPort, ...gatewayPorts] = await freePorts(1 + STORES.length)
     assert(brokerPort !== undefined && this.#broker !== undefined, 'no broker to start')
@@ -121,7 +118,7 @@ export class FlotillaSystem implements System {
       },
       transactionTarget: () => new HttpTransactionTarget(flotillaTransactions, endpoints),
       stop: async () => {
-        // Stores first: they say goodbye through the broker.
+        // Stop the stores first, because graceful shutdown needs the broker.
         await Promise.all(stores.map((store) => store.stop()))
         await broker.stop()
       },

@@ -77,14 +77,14 @@ export class JetStreamSystem implements System {
   }
 }
 
-/** The cluster serves once it has elected a leader that knows three servers; only placing a stream shows that. */
+/** Tests readiness by creating a replicated stream, which requires a leader that knows all three servers. */
 async function canPlaceReplicas(servers: readonly string[]): Promise<boolean> {
   const connection = await connect({ servers: [...servers], timeout: TIMEOUT_MS })
   try {
     await connection.jetstream().views.kv('probe', { replicas: SERVERS.length })
     return true
   } catch {
-    // "No suitable peers" and time-outs while the servers find each other: the caller asks again.
+    // Errors are expected while the cluster forms. The caller retries.
     return false
   } finally {
     await connection.close()

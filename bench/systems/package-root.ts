@@ -1,4 +1,4 @@
-/** Where this package lies, whether the benchmark runs from its sources or compiled under `dist`. */
+/** Finds the package root, from the sources or from `dist`. */
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { OperatingError } from '../operating-error.ts'

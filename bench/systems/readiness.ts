@@ -1,4 +1,4 @@
-/** Waiting for servers, finding free ports and programs: what starting any system needs. */
+/** Helpers for starting servers: readiness polling, free ports and program lookup. */
 import { accessSync, constants } from 'node:fs'
 import { get } from 'node:http'
 import { type AddressInfo, connect, createServer } from 'node:net'
@@ -71,7 +71,7 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports
 }
 
-/** Debian puts servers where ordinary users' PATH does not look. */
+/** Debian installs servers outside the PATH of ordinary users. */
 const EXTRA_DIRECTORIES = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin']
 
 /** The path of a program: the environment variable `override` if set, else the first match on PATH; undefined when there is none. */
@@ -87,7 +87,7 @@ function isExecutable(path: string): boolean {
     accessSync(path, constants.X_OK)
     return true
   } catch {
-    // Absent or not executable: the answer is the same.
+    // Missing or not executable.
     return false
   }
 }

@@ -1,6 +1,6 @@
 /**
- * What the servers spent while a load ran: processor time from `/proc` and fsyncs from `/metrics`. Reads twice, at the edges of the
- * measured window, so it does not disturb what it measures. Either figure is undefined where its source does not exist.
+ * Measures the servers' CPU time (`/proc`) and fsyncs (`/metrics`), if available. It samples only at the start and end
+ * of the window, to avoid disturbing the load.
  */
 import { readFileSync } from 'node:fs'
 import { fetchText } from './readiness.ts'
@@ -15,7 +15,7 @@ interface Reading {
   readonly syncs: Promise<number | undefined>
 }
 
-/** Linux counts processor time in ticks of 10 ms, whatever the kernel's own. */
+/** `/proc` reports CPU time in units of 10 ms, regardless of the kernel's tick rate. */
 const TICK_MS = 10
 const PAGE_BYTES = 4096
 
@@ -36,7 +36,7 @@ export class ServerMeter {
     else this.#end = reading
   }
 
-  /** The difference between the two edges; ask once the load has ended. */
+  /** Call after the load has ended. */
   async costs(): Promise<ServerCosts> {
     const start = this.#start
     const end = this.#end
@@ -59,7 +59,7 @@ function cpuMsOf(pids: readonly number[]): number | undefined {
       const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
       ticks += Number(fields[11]) + Number(fields[12])
     } catch {
-      // Not Linux, or the server has just died; the load's errors tell the latter.
+      // Not Linux, or the server has exited, which the load reports.
       return undefined
     }
   }
@@ -79,7 +79,7 @@ async function syncsOf(urls: readonly string[]): Promise<number | undefined> {
   return total
 }
 
-/** Resident memory of processes together; undefined where the system does not tell, or one has just ended. */
+/** The total RSS of these processes; undefined if unavailable. */
 export function residentBytes(pids: readonly number[]): number | undefined {
   try {
     return pids.reduce((sum, pid) => {
@@ -87,7 +87,7 @@ export function residentBytes(pids: readonly number[]): number | undefined {
       return sum + Number(pages) * PAGE_BYTES
     }, 0)
   } catch {
-    // Not Linux, or a server has just died: the caller meets the latter elsewhere.
+    // Not Linux, or a server has exited.
     return undefined
   }
 }

@@ -1,13 +1,13 @@
 /**
- * Loaded into a store's process before anything else (`node --import .../slow-disk.js?ms=100`): each durable write of its log is answered so much later, as by a disk that is worn out or
- * shared. What LevelDB writes by itself is as fast as before.
+ * Preloaded into a store (`node --import .../slow-disk.js?ms=100`) to delay each durable log write. LevelDB's own
+ * writes are unaffected.
  */
 import fs from 'node:fs'
 
 type Done = (error: NodeJS.ErrnoException | null, ...rest: unknown[]) => void
 
 const delayMs = Number(new URL(import.meta.url).searchParams.get('ms'))
-/** Files whose writes are durable by themselves, which the log uses where the system has them. */
+/** Descriptors opened for synchronous writes, which the log uses if available. */
 const durable = new Set<number>()
 const { openSync, closeSync } = fs
 

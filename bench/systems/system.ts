@@ -1,12 +1,12 @@
-/** The port of `compare`: something that can be started fresh on loopback, loaded, and stopped. One adapter per database. */
+/** A database that `compare` can start on loopback, load and stop. */
 import type { Target, TransactionTarget } from '../load/index.ts'
 
-/** `baseline` is Flotilla as it comes, beside a Flotilla that has it harder. */
+/** `baseline` is Flotilla with its defaults, for comparison with a modified Flotilla. */
 export type SystemName = 'flotilla' | 'etcd' | 'jetstream' | 'baseline'
 
 export interface System {
   readonly name: SystemName
-  /** One line on how to get it, when it is not here. */
+  /** Returns installation instructions if the system is missing. */
   missing(): string | undefined
   version(): Promise<string>
   /** Starts three members with their data under `directory`, and waits until they serve. */
@@ -19,15 +19,15 @@ export type Access = 'http' | 'http-leaders' | 'native'
 export interface RunningSystem {
   /** Undefined when the system has no such access. */
   target(access: Access): Target | undefined
-  /** Over HTTP at any member; absent when the system knows no transactions. */
+  /** Absent if the system has no transactions. */
   transactionTarget?(): TransactionTarget
   /** The server processes, for their processor time; brokers included. */
   readonly pids: readonly number[]
   /** Where `/metrics` with `storage_syncs_total` is served; empty when nowhere. */
   readonly metricsUrls: readonly string[]
-  /** Its processes stand still and cost nothing, until `resume`. */
+  /** Pauses its processes until `resume`. */
   pause(): void
   resume(): void
-  /** Also from a pause. */
+  /** Also works while paused. */
   stop(): Promise<void>
 }

@@ -1,6 +1,5 @@
 /**
- * Flotilla's own client as a target: `connect('nats://...')`, then `put` and `get` awaited one per lane. The client makes a promise per
- * operation; that is part of what its users pay. All that the benchmark knows of the client is in this file.
+ * A load target that uses Flotilla's NATS client. Results include the client's promise overhead, as applications do.
  */
 import type { Client } from '../../src/index.ts'
 import type { Lane, LaneObserver, Target, WriteOutcome } from '../load/index.ts'
@@ -11,7 +10,7 @@ export type NativeClient = Pick<Client, 'put' | 'get' | 'close'>
 
 export interface FlotillaNativeOptions {
   readonly url: string
-  /** Clients of their own, each with its own connections; lanes are spread over them. */
+  /** The number of separate clients over which lanes are spread. */
   readonly clients: number
   /** Makes a client; undefined is Flotilla's own `connect`. */
   readonly connect?: (url: string) => Promise<NativeClient>
@@ -40,7 +39,7 @@ export class FlotillaNativeTarget implements Target {
   }
 }
 
-/** Loaded when needed, so that a load over HTTP does not carry the whole database in its process. */
+/** Imported lazily, so that an HTTP benchmark does not load the server. */
 async function loadConnect(): Promise<(url: string) => Promise<NativeClient>> {
   const { connect } = await import('../../src/index.ts')
   return connect

@@ -1,3 +1,3 @@
-/** Native clients as targets: databases that are reached through their own client rather than over HTTP. */
+/** Load targets that use a database's own client. */
 export { FlotillaNativeTarget, type NativeClient } from './flotilla-native.ts'
 export { JetStreamTarget } from './jetstream.ts'

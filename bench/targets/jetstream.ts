@@ -1,7 +1,7 @@
 /**
- * JetStream KV as a target: one bucket with three replicas, through the `nats` client, `kv.put` and `kv.get` awaited one per lane.
- * Reads go to the stream's leader (no direct gets), the nearest that JetStream has to a linearizable read; its acknowledgement of a write
- * does not wait for the disk. The client makes promises per operation; that is part of what its users pay.
+ * A load target for a replicated JetStream KV bucket, through the `nats` client. Reads go to the stream leader, the
+ * closest equivalent of a linearizable read. Writes are acknowledged without fsync. Results include the client's
+ * promise overhead.
  */
 import { connect, type KV, type KvEntry, type NatsConnection, NatsError, StorageType } from 'nats'
 import type { Lane, LaneObserver, Target } from '../load/index.ts'

@@ -1,10 +1,7 @@
-/**
- * A lane over a client that makes a promise per operation: one operation at a time, and the late answer to one that was abandoned counts for nothing. What
- * the client's answers and errors mean is the target's affair.
- */
+/** Adapts a promise-based client to a lane, ignoring the late results of abandoned operations. */
 import type { Lane, LaneObserver, WriteOutcome } from '../load/index.ts'
 
-/** A client as a lane uses it; `Found` is what its `get` answers with. */
+/** The client methods that a lane uses. `Found` is the result of `get`. */
 export interface PromisedStore<Found> {
   put(key: string, value: Buffer): Promise<unknown>
   get(key: string): Promise<Found>
@@ -16,7 +13,7 @@ export class PromiseLane<Found> implements Lane {
   readonly #index: number
   readonly #store: PromisedStore<Found>
   readonly #observer: LaneObserver
-  /** Counts operations, so that a late answer is recognised. */
+  /** Identifies the current operation, to detect late results. */
   #operation = 0
 
   constructor(index: number, store: PromisedStore<Found>, observer: LaneObserver) {
