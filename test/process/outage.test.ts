@@ -180,7 +180,8 @@ test('with two of three stores down, all views agree and unknown values are not 
 
   const told = await flotilla('status')
   assert.equal(told.exitCode, 5)
-  assert.deepEqual(JSON.parse(told.stdout), status)
+  // Round-trip times and peer reachability change between the two requests.
+  assert.deepEqual({ ...JSON.parse(told.stdout), network: null }, { ...status, network: null })
   const rows = (await flotilla('shard ls -o csv')).stdout.trimEnd().split('\n')
   const names = rows[0]?.split(',') ?? []
   const column = names.indexOf('lastKnownBytes') - names.length

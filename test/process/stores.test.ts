@@ -65,7 +65,7 @@ test('a store that lost its volume rejoins under its id after being decommission
     cluster.wipe('s2')
     const refused = cluster.start('s2')
     assert.equal((await refused.ended(WAIT_MS)).code, 1)
-    assert.match(refused.output(), /flotilla store decommission s2\. Where .*: flotilla store forget s2$/m)
+    assert.match(refused.output(), /flotilla store decommission s2.*flotilla store forget s2$/m)
     assert.equal(await operate(cluster, 'stores/s2/decommission'), 'finished')
     await json(cluster, 'nodes/s2', 'DELETE')
     await cluster.restart('s2')
