@@ -150,11 +150,7 @@ function addRun(program: Command, action: (flags: RunFlags) => Promise<void>): v
     .description('benchmark a running cluster')
     .option('-t, --target <name>', `system to benchmark: ${TARGETS.join(', ')}`, 'flotilla-http')
     .option('-e, --endpoints <list>', `comma-separated (default: ${endpoints})`)
-    .option(
-      '-w, --workload <name>',
-      `workload: ${WORKLOADS.join(', ')}, or transactions: ${TRANSACTIONS_FORM}`,
-      'put',
-    )
+    .option('-w, --workload <name>', `workload: ${WORKLOADS.join(', ')}, or transactions: ${TRANSACTIONS_FORM}`, 'put')
     .option('--read-ratio <share>', 'share of gets in a mix, 0 to 1', '0.5')
     .option('-c, --connections <n>', 'operations in flight; over HTTP each has a connection of its own', '64')
     .option('-r, --rate <n>', 'operations per second in an open loop (default: closed loop)')
@@ -169,11 +165,7 @@ function addRun(program: Command, action: (flags: RunFlags) => Promise<void>): v
     .option('--timeout <time>', 'operation timeout', '10s')
     // Not a default: help would print the secret.
     .addOption(new Option('--token <token>', 'bearer token').env('FLOTILLA_TOKEN'))
-    .option(
-      '--leaders',
-      'over HTTP: send each operation directly to its shard leader',
-      false,
-    )
+    .option('--leaders', 'over HTTP: send each operation directly to its shard leader', false)
     .option('--no-preload', 'do not write all keys before a load that reads')
     .option('--json <file>', 'also write everything as JSON')
     .action(action)
@@ -226,7 +218,10 @@ function addCompare(program: Command, action: (flags: CompareFlags) => Promise<v
     .option('--warm-up <time>', 'load before each window', '2s')
     .option('--run-in <time>', 'duration of the initial mixed load, for each client type', '40s')
     .option('--systems <list>', `some of ${SYSTEMS.join(', ')} (default: all that are installed)`)
-    .option('--workloads <list>', `some of ${WORKLOAD_WORDS.join(', ')}; the last selects all transaction workloads (default: all)`)
+    .option(
+      '--workloads <list>',
+      `some of ${WORKLOAD_WORDS.join(', ')}; the last selects all transaction workloads (default: all)`,
+    )
     .option('--all-goals', `also run these parts of scale: ${GOAL_PARTS.join(', ')}`)
   addServersOptions(command).action(action)
 }
@@ -291,20 +286,14 @@ interface ScaleFlags extends ServersFlags {
 function addScale(program: Command, action: (flags: ScaleFlags) => Promise<void>): void {
   const command = program
     .command('scale')
-    .description(
-      'start local clusters and measure many shards, a slow disk, idle shards, failover and mass expiry',
-    )
+    .description('start local clusters and measure many shards, a slow disk, idle shards, failover and mass expiry')
     .option('--parts <list>', `some of ${SCALE_PARTS.join(', ')} (default: all)`)
     .option('--shards <n>', 'number of shards under load, compared with the default count', SCALE_DEFAULTS.shards)
     .option('--idle-shards <n>', 'number of idle shards', SCALE_DEFAULTS.idleShards)
     .option('--sync-delay <time>', 'delay added to each sync on one of three stores', SCALE_DEFAULTS.syncDelay)
     .option('--kills <n>', 'how often a store is killed', SCALE_DEFAULTS.kills)
     .option('--ending-keys <n>', 'number of keys with a TTL', SCALE_DEFAULTS.endingKeys)
-    .option(
-      '--ending-spread <time>',
-      'time between the first and the last expiry',
-      SCALE_DEFAULTS.endingSpread,
-    )
+    .option('--ending-spread <time>', 'time between the first and the last expiry', SCALE_DEFAULTS.endingSpread)
     .option('--rounds <n>', 'how often each load is measured on each cluster', '5')
     .option('-d, --duration <time>', 'measurement time per workload', '3s')
     .option(

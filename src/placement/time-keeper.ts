@@ -4,72 +4,74 @@ import type { StoreTime } from '../protocol/index.ts'
 import { FRESH_MS } from '../store/index.ts'
 
 /**
- * The cluster's time, which the leader of group 1 counts with its monotonic clock and tells in its answers to heartbeats. What is to happen at a moment of it must never happen early, so
- * the time may fall behind, and must not get ahead:
+ * The source of cluster time. The leader of group 1 advances it with its monotonic clock and distributes it in
+ * heartbeat responses. Nothing may expire early, so cluster time may lag but must never run ahead:
  *
- * - A new leader goes on from what the stores know: heartbeats bring it. Where some of them disagree, the median counts, so that no single machine can spoil the time; of two, the lower one.
- *   What nobody knows, because all stores were down, the log does: time without a cluster does not count.
- * - A leader whose clock jumped, or whose machine slept, finds that stores to which it told the time know another one. Then it begins anew, as a new leader does.
- * - Where the time may be set back, nobody is told any for as long as stores judge by what they have heard before. So none of them takes for over what another one has just begun.
+ * - A new leader resumes from the times that stores report. It takes the (lower) median, so that one faulty clock
+ *   cannot corrupt the time. After a full outage it resumes from the checkpoint in the log; downtime does not count.
+ * - If the leader's clock jumps or its machine is suspended, stores contradict it, and it starts over like a new
+ *   leader.
+ * - When the time might move backwards, none is distributed until the stores' earlier readings have expired. Otherwise
+ *   one store could expire a TTL that another has just started.
  *
- * The service asks it only while a quorum supports the leader, so that no leader before it can still tell the time. It changes nothing but itself.
+ * It is consulted only while a quorum supports the leader, so no earlier leader can still distribute a time.
  */
 
-/** What is told and what is known lie closer together where all clocks are right. */
+/** The largest disagreement expected between correct clocks. */
 const APART_MS_MAX = 1_000
-/** A heartbeat that is older than this has been given up by its store. */
+/** Stores abandon a heartbeat after this long. */
 const HEARTBEAT_MS_MAX = 2_000
-/** For how long stores go by what was told last, on the slowest clock that they may have. */
+/** How long a store with the slowest allowed clock keeps using its last reading. */
 const SILENCE_MS = FRESH_MS * CLOCK_RATE_RATIO_MAX
-/** A store whose clock went wrong is not believed for so long; otherwise it could keep the time from everybody. */
+/** A store with a faulty clock is ignored for this long, or it could force restarts indefinitely. */
 const ODD_MS = 60_000
-/** The time may fall back by so much, and by how long a note waits, when all stores were down. */
+/** The checkpoint interval. A full outage loses at most this much time, plus the checkpoint delay. */
 const NOTE_EVERY_MS = 10_000
-/** The same for what begins right before that, when nobody went by the time for long: its beginning is not noted yet. */
+/** The checkpoint interval while no store uses the time. A TTL that starts just before an outage may gain this much. */
 const NOTE_IDLE_MS = 600_000
-/** In this time every store that lives has sent a heartbeat, and would have contradicted. */
+/** The checkpoint delay, within which every live store has had the chance to contradict. */
 const NOTE_WAITS_MS = HEARTBEAT_MS_MAX + 1_000
 
 interface Known {
-  /** The lower bound of the store; undefined where it has heard no time. */
+  /** The store's lower bound, or undefined if it has never received a time. */
   readonly ms: number | undefined
   readonly atMs: number
 }
 
-/** What the time can be found out from. */
+/** The sources from which a new leader recovers the time. */
 export interface TimeWitnesses {
   /** The stores of the voters of group 1. */
   readonly voters: readonly StoreId[]
-  /** Every other store that may have been told the time. */
+  /** All other stores that may have received a time. */
   readonly stores: readonly StoreId[]
-  /** As the log of group 1 has it. */
+  /** The last checkpoint in the log of group 1. */
   readonly notedMs: number
 }
 
 export class TimeKeeper {
   readonly #clock: Pick<Clock, 'nowMs'>
-  /** Undefined until it is known, and while it is in doubt. */
+  /** Undefined while the time is being recovered. */
   #count: { readonly ms: number; readonly atMs: number } | undefined
   #sinceMs = 0
-  /** This leader has told a time that was perhaps wrong. */
+  /** Whether this leader may have distributed a wrong time. */
   #isDoubted = false
-  /** What the stores know, since `#sinceMs`. */
+  /** The stores' reports since `#sinceMs`. */
   readonly #known = new Map<StoreId, Known>()
   readonly #told = new Set<StoreId>()
   /** When each store last sent a heartbeat that agreed with this leader's time. */
   readonly #confirmed = new Map<StoreId, number>()
-  /** Stores whose clocks went wrong, and until when they are not believed. */
+  /** Stores with faulty clocks, and until when each is ignored. */
   readonly #odd = new Map<StoreId, number>()
   #usedMs = Number.NEGATIVE_INFINITY
   #noteMs = Number.NEGATIVE_INFINITY
-  /** What is to be written into the log unless somebody contradicts: that can never be taken back. */
+  /** A checkpoint that waits for contradictions, because it cannot be undone once logged. */
   #draft: { readonly ms: number; readonly atMs: number } | undefined
 
   constructor(clock: Pick<Clock, 'nowMs'>) {
     this.#clock = clock
   }
 
-  /** This store begins to lead group 1. */
+  /** Called when this store becomes the leader of group 1. */
   begin(): void {
     this.#begin(false)
     this.#odd.clear()
@@ -87,7 +89,7 @@ export class TimeKeeper {
     this.#confirmed.clear()
   }
 
-  /** Takes in what a store knows, and answers what it is to be told: the time, where that is certain. */
+  /** Records a store's report. Returns the time to send to it, or undefined while the time is uncertain. */
   tell(store: StoreId, time: StoreTime | undefined, witnesses: () => TimeWitnesses): number | undefined {
     const nowMs = this.#clock.nowMs()
     if (time?.isUsed === true) this.#usedMs = nowMs
@@ -102,7 +104,7 @@ export class TimeKeeper {
     return ms
   }
 
-  /** The time of a moment ago, when it should be written into the log: often only while somebody goes by it. */
+  /** Returns a recent, uncontradicted time if a checkpoint is due. */
   takeNote(): number | undefined {
     const nowMs = this.#clock.nowMs()
     const draft = this.#draft

@@ -1,30 +1,31 @@
 /**
- * What must be remembered of damage until everybody concerned is known to be damaged: a crash in between would leave replicas that do not know what they lack. It is a small text beside the
- * engine, and there is none when nothing is wrong. The data store reads it, and writes it before it opens the engine, and when its part is done.
+ * The contents of `damage.json`, which records corruption outside the engine until all affected replicas are durably
+ * quarantined. Without it, a crash in between would leave replicas unaware of their missing data. The file is absent on
+ * a healthy store.
  *
- * It also has the groups whose replicas have ended for damage, until these are made anew. Their state records say so as well, but a disk that has lost a part of the engine may go on to lose the
- * writes with that, and the replica would serve what is left.
+ * It also lists quarantined groups until they are rebuilt. Their state records are marked too, but a failing disk may
+ * lose those writes, and the replica would then serve incomplete data.
  */
 import { crc32 } from 'node:zlib'
 import type { Loss } from './engine-keeper.ts'
 import type { GroupId } from './log-store.ts'
 
 interface Content {
-  /** Why the engine's files were put aside, and where they are. */
+  /** Why and where the engine's files were set aside. */
   readonly lostEngine: string | undefined
-  /** What is gone from an engine that goes on. */
+  /** Key ranges lost from an engine that is still in use. */
   readonly losses: readonly Loss[]
-  /** The engine has met damage, and nobody has found where. */
+  /** The engine has reported corruption whose location is unknown. */
   readonly isDistrusted: boolean
-  /** Their replicas have ended for damage. */
+  /** Quarantined groups. */
   readonly ended: readonly GroupId[]
 }
 
 const NOTHING: Content = { lostEngine: undefined, losses: [], isDistrusted: false, ended: [] }
-/** A note that cannot be read says that there was something. */
+/** If the record itself is unreadable, everything is assumed lost. */
 const ANYTHING: Content = {
-  lostEngine: 'the note of what was lost before is damaged',
-  losses: [{ range: { start: '', end: undefined }, reason: 'the note of what was lost before is damaged' }],
+  lostEngine: 'the corruption record is itself damaged',
+  losses: [{ range: { start: '', end: undefined }, reason: 'the corruption record is itself damaged' }],
   isDistrusted: true,
   ended: [],
 }
@@ -35,7 +36,7 @@ export class DamageNotes {
   readonly #ended: Set<GroupId>
   #isCurrent = true
 
-  /** `save` replaces the text, or removes it; durable when it returns. */
+  /** `save` must durably replace or remove the text before it returns. */
   constructor(text: string | undefined, save: (text: string | undefined) => void) {
     this.#save = save
     this.#content = text === undefined ? NOTHING : (parse(text) ?? ANYTHING)
@@ -58,7 +59,7 @@ export class DamageNotes {
     return this.#ended
   }
 
-  /** Another engine begins in the place of the one that was: nothing else that was noted matters any more. */
+  /** Records that the engine is being replaced by an empty one, which supersedes all other entries. */
   loseEngine(reason: string): void {
     this.#ended.clear()
     this.#write({ ...NOTHING, lostEngine: reason })
@@ -80,21 +81,21 @@ export class DamageNotes {
     if (this.isDistrusted !== isDistrusted) this.#write({ ...this.#content, isDistrusted })
   }
 
-  /** The group's replica has ended for damage. Durable with the next `keep`. */
+  /** Records a quarantined group. Durable after the next `persist`. */
   end(group: GroupId): void {
     if (this.#ended.has(group)) return
     this.#ended.add(group)
     this.#isCurrent = false
   }
 
-  /** Nothing is left of the replica. Durable with the next `keep`, or at once when it was the last. */
+  /** Removes a group whose replica was deleted. Durable after the next `persist`, or immediately if it was the last. */
   forget(group: GroupId): void {
     if (!this.#ended.delete(group)) return
     this.#isCurrent = false
     if (this.#ended.size === 0) this.keep()
   }
 
-  /** To be called before anything is written to the engine: many may have ended at once, and others may begin in their place. */
+  /** Saves batched changes. Must precede every engine write, since new replicas may take over quarantined ranges. */
   keep(): void {
     if (!this.#isCurrent) this.#write(this.#content)
   }
@@ -122,7 +123,7 @@ function parse(text: string): Content | undefined {
     const { checksum, damage } = JSON.parse(text) as { checksum: unknown; damage: string }
     return crc32(damage) === checksum ? { ...NOTHING, ...(JSON.parse(damage) as Content) } : undefined
   } catch {
-    // No JSON any more.
+    // Invalid JSON.
     return undefined
   }
 }

@@ -9,29 +9,29 @@ import type { FormatMark } from './format-mark.ts'
 import { LogStoreError } from './log-store.ts'
 
 /**
- * Whose a data directory is, and that one process at a time uses it (`directory-lock.ts`). It does not touch the data; composition roots acquire the directory
- * before they open the log and the data store, and release it after both are closed.
+ * The identity and exclusive lock of a data directory. Acquire it before opening the log and the data store, and
+ * release it after closing both.
  *
  *   flotilla.json       { format, storeId, incarnation, cluster? }
  *
- * `format` is what log and data may hold (`FormatMark`): a directory begins with the first, and is raised when its cluster first uses something newer.
- * `cluster` is the id of the cluster that the store takes part in. It is written by the first process that joined one, and later ones must say the same.
+ * `format` is the newest format that the directory may contain (see `FormatMark`). `cluster` is written when the store
+ * first joins a cluster, and must match at every later start.
  */
 export interface DataDirectory extends FormatMark {
   readonly path: string
   readonly storeId: string
-  /** Fixed when the directory was created: tells a store from another that was given the same id later. */
+  /** Chosen when the directory is created. Distinguishes stores that have had the same id. */
   readonly incarnation: string
   readonly created: boolean
-  /** The process takes part in the owner's cluster now, and the directory stays with it. Throws as `acquireDataDirectory` does. */
+  /** Binds the directory to the owner's cluster. Throws like `acquireDataDirectory`. */
   join(): void
-  /** Lets the next process in. Idempotent. */
+  /** Releases the lock. Idempotent. */
   release(): Promise<void>
 }
 
 export interface DirectoryOwner {
   readonly storeId: string
-  /** Undefined for a program that opens a store on its own, which may be one of any cluster. */
+  /** Undefined for an embedded store, which may open a directory of any cluster. */
   readonly clusterId?: string | undefined
 }
 
@@ -45,9 +45,9 @@ interface Identity {
 const IDENTITY_FILE = 'flotilla.json'
 
 /**
- * Takes the data directory for `owner`, creating it where there is none (then with `newIncarnation()`).
- * Throws LogStoreError: STORE_LOCKED (in use; says by whom), STORE_MISMATCH (belongs to another store or cluster, or is not a data directory),
- * UNSUPPORTED_VERSION, IO_ERROR, DISK_FULL.
+ * Locks the data directory for `owner`, creating it with `newIncarnation()` if necessary. Throws `LogStoreError` with
+ * STORE_LOCKED, STORE_MISMATCH (another store or cluster, or an unreadable identity), UNSUPPORTED_VERSION, IO_ERROR or
+ * DISK_FULL.
  */
 export async function acquireDataDirectory(
   directory: string,
@@ -57,7 +57,7 @@ export async function acquireDataDirectory(
   const root = path.resolve(directory)
   try {
     createDirectory(root)
-    // A directory of somebody else is refused before it is touched.
+    // Reject another store's directory before modifying it.
     checkIdentity(root, owner, readIdentity(root))
     const lock = await DirectoryLock.take(root)
     try {
@@ -137,7 +137,7 @@ function readIdentity(root: string): Identity | undefined {
   try {
     text = fs.readFileSync(path.join(root, IDENTITY_FILE), 'utf8')
   } catch (error) {
-    // No identity yet is the one expected failure: the directory is new.
+    // A new directory has no identity file.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
   }
@@ -213,7 +213,7 @@ function userName(): string {
   try {
     return os.userInfo().username
   } catch {
-    // There is no entry for the id, which is all that can go wrong.
+    // The user id has no passwd entry.
     return `user id ${process.getuid?.()}`
   }
 }

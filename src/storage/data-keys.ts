@@ -1,36 +1,36 @@
 /**
- * What can lie in the data store besides records, and which range of user keys each row belongs to. What belongs to a key lies at that key, so that splits, merges and moves of shards need
- * no rule for it. Pure; `layout.ts` says where all of it lies in the engine.
+ * The kinds of rows in the data store, and the user key that each belongs to. Every row is addressed by its user key,
+ * so splits, merges and moves need no special cases. `layout.ts` maps these keys to engine keys.
  *
- * | first code unit | rest of the `DataKey`                       | holds                                                                     |
- * |-----------------|---------------------------------------------|---------------------------------------------------------------------------|
- * | up to U+00FF    | the user key is all of it                   | a record                                                                  |
- * | U+0100          | escaped user key, 0x00, kind (1 to 254), id | a side row: what is kept beside the key's record                          |
- * | U+0101          | when it is due (u48), 0x00, user key        | a due row, without a value: the key had a record that was to go then      |
- * | U+0101          | when it is due (u48), 0x01, rest of the key of a side row | the same for a side row                                    |
+ * | first code unit | rest of the `DataKey`                               | row                                  |
+ * |-----------------|-----------------------------------------------------|--------------------------------------|
+ * | up to U+00FF    | the whole key is the user key                       | record                               |
+ * | U+0100          | escaped user key, 0x00, kind (1 to 254), id         | per-key metadata row ("side row")    |
+ * | U+0101          | expiry time (u48), 0x00, user key                   | expiry index entry ("due row")       |
+ * | U+0101          | expiry time (u48), 0x01, rest of a metadata row key | expiry index entry of a metadata row |
  *
- * Escaping makes 0x00 0xFF of each 0x00 (`side-rows.ts` in `src/base/`). So the side rows of the keys from `s` to `e` are those from `escape(s)` to `escape(e)`, also where one key is the beginning of another.
+ * Escaping replaces 0x00 with 0x00 0xFF. The metadata rows of the keys in [s, e) are therefore exactly those in
+ * [escape(s), escape(e)), even if one key is a prefix of another.
  *
- * Due rows are an index by time. It may name what is gone, or has another lifetime by now, but never lacks a record or side row that has one: the writers of such rows, `OverlayDataStore.put` and the
- * installation of a snapshot, writes its due row with it.
- *
- * What goes by itself, a record or a side row, says when: its first byte is 2, and bytes 8 to 13 are that moment. The data store knows no more of what is in them.
+ * Expiry index entries have no value. They may be stale but are never missing, because `OverlayDataStore.put` and
+ * snapshot installation write them together with their rows. A value that expires starts with the byte 2 and has its
+ * expiry time in bytes 8 to 13; values are otherwise opaque.
  */
 import { escapeKey, isSideRow, ownerOfRow, SIDE_ROWS } from '../base/index.ts'
 import type { DataKey, KeyRange } from './data-store.ts'
 
 const DUE_ROWS = '\u0101'
 const BEYOND = '\u0102'
-/** Where user keys end: what an open end of a range means. */
+/** The end of the user key space, which an unbounded range implies. */
 export const USER_KEYS_END: DataKey = SIDE_ROWS
 const SIDE_ROWS_UNIT = SIDE_ROWS.charCodeAt(0)
 const DUE_ROWS_UNIT = DUE_ROWS.charCodeAt(0)
-/** Every due row, whenever it is due. */
+/** The whole expiry index. */
 export const ALL_DUE_ROWS: KeyRange = { start: DUE_ROWS, end: BEYOND }
 
-/** What is in front of the user key in a due row's key. */
+/** The length of an expiry index key before the user key. */
 const DUE_HEAD_CHARS = 8
-/** In front of the rest of a side row's key, where a user key has 0x00. */
+/** The separator for a metadata row; a user key has 0x00 instead. */
 const DUE_SIDE_ROW = '\u0001'
 const U32 = 0x1_0000_0000
 
@@ -38,9 +38,9 @@ const LIMITED_RECORD = 2
 const RECORD_DUE_AT = 8
 const LIMITED_RECORD_BYTES_MIN = 14
 
-/** When what is put there is to go; undefined for what stays. */
+/** Returns the row's expiry time, or undefined if it has none. */
 export function dueOf(row: DataKey, value: Uint8Array): number | undefined {
-  // Nearly all end here, and this is asked for every put.
+  // Fast path, since this runs for every put.
   if (value[0] !== LIMITED_RECORD) return undefined
   if (value.length < LIMITED_RECORD_BYTES_MIN || row >= DUE_ROWS) return undefined
   let dueMs = 0
@@ -50,7 +50,7 @@ export function dueOf(row: DataKey, value: Uint8Array): number | undefined {
 
 export interface DueRow {
   readonly dueMs: number
-  /** Of the record or side row that is to go then. */
+  /** The key of the expiring record or metadata row. */
   readonly key: DataKey
 }
 
@@ -68,7 +68,7 @@ export function dueRowKey(dueMs: number, key: DataKey): DataKey {
   return isSideRow(key) ? DUE_ROWS + moment + DUE_SIDE_ROW + key.slice(1) : `${DUE_ROWS}${moment}\0${key}`
 }
 
-/** Of a key that `dueRowKey` made. */
+/** The inverse of `dueRowKey`. */
 export function readDueRowKey(row: DataKey): DueRow {
   let dueMs = 0
   for (let i = 1; i < DUE_HEAD_CHARS - 1; i++) dueMs = dueMs * 256 + row.charCodeAt(i)
@@ -80,41 +80,40 @@ function keyOfDueRow(row: DataKey): DataKey {
   return row[DUE_HEAD_CHARS - 1] === DUE_SIDE_ROW ? SIDE_ROWS + rest : rest
 }
 
-/** The rows that are due then or later. */
+/** Returns the part of the expiry index from `dueMs` onwards. */
 export function dueRowsFrom(dueMs: number): KeyRange {
   return { start: dueRowKey(dueMs, ''), end: BEYOND }
 }
 
-/** `rest`: what follows the first code unit. */
+/** `rest` is the key without its first code unit. */
 export function sideRowKey(rest: string): DataKey {
   return SIDE_ROWS + rest
 }
 
-/** Everything that is kept beside the records of a range. */
+/** Returns the range of the metadata rows of a user key range. */
 export function sideRowsOf({ start, end }: KeyRange): KeyRange {
   return { start: SIDE_ROWS + escapeKey(start), end: end === undefined ? DUE_ROWS : SIDE_ROWS + escapeKey(end) }
 }
 
-/** Whether a side row can lie between these bounds. */
+/** Whether the range can contain a metadata row. */
 export function reachesSideRows({ start, end = USER_KEYS_END }: KeyRange): boolean {
   return end > SIDE_ROWS && start < DUE_ROWS
 }
 
-/** The keys that side rows from `start` on and before `end` may belong to. */
+/** Returns the user keys that may own the metadata rows in [start, end). */
 export function ownersOfSideRows(start: DataKey, end: DataKey): KeyRange {
   return {
     start: start <= SIDE_ROWS ? '' : ownerOfRow(start),
-    // The row that ends the range may be cut short, or belong to a key that has rows before it.
+    // Include the owner of `end`: the bound may be truncated, or that key may have earlier rows.
     end: end >= DUE_ROWS ? undefined : `${ownerOfRow(end)}\0`,
   }
 }
 
-/** Whether the range has this record. */
 export function inRange(key: DataKey, { start, end = USER_KEYS_END }: KeyRange): boolean {
   return key >= start && key < end
 }
 
-/** Whether the row, whatever it is, goes where the keys of the range go. */
+/** Whether a row of any kind belongs to a user key in the range. */
 export function belongsTo(row: DataKey, range: KeyRange): boolean {
   switch (row.charCodeAt(0)) {
     case SIDE_ROWS_UNIT:

@@ -6,19 +6,19 @@ import { describeThisProcess, isSeenRunning, isThisProcess, type LockHolder, par
 import { LogStoreError } from './log-store.ts'
 
 /**
- * Lets one process at a time use a data directory, and says who it is. Called by `data-directory.ts` only.
+ * The exclusive lock on a data directory.
  *
- *   lock/               the judge: a lock that the kernel keeps for as long as its holder lives (see `level/kernel-lock.ts`)
- *   lock.<generation>   who holds the directory (see `lock-holder.ts`), or that it was released; one JSON object
+ *   lock/               the authority: a kernel lock that ends with its process (see `KernelLock`)
+ *   lock.<generation>   JSON that identifies the holder (see `lock-holder.ts`) or marks the lock as released
  *
- * The files serve three purposes: people are told who is in the way, two stores in one process are kept apart, and so are releases that know the files alone.
- * Such a release is kept out by its own rules: it reads the highest generation, and where the holder may be alive it refuses. The other way round, a holder
- * without a kernel lock is in the way while it is seen to run, or has a data engine open here.
+ * The files name the holder in errors, separate two stores in one process, and exclude older releases, which know only
+ * the files. Such a release refuses to start if the holder of the highest generation may be alive. Conversely, a holder
+ * without a kernel lock blocks this one while it is seen running or has a data engine open.
  *
- * A process that takes the directory creates the next generation with `link`, which fails for all but one. The highest generation is never removed (releasing it
- * only rewrites it), so generations never repeat. That leaves one race among older releases: (1) A reads generation 5, whose holder is dead, and is
- * suspended; (2) B takes generation 6, removes 5, and dies; (3) C takes 7 and removes 6; (4) A wakes and creates 6 again. Therefore everyone looks again
- * after creating, and A, seeing 7, withdraws.
+ * The next generation is created with `link`, which succeeds for only one process. The highest generation is rewritten
+ * but never removed. One race remains among older releases: A reads generation 5 and is suspended; B takes 6 and dies;
+ * C takes 7 and removes 6; A resumes and creates 6 again. Every process therefore checks again after creating its file,
+ * and A withdraws on seeing 7.
  */
 const KERNEL_LOCK = 'lock'
 const LOCK_PATTERN = /^lock\.(\d{6,15})$/
@@ -37,9 +37,9 @@ export class DirectoryLock {
     this.#kernelLock = kernelLock
   }
 
-  /** Rejects with LogStoreError STORE_LOCKED, which says who holds it, with DataStoreError, and with errors of the file system. */
+  /** Rejects with STORE_LOCKED, naming the holder, or with a `DataStoreError` or file system error. */
   static async take(root: string): Promise<DirectoryLock> {
-    // One name for one directory: this process must not open the lock's database twice.
+    // Use the real path, because this process must not open the lock database twice under different names.
     const kernelLock = await KernelLock.take(path.join(fs.realpathSync(root), KERNEL_LOCK))
     if (kernelLock === undefined) throw inUse(root, readHolder(root, newestGeneration(root)))
     try {
@@ -51,7 +51,7 @@ export class DirectoryLock {
   }
 
   async release(): Promise<void> {
-    // Somebody may have removed the directory meanwhile, and then there is nothing to release.
+    // The directory may have been deleted.
     const name = lockName(this.#generation)
     if (fs.existsSync(path.join(this.#root, name))) {
       replaceFile(this.#root, name, `${JSON.stringify({ released: true })}\n`)
@@ -73,12 +73,12 @@ function lockGenerations(root: string): number[] {
   return generations.sort((a, b) => a - b)
 }
 
-/** 0 where nobody ever held the directory. */
+/** Returns 0 if the directory has never been locked. */
 function newestGeneration(root: string): number {
   return lockGenerations(root).at(-1) ?? 0
 }
 
-/** Called with the kernel's lock in hand. */
+/** The caller must hold the kernel lock. */
 async function takeGeneration(root: string): Promise<number> {
   for (let race = 0; race < RACES_MAX; race++) {
     const newest = newestGeneration(root)
@@ -97,27 +97,27 @@ async function takeGeneration(root: string): Promise<number> {
   throw new LogStoreError('STORE_LOCKED', `${root} is being taken by other processes: try again`)
 }
 
-/** A holder as its file names it, and since when. */
+/** The contents and modification time of a lock file. */
 interface Held {
   readonly since: Date
   /** Undefined where the file cannot be read. */
   readonly holder: LockHolder | undefined
 }
 
-/** Undefined where the directory was released, or never held. */
+/** Returns undefined if the lock was released or never taken. */
 function readHolder(root: string, generation: number): Held | undefined {
   const file = path.join(root, lockName(generation))
   try {
     const holder = parseLockHolder(parseObject(fs.readFileSync(file, 'utf8')))
     return holder === 'released' ? undefined : { since: fs.statSync(file).mtime, holder }
   } catch (error) {
-    // Another process has just replaced this generation; the next look finds the newer one.
+    // Another process has replaced this generation. The next attempt finds the newer one.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
   }
 }
 
-/** Whether somebody has the directory although the kernel's lock is ours. */
+/** Whether the directory is in use although this process holds the kernel lock. */
 async function isInTheWay(root: string, { holder }: Held): Promise<boolean> {
   if (holder !== undefined && isThisProcess(holder)) return true
   if (holder?.kernelLock === true) return false
@@ -138,14 +138,14 @@ function inUse(root: string, held: Held | undefined): LogStoreError {
   )
 }
 
-/** Creates the lock file whole or not at all; false when the generation is taken. */
+/** Creates the lock file atomically. Returns false if the generation exists. */
 function createLock(root: string, generation: number): boolean {
   const draft = writeDraft(root, `${JSON.stringify(describeThisProcess())}\n`)
   try {
     fs.linkSync(draft, path.join(root, lockName(generation)))
     return true
   } catch (error) {
-    // Losing the race is an answer, not a failure.
+    // Another process won the race.
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
     throw error
   } finally {
@@ -157,13 +157,13 @@ function removeIfThere(file: string): void {
   fs.rmSync(file, { force: true })
 }
 
-/** Undefined for malformed text, and for what is no object. */
+/** Returns undefined unless the text is a JSON object. */
 export function parseObject(text: string): Record<string, unknown> | undefined {
   try {
     const value: unknown = JSON.parse(text)
     return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined
   } catch {
-    // The only error of JSON.parse is malformed text, and callers say what that means.
+    // `JSON.parse` throws only for invalid syntax.
     return undefined
   }
 }

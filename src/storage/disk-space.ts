@@ -1,34 +1,31 @@
 import { statfs } from 'node:fs/promises'
 import { type DiskState, isShortOfRoom } from '../base/index.ts'
 
-/**
- * How much room the disk of a directory has, and what that means: from which marks on people are warned, and how much is kept for what must go on when it is nearly full.
- * Only asks and judges; who asks, and what a store does then, is elsewhere.
- */
+/** Measures free disk space and classifies it against the warning thresholds and the reserve. */
 export interface DiskSpace {
   readonly capacityBytes: number
-  /** What this process may still use. */
+  /** The space available to this process. */
   readonly availableBytes: number
 }
 
-/** Undefined where the file system does not say. */
+/** Returns undefined if the file system does not report its size. */
 export async function diskSpaceOf(directory: string): Promise<DiskSpace | undefined> {
   try {
     const { bsize, blocks, bavail } = await statfs(directory)
     return blocks > 0 ? { capacityBytes: bsize * blocks, availableBytes: bsize * bavail } : undefined
   } catch {
-    // Some file systems of containers and networks know no such call; a disk that fails is noticed elsewhere.
+    // Some container and network file systems lack statfs. Disk failures are detected elsewhere.
     return undefined
   }
 }
 
-/** A number of bytes, or a part of the whole disk from 0 to 1. */
+/** An absolute size, or a fraction of the disk from 0 to 1. */
 export type DiskAmount = { readonly bytes: number } | { readonly share: number }
 
 export interface DiskLimits {
-  /** Below this much free space a store takes no writes that grow data. Undefined: a tenth of the disk, and not more than RESERVE_BYTES. */
+  /** Below this much free space, writes that add data are rejected. Defaults to 10% of the disk, at most 1 GiB. */
   readonly reserve: DiskAmount | undefined
-  /** Used shares of the disk, from 0 to 1, at which people are warned. */
+  /** Usage fractions, from 0 to 1, at which a warning is emitted. */
   readonly warnAt: readonly number[]
 }
 
@@ -39,13 +36,13 @@ export const DISK_LIMITS_DEFAULT: DiskLimits = { reserve: undefined, warnAt: [0.
 
 export interface DiskJudgement {
   readonly state: DiskState
-  /** The highest mark that counts as passed; 0 for none. */
+  /** The highest warning threshold reached, or 0. */
   readonly mark: number
 }
 
 export const UNKNOWN_DISK: DiskJudgement = { state: 'ample', mark: 0 }
 
-/** So far must things be better than the line before they count as better: compaction and flushes make the figure waver. */
+/** Hysteresis, because compactions and flushes make the free space fluctuate. */
 const RELIEF = 1.1
 const MARK_RELIEF = 0.02
 
@@ -54,7 +51,7 @@ export function reserveBytes({ reserve }: DiskLimits, capacityBytes: number): nu
   return 'bytes' in reserve ? reserve.bytes : capacityBytes * reserve.share
 }
 
-/** `before` is the last judgement of the same disk: what it said holds until the disk is clearly better. */
+/** `before` is the previous result, which persists until the disk has clearly improved. */
 export function judgeDisk(space: DiskSpace, limits: DiskLimits, before: DiskJudgement): DiskJudgement {
   const { capacityBytes, availableBytes } = space
   const reserve = reserveBytes(limits, capacityBytes)

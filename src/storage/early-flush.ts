@@ -1,12 +1,12 @@
-/** Decides when the overlay is large enough to be flushed before its time. The data store asks, and the store's maintenance flushes. */
+/** Decides when the overlay is large enough to flush before the regular interval. */
 import type { Overlay } from './overlay.ts'
 
-/** Small flushes hold up neither the loop nor the log's writes for long. */
+/** Small flushes delay the loop and the log only briefly. */
 const FLUSH_BYTES = 4 * 1024 * 1024
-/** The engine never sees a write that is replaced before its flush. Where that saves this share of a flush, waiting saves more, and is worth a larger one. */
+/** Overwritten values never reach the engine. If they amount to this share, a later and larger flush saves work. */
 const REPLACED_SHARE_MIN = 1 / 8
 const REWRITTEN_FLUSH_BYTES = 16 * 1024 * 1024
-/** Of `storage.overlayBytes`. The rest is room for what is applied during the flush. */
+/** A share of `storage.overlayBytes`. The remainder holds the writes applied during the flush. */
 const REWRITTEN_SHARE_MAX = 1 / 3
 
 export function wantsEarlyFlush({ bytes, replacedBytes }: Overlay, overlayBytesMax: number): boolean {

@@ -1,6 +1,5 @@
 /**
- * Translates what an engine or the file system throws into a `DataStoreError`. Called by the adapters and by the snapshot code; the only place
- * that looks at the texts of foreign errors.
+ * Converts engine and file system errors to `DataStoreError`. Engines lack some error codes, so messages are matched.
  */
 import { DataStoreError } from './data-store.ts'
 
@@ -17,7 +16,7 @@ export function engineError(error: unknown, doing: string): DataStoreError {
     const text = `the data store could not ${doing}: the disk is full; free space, then start again (${message})`
     return new DataStoreError('DISK_FULL', text, { cause: error })
   }
-  // What the disk cannot give back any more is as good as damaged.
+  // An unreadable sector is treated as corruption.
   if (code === 'LEVEL_CORRUPTION' || /^Corruption|input\/output error/i.test(message)) {
     const text = `the data store could not ${doing}: the engine's files are damaged (${message})`
     return new DataStoreError('DAMAGED', text, { cause: error })

@@ -1,6 +1,6 @@
 /**
- * Where an engine has its files in the data directory, and what lies beside them: staging files of snapshots, the note of damage, and engines that could not be used any more. Those stay until a
- * person deletes them.
+ * Manages the engine's directory and its neighbours: snapshot staging files, `damage.json`, and corrupt engines that
+ * were set aside. The last are kept until an operator deletes them.
  */
 import { existsSync, promises as fs, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
@@ -16,7 +16,7 @@ export class EngineFiles {
   readonly #root: string
   readonly #engine: string
 
-  /** `root`: the data directory; `engine`: the engine's own one in it. */
+  /** `root` is the data directory, and `engine` the engine's directory within it. */
   constructor(root: string, engine: string) {
     this.#root = path.resolve(root)
     this.#engine = engine
@@ -24,7 +24,9 @@ export class EngineFiles {
     this.notes = new DamageNotes(this.#readNotes(), (text) => this.#writeNotes(text))
   }
 
-  /** Creates the directories first, and makes their names durable: engines sync what is inside their directory, but not its own name. */
+  /**
+   * Creates the directories and syncs their parents. Engines sync their contents, but not their own directory entry.
+   */
   async open<T>(open: () => Promise<T>): Promise<T> {
     try {
       await fs.mkdir(this.snapshots, { recursive: true })
@@ -56,7 +58,7 @@ export class EngineFiles {
       return readFileSync(path.join(this.#root, NOTES_FILE), 'utf8')
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-      throw engineError(error, 'read the note of damage')
+      throw engineError(error, 'read the corruption record')
     }
   }
 
@@ -69,7 +71,7 @@ export class EngineFiles {
       rmSync(path.join(this.#root, NOTES_FILE), { force: true })
       syncDirectory(this.#root)
     } catch (error) {
-      throw engineError(error, 'note what is damaged')
+      throw engineError(error, 'write the corruption record')
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * What an engine is: new, ours, of an older format or of somebody else. Opening asks first of all, and raises an engine of format 1, whose values
- * stay as they are. Called by `recovery.ts` only.
+ * Checks an engine's format version at startup, initialises a new engine, and upgrades format 1 without rewriting
+ * values.
  */
 import { Chain } from './chain.ts'
 import { DataStoreError } from './data-store.ts'
@@ -25,12 +25,12 @@ import type { GroupId } from './log-store.ts'
 import { readAll } from './read-all.ts'
 import { SealedBatch, SealedKvStore } from './sealed-kv-store.ts'
 
-/** Answers the engine to go on with. Rejects with UNSUPPORTED_VERSION for what only another release, or another program, knows. */
+/** Returns the checksummed engine. Rejects with UNSUPPORTED_VERSION for data of a newer release or another program. */
 export async function openFormat(raw: KvStore): Promise<SealedKvStore> {
   const [format, sealed] = await raw.getMany([FORMAT_KEY, ENGINE_KEY])
   const content = sealed && unseal(ENGINE_KEY, sealed, false)
   const engine = content && decodeEngineRecord(content)
-  // The one with a checksum is right where they differ.
+  // The checksummed copy of the version takes precedence.
   const version = engine?.version ?? (format === undefined ? undefined : decodeFormatVersion(format))
   if (version === undefined) return await begin(raw)
   if (version === 1) return await raise(raw)
@@ -60,13 +60,13 @@ async function raise(raw: KvStore): Promise<SealedKvStore> {
   return new SealedKvStore(raw, true)
 }
 
-/** One batch: a reader that finds the new version finds the first link of each group too. `groups`: whether they are in pieces. */
+/** Writes the version atomically with each group's first sequence marker. `groups` says which are incomplete. */
 async function writeFormat(raw: KvStore, firstVersion: number, groups: ReadonlyMap<GroupId, boolean>): Promise<void> {
   const plain = raw.batch()
   const batch = new SealedBatch(plain, Buffer.alloc(0))
   for (const [group, inPieces] of groups) new Chain(group, []).add(batch, inPieces)
   batch.put(ENGINE_KEY, encodeEngineRecord({ version: FORMAT_VERSION, firstVersion }))
-  // Older releases look at this one, and refuse it by name.
+  // Older releases read this key and reject the unknown version.
   plain.put(FORMAT_KEY, encodeFormatVersion(FORMAT_VERSION))
   await plain.write()
 }

@@ -1,48 +1,49 @@
 /**
- * The port of the code that looks after the records of an engine that does not do so itself: finds damage before somebody needs what is damaged, and keeps the engine usable around it. It does not know
- * who has keys where; `losses.ts` does, and is told. Adapters: LevelDB's table files, and the records of the other engines.
+ * The scrubber port. A scrubber finds corruption before a request does, and keeps the engine usable around it. It knows
+ * only key ranges, which `losses.ts` reports to their owners. One adapter checks LevelDB's table files, and another the
+ * records of any engine.
  */
 import type { KeyRange, ScrubStats } from './data-store.ts'
 import type { EngineRange } from './kv-store.ts'
 
-/** Records of users between two keys cannot be relied on any more: some are damaged or gone, others may be as they once were. */
+/** A user key range whose records may be corrupt, missing or outdated. */
 export interface Loss {
   readonly range: KeyRange
   readonly reason: string
 }
 
 export interface KeeperHooks {
-  /** The engine has values without an envelope. */
+  /** Whether the engine may contain format 1 values, which have no checksum. */
   readonly mayBeOld: boolean
-  /** Something is damaged, whomever it concerns. */
+  /** Reports corruption, whether or not it affects a replica. */
   found(reason: string): void
-  /** Everything that there was has been looked at once. */
+  /** Reports the end of a complete pass. */
   finished(): void
-  /** Resolves when nobody answers from what is lost any more, and that is durable. */
+  /** Resolves when all affected replicas are durably quarantined. */
   settle(loss: Loss): Promise<void>
-  /** Whether the engine gives back something damaged in this range. */
+  /** Whether reading the range through the engine encounters corruption. */
   isDamaged(range: EngineRange): Promise<boolean>
 }
 
 export interface EngineKeeper {
   readonly stats: ScrubStats
   /**
-   * To be called before the engine is opened, by the process that has the directory for itself. Leaves behind what the engine can open; rejects with DAMAGED where it cannot see to that without losing
-   * records of the data store's own.
+   * Makes the files safe to open. Call it with the directory locked, before opening the engine. Rejects with DAMAGED if
+   * that would lose the data store's internal records.
    */
   prepare(): Promise<void>
-  /** Begins to look through everything, again and again. */
+  /** Starts periodic scrubbing. */
   start(hooks: KeeperHooks): void
-  /** How much is read in a second at most; 0 for nothing but what `examine` asks for. */
+  /** Limits the read rate. With 0, only ranges passed to `examine` are checked. */
   setRate(bytesPerSecond: number): void
-  /** Something in this range is damaged: looks at all of it soon. */
+  /** Checks a range with known corruption soon. */
   examine(range: KeyRange): void
-  /** Resolves when nothing is being read or written any more. */
+  /** Resolves when all I/O has stopped. */
   stop(): Promise<void>
 }
 
-/** What was looked at is left alone for so long. */
+/** The interval between checks of the same data. */
 export const SCRUB_AGAIN_MS = 24 * 60 * 60 * 1000
 
-/** A terabyte in three days, for one or two hundredths of a core. */
+/** About one terabyte in three days, at 1 to 2% of a core. */
 export const SCRUB_BYTES_PER_SECOND_DEFAULT = 4 * 1024 * 1024

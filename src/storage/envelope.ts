@@ -1,23 +1,22 @@
 /**
- * The envelope of every value and state record in the engine: a checksum over the bytes and over the key that they lie under. Engines check theirs seldom
- * or never, and a value that turns up under another key is sound to them. It knows the bytes and nothing of engines; `sealed-kv-store.ts` puts it around
- * whatever goes in, and takes it off whatever comes out.
+ * The checksum envelope of every value in the engine. It covers the key as well, because engines rarely verify their
+ * own checksums and cannot detect a value under the wrong key. It is not encryption.
  *
- * | offset | size | meaning                                                                              |
- * |--------|------|--------------------------------------------------------------------------------------|
- * | 0      | 2    | 0xd7 0xa9                                                                            |
- * | 2      | 4    | CRC-32 of the content, begun with the FNV-1a hash of the engine key, big endian      |
- * | 6      |      | content                                                                              |
+ * | offset | size | meaning                                                                          |
+ * |--------|------|----------------------------------------------------------------------------------|
+ * | 0      | 2    | 0xd7 0xa9                                                                        |
+ * | 2      | 4    | CRC-32 of the content, seeded with the FNV-1a hash of the engine key, big endian |
+ * | 6      |      | content                                                                          |
  *
- * Engines of format 1 hold contents without an envelope. How each kind of them begins is known, and differs from an envelope in both of the first two bytes:
- * so no single damaged byte makes one look like the other.
+ * Format 1 values have no envelope. Both of their first two bytes differ from the magic number, so one corrupt byte
+ * cannot turn either form into the other:
  *
- * | first byte of the key | begins with                                                                            |
- * |-----------------------|----------------------------------------------------------------------------------------|
- * | 0x01, state record    | 1 or 3, then 0 (the applied index has six bytes); or, of a tombstone, 2, then `{`      |
- * | 0x02, install marker  | 0, 0 (the length of its range, which has no more than 8,201 bytes)                     |
- * | 0x03, destroy marker  | 0 or 1, then 0 (the length of its first key)                                           |
- * | 0x10, user value      | 1, then at most 0x1f (the revision has 53 bits)                                        |
+ * | first byte of the key | a format 1 value starts with                                                  |
+ * |-----------------------|-------------------------------------------------------------------------------|
+ * | 0x01, state record    | 1 or 3, then 0 (the top byte of the applied index); a tombstone: 2, then `{`  |
+ * | 0x02, install marker  | 0, 0 (the length of its range, at most 8,201 bytes)                           |
+ * | 0x03, destroy marker  | 0 or 1, then 0 (the length of its first key)                                  |
+ * | 0x10, user value      | 1, then at most 0x1f (the revision has 53 bits)                               |
  */
 
 import { crc32 } from 'node:zlib'
@@ -28,7 +27,7 @@ export const ENVELOPE_BYTES = 6
 const FIRST = 0xd7
 const SECOND = 0xa9
 
-/** Writes the content with its envelope into `target`, which has room for it. Answers the bytes used. */
+/** Writes the envelope and content to `target`, which must be large enough, and returns their length. */
 export function seal(key: EngineKey, content: Uint8Array, target: Buffer): number {
   const checksum = checksumOf(key, content)
   target[0] = FIRST
@@ -41,7 +40,7 @@ export function seal(key: EngineKey, content: Uint8Array, target: Buffer): numbe
   return ENVELOPE_BYTES + content.length
 }
 
-/** The content as a part of `sealed`; undefined when it is not what was written under this key. `mayBeOld`: the engine has contents of format 1. */
+/** Returns a view of the content, or undefined if the checksum fails. `mayBeOld` also accepts format 1 values. */
 export function unseal(key: EngineKey, sealed: Uint8Array, mayBeOld: boolean): Uint8Array | undefined {
   if (sealed[0] !== FIRST || sealed[1] !== SECOND) return mayBeOld && isOld(key, sealed) ? sealed : undefined
   if (sealed.length < ENVELOPE_BYTES) return undefined
@@ -55,7 +54,7 @@ export function unseal(key: EngineKey, sealed: Uint8Array, mayBeOld: boolean): U
   return checksumOf(key, content) === checksum ? content : undefined
 }
 
-/** Whether these may be bytes that a release without envelopes has put under the key. */
+/** Whether the bytes are a plausible format 1 value for this key. */
 function isOld(key: EngineKey, bytes: Uint8Array): boolean {
   const first = bytes[0] ?? 0xff
   const second = bytes[1] ?? 0xff
@@ -73,7 +72,7 @@ function isOld(key: EngineKey, bytes: Uint8Array): boolean {
   }
 }
 
-/** The hash of the key is where the checksum begins, so that both cost one call: equal bytes under two keys differ as long as the hashes do. */
+/** Seeding the CRC with the key's hash covers both with one native call. */
 function checksumOf(key: EngineKey, content: Uint8Array): number {
   const hash = fnv1a(key)
   // Without bytes zlib gives back the beginning or 0, by whether there is memory behind the array.

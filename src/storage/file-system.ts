@@ -1,18 +1,18 @@
 /**
- * The port for files, as the segment log needs them: append, fdatasync, positioned reads, names. Adapters: the real file
- * system, and one in memory that can lose, tear and flip bytes. Paths are relative to the adapter's root directory.
+ * The file system port of the segment log. Its adapters are the real file system and an in-memory one with fault
+ * injection. Paths are relative to the adapter's root.
  */
 export interface FileSystem {
   readonly root: string
   list(directory: string): string[]
   makeDirectory(directory: string): void
-  /** After a crash a file that was open for appending may end in zeros that nobody wrote. */
+  /** After a crash, a file that was open for appending may have trailing zeros. */
   open(path: string, mode: 'append' | 'read'): File
   remove(path: string): void
   rename(from: string, to: string): void
-  /** Cuts the file to at most `bytes` and makes what is left of it durable before it returns. */
+  /** Truncates the file to at most `bytes`, and syncs it before returning. */
   truncate(path: string, bytes: number): void
-  /** Makes a new file, in place of any of that name, and its bytes durable before it returns; its name is durable after `syncDirectory`. */
+  /** Creates or replaces a file and syncs its contents. Its name is durable after `syncDirectory`. */
   create(path: string, bytes: Uint8Array): void
   /** Makes creation, removal and renaming of names in a directory durable. */
   syncDirectory(directory: string): void
@@ -20,7 +20,7 @@ export interface FileSystem {
 
 export interface File {
   readonly size: number
-  /** Returns fewer bytes than asked for only where the file ends. */
+  /** Returns fewer bytes only at the end of the file. */
   readSync(offset: number, length: number): Uint8Array
   /** Appends all buffers with as few system calls as possible, then makes them durable; one call at a time. */
   appendAndSync(buffers: readonly Uint8Array[], done: (error: NodeJS.ErrnoException | undefined) => void): void

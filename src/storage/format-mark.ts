@@ -1,12 +1,12 @@
 /**
- * What the log and the data of a store may hold, written down beside them: releases that do not know that format refuse the directory by name, before they touch it. The port; a data
- * directory implements it, and what dies with its process has the one in memory. It only grows, and the code that raises it sees to it that nothing newer is stored before.
+ * The port for the newest format that a store's log and data may contain. Older releases check it and reject the
+ * directory before modifying it. It only increases, and must be raised before anything in a newer format is stored.
  */
 import { FORMAT_FIRST } from '../base/index.ts'
 
 export interface FormatMark {
   readonly format: number
-  /** Durable when it resolves. One at a time. Rejects with LogStoreError DISK_FULL or IO_ERROR; then the mark stays as it was. */
+  /** Resolves when durable. Calls must not overlap. On DISK_FULL or IO_ERROR, the mark is unchanged. */
   raiseFormat(format: number): Promise<void>
 }
 

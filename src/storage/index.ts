@@ -1,4 +1,4 @@
-/** Everything durable: the shared log, the applied data, files. Ports here, adapters in the folders below. */
+/** Durable storage: the shared Raft log, applied data and files. Ports are in this folder, and adapters below it. */
 
 export { acquireDataDirectory, type DataDirectory, type DirectoryOwner } from './data-directory.ts'
 export { dueRowsFrom, readDueRowKey, sideRowsOf } from './data-keys.ts'

@@ -1,27 +1,25 @@
 /**
- * The port of the ordered engine under the data store: bytes under keys, atomic synced batches, iteration over one moment. It knows
- * nothing of groups, overlays or snapshots of shards; `layout.ts` says which keys it is given. The data store and the
- * snapshot code are its only callers. Adapters: LevelDB, RocksDB, memory.
+ * The port of the ordered key-value engine below the data store: atomic synced batches and point-in-time iterators. Its
+ * adapters are LevelDB, RocksDB and memory. `layout.ts` defines the keys.
  *
- * Engine keys are latin-1 strings of at least one character: one code unit per byte, so that their order as strings is their
- * order as bytes. Every adapter keeps that order.
+ * Engine keys are non-empty latin-1 strings, so string order equals byte order. Every adapter must preserve it.
  */
 export type EngineKey = string
 
-/** `[start, end)`; the layout always knows an upper bound. */
+/** `[start, end)`. Engine ranges are always bounded. */
 export interface EngineRange {
   readonly start: EngineKey
   readonly end: EngineKey
 }
 
-/** A pair and not an object, because this is what the engines hand out and nothing needs to be built per record. */
+/** A tuple, as returned by the engines, so that no object is allocated per record. */
 export type EngineEntry = readonly [key: EngineKey, value: Uint8Array]
 
 export interface IterateOptions {
   readonly reverse: boolean
-  /** Values are then absent or empty: do not look at them. */
+  /** If set, values are absent or empty and must not be used. */
   readonly keysOnly: boolean
-  /** How much the iterator may read ahead into memory for one `next`; a page ends early when it is exceeded. */
+  /** Limits the read-ahead of one `next` call. */
   readonly pageBytes: number
 }
 
@@ -31,32 +29,32 @@ export interface EngineIterator {
    */
   next(itemsMax: number): Promise<EngineEntry[]>
   /**
-   * Rejects with DAMAGED when something was passed over because it could not be read. At the end of the range `next` says so itself; a reader that stops before
-   * that, and relies on having seen everything up to there, asks. To be called once, and no `next` afterwards.
+   * Rejects with DAMAGED if unreadable data was skipped. `next` checks this only at the end of the range, so a reader
+   * that stops earlier must call it. Call it once, after the last `next`.
    */
   verify(): Promise<void>
   /** Frees what the iterator holds. To be called exactly once, not while a `next` runs. */
   close(): Promise<void>
 }
 
-/** The engine at one moment. Hold it briefly: it keeps old versions from being dropped. */
+/** A point-in-time view. It prevents the engine from reclaiming old versions. */
 export interface EngineSnapshot {
-  /** As of its moment, in the order of the keys. Not while an iterator is open: one engine has but one cursor to offer. */
+  /** Must not be called while an iterator is open, because one engine has only a single cursor. */
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]>
-  /** One at a time. */
+  /** Only one iterator may be open at a time. */
   iterate(range: EngineRange, options: Omit<IterateOptions, 'keysOnly'>): EngineIterator
   close(): Promise<void>
 }
 
-/** Collects writes outside the engine. Nothing happens before `write`; nothing is left after `write` or `discard`. */
+/** Buffers writes until `write` or `discard`, either of which releases the batch. */
 export interface EngineBatch {
-  /** Has copied the value when it returns. */
+  /** Copies the value. */
   put(key: EngineKey, value: Uint8Array): void
   delete(key: EngineKey): void
   /**
-   * Applies everything at once and makes it durable before it resolves. After a failure nobody knows whether the batch was written.
-   * Every write of this port is synced: LevelDB and RocksDB do not sync a rotated write-ahead file, so an unsynced batch could be
-   * lost although a later synced one survived.
+   * Applies the batch atomically and syncs it. After a failure its outcome is unknown. Every batch is synced, because
+   * LevelDB and RocksDB do not sync a rotated write-ahead log, so an unsynced batch could be lost while a later one
+   * survives.
    */
   write(): Promise<void>
   discard(): Promise<void>
@@ -65,17 +63,17 @@ export interface EngineBatch {
 export interface KvStore {
   /** The values of the keys at the moment of the call, in the order of the keys. */
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]>
-  /** One value now; may block on a disk read, so it is for start-up and for tests, not for serving. Absent where unsupported. */
+  /** A blocking read, for startup and tests only. Undefined if unsupported. */
   readonly getSync: ((key: EngineKey) => Uint8Array | undefined) | undefined
   /** Iterates over the engine as it is at the moment of this call. */
   iterate(range: EngineRange, options: IterateOptions): EngineIterator
   snapshot(): EngineSnapshot
   batch(): EngineBatch
-  /** An estimate of the bytes on disk in a range, without what the engine still holds in its own memory. */
+  /** Estimates the bytes on disk in a range, excluding the memtable. */
   approximateBytes(range: EngineRange): Promise<number>
-  /** Rewrites the range without what was deleted or overwritten in it, apart from what open snapshots and iterators hold. May take seconds; nobody waits for it. */
+  /** Reclaims deleted and overwritten data that no snapshot or iterator holds. May take seconds. */
   compact(range: EngineRange): Promise<void>
-  /** From now on no write that has resolved can go missing from the middle without a trace: it is in a file whose damage shows, and not in the write-ahead file any more. */
+  /** Moves completed writes from the write-ahead log into table files, where a loss cannot go undetected. */
   settle(): Promise<void>
   /** Waits for running work. No call is allowed afterwards. */
   close(): Promise<void>

@@ -1,38 +1,36 @@
 /**
- * Every key in the engine, and the bytes of the small records that the data store keeps for itself. It holds no logic; the data
- * store and the snapshot code read and write the engine only through these functions.
+ * The engine's key layout and the formats of the data store's internal records. Numbers are big endian.
  *
- * | first byte | rest of the key             | value                                                             |
- * |------------|-----------------------------|-------------------------------------------------------------------|
- * | 0x00       | `format`                    | format version, u16                                               |
- * | 0x00       | `engine`                    | format version again, u16; the one in which the engine began, u16 |
- * | 0x01       | group id, u64 big endian    | the group's state record, opaque                                  |
- * | 0x02       | group id, u64 big endian    | install marker: a snapshot is replacing this group's data         |
- * | 0x03       | group id, u64 big endian    | destroy marker: this group's data is being deleted                |
- * | 0x04       | group id, u64; number, u48  | a link of the group's chain, see `chain.ts`                       |
- * | 0x10       | user key                    | user value, opaque                                                |
- * | 0x11       | rest of a side row's key    | opaque, see `data-keys.ts`                                        |
- * | 0x12       | rest of a due row's key     | nothing, see `data-keys.ts`                                       |
+ * | first byte | rest of the key             | value                                                 |
+ * |------------|-----------------------------|-------------------------------------------------------|
+ * | 0x00       | `format`                    | format version, u16                                   |
+ * | 0x00       | `engine`                    | format version, u16; the engine's first version, u16  |
+ * | 0x01       | group id, u64               | state record, opaque                                  |
+ * | 0x02       | group id, u64               | install marker: a snapshot is replacing the data      |
+ * | 0x03       | group id, u64               | destroy marker: the data is being deleted             |
+ * | 0x04       | group id, u64; number, u48  | batch sequence marker (see `BatchSequence`)           |
+ * | 0x10       | user key                    | user value, opaque                                    |
+ * | 0x11       | rest of a metadata row key  | opaque (see `data-keys.ts`)                           |
+ * | 0x12       | rest of an expiry index key | empty (see `data-keys.ts`)                            |
  *
- * All values but the format version have an envelope, see `envelope.ts`. Format 1 had neither envelopes nor chains.
+ * Every value except `format` has a checksum envelope. Format 1 had neither envelopes nor sequence markers. User keys
+ * carry no shard id, so splits and merges move no data.
  *
- * User data is keyed by the user key alone, so that a split or a merge of shards moves no bytes. Numbers inside records are big endian.
+ * A range record, which is also the whole destroy marker:
  *
- * Range record (the whole destroy marker, and part of the install marker):
+ * | offset | size | meaning                           |
+ * |--------|------|-----------------------------------|
+ * | 0      | 1    | 1 if the range has an upper bound |
+ * | 1      | 4    | length s of `start`               |
+ * | 5      | 4    | length e of `end`                 |
+ * | 9      | s    | `start`                           |
+ * | 9 + s  | e    | `end`                             |
  *
- * | offset    | size | meaning                                  |
- * |-----------|------|------------------------------------------|
- * | 0         | 1    | 1 if the range has an upper bound        |
- * | 1         | 4    | length s of `start`                      |
- * | 5         | 4    | length e of `end`                        |
- * | 9         | s    | `start`                                  |
- * | 9 + s     | e    | `end`                                    |
+ * An install marker is a u32 length and a range record, a u32 length and the staging file's latin-1 name, and then the
+ * new state record.
  *
- * Install marker: u32 length of the range record, the range record, u32 length n of the staging file's name, the name in latin-1, and the new
- * state record to the end.
- *
- * Engine keys are handed to LevelDB and RocksDB as text, that is, a byte of 0x80 and above takes two bytes on disk (UTF-8). That keeps the
- * order, costs nothing for text keys, and measured 10 to 20 % less CPU per read than one Buffer per key.
+ * Keys are passed to LevelDB and RocksDB as UTF-8 strings, so bytes from 0x80 take two bytes on disk. This preserves
+ * order, is free for ASCII keys, and measured 10 to 20% less CPU per read than a Buffer per key.
  */
 import { assert, ownerOfRow } from '../base/index.ts'
 import { ALL_DUE_ROWS, ownersOfSideRows, readDueRowKey, sideRowsOf } from './data-keys.ts'
@@ -53,7 +51,7 @@ const USER_END = '\x11'
 const SIDE_END = '\x12'
 const DUE_END = '\x13'
 const BESIDE_FIRST = USER_END.charCodeAt(0)
-/** From the first code unit of a row that is no record to the first byte of its engine key. */
+/** The difference between the first code unit of a metadata or index key and the first byte of its engine key. */
 const BESIDE_OFFSET = 0x100 - BESIDE_FIRST
 
 export const WHOLE_ENGINE: EngineRange = { start: '\x00', end: '\xff' }
@@ -61,14 +59,14 @@ export const STATE_RANGE: EngineRange = { start: STATE_PREFIX, end: INSTALL_PREF
 export const INSTALL_RANGE: EngineRange = { start: INSTALL_PREFIX, end: DESTROY_PREFIX }
 export const DESTROY_RANGE: EngineRange = { start: DESTROY_PREFIX, end: LINK_PREFIX }
 export const LINK_RANGE: EngineRange = { start: LINK_PREFIX, end: '\x05' }
-/** What lies beside records. */
+/** All metadata rows. */
 export const SIDE_RANGE: EngineRange = { start: USER_END, end: SIDE_END }
-/** Everything that groups have written. */
+/** All records, metadata rows and expiry index entries. */
 export const DATA_RANGE: EngineRange = { start: USER_PREFIX, end: DUE_END }
 
 export function engineKey(key: DataKey): EngineKey {
   const first = key.charCodeAt(0)
-  // The empty key has none, which is not larger than anything.
+  // For the empty key, `first` is NaN and the comparison is false.
   return first > 0xff ? String.fromCharCode(first - BESIDE_OFFSET) + key.slice(1) : USER_PREFIX + key
 }
 
@@ -77,19 +75,18 @@ export function dataKeyOf(key: EngineKey): DataKey {
   return first < BESIDE_FIRST ? key.slice(1) : String.fromCharCode(first + BESIDE_OFFSET) + key.slice(1)
 }
 
-/** Of records, or of rows of one other kind. */
+/** The range must contain rows of only one kind. */
 export function engineRange(range: KeyRange): EngineRange {
   return { start: engineKey(range.start), end: range.end === undefined ? USER_END : engineKey(range.end) }
 }
 
-/** Where everything lies that belongs to the keys of the range; due rows of others are among it. */
+/** Returns the engine ranges with rows of these user keys. The last is the expiry index of all keys. */
 export function rangesOf(range: KeyRange): readonly EngineRange[] {
   return [range, sideRowsOf(range), ALL_DUE_ROWS].map(engineRange)
 }
 
 /**
- * The user keys that a range of the engine concerns: those in it, and those that what is kept beside records belongs to. Undefined when there are none. A range of
- * several due rows may concern everybody.
+ * Returns the user keys that own rows in an engine range, if any. Several expiry index entries may belong to any keys.
  */
 export function userPart({ start, end }: EngineRange): KeyRange | undefined {
   if (end <= USER_PREFIX || start >= DUE_END) return undefined
@@ -101,7 +98,7 @@ export function userPart({ start, end }: EngineRange): KeyRange | undefined {
   return { start: key, end: `${key}\0` }
 }
 
-/** Whether the range has keys of the data store's own records. */
+/** Whether the range includes the data store's internal records. */
 export function hasOwnKeys({ start }: EngineRange): boolean {
   return start < LINK_RANGE.end
 }
@@ -124,20 +121,20 @@ export function linkKey(group: GroupId, number: number): EngineKey {
   return LINK_PREFIX + groupBytes(group) + bytes.toString('latin1')
 }
 
-/** Undefined for a key that no `linkKey` made. */
+/** The inverse of `linkKey`. Returns undefined for a malformed key. */
 export function linkOfKey(key: EngineKey): { readonly group: GroupId; readonly number: number } | undefined {
   const bytes = Buffer.from(key, 'latin1')
   if (bytes.length !== 15) return undefined
   return { group: Number(bytes.readBigUInt64BE(1)), number: bytes.readUIntBE(9, 6) }
 }
 
-/** The group of a state key or a marker's key; undefined for a key that was never put. */
+/** Returns the group of a state or marker key, or undefined for a malformed key. */
 export function groupOfKey(key: EngineKey): GroupId | undefined {
   return key.length === 9 ? Number(Buffer.from(key, 'latin1').readBigUInt64BE(1)) : undefined
 }
 
 function groupBytes(group: GroupId): string {
-  assert(Number.isSafeInteger(group) && group >= 0, `group id ${group} is a whole number`)
+  assert(Number.isSafeInteger(group) && group >= 0, `group id ${group} must be a non-negative integer`)
   const bytes = Buffer.allocUnsafe(8)
   bytes.writeBigUInt64BE(BigInt(group))
   return bytes.toString('latin1')
@@ -153,7 +150,7 @@ export function decodeFormatVersion(bytes: Uint8Array): number {
   return bytes.length === 2 ? view(bytes).getUint16(0) : -1
 }
 
-/** What the engine is, as `ENGINE_KEY` has it. */
+/** The value of `ENGINE_KEY`. */
 export interface EngineRecord {
   readonly version: number
   readonly firstVersion: number
@@ -180,7 +177,7 @@ export function encodeRange(range: KeyRange): Uint8Array {
   return bytes
 }
 
-/** Throws IO_ERROR for bytes that are no range: the engine gave back something else than what was put. */
+/** Throws IO_ERROR for a malformed record. */
 export function decodeRange(record: Uint8Array): KeyRange {
   const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
   if (bytes.length < RANGE_HEAD_BYTES) throw notWhatWasWritten('a range record', bytes)
@@ -231,7 +228,7 @@ function lengthAt(bytes: Buffer, at: number): number {
 function notWhatWasWritten(what: string, bytes: Uint8Array): DataStoreError {
   return new DataStoreError(
     'IO_ERROR',
-    `${what} of ${bytes.length} bytes is damaged, although the engine vouches for it`,
+    `${what} of ${bytes.length} bytes is damaged, although the engine reported no error`,
   )
 }
 

@@ -1,4 +1,4 @@
-/** The file system: the real one, and one in memory that can fail. */
+/** File system adapters and helpers. */
 
 export { makeDirectory } from './make-directory.ts'
 export { type FaultyOperation, MemoryFiles, type MemoryFilesOptions } from './memory-files.ts'

@@ -1,11 +1,11 @@
 /**
- * Makes a directory and those above it that are missing, one level after the other. Node's own recursive way never comes back where a parent is there and yet nothing can
- * be made in it, as in `/proc`.
+ * Creates a directory and its missing parents. Node's recursive `mkdir` hangs if a parent exists but cannot have
+ * children, as in `/proc`.
  */
 import fs from 'node:fs'
 import path from 'node:path'
 
-/** The topmost one that was made; undefined when the directory was there. Throws system errors, ENOENT among them for such a parent. */
+/** Returns the topmost directory created, or undefined if it existed. Throws ENOENT for such a parent. */
 export function makeDirectory(directory: string): string | undefined {
   try {
     fs.mkdirSync(directory)

@@ -1,4 +1,4 @@
-/** The bytes of one file in memory: what a reader sees, and what of it the disk has. When something is lost is for `memory-files.ts` to say. */
+/** The visible and the durable bytes of one in-memory file. */
 export interface Span {
   readonly from: number
   readonly to: number
@@ -8,7 +8,7 @@ export class Contents {
   bytes = new Uint8Array(1024)
   length = 0
   syncedLength = 0
-  /** Readable, clean, and not on the disk. */
+  /** Spans that the page cache considers clean although they never reached the disk. */
   missing: readonly Span[] = []
 
   append(bytes: Uint8Array): void {
@@ -28,7 +28,7 @@ export class Contents {
     this.missing = this.missing.flatMap(({ from, to }) => (from < length ? [{ from, to: Math.min(to, length) }] : []))
   }
 
-  /** The kernel gives up on what was not synced: from here on it takes it for clean. */
+  /** Models a failed writeback, after which the kernel marks the unsynced pages as clean. */
   giveUp(): void {
     if (this.length > this.syncedLength) this.missing = [...this.missing, { from: this.syncedLength, to: this.length }]
     this.syncedLength = this.length

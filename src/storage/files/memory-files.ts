@@ -3,20 +3,20 @@ import type { File, FileSystem } from '../file-system.ts'
 import { Contents, type Span } from './memory-contents.ts'
 
 /**
- * Files in memory that behave like a disk behind a page cache, and fail on request: for tests and for the simulator. Bytes
- * and names count as written at once and as durable once synced; `crash` decides, by the given random source, what of the
- * rest survives. Everything that takes time on a real disk is reported through the given clock.
+ * An in-memory file system that models a disk behind a page cache, with fault injection. Data and names are visible
+ * immediately and durable once synced. Completions are delivered through the given clock.
  *
- * The model of a crash: a file keeps its synced bytes; it may have grown to any length it was written to; each sector in
- * between holds what was written or zeros, and more zeros may follow, which a file system wrote ahead. Each change of names since the directory was synced happened or did not. A
- * truncation is durable at once, as the port says.
+ * In a crash, a file keeps its synced bytes and a random part of the rest. Each unsynced sector holds its data or
+ * zeros, and preallocated zeros may follow. Each unsynced directory change survives or not. Truncation is durable
+ * immediately.
  *
- * The model of a write or sync that fails is that of Linux: the bytes stay readable and count as clean, so later syncs succeed without them, and a crash takes them. A process that is killed while its disk fails leaves such bytes, too, and nobody hears of the error.
+ * Failed writes and syncs follow Linux: the bytes stay readable and count as clean, so later syncs succeed without them
+ * and a crash loses them. Killing a process on a failing disk has the same effect, without any error being reported.
  */
 export interface MemoryFilesOptions {
   readonly random: Random
   readonly clock: Pick<Clock, 'soon' | 'after'>
-  /** What a disk writes whole or not at all. Default 512. */
+  /** The unit of atomic writes. Defaults to 512. */
   readonly sectorBytes?: number
 }
 
@@ -25,7 +25,7 @@ export type FaultyOperation = 'open' | 'read' | 'write' | 'sync' | 'remove' | 't
 interface Fault {
   readonly operation: FaultyOperation
   readonly code: string
-  /** Operations of this kind that still succeed. */
+  /** How many more operations succeed before the fault starts. */
   after: number
 }
 
@@ -45,7 +45,7 @@ export class MemoryFiles implements FileSystem {
   #faults: Fault[] = []
   /** Handles of an earlier epoch belong to a process that crashed. */
   #epoch = 0
-  /** What the whole disk holds; appending beyond it is ENOSPC. */
+  /** Appending beyond this total fails with ENOSPC. */
   capacityBytes = Number.POSITIVE_INFINITY
   /** How long each sync takes. */
   syncDelayMs = 0
@@ -62,7 +62,7 @@ export class MemoryFiles implements FileSystem {
   }
 
   makeDirectory(): void {
-    // Directories exist as soon as a file names them.
+    // Directories are implicit.
   }
 
   open(path: string, mode: 'append' | 'read'): File {
@@ -115,7 +115,7 @@ export class MemoryFiles implements FileSystem {
     this.#changes = this.#changes.filter((change) => !inside(change.path))
   }
 
-  /** Loses what was not synced, wholly or in part, and every handle and report that is still outstanding. */
+  /** Simulates a power failure. Unsynced data may be lost, and open handles and pending completions are dropped. */
   crash(): void {
     this.#epoch++
     this.#faults = []
@@ -125,7 +125,7 @@ export class MemoryFiles implements FileSystem {
     for (const contents of new Set(this.#names.values())) this.#tear(contents)
   }
 
-  /** The process is gone, the machine goes on: handles and reports are lost, what was written stays readable, synced or not. */
+  /** Simulates killing the process. Handles and completions are dropped, but the page cache survives. */
   kill(): void {
     this.#epoch++
     const isFailing = this.#faults.some(({ operation }) => operation === 'write' || operation === 'sync')
@@ -133,7 +133,7 @@ export class MemoryFiles implements FileSystem {
     this.#faults = []
   }
 
-  /** What another process would see now: all that was written, synced or not. */
+  /** Returns a copy of all visible data, synced or not. */
   copy(): MemoryFiles {
     const copy = new MemoryFiles({ random: this.#random, clock: this.#clock, sectorBytes: this.#sectorBytes })
     for (const [path, contents] of this.#names) copy.#names.set(path, contents.clone())
@@ -146,7 +146,7 @@ export class MemoryFiles implements FileSystem {
     this.#faults.push({ operation, code, after })
   }
 
-  /** Whether an operation will fail, or writes will once there is no room. */
+  /** Whether a fault or a capacity limit is set. */
   get isFaulty(): boolean {
     return this.#faults.length > 0 || this.capacityBytes !== Number.POSITIVE_INFINITY
   }
@@ -162,7 +162,7 @@ export class MemoryFiles implements FileSystem {
     bytes[offset] = (bytes[offset] as number) ^ (1 << bit)
   }
 
-  /** Puts bytes where they do not belong, as a misdirected write of somebody else would. They must fit into the file. */
+  /** Simulates a misdirected write. The bytes must fit within the file. */
   overwrite(path: string, offset: number, bytes: Uint8Array): void {
     const contents = this.#contents(path)
     assert(offset + bytes.length <= contents.length, `overwrite at ${offset} of ${contents.length} bytes`)
@@ -195,7 +195,7 @@ export class MemoryFiles implements FileSystem {
     this.#durableNames.set(path, contents)
   }
 
-  // What follows is for MemoryFile only.
+  // The remaining members are for `MemoryFile` only.
 
   get epoch(): number {
     return this.#epoch
@@ -229,7 +229,7 @@ export class MemoryFiles implements FileSystem {
     const isEndless = this.capacityBytes === Number.POSITIVE_INFINITY
     const free = isEndless ? total : this.capacityBytes - this.usedBytes
     const code = this.#fault('write') ?? (total > free ? 'ENOSPC' : undefined)
-    // A write that fails may have put down some of its bytes.
+    // A failed write may be partial.
     let room = code === undefined ? total : Math.min(total, Math.max(0, free), this.#random.below(total + 1))
     for (const buffer of buffers) {
       contents.append(buffer.subarray(0, room))
@@ -257,7 +257,7 @@ export class MemoryFiles implements FileSystem {
     contents.syncedLength = contents.length
   }
 
-  /** The disk has none of these bytes, or some sectors of them. */
+  /** Zeroes all sectors of the span, or a random subset. */
   #lose(contents: Contents, { from, to }: Span): void {
     const keepsSome = this.#random.below(4) === 0
     const sector = this.#sectorBytes

@@ -6,19 +6,23 @@ import type { File, FileSystem } from '../file-system.ts'
 import { syncDirectory } from './sync-directory.ts'
 
 /**
- * The real file system. Everything but `appendAndSync` is synchronous: it happens at opening, when a segment is full, or
+ * The real file system. Only `appendAndSync` is asynchronous; the other calls occur at startup, at segment rollover, or
  * when old entries are read.
  *
- * How appends are made durable was decided by measurement (ext4, 8 KB per append, per append: wall time / CPU time):
- * write, then fdatasync 190 us / 104 us; a write that is durable by itself (O_DSYNC) 168 / 81; the same into room that
- * was written before, so that no metadata changes, 117 / 61. So a file grows by chunks of zeros, appends overwrite them,
- * and on Linux the one write is its own fdatasync. The price is that each byte is written twice.
+ * Files are preallocated with zeros, and on Linux each append is a single O_DSYNC write that changes no metadata. Every
+ * byte is thus written twice, but this measured fastest on ext4 with 8 KB appends:
+ *
+ * | method                          | wall time | CPU time |
+ * |---------------------------------|-----------|----------|
+ * | write, then fdatasync           | 190 µs    | 104 µs   |
+ * | O_DSYNC                         | 168 µs    | 81 µs    |
+ * | O_DSYNC into preallocated space | 117 µs    | 61 µs    |
  */
 const { O_CREAT, O_DSYNC, O_RDWR } = fs.constants
-/** Elsewhere O_DSYNC is missing or does less than fdatasync (macOS leaves the bytes in the drive's cache). */
+/** On other systems O_DSYNC is missing or weaker than fdatasync; macOS leaves the data in the drive's cache. */
 const WRITES_ARE_DURABLE = process.platform === 'linux'
 const APPEND_FLAGS = O_RDWR | O_CREAT | (WRITES_ARE_DURABLE ? O_DSYNC : 0)
-/** Written in about two milliseconds; more would be felt as a pause. */
+/** The preallocation step. It takes about 2 ms, and a larger one would cause noticeable pauses. */
 const ROOM_BYTES = 1024 * 1024
 
 export class NodeFiles implements FileSystem {
@@ -60,7 +64,7 @@ export class NodeFiles implements FileSystem {
   }
 
   create(name: string, bytes: Uint8Array): void {
-    // What an earlier attempt left in the page cache must have no part in this one.
+    // Use a new inode, so that pages cached by a failed attempt cannot be reused.
     fs.rmSync(this.#absolute(name), { force: true })
     const fd = fs.openSync(this.#absolute(name), 'wx')
     try {
@@ -84,7 +88,7 @@ class NodeFile implements File {
   readonly #fd: number
   readonly #mode: 'append' | 'read'
   #size: number
-  /** The bytes from #size to here are zeros on disk. */
+  /** The end of the preallocated zeros. */
   #roomEnd: number
   #makesRoom = true
   #open = true
@@ -123,7 +127,7 @@ class NodeFile implements File {
     this.#remaining = 0
     for (const buffer of buffers) this.#remaining += buffer.length
     const needsRoom = this.#size + this.#remaining > this.#roomEnd
-    // A large append pays for its own metadata; room for it would only double its bytes.
+    // A large append amortises its own metadata update, so preallocation would only double its cost.
     if (needsRoom && this.#makesRoom && this.#remaining * 4 < ROOM_BYTES) this.#makeRoom()
     else this.#write()
   }
@@ -141,7 +145,7 @@ class NodeFile implements File {
   }
 
   readonly #onRoom = (error: NodeJS.ErrnoException | null, written: number): void => {
-    // A disk too full for room may still hold what must be written; the write will tell.
+    // A disk too full to preallocate may still have space for the append.
     if (error !== null && error.code !== 'ENOSPC' && error.code !== 'EDQUOT') {
       this.#finish(error)
       return
@@ -185,7 +189,6 @@ class NodeFile implements File {
   }
 }
 
-/** What is left of `buffers` after their first `bytes`. */
 function skipBytes(buffers: readonly Uint8Array[], bytes: number): Uint8Array[] {
   const left: Uint8Array[] = []
   let skip = bytes

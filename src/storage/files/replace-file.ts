@@ -1,4 +1,4 @@
-/** Writes small files so that a crash leaves the old text or the new one, never a part. */
+/** Atomic replacement of small files: a crash leaves either the old or the new contents. */
 import fs from 'node:fs'
 import path from 'node:path'
 import { threadId } from 'node:worker_threads'
@@ -10,16 +10,16 @@ export function replaceFile(directory: string, name: string, text: string): void
   syncDirectory(directory)
 }
 
-/** As `replaceFile`, and the event loop goes on meanwhile. One at a time in a directory. */
+/** The asynchronous form of `replaceFile`. Only one may run per directory. */
 export async function replaceFileMeanwhile(directory: string, name: string, text: string): Promise<void> {
-  // Its own draft: `replaceFile` may come in between.
+  // A separate temporary name, because `replaceFile` may run concurrently.
   const draft = path.join(directory, `.draft-${process.pid}-${threadId}-slow`)
   await fs.promises.writeFile(draft, text, { flush: true })
   await fs.promises.rename(draft, path.join(directory, name))
   await syncDirectoryAsync(directory)
 }
 
-/** Writes `text` durably to a file with a name that is this thread's own, until its next draft; returns its path. */
+/** Writes and syncs this thread's temporary file, and returns its path. */
 export function writeDraft(directory: string, text: string): string {
   const draft = path.join(directory, `.draft-${process.pid}-${threadId}`)
   fs.writeFileSync(draft, text, { flush: true })
