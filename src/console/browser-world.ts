@@ -1,6 +1,4 @@
-/**
- * The world of a real browser. Time, timers and what is remembered are taken only here.
- */
+/** The browser adapter for time, timers and storage. No other module accesses them directly. */
 import type { World } from './world.ts'
 
 export const browserWorld: World = {

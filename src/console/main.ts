@@ -1,6 +1,4 @@
-/**
- * Where the page begins: the list of views, and the frame around them.
- */
+/** The console's entry point, which registers the views and starts the shell. */
 import { Frame, type Section } from './app/frame.ts'
 import { browserWorld } from './browser-world.ts'
 import { openData } from './views/data.ts'
@@ -35,7 +33,7 @@ const SECTIONS: readonly Section[] = [
 
 const root = document.getElementById('console')
 if (root !== null) {
-  // The page holds a notice for the case that this module never runs.
+  // Remove the fallback notice that is shown if this script fails to load.
   root.replaceChildren()
   new Frame(root, browserWorld, SECTIONS).start()
 }

@@ -1,7 +1,4 @@
-/**
- * What the console needs of a browser beside its document: time, timers, what is remembered. Handed to the parts that need it, so that all else can be tried
- * with others.
- */
+/** The console's port for time, timers and browser storage, which tests can replace. */
 
 interface Memory {
   getItem(name: string): string | null
@@ -11,12 +8,12 @@ interface Memory {
 
 export interface World {
   nowMs(): number
-  /** Calls back once; the answer cancels it. */
+  /** Calls `run` once. Returns a function that cancels the timer. */
   after(delayMs: number, run: () => void): () => void
-  /** Once before the next frame is painted. */
+  /** Calls `run` before the next frame is painted. */
   beforePaint(run: () => void): void
-  /** Remembered until the tab closes. */
+  /** Storage that lasts until the tab closes. */
   readonly session: Memory
-  /** Remembered for good. */
+  /** Persistent storage. */
   readonly memory: Memory
 }

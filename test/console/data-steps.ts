@@ -51,9 +51,9 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
 
   step('shows changes as they happen, when somebody wants that', async ({ page }) => {
     await visit(viewer(), 'data?prefix=live%2F')
-    await page.getByText('There is no such key.').waitFor()
+    await page.getByText('No matching keys.').waitFor()
     await page.getByRole('button', { name: 'Watch changes' }).click()
-    await page.getByText('Nothing has changed since.').waitFor()
+    await page.getByText('No changes yet.').waitFor()
     await cluster().http('s2', { method: 'PUT', path: '/kv/live/1', body: 'here <b>and</b> now' })
     await cluster().http('s3', { method: 'PUT', path: '/kv/other', body: 'not asked for' })
     const changes = page.getByRole('list', { name: 'Changes' })
@@ -61,7 +61,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await page.getByRole('button', { name: 'live/1 ' }).waitFor()
     await cluster().http('s1', { method: 'DELETE', path: '/kv/live/1' })
     await changes.getByText('delete').waitFor()
-    await page.getByText('There is no such key.').waitFor()
+    await page.getByText('No matching keys.').waitFor()
     assert.equal(await changes.getByRole('listitem').count(), 2)
     await picture(viewer(), 'changes')
     await page.getByRole('button', { name: 'Stop watching' }).click()
@@ -98,12 +98,12 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
 
     // The largest value there can be is too large to be edited, and one byte more is refused before it is sent.
     await choose('more.png', Buffer.concat([photo, Buffer.of(0)]))
-    await page.getByText('more.png has 1048577 bytes; a value has at most 1048576.').waitFor()
+    await page.getByText('more.png has 1048577 bytes, but a value must be at most 1048576.').waitFor()
     await choose('photo.png', photo)
     await dialog.getByText('256 B become 1 MiB').waitFor()
     await picture(viewer(), 'upload')
     await save()
-    await page.getByText('Larger values cannot be edited here').waitFor()
+    await page.getByText('To edit a larger value').waitFor()
     assert.equal(await page.getByRole('button', { name: 'Edit' }).isDisabled(), true)
     assert.ok((await stored()).equals(photo))
     const [download] = await Promise.all([

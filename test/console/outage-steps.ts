@@ -23,7 +23,7 @@ export function outageSteps({ cluster, browser, visit }: Story): void {
     // Another view of the same page begins with what this one knew.
     await visit(viewer, 'stores/s2')
     await page
-      .getByText(/^This is how it was \d+ s ago/)
+      .getByText(/^Showing data from \d+ s ago while refreshing/)
       .first()
       .waitFor({ timeout: SOON_MS })
     await page.getByText('Address', { exact: true }).waitFor({ timeout: SOON_MS })
@@ -34,7 +34,7 @@ export function outageSteps({ cluster, browser, visit }: Story): void {
       .first()
       .waitFor({ timeout: SOON_MS })
     await page
-      .getByText(/^What stands below is how it was \d+ s ago/)
+      .getByText(/^Showing data from \d+ s ago\./)
       .first()
       .waitFor()
     await picture(viewer, 'outage-operators')
@@ -42,7 +42,7 @@ export function outageSteps({ cluster, browser, visit }: Story): void {
     // One that was never open has the word of a replica.
     const fresh = await openViewer(browser(), { phone: true })
     await visit(fresh, 'data?prefix=fruit%2F&key=fruit%2F8')
-    await fresh.page.getByText('it is what a replica has').first().waitFor()
+    await fresh.page.getByText('it was read from a replica').first().waitFor()
     await fresh.page.getByLabel('Value').getByText('value 8').waitFor()
     await fresh.page.getByRole('button', { name: 'fruit/8 ' }).waitFor()
     await picture(fresh, 'outage-data')

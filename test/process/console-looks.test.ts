@@ -105,7 +105,7 @@ describe('the looks of the console', { skip: CHROMIUM === undefined ? CHROMIUM_A
       }
       await story.visit(viewer, 'data?prefix=fruit%2F')
       await page.getByRole('button', { name: 'Watch changes' }).click()
-      await page.getByText('Nothing has changed since.').waitFor()
+      await page.getByText('No changes yet.').waitFor()
       await story
         .cluster()
         .http('s1', { method: 'PUT', path: '/kv/fruit/7', body: 'a fig as long as a line '.repeat(9) })
@@ -118,7 +118,7 @@ describe('the looks of the console', { skip: CHROMIUM === undefined ? CHROMIUM_A
         const dialog = page.getByRole('dialog')
         await dialog.waitFor()
         if (asked.spoil !== undefined) await asked.spoil(page)
-        await dialog.getByText('Asking …').waitFor({ state: 'detached' })
+        await dialog.getByText('Loading …').waitFor({ state: 'detached' })
         await assertReadable(viewer, `${name}, dialog ${asked.name}`)
         await assertFocusSeen(page, asked.name)
         await picture(viewer, `dialog-${asked.name}-${name}`)

@@ -1,12 +1,9 @@
-/**
- * The gateway as the page asks it: one way to send a request and one kind of failure. Paths are relative to the page, so that a proxy may put the
- * gateway below a path of its own. Knows no routes.
- */
+/** The console's HTTP client. Paths are relative to the page, so that a proxy can serve the gateway under a prefix. */
 
-/** What a problem document said, or why there was none. */
+/** An error from a problem document, or a network failure. */
 export class Failure extends Error {
   readonly code: string
-  /** 0 where no answer came. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number
   readonly hint: string | undefined
   readonly requestId: string | undefined
@@ -22,21 +19,21 @@ export class Failure extends Error {
 
 export interface Ask {
   readonly method?: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
-  /** Sent as JSON. */
+  /** A JSON request body. */
   readonly json?: unknown
-  /** Sent as they are. */
+  /** A raw request body. */
   readonly bytes?: Uint8Array<ArrayBuffer>
   readonly headers?: Readonly<Record<string, string>>
   readonly signal?: AbortSignal
 }
 
-/** Where the token comes from, and who is told that one is needed. */
+/** Supplies the token, and is notified of 401 responses. */
 export interface Credentials {
   readonly token: string | undefined
   refused(failure: Failure): void
 }
 
-/** The gateway answers everything but streams sooner; what takes longer is lost on its way. */
+/** Longer than the gateway's deadline for everything except streams. */
 const REQUEST_MS_MAX = 20_000
 
 export class Client {
@@ -46,7 +43,7 @@ export class Client {
     this.#credentials = credentials
   }
 
-  /** The answer's document. Rejects with a Failure, as all of these do. */
+  /** Returns the parsed body. All methods reject with Failure. */
   async json<Shape>(path: string, ask: Ask = {}): Promise<Shape> {
     const answer = await this.send(path, ask)
     return (answer.status === 204 ? undefined : await whole(answer.json())) as Shape
@@ -61,7 +58,7 @@ export class Client {
     return { answer, bytes: await bytesOf(answer) }
   }
 
-  /** An answer that is no error; its content is still to come. A request with a signal of its own may take as long as it likes. */
+  /** Returns a successful response with an unread body. Passing a signal disables the default timeout. */
   async send(path: string, ask: Ask = {}): Promise<Response> {
     const { token } = this.#credentials
     const headers: Record<string, string> = { Accept: 'application/json', ...ask.headers }
@@ -77,7 +74,7 @@ export class Client {
         signal: ask.signal ?? AbortSignal.timeout(REQUEST_MS_MAX),
       })
     } catch (error) {
-      // Nobody answered, or the page went on to something else.
+      // A network error, a timeout or an abort.
       throw unanswered(error)
     }
     if (answer.ok) return answer
@@ -91,12 +88,12 @@ export async function bytesOf(answer: Response): Promise<Uint8Array<ArrayBuffer>
   return new Uint8Array(await whole(answer.arrayBuffer()))
 }
 
-/** The rest of an answer that has begun. */
+/** Awaits a response body, converting errors to Failure. */
 export async function whole<Content>(content: Promise<Content>): Promise<Content> {
   try {
     return await content
   } catch (error) {
-    // The connection broke in the middle.
+    // The connection broke while reading the body.
     throw unanswered(error)
   }
 }
@@ -104,12 +101,12 @@ export async function whole<Content>(content: Promise<Content>): Promise<Content
 function unanswered(error: unknown): Failure {
   const isAborted = error instanceof DOMException && error.name === 'AbortError'
   return isAborted
-    ? new Failure('the request was given up', 'ABORTED', 0)
+    ? new Failure('the request was cancelled', 'ABORTED', 0)
     : new Failure(
-        'this store does not answer',
+        'the gateway is unreachable',
         'UNREACHABLE',
         0,
-        'It may be stopped, or the network is down. It is tried again.',
+        'It may be stopped, or the network may be down. Retrying.',
       )
 }
 
@@ -119,7 +116,7 @@ async function failureOf(answer: Response): Promise<Failure> {
     const message = problem.detail ?? problem.title ?? `status ${answer.status}`
     return new Failure(message, problem.code ?? 'UNKNOWN', answer.status, problem.hint, problem.requestId)
   } catch {
-    // Not a document: something between this page and the gateway answered.
+    // The body is not JSON, so the response probably came from a proxy.
     return new Failure(`status ${answer.status}`, 'UNKNOWN', answer.status)
   }
 }

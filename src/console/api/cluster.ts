@@ -1,11 +1,9 @@
-/**
- * The questions that several views ask of the gateway, with their paths in one place.
- */
+/** Gateway queries shared by several views. */
 import type { Client } from './client.ts'
 import type { EventRow, MissingStore, Operator, Shard, Store } from './shapes.ts'
 
 const PAGE_SHARDS = 1000
-/** A view of more shards than this shows the first ones. */
+/** Larger clusters are truncated to this many shards. */
 const SHARDS_MAX = 20_000
 
 export async function allShards(client: Client): Promise<Shard[]> {
@@ -32,11 +30,11 @@ export async function allOperators(client: Client): Promise<readonly Operator[]>
 
 export interface Events {
   readonly events: readonly EventRow[]
-  /** Gateways of older releases show their own store only, and name none. */
+  /** Absent from older gateways, which return only local events. */
   readonly missing?: readonly MissingStore[]
 }
 
-/** Of all stores. */
+/** Queries the events of all stores. */
 export function listEvents(client: Client, query: Readonly<Record<string, string>>): Promise<Events> {
   return client.json<Events>(`events?${new URLSearchParams(query)}`)
 }

@@ -1,13 +1,11 @@
-/**
- * Fills the small curves of the overview with what the stores remember of the minutes before the page was opened.
- */
+/** Backfills the overview's sparklines from the metric history. */
 import type { Context } from '../app/page.ts'
 import type { Reading } from '../app/readings.ts'
 import type { History } from './shapes.ts'
 
 const SINCE = '10m'
 
-/** Where the gateway remembers nothing, the curves begin now. */
+/** If no history is available, the sparklines start empty. */
 export async function beginCurves({ client, readings, redraw }: Context): Promise<void> {
   readings.hasBegun = true
   const ask = (query: string): Promise<History> => client.json<History>(`admin/history?since=${SINCE}&${query}`)
@@ -22,7 +20,7 @@ export async function beginCurves({ client, readings, redraw }: Context): Promis
     readings.begin('p99', joined(own, ['read_p99', 'write_p99'], highest))
     redraw()
   } catch {
-    // An older gateway, or a token that may not ask.
+    // The gateway is an older release, or the token lacks access.
   }
 }
 

@@ -1,15 +1,12 @@
-/**
- * How long this gateway took for requests of keys lately, from two looks at its metrics page. Histograms only grow, so their difference is what
- * happened in between.
- */
+/** Derives recent request latency from the difference between two scrapes of the gateway's cumulative histograms. */
 
 const SERIES = /^flotilla_http_request_duration_seconds_bucket\{(.*)\} ([0-9.e+-]+)/gm
 const DATA_ROUTES = /route="\/(?:kv|kv64|batch)\b/
 
-/** Upper bounds in seconds, ascending, each with the number of requests up to it. */
+/** Maps ascending upper bounds, in seconds, to cumulative counts. */
 export type Histogram = ReadonlyMap<number, number>
 
-/** Requests of the data routes, all together; undefined where the page has none. */
+/** Sums the histograms of all data routes. Returns undefined if there are none. */
 export function requestHistogram(metrics: string): Histogram | undefined {
   const counts = new Map<number, number>()
   for (const [, labels = '', value] of metrics.matchAll(SERIES)) {
@@ -27,7 +24,7 @@ export function since(before: Histogram | undefined, after: Histogram): Histogra
   return difference
 }
 
-/** Seconds, interpolated within a bucket; undefined where nothing was counted. */
+/** Returns seconds, interpolated within a bucket, or undefined for an empty histogram. */
 export function quantile(histogram: Histogram, part: number): number | undefined {
   const total = histogram.get(Number.POSITIVE_INFINITY) ?? 0
   if (total === 0) return undefined

@@ -1,21 +1,18 @@
-/**
- * Reads of keys and values. Where no leader answers, a replica is asked for what it has, because somebody who looks at data in an outage wants to see them, and
- * to know how old they are.
- */
+/** Reads data, falling back to a stale read if no leader responds, so that keys can be inspected during an outage. */
 import { asFailure, type Client, type Failure } from './client.ts'
 
-/** Why there is nothing newer, and how old it may be at most; undefined where the replica cannot tell. */
+/** Why a stale read was needed, and its maximum age if the replica knows it. */
 export interface Old {
   readonly why: Failure
   readonly seconds: number | undefined
 }
 
-/** An election is over sooner; people who look at a page do not want to wait for what may never come. */
+/** Longer than an election, but short enough for interactive use. */
 const LEADER_MS = 1_500
-/** Of a replica that has not heard of a leader since it started. */
+/** Reported by a replica that has had no leader since it started. */
 const STALE_MS_UNKNOWN = Number.MAX_SAFE_INTEGER
 
-/** An answer whose content is still to come. */
+/** Returns a response with an unread body. */
 export async function readData(
   client: Client,
   path: string,
@@ -29,7 +26,7 @@ export async function readData(
     const why = asFailure(error)
     if (why.status !== 503 && why.status !== 504) throw why
     const stalePath = `${path}${path.includes('?') ? '&' : '?'}consistency=stale`
-    // That a replica has no such key, or does not answer either, says less than why no leader did.
+    // If the stale read also fails, the original error is more informative.
     const answer = await client.send(stalePath, { headers }).catch(() => Promise.reject(why))
     const staleMs = Number(answer.headers.get('Flotilla-Staleness-Ms') ?? STALE_MS_UNKNOWN)
     return { answer, old: { why, seconds: staleMs < STALE_MS_UNKNOWN ? staleMs / 1000 : undefined } }

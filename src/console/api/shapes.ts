@@ -1,4 +1,4 @@
-/** What the gateway answers, under the names that the console has for it. Types only: nothing here runs. */
+/** The gateway's response types, under shorter names. */
 import type { OperatorDocument } from '../../gateway/documents/index.ts'
 
 export type {

@@ -1,6 +1,5 @@
 /**
- * Server-sent events over fetch, because EventSource can send no token: the splitting of the text into messages, and a reader that comes back after
- * each loss. What the messages mean is the caller's business.
+ * Server-sent events over fetch, with automatic reconnection. EventSource is unsuitable because it cannot send a token.
  */
 import type { World } from '../world.ts'
 import { type Client, Failure } from './client.ts'
@@ -11,7 +10,7 @@ export interface StreamedMessage {
   readonly data: string
 }
 
-/** Takes text as it comes and gives whole messages; what is not yet whole waits. */
+/** Splits incoming text into complete messages, buffering the remainder. */
 export class MessageSplitter {
   #rest = ''
 
@@ -55,7 +54,7 @@ export interface Follower {
 
 const RETRY_MS = 2_000
 
-/** Reads until the answer is called. Where tokens are refused it waits like after any other loss. */
+/** Streams until the returned function is called. Retries after any failure, including a rejected token. */
 export function follow(client: Client, world: World, path: string, follower: Follower): () => void {
   const over = new AbortController()
   let cancelRetry: (() => void) | undefined
@@ -79,10 +78,10 @@ export function follow(client: Client, world: World, path: string, follower: Fol
   const attempt = (): void => {
     read()
       .catch((error: unknown) => {
-        // However it was lost, the cure is to come back; a refusal is shown by the part that asked for the token.
+        // Reconnect after any operational error. The session reports authentication failures.
         if (!(error instanceof Failure) && !(error instanceof DOMException) && !(error instanceof TypeError))
           throw error
-        // What came after the last message is gone: it goes on from now.
+        // The resume position has been compacted, so continue from the present.
         if (error instanceof Failure && error.status === 410) lastId = ''
       })
       .finally(() => {

@@ -1,6 +1,6 @@
 /**
- * What the gateway answered last, by the names of the questions, so that a view that is opened while nobody answers begins with what is known. It stays in
- * the memory of the page: keys are in it, and are nobody else's business.
+ * Caches the last response to each query, so that a view opened during an outage can show known data. It is kept only
+ * in memory, because responses contain user keys.
  */
 
 export interface Known<Value> {
@@ -8,7 +8,7 @@ export interface Known<Value> {
   readonly atMs: number
 }
 
-/** Questions with filters are many; those that were asked long ago go first. */
+/** Filters create many distinct queries. The least recently stored are evicted. */
 const ANSWERS_MAX = 60
 
 export class Answers {
@@ -23,12 +23,12 @@ export class Answers {
     }
   }
 
-  /** A name always stands for answers of one kind. */
+  /** Each name must always be used with the same value type. */
   recall<Value>(name: string): Known<Value> | undefined {
     return this.#known.get(name) as Known<Value> | undefined
   }
 
-  /** One of a list that was asked for as a whole. */
+  /** Finds one item in a cached list. */
   recallOne<Value>(name: string, isIt: (value: Value) => boolean): Known<Value> | undefined {
     const all = this.recall<readonly Value[]>(name)
     const value = all?.value.find(isIt)

@@ -1,7 +1,7 @@
-/** How the cluster is, in one word and one colour. */
+/** Summarises cluster health as a label and a colour. */
 import type { Status } from '../api/shapes.ts'
 
-/** A shard that nobody leads cannot be used; everything else can wait for a moment. */
+/** Only a leaderless shard counts as an outage. */
 export function clusterState({ ok, shards }: Status): readonly [tone: string, words: string] {
   if (ok) return ['good', 'Healthy']
   return shards.leaderless.length > 0 ? ['bad', 'Outage'] : ['warn', 'Degraded']

@@ -1,12 +1,10 @@
-/**
- * Dialogs over the page, one above the other. The browser's own modal dialog keeps the focus inside, gives it back afterwards, and closes on Escape.
- */
+/** A stack of modal dialogs. The native `dialog` element traps and restores focus, and closes on Escape. */
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 
 export interface Dialog {
   readonly title: string
   render(): Child
-  /** Called once, however it was closed. */
+  /** Called once, regardless of how the dialog was closed. */
   closed?(): void
 }
 
@@ -62,7 +60,7 @@ export class Dialogs {
           return undefined
         },
         onclose: close,
-        // A click on the backdrop has the dialog itself as target; one inside has a part of it.
+        // Only a click on the backdrop has the dialog element itself as its target.
         onmousedown: (event: Event) => {
           if (event.target === event.currentTarget) close()
         },

@@ -1,6 +1,4 @@
-/**
- * The page around the views: navigation, the state of the cluster in a corner, shortcuts, the redrawing. Composes what lies below; `main.ts` starts it.
- */
+/** The application shell: navigation, the health indicator, keyboard shortcuts and rendering. */
 import { Client, type Failure } from '../api/client.ts'
 import type { Status } from '../api/shapes.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
@@ -20,15 +18,15 @@ import { helpDialog, Shortcuts } from './shortcuts.ts'
 import { applyTheme, chosenTheme, nextTheme } from './theme.ts'
 
 export interface Section {
-  /** The first word of its links. */
+  /** The first path segment of the view's links. */
   readonly view: string
   readonly name: string
-  /** Pressed after `g`. */
+  /** The key to press after `g`. */
   readonly shortcut?: string
-  /** Reached from other views only. */
+  /** Omits the view from the navigation. */
   readonly isHidden?: boolean
   readonly open: OpenPage
-  /** Opens one of many, where the link names one. */
+  /** Opens the detail page if the link names an item. */
   readonly openItem?: OpenPage
 }
 
@@ -60,7 +58,7 @@ export class Frame {
     this.#painter = new Painter(root, redraw)
     this.#dialogs = new Dialogs(redraw)
     this.#session = new Session(world, this.#dialogs, () => {
-      // What one token may see is not for who comes with another.
+      // Discard cached responses, which the new token may not be allowed to see.
       this.#answers = new Answers()
       this.#status = this.#newStatus()
       this.#begin()
@@ -122,7 +120,7 @@ export class Frame {
     return new Loaded(this.#context, 'status', () => this.#context.client.json<Status>('admin/status'))
   }
 
-  /** With the token there is now. */
+  /** Reopens the page and restarts refreshing with the current token. */
   #begin(): void {
     this.#pulse?.stop()
     this.#open()
@@ -181,7 +179,7 @@ export class Frame {
     ]
   }
 
-  /** The link would be taken for a view. */
+  /** Focus directly, because the router would treat the fragment as a view. */
   #skip(event: Event): void {
     event.preventDefault()
     document.getElementById('content')?.focus()
@@ -236,7 +234,7 @@ export class Frame {
       { href: link(''), title: failure?.message ?? value?.health ?? '' },
       h('span.dot', { class: state }),
       words,
-      h('span.muted', { title: 'Events of all stores' }, this.#pulse?.state === 'live' ? 'live' : 'polling'),
+      h('span.muted', { title: 'Updates are driven by cluster events, or by polling' }, this.#pulse?.state === 'live' ? 'live' : 'polling'),
     )
   }
 
@@ -246,12 +244,12 @@ export class Frame {
       'div.tools',
       h(
         'button.quiet',
-        { type: 'button', title: 'Light, dark, or as the system (t)', onclick: () => nextTheme(this.#world) },
+        { type: 'button', title: 'Switch between the light, dark and system theme (t)', onclick: () => nextTheme(this.#world) },
         `Colours: ${theme}`,
       ),
       h('button.quiet', { type: 'button', onclick: () => this.#dialogs.show(helpDialog(this.#sections)) }, 'Keys (?)'),
       this.#status.failure?.status === 401 &&
-        h('button', { type: 'button', onclick: () => this.#session.ask() }, 'Give a token'),
+        h('button', { type: 'button', onclick: () => this.#session.ask() }, 'Enter token'),
       this.#session.token !== undefined &&
         h('button.quiet', { type: 'button', onclick: () => this.#session.forget() }, 'Forget token'),
     )
@@ -268,27 +266,27 @@ function logo(): VirtualNode {
   )
 }
 
-/** A gateway that refuses does answer, and says nothing of the cluster. */
+/** An authorisation error says nothing about the health of the cluster. */
 function failureWords({ status }: Failure): readonly [state: string, words: string] {
-  if (status === 401) return ['idle', 'Token needed']
-  return status === 403 ? ['idle', 'Not for this token'] : ['bad', 'No answer']
+  if (status === 401) return ['idle', 'Token required']
+  return status === 403 ? ['idle', 'Access denied'] : ['bad', 'Unreachable']
 }
 
-/** `ageSeconds`: nobody has confirmed it since. */
+/** `ageSeconds` is set if the status is stale. */
 function stateWords(
   status: Status | undefined,
   ageSeconds: number | undefined,
 ): readonly [state: string, words: string] {
-  if (status === undefined) return ['idle', 'Asking …']
+  if (status === undefined) return ['idle', 'Loading …']
   const [state, words] = clusterState(status)
   return ageSeconds === undefined ? [state, words] : ['idle', `${words} ${span(ageSeconds)} ago`]
 }
 
 function lostPage(): Page {
   return {
-    title: 'Nothing here',
+    title: 'Not found',
     render: () =>
-      h('p.empty', 'There is no such view. ', h('a', { href: link('') }, 'The overview'), ' is a good place to begin.'),
+      h('p.empty', 'This page does not exist. ', h('a', { href: link('') }, 'Go to the overview'), ' or choose a view from the menu.'),
     refresh: () => Promise.resolve(),
   }
 }

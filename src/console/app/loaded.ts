@@ -1,6 +1,6 @@
 /**
- * Something that was fetched, or is on its way, or failed; the last good value stays when a later fetch fails. One fetch at a time: who asks while one
- * is under way gets that one. Where nothing was fetched yet and no answer comes, it is what another view knew last.
+ * The loading state of one query. Concurrent loads share a request, and the last good value survives a failure. If the
+ * first load is slow or fails, a cached response is shown.
  */
 import { asFailure, type Failure } from '../api/client.ts'
 import type { World } from '../world.ts'
@@ -12,15 +12,15 @@ export interface LoadedContext {
   redraw(): void
 }
 
-/** Most answers come sooner, and then nothing old needs to be shown. */
+/** Delay before showing a cached value. Most responses arrive sooner. */
 const RECALL_MS = 300
-/** An answer that takes longer is worth a word. */
+/** Delay before reporting a response as slow. */
 const LATE_MS = 1_500
 
 export class Loaded<Value> {
   value: Value | undefined
   failure: Failure | undefined
-  /** Whether the value was fetched here, and not by another view. */
+  /** False while the value comes from the cache. */
   isOwn = false
   readonly #context: LoadedContext
   readonly #answers: Answers
@@ -31,7 +31,7 @@ export class Loaded<Value> {
   #askedMs = 0
   #valueMs = 0
 
-  /** `name`: of the question, with all that its answer depends on. `recall`: where else the answer may be known from. */
+  /** `name` is the cache key, and must include all query parameters. `recall` is an optional second cache lookup. */
   constructor(
     context: LoadedContext,
     name: string | (() => string),
@@ -39,20 +39,20 @@ export class Loaded<Value> {
     recall?: () => Known<Value> | undefined,
   ) {
     this.#context = context
-    // With another token there are other answers.
+    // Capture the cache, because it is replaced when the token changes.
     this.#answers = context.answers
     this.#name = typeof name === 'string' ? () => name : name
     this.#fetch = fetch
     this.#recall = () => this.#answers.recall<Value>(this.#name()) ?? recall?.()
   }
 
-  /** How old the value is, where there should be a newer one by now: the last fetch failed, or takes long. */
+  /** The value's age if it is stale, because the last fetch failed or is slow. */
   get ageSeconds(): number | undefined {
     const isCurrent = this.isOwn && this.failure === undefined && this.waitedSeconds === undefined
     return this.value === undefined || isCurrent ? undefined : (this.#context.world.nowMs() - this.#valueMs) / 1000
   }
 
-  /** How long nobody has answered, where that is worth a word. */
+  /** How long the pending request has taken, if it is slow. */
   get waitedSeconds(): number | undefined {
     const waitedMs = this.#pending === undefined ? 0 : this.#context.world.nowMs() - this.#askedMs
     return waitedMs < LATE_MS ? undefined : waitedMs / 1000
@@ -81,7 +81,7 @@ export class Loaded<Value> {
       this.#answers.remember(name, { value, atMs: this.#valueMs })
     } catch (error) {
       this.failure = asFailure(error)
-      // What is gone, or not for this token, is not shown as if it were there.
+      // Do not show a cached value for a resource that is deleted or forbidden.
       if (isPassing(this.failure)) this.#remind()
       else if (!this.isOwn) this.value = undefined
     } finally {
@@ -99,7 +99,7 @@ export class Loaded<Value> {
   }
 }
 
-/** It says nothing of what was asked for. */
+/** A transient failure says nothing about the resource itself. */
 function isPassing({ status }: Failure): boolean {
   return status === 0 || status === 429 || status >= 500
 }

@@ -1,6 +1,4 @@
-/**
- * What a view is to the frame around it, and what it gets from that frame.
- */
+/** The interface between a view and the application shell. */
 import type { Client } from '../api/client.ts'
 import type { Child } from '../dom/node.ts'
 import type { World } from '../world.ts'
@@ -15,21 +13,21 @@ export interface Context {
   readonly dialogs: Dialogs
   readonly readings: Readings
   readonly answers: Answers
-  /** Where the gateway is, for command lines. */
+  /** The gateway's origin, for displayed command lines. */
   readonly endpoint: string
   redraw(): void
-  /** Follows a link. */
+  /** Navigates to a link. */
   go(link: string): void
-  /** Changes the link without leaving the view. */
+  /** Replaces the URL without reopening the view. */
   rename(link: string): void
-  /** A few words at the edge of the page. */
+  /** Shows a toast message. */
   tell(words: string): void
 }
 
 export interface Page {
   readonly title: string
   render(): Child
-  /** Fetches anew what is shown. Failures are shown, not thrown. */
+  /** Reloads the view's data. Failures are displayed instead of thrown. */
   refresh(): Promise<void>
   close?(): void
 }

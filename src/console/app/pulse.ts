@@ -1,6 +1,6 @@
 /**
- * When to look again: soon after something happened in the cluster (the store's events say so), and every few seconds anyway, because this store does
- * not hear of everything. Never while nobody looks.
+ * Schedules refreshes: shortly after a cluster event, and periodically because not every change has an event. Pauses
+ * while the tab is hidden.
  */
 import type { Client } from '../api/client.ts'
 import { follow, type StreamState } from '../api/stream.ts'
@@ -9,13 +9,13 @@ import type { World } from '../world.ts'
 const AFTER_EVENT_MS = 150
 const AT_MOST_EVERY_MS = 700
 const ANYWAY_MS = 4_000
-/** In a large cluster looking takes long; most of the time shall belong to others. */
+/** Waits this multiple of the last refresh's duration, which limits the load on a large cluster. */
 const REST_FACTOR = 4
 const REST_MS_MAX = 30_000
-/** While operators run, their steps are worth seeing. */
+/** The shorter interval while operators are running. */
 const BUSY_MS = 1_200
 
-/** What the console asks may be told too, and must not make it ask again. */
+/** The console's own requests can emit these events, so they must not trigger a refresh. */
 const ABOUT_REQUESTS: ReadonlySet<string> = new Set(['admin_action', 'admin_refused', 'request_failed'])
 
 export class Pulse {
@@ -31,7 +31,7 @@ export class Pulse {
   #lastMs = 0
   #anywayMs = ANYWAY_MS
 
-  /** `beat` fetches what is shown, and answers whether something is going on. */
+  /** `beat` refreshes the view, and returns whether operators are running. */
   constructor(client: Client, world: World, beat: () => Promise<boolean>, changed: () => void) {
     this.#world = world
     this.#beat = beat
@@ -66,7 +66,7 @@ export class Pulse {
     this.#schedule(delayMs === 0 ? 0 : Math.max(delayMs, AT_MOST_EVERY_MS - sinceLastMs))
   }
 
-  /** A browser has few connections to one host for all its tabs, so a hidden one gives its stream back. */
+  /** Browsers limit connections per host across all tabs, so a hidden tab closes its stream. */
   readonly #visible = (): void => {
     this.#stopFollowing?.()
     this.#stopFollowing = document.hidden ? undefined : this.#follow()
@@ -79,7 +79,7 @@ export class Pulse {
   }
 
   async #run(): Promise<void> {
-    // People who come back to the page are shown it anew at once.
+    // The visibility handler refreshes as soon as the tab is shown again.
     if (document.hidden) return
     this.#isBeating = true
     this.#again = false

@@ -1,6 +1,4 @@
-/**
- * Figures of the last minutes for small curves: as the stores remember them from before the page was opened, and then as this page sees them.
- */
+/** Recent samples for sparklines: backfilled from the metric history, then extended on each refresh. */
 
 export interface Reading {
   readonly atMs: number
@@ -11,7 +9,7 @@ const KEPT_MS = 10 * 60_000
 
 export class Readings {
   readonly #series = new Map<string, Reading[]>()
-  /** Whether somebody has asked for what was before. */
+  /** Whether the backfill has been requested. */
   hasBegun = false
 
   add(name: string, atMs: number, value: number): void {
@@ -21,7 +19,7 @@ export class Readings {
     this.#series.set(name, series)
   }
 
-  /** What was before the page began to look; older ones first. */
+  /** Prepends historical samples, given oldest first. */
   begin(name: string, before: readonly Reading[]): void {
     const seen = this.of(name)
     const firstMs = seen[0]?.atMs ?? Number.POSITIVE_INFINITY

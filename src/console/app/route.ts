@@ -1,11 +1,9 @@
-/**
- * Links of the console: which view, of what, and how. They stand behind the `#`, so that keys, which are user data, never reach a server's log.
- */
+/** Console routes. They are in the URL fragment, so that keys in links never reach a server log. */
 
 export interface Route {
-  /** The first word; empty for the overview. */
+  /** The first path segment. Empty for the overview. */
   readonly view: string
-  /** Which shard, store or operator. */
+  /** The id of a shard, store or operator. */
   readonly item: string
   readonly query: URLSearchParams
 }
@@ -20,12 +18,12 @@ function decoded(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {
-    // Typed by hand; no such thing exists then, and the view says so.
+    // A malformed escape. The view will report that the item does not exist.
     return text
   }
 }
 
-/** Parameters that are empty or undefined are left out. */
+/** Omits empty and undefined parameters. */
 export function link(view: string, item = '', query: Readonly<Record<string, string | undefined>> = {}): string {
   const parameters = new URLSearchParams()
   for (const [name, value] of Object.entries(query))

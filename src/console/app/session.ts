@@ -1,6 +1,4 @@
-/**
- * The token of this tab: asked for when the gateway refuses, kept until the tab closes, sent with every request.
- */
+/** The tab's access token: requested after a 401 response, and kept until the tab closes. */
 import type { Credentials, Failure } from '../api/client.ts'
 import { type Child, h } from '../dom/node.ts'
 import type { World } from '../world.ts'
@@ -13,10 +11,10 @@ export class Session implements Credentials {
   readonly #dialogs: Dialogs
   readonly #changed: () => void
   #prompt: TokenDialog | undefined
-  /** Somebody closed the question; it is not asked again by itself. */
+  /** The user dismissed the prompt, so it does not reopen automatically. */
   #isDismissed = false
 
-  /** `changed` is called when there is another token. */
+  /** `changed` is called when the token is set or cleared. */
   constructor(world: World, dialogs: Dialogs, changed: () => void) {
     this.#world = world
     this.#dialogs = dialogs
@@ -53,7 +51,7 @@ export class Session implements Credentials {
 }
 
 class TokenDialog implements Dialog {
-  readonly title = 'A token is needed'
+  readonly title = 'Token required'
   closed?: () => void
   readonly #failure: Failure | undefined
   readonly #submit: (token: string) => void
@@ -73,8 +71,8 @@ class TokenDialog implements Dialog {
           if (this.#text.trim() !== '') this.#submit(this.#text.trim())
         },
       },
-      h('p', 'This gateway lets in only who has a token. It is kept in this tab until the tab is closed.'),
-      this.#failure !== undefined && h('p.notice.bad', 'The gateway does not take the last one.'),
+      h('p', 'This gateway requires an access token. It is kept until you close this tab.'),
+      this.#failure !== undefined && h('p.notice.bad', 'The gateway rejected the previous token.'),
       h(
         'label.field',
         h('span', 'Token'),
@@ -89,7 +87,7 @@ class TokenDialog implements Dialog {
           },
         }),
       ),
-      h('footer', h('button.primary', { type: 'submit', disabled: this.#text.trim() === '' }, 'Go on')),
+      h('footer', h('button.primary', { type: 'submit', disabled: this.#text.trim() === '' }, 'Continue')),
     )
   }
 }

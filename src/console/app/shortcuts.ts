@@ -1,6 +1,4 @@
-/**
- * Single keys: `g` and a letter goes to a view, a few others do what buttons do. Quiet while somebody types or a dialog is open.
- */
+/** Keyboard shortcuts. They are disabled while a field has focus or a dialog is open. */
 import { h } from '../dom/node.ts'
 import type { Dialog } from './dialogs.ts'
 
@@ -11,10 +9,10 @@ interface Bindings {
 }
 
 const OTHERS: readonly (readonly [string, string])[] = [
-  ['/', 'Go to the filter or the search of a view'],
-  ['r', 'Look again now'],
-  ['t', 'Light, dark, or as the system'],
-  ['?', 'This list'],
+  ['/', 'Focus the filter or search field'],
+  ['r', 'Refresh'],
+  ['t', 'Switch the theme'],
+  ['?', 'Show this list'],
   ['Esc', 'Close a dialog'],
 ]
 

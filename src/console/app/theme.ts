@@ -1,6 +1,4 @@
-/**
- * Light or dark: what the system prefers, unless somebody chose.
- */
+/** The light or dark theme, which follows the system unless the user chooses one. */
 import type { World } from '../world.ts'
 
 export type Theme = 'system' | 'light' | 'dark'

@@ -1,19 +1,19 @@
 /**
- * What a view says the page should look like: plain values, made anew at each redraw and compared by `patch.ts`. Text is always text: there is no way
- * to say markup, so a key or a value that looks like some stays what it is. Touches no document.
+ * Virtual DOM nodes, rebuilt on each render and applied by `patch.ts`. Strings always become text nodes, so keys and
+ * values cannot inject markup.
  */
 
 export interface Properties {
-  /** Tells children of one parent apart when they move; without it, the n-th child of a tag stays the n-th. */
+  /** Identifies a child among its siblings across renders. Without it, children are matched by tag and position. */
   readonly key?: string | number
   readonly class?: string | undefined
   /** Set through the style object, which a strict Content-Security-Policy allows. */
   readonly style?: Readonly<Record<string, string>>
-  /** Called once with the new element; what it answers is called when the element goes. */
+  /** Called once with the new element. May return a cleanup function. */
   readonly mounted?: (element: object) => (() => void) | undefined
-  /** Called after each redraw that kept or made the element. */
+  /** Called after each render that includes the element. */
   readonly drawn?: (element: object) => void
-  /** `onclick` and its like are listeners; all others are attributes, or properties where only those work. */
+  /** Names that start with `on` are listeners. Others are set as attributes, or as properties where necessary. */
   readonly [name: string]: unknown
 }
 
@@ -27,7 +27,7 @@ export type Child = VirtualNode | string | number | false | null | undefined | r
 
 const NONE: Properties = {}
 
-/** An element: `h('div.card.wide', { id: 'x' }, 'text', h('b', 'more'))`. Children that are false, null or undefined are left out. */
+/** Creates a node, as in `h('div.card', { id: 'x' }, 'text')`. Omits children that are false, null or undefined. */
 export function h(selector: string, ...rest: readonly (Properties | Child)[]): VirtualNode {
   const [tag = 'div', ...classes] = selector.split('.')
   const [first, ...others] = rest

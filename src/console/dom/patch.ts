@@ -1,6 +1,6 @@
 /**
- * Makes the document look as a view says, changing only what differs, so that focus, selection and scrolling survive a redraw. Listeners of all
- * elements end in one place, which redraws after each. Knows nothing of what is drawn.
+ * Applies a virtual DOM with minimal changes, so that focus, selection and scroll position survive a render. Every
+ * handled event triggers another render.
  */
 import type { Properties, VirtualNode } from './node.ts'
 
@@ -15,7 +15,7 @@ interface Mounted {
 
 type Listen = (event: Event) => unknown
 
-/** One for each element with listeners; looks up the newest function, so that redraws need not exchange listeners. */
+/** Dispatches to an element's current handlers, so that a render need not replace DOM listeners. */
 class Listener implements EventListenerObject {
   properties: Properties
   readonly #afterwards: () => void
@@ -35,7 +35,7 @@ class Listener implements EventListenerObject {
 
 const SVG = 'http://www.w3.org/2000/svg'
 const OWN_NAMES: ReadonlySet<string> = new Set(['key', 'style', 'mounted', 'drawn'])
-/** Attributes that only say the first value; what the element shows is the property. */
+/** These attributes set only the initial state, so the property must be assigned instead. */
 const AS_PROPERTIES: ReadonlySet<string> = new Set(['value', 'checked', 'selected', 'indeterminate'])
 
 export class Painter {
@@ -94,10 +94,10 @@ export class Painter {
     }
     const mounted: Mounted = { key, node, dom, children: [], leave: undefined, listener }
     mounted.children = this.#patchChildren(dom, [], node.children)
-    // After the children: a select shows a value only when it has that option.
+    // Set properties after the children, because a select's value requires its options.
     setProperties(dom, {}, node.properties)
     const { mounted: whenMounted } = node.properties
-    // The element is in the document only when its parents are.
+    // Defer the callback until the element's ancestors are attached.
     if (whenMounted !== undefined) this.#drawn.push(() => (mounted.leave = whenMounted(dom)))
     this.#whenDrawn(dom, node)
     return mounted
@@ -124,7 +124,7 @@ export class Painter {
   }
 }
 
-/** Elements that gain listeners later get them only when they have had some from the start, so that is part of what they are. */
+/** Listeners are attached only at creation, so their names are part of a node's identity. */
 function keyOf(node: VirtualNode | string, ordinals: Map<string, number>): string {
   if (typeof node === 'string') return ordinal('#', ordinals)
   const listens = Object.keys(node.properties).filter(isListener).sort().join()

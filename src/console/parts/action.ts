@@ -1,6 +1,6 @@
 /**
- * Doing something to the cluster, always in the same three steps: what would happen and the command line that does the same, then the doing, then
- * what became of it. What can be done is described by its callers; nothing is done here without a click on its name.
+ * The dialog for every modifying action. It shows a preview and the equivalent command line, runs the action after
+ * confirmation, and then shows the result.
  */
 import { asFailure, type Failure } from '../api/client.ts'
 import type { Operator } from '../api/shapes.ts'
@@ -19,9 +19,9 @@ export interface Plan {
   readonly json?: unknown
   readonly bytes?: Uint8Array<ArrayBuffer>
   readonly headers?: Readonly<Record<string, string>>
-  /** After `flotilla`; absent where it has no word for this. */
+  /** The arguments after `flotilla`. Absent if the CLI has no equivalent. */
   readonly command?: readonly string[]
-  /** A file that the command reads. */
+  /** A file redirected to the command's standard input. */
   readonly input?: string
 }
 
@@ -29,18 +29,18 @@ export interface Action {
   readonly title: string
   readonly about: Child
   readonly fields?: readonly Field[]
-  /** On the button that does it. */
+  /** The label of the confirmation button. */
   readonly verb: string
   readonly isDangerous?: boolean
-  /** Text: what is still missing. */
+  /** Returns the request, or a validation message. */
   plan(values: Values): Plan | string
-  /** Absent: the gateway is asked with `dry_run=true`. */
+  /** Renders a local preview. If absent, the request is sent with `dry_run=true`. */
   dryRun?(values: Values): Child
-  /** The gateway's answer to a dry run says that there is nothing to be done. */
+  /** Returns whether a dry-run response means that no change is needed. */
   isNothing?(answer: unknown): boolean
-  /** Shows the gateway's answer to a dry run; operators by default. */
+  /** Renders a dry-run response. By default it is shown as operators. */
   preview?(answer: unknown): Child
-  /** With the gateway's answer. Where it is an operator, its steps are shown until it has ended. */
+  /** Called with the response after the action succeeds. */
   done?(answer: unknown): void
 }
 
@@ -50,7 +50,7 @@ export function act(context: Context, action: Action): void {
 
 type Phase = 'asking' | 'doing' | 'following' | 'done'
 
-/** After the last keystroke. */
+/** The debounce delay for previews. */
 const TYPING_MS = 250
 const FOLLOW_MS = 500
 
@@ -64,7 +64,7 @@ class ActionDialog implements Dialog {
   #failure: Failure | undefined
   #operator: Operator | undefined
   #cancelWaiting: (() => void) | undefined
-  /** Answers to earlier questions come too late. */
+  /** A request counter, used to discard superseded responses. */
   #question = 0
 
   constructor(context: Context, action: Action) {
@@ -130,7 +130,7 @@ class ActionDialog implements Dialog {
       this.#context.client
         .json<Operator>(`admin/operators/${operator.id}`)
         .then((next) => question === this.#question && this.#follow(next))
-        // The driver may be moving; the next look will tell.
+        // The placement driver may be changing leader, so keep polling.
         .catch((error: unknown) => asFailure(error) && question === this.#question && this.#follow(operator))
         .finally(() => this.#context.redraw())
     })
@@ -159,7 +159,7 @@ class ActionDialog implements Dialog {
         .map((field, position) =>
           fieldNode(field, this.#values, position === 0, (value) => this.#change(field.name, value)),
         ),
-      h('div.would', h('h3', 'What would happen'), this.#preview(missing)),
+      h('div.would', h('h3', 'Preview'), this.#preview(missing)),
       this.#failure !== undefined && failureNotice(this.#failure),
       typeof plan !== 'string' && commandNode(lineOf(plan, this.#context.endpoint), this.#context),
       h(
@@ -183,7 +183,7 @@ class ActionDialog implements Dialog {
     const { dryRun, preview } = this.#action
     if (dryRun !== undefined) return dryRun.call(this.#action, this.#values)
     if (this.#tried === undefined)
-      return h('p.muted', this.#failure === undefined ? 'Asking …' : 'Nothing: it cannot be done.')
+      return h('p.muted', this.#failure === undefined ? 'Loading …' : 'This action is not possible.')
     return (preview ?? operatorPreview)(this.#tried.answer)
   }
 
@@ -220,7 +220,7 @@ function lineOf({ command, input, method, path }: Plan, endpoint: string): strin
   return command === undefined ? curlLine(method, `${endpoint}/${path}`) : commandLine(command, endpoint, input)
 }
 
-/** Lines end between words, so that no option is torn at its hyphens. */
+/** Wraps each word in a span, so that lines do not break at the hyphens of an option. */
 function wordsOf(command: string): Child {
   return command.split(' ').map((word, position) => [position > 0 && ' ', h('span', word)])
 }
@@ -228,7 +228,7 @@ function wordsOf(command: string): Child {
 function commandNode(command: string, context: Context): VirtualNode {
   return h(
     'div.command',
-    h('h3', 'The same on the command line'),
+    h('h3', 'Equivalent command'),
     h('div', h('code', wordsOf(command)), copyButton(command, context)),
   )
 }

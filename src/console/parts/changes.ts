@@ -1,5 +1,6 @@
 /**
- * Changes of keys as they happen, newest first. It listens only when somebody asks for that: the first watch of a cluster changes what releases can read its data.
+ * A live list of key changes. It starts only on request, because a cluster's first watch can upgrade its format
+ * version.
  */
 
 import type { Change } from '../api/shapes.ts'
@@ -20,14 +21,14 @@ interface Seen {
 }
 
 const STATES: Readonly<Record<StreamState, string>> = {
-  connecting: 'The watch begins …',
-  live: 'Nothing has changed since.',
-  lost: 'The watch is interrupted and comes back by itself …',
+  connecting: 'Starting the watch …',
+  live: 'No changes yet.',
+  lost: 'The watch was interrupted. Reconnecting …',
 }
 
 export class LiveChanges {
   readonly #context: Context
-  /** Something has changed. */
+  /** Called when changes arrive. */
   readonly #changed: () => void
   #stop: (() => void) | undefined
   #state: StreamState = 'connecting'
@@ -39,7 +40,7 @@ export class LiveChanges {
     this.#changed = changed
   }
 
-  /** The button that begins and ends it. */
+  /** Renders the start/stop button. */
   toggle(prefix: string): VirtualNode {
     const isOn = this.#stop !== undefined
     return button(
@@ -53,7 +54,7 @@ export class LiveChanges {
     )
   }
 
-  /** The keys that are shown are others now. */
+  /** Restarts an active watch with a new prefix. */
   turnTo(prefix: string): void {
     if (this.#stop === undefined || prefix === this.#prefix) return
     this.close()
@@ -117,7 +118,7 @@ function row({ id, type, ts, change }: Seen, nowMs: number): VirtualNode {
       'span.what',
       h('code', keyText(documentBytes(key, keyEncoding))),
       ' ',
-      h('span.muted', expired === true ? 'it was due' : shown),
+      h('span.muted', expired === true ? 'expired' : shown),
     ),
   )
 }

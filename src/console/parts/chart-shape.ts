@@ -1,8 +1,8 @@
-/** The lines of a chart and the top of its axis, computed before anything is drawn. Pure. */
+/** Computes chart paths and axis limits. */
 export const CHART_WIDTH = 600
 export const CHART_HEIGHT = 110
 
-/** A point alone is a short line; where nothing is known there is none. */
+/** Null values leave gaps, and an isolated point becomes a short segment. */
 export function pathOf(values: readonly (number | null)[], top: number, x: (step: number) => number): string {
   let path = ''
   let isDrawing = false
@@ -19,7 +19,7 @@ export function pathOf(values: readonly (number | null)[], top: number, x: (step
   return path
 }
 
-/** The next of 1, 2 and 5 times a power of ten, so that the top of the axis can be read; of bytes, in their unit. */
+/** Rounds up to 1, 2 or 5 times a power of ten. With `isBinary`, rounds within the value's binary unit. */
 export function niceTop(highest: number, isBinary = false): number {
   if (highest <= 0) return 1
   if (isBinary && highest >= 1_024) return 1_024 * niceTop(highest / 1_024, true)

@@ -1,7 +1,4 @@
-/**
- * Lines over time, one for each store, with marks for what happened. The numbers of a moment stand above the lines, because a chart without
- * numbers shows only a shape.
- */
+/** A time-series chart with one line per store, event markers, and the values at the pointer. */
 import { h, type VirtualNode } from '../dom/node.ts'
 import { CHART_HEIGHT as HEIGHT, niceTop, pathOf, CHART_WIDTH as WIDTH } from './chart-shape.ts'
 import { timeAxis } from './time-axis.ts'
@@ -9,9 +6,9 @@ import type { Span } from './time-shape.ts'
 
 export interface ChartLine {
   readonly store: string
-  /** A class that has the store's colour. */
+  /** The CSS class of the store's colour. */
   readonly tone: string
-  /** For each step; null where nothing is known. */
+  /** One value per step, or null if unknown. */
   readonly values: readonly (number | null)[]
 }
 
@@ -20,12 +17,12 @@ export interface Chart {
   readonly meaning: string
   readonly span: Span
   readonly lines: readonly ChartLine[]
-  /** Steps at which something happened. */
+  /** The steps that have an event marker. */
   readonly marks: readonly number[]
-  /** Under the pointer; undefined shows the last numbers. */
+  /** The step under the pointer. If undefined, the latest values are shown. */
   readonly pointed: number | undefined
   readonly show: (value: number) => string
-  /** Bytes are counted in powers of 1,024. */
+  /** Scales the axis in powers of 1,024. */
   readonly isBinary?: boolean
   readonly point: (step: number | undefined) => void
 }

@@ -1,32 +1,30 @@
-/**
- * The command line that does the same as a button: words quoted for a POSIX shell, the endpoint added where it is not the default one.
- */
+/** Builds the CLI equivalent of an action, quoted for a POSIX shell. Adds the endpoint unless it is the default. */
 import { base64Text, utf8Text } from './keys.ts'
 
 const DEFAULT_ENDPOINT = 'http://127.0.0.1:8080'
 const SEPARATOR = '--'
 
-/** `input`: a file that the command reads. */
+/** `input` is a file to redirect to standard input. */
 export function commandLine(words: readonly string[], endpoint: string, input?: string): string {
   const options = endpoint === DEFAULT_ENDPOINT ? [] : ['-e', endpoint]
-  // What follows the separator is no option.
+  // Options must precede the separator.
   const end = words.includes(SEPARATOR) ? words.indexOf(SEPARATOR) : words.length
   const all = [...words.slice(0, end), ...options, ...words.slice(end)]
   const line = ['flotilla', ...all].map(quoted).join(' ')
   return input === undefined ? line : `${line} < ${quoted(input)}`
 }
 
-/** Words that begin with a dash need the separator before them; a dash alone stands for standard input. */
+/** Prepends `--` if an argument starts with a dash. A lone dash means standard input. */
 export function separated(words: readonly string[]): string[] {
   return words.some((word) => word.startsWith('-') && word !== '-') ? [SEPARATOR, ...words] : [...words]
 }
 
-/** For what the command line has no word for. */
+/** The fallback for actions without a CLI command. */
 export function curlLine(method: string, url: string): string {
   return ['curl', '-X', method, url].map(quoted).join(' ')
 }
 
-/** The key as an argument, and what must be said of it. */
+/** Formats a key as an argument, using base64 unless it is printable text. */
 export function keyWords(key: Uint8Array): { readonly word: string; readonly flags: readonly string[] } {
   const text = utf8Text(key)
   if (text === undefined || /\p{Cc}/u.test(text)) return { word: base64Text(key), flags: ['--key-base64'] }

@@ -1,6 +1,4 @@
-/**
- * A button that puts a text on the clipboard. Browsers allow that only to pages from a safe origin; elsewhere the text can still be selected.
- */
+/** A copy-to-clipboard button. It is omitted outside secure contexts, where the clipboard API is unavailable. */
 import type { Context } from '../app/page.ts'
 import type { Child } from '../dom/node.ts'
 import { button } from './pieces.ts'
@@ -12,8 +10,7 @@ export function copyButton(text: string, context: Context): Child {
     () => {
       navigator.clipboard.writeText(text).then(
         () => context.tell('Copied'),
-        // Refused by the browser or its user.
-        () => context.tell('The browser does not allow it'),
+        () => context.tell('Clipboard access was denied'),
       )
     },
     { class: 'quiet' },

@@ -1,13 +1,11 @@
-/**
- * A small curve of readings over the last minutes, without axes: it shows a shape, the number stands beside it.
- */
+/** A sparkline of the last few minutes. */
 import type { Reading } from '../app/readings.ts'
 import { h, type VirtualNode } from '../dom/node.ts'
 
 const WIDTH = 160
 const HEIGHT = 36
 const SHOWN_MS_MAX = 5 * 60_000
-/** A young page shows what it has, but no two readings as a cliff. */
+/** A minimum time span, so that two early samples do not fill the whole width. */
 const SHOWN_MS_MIN = 30_000
 
 export function curve(readings: readonly Reading[], nowMs: number, words: string): VirtualNode {

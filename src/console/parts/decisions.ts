@@ -1,6 +1,4 @@
-/**
- * Why the placement driver did, or did not, act: what each scheduler said last.
- */
+/** Lists the latest decision of each placement scheduler. */
 import type { Decision } from '../api/shapes.ts'
 import { h, type VirtualNode } from '../dom/node.ts'
 import { visible } from './keys.ts'
@@ -8,7 +6,7 @@ import { badge, timeOfDay } from './pieces.ts'
 import { quantity } from './quantity.ts'
 
 export function decisionList(decisions: readonly Decision[], nowMs: number): VirtualNode {
-  if (decisions.length === 0) return h('p.empty', 'No scheduler has looked at it yet.')
+  if (decisions.length === 0) return h('p.empty', 'No placement decisions yet.')
   return h(
     'ul.rows.decisions',
     decisions.map((decision, position) =>
@@ -16,7 +14,7 @@ export function decisionList(decisions: readonly Decision[], nowMs: number): Vir
         'li',
         { key: position },
         h('span.name', decision.scheduler),
-        decision.action === null ? badge('did nothing', 'idle') : badge('acted', 'busy'),
+        decision.action === null ? badge('no action', 'idle') : badge('acted', 'busy'),
         h(
           'span.what',
           decision.action !== null && [visible(decision.action), ' – '],

@@ -1,6 +1,4 @@
-/**
- * Files out of the console. They are fetched like everything else, because a plain link could carry no token.
- */
+/** Downloads through fetch, because a plain link cannot send the token. */
 import { asFailure } from '../api/client.ts'
 import type { Context } from '../app/page.ts'
 import type { VirtualNode } from '../dom/node.ts'

@@ -1,6 +1,4 @@
-/**
- * Events as a short list: when, what, of which shard, with what it told.
- */
+/** A compact event list. */
 import type { EventRow } from '../api/shapes.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { visible } from './keys.ts'
@@ -14,9 +12,9 @@ const LEVEL_TONES: Readonly<Record<EventRow['level'], string>> = {
   error: 'bad',
 }
 
-/** `isOfOne`: all are of the same shard, which need not be said. */
+/** With `isOfOne`, all events belong to one shard, so its link is omitted. */
 export function eventList(events: readonly EventRow[], nowMs: number, isOfOne = false): VirtualNode {
-  if (events.length === 0) return h('p.empty', 'Nothing happened yet.')
+  if (events.length === 0) return h('p.empty', 'No events yet.')
   return h(
     'ul.rows.events',
     events.map((event) =>
@@ -44,12 +42,12 @@ export function levelBadge(level: EventRow['level']): Child {
   return level === 'info' ? null : badge(level, LEVEL_TONES[level] ?? 'plain')
 }
 
-/** `leader_changed` reads better as words. */
+/** Formats `leader_changed` as "leader changed". */
 export function eventType(type: string): string {
   return visible(type).replaceAll('_', ' ')
 }
 
-/** What an event tells beside its type and group, in one line. */
+/** Formats an event's fields, other than its type and group, as one line. */
 export function eventDetail(event: EventRow): string {
   const parts: string[] = []
   if (event.peer !== undefined) parts.push(`peer ${event.peer}`)

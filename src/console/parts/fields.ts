@@ -1,6 +1,4 @@
-/**
- * Fields of forms: one line of text, one of several, a number. Their values are texts; the form knows what they mean.
- */
+/** Text, number and select fields. Their values are strings, which the form interprets. */
 import { h, type VirtualNode } from '../dom/node.ts'
 import { textOf } from './pieces.ts'
 
@@ -10,7 +8,7 @@ interface FieldBase {
   readonly name: string
   readonly label: string
   readonly initial: string
-  /** Whether it matters now; always, where this is absent. */
+  /** Returns whether to show the field. By default it is always shown. */
   readonly matters?: (values: Values) => boolean
 }
 
@@ -21,7 +19,7 @@ export type Field = FieldBase &
     | { readonly kind: 'choice'; readonly options: readonly (readonly [value: string, words: string])[] }
   )
 
-/** `isFirst`: it has the focus when its dialog opens. */
+/** The first field receives focus when its dialog opens. */
 export function fieldNode(
   field: Field,
   values: Values,

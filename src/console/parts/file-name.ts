@@ -1,13 +1,13 @@
-/** How a file with a value is called, and how large one may be. Pure. */
+/** File names and the size limit for downloaded and uploaded values. */
 
-/** No gateway takes larger values. One that is set to take less says so when it is asked. */
+/** The absolute limit. A gateway with a lower one rejects the upload itself. */
 export const VALUE_BYTES_MAX = 1024 * 1024
 
 const NAME_CHARS_MAX = 100
-/** What a computer opens to look at it. A name that would start a program must not come out of a key that anybody may have written. */
+/** Extensions of non-executable formats. Keys are untrusted, and must not produce an executable file name. */
 const HARMLESS = /\.(?:bmp|csv|gif|gz|jpe?g|json|log|md|pdf|png|txt|webp|ya?ml|zip)$/i
 
-/** The name of a file with the value of a key: the last part of the key, as far as it can be a name. */
+/** Derives a safe file name from the last segment of a key. */
 export function fileNameOf(keyText: string): string {
   const last = keyText.split('/').filter(Boolean).at(-1) ?? ''
   const name = last

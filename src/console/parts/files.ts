@@ -1,6 +1,4 @@
-/**
- * Bytes out of the page into a file, and out of a file into the page. The bytes are never looked at, so they stay what they are.
- */
+/** Saves and loads files without altering their bytes. */
 import type { Child, VirtualNode } from '../dom/node.ts'
 import { VALUE_BYTES_MAX } from './file-name.ts'
 import { visible } from './keys.ts'
@@ -20,7 +18,7 @@ export interface ChosenFile {
   readonly bytes: Uint8Array<ArrayBuffer>
 }
 
-/** `take` gets the file that somebody chose, or why it cannot be taken. */
+/** `take` receives the chosen file or an error message. */
 export function uploadButton(words: Child, take: (file: ChosenFile | string) => void): VirtualNode {
   return button(words, () => {
     const input = document.createElement('input')
@@ -36,12 +34,12 @@ export function uploadButton(words: Child, take: (file: ChosenFile | string) => 
 async function read(file: File): Promise<ChosenFile | string> {
   const name = visible(file.name)
   if (file.size > VALUE_BYTES_MAX) {
-    return `${name} has ${file.size} bytes; a value has at most ${VALUE_BYTES_MAX}.`
+    return `${name} has ${file.size} bytes, but a value must be at most ${VALUE_BYTES_MAX}.`
   }
   try {
     return { name: file.name, bytes: new Uint8Array(await file.arrayBuffer()) }
   } catch {
-    // It was moved or changed since, or may not be read.
+    // The file was moved or changed after selection, or is unreadable.
     return `${name} cannot be read.`
   }
 }

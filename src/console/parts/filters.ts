@@ -1,6 +1,4 @@
-/**
- * Filters of a history, kept in its link: named texts that become the query of the gateway as they are.
- */
+/** A filter form whose values are stored in the link and passed to the gateway as query parameters. */
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { textOf } from './pieces.ts'
 
@@ -8,9 +6,9 @@ export interface Filter {
   readonly name: string
   readonly label: string
   readonly hint?: string
-  /** Where the link says nothing. */
+  /** The default if the link has no value. */
   readonly initial?: string
-  /** Absent: any text. */
+  /** If absent, the filter is a free-text field. */
   readonly options?: readonly (readonly [value: string, words: string])[]
 }
 
@@ -25,7 +23,7 @@ export class Filters {
     this.#changed = changed
   }
 
-  /** Those that say something. */
+  /** The non-empty values. */
   get query(): Record<string, string> {
     return Object.fromEntries([...this.#values].filter(([, value]) => value !== ''))
   }

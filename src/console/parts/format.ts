@@ -1,6 +1,4 @@
-/**
- * Numbers and times for people: few digits, one unit, the same everywhere.
- */
+/** Consistent, compact formatting of numbers and times. */
 
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const
 
@@ -14,7 +12,7 @@ export function bytes(count: number): string {
   return `${digits(value)} ${BYTE_UNITS[unit]}`
 }
 
-/** Three significant digits, `k` and `M` above a thousand. */
+/** Formats about three significant digits, with `k`, `M` or `G` from 10,000. */
 export function count(value: number): string {
   if (value >= 1e9) return `${digits(value / 1e9)} G`
   if (value >= 1e6) return `${digits(value / 1e6)} M`
@@ -38,7 +36,7 @@ export function seconds(value: number): string {
   return span(value)
 }
 
-/** Two units at most: `3 d 4 h`. */
+/** Uses at most two units, as in `3 d 4 h`. */
 export function span(totalSeconds: number): string {
   const whole = Math.max(0, Math.round(totalSeconds))
   const parts: [number, string][] = [
@@ -59,11 +57,11 @@ export function span(totalSeconds: number): string {
 export function ago(timestamp: string, nowMs: number): string {
   const passedMs = nowMs - Date.parse(timestamp)
   if (passedMs < 2_000) return 'now'
-  // One unit is enough for a glance; the exact time is said beside it.
+  // One unit is enough, because the tooltip has the exact time.
   return `${span(passedMs / 1000).replace(/^(\d+ \w+) .*$/, '$1')} ago`
 }
 
-/** The time of day with milliseconds, in the reader's own zone, with the day before it where that is not the one of `nowMs`. */
+/** Formats local time with milliseconds, and adds the date unless it is today. */
 export function clockTime(timestamp: string, nowMs: number): string {
   const date = new Date(timestamp)
   if (Number.isNaN(date.getTime())) return timestamp
@@ -78,13 +76,13 @@ function dayOf(date: Date): string {
 
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'] as const
 
-/** `3 Jan`, in the reader's own zone. */
+/** Formats a local date, as in `3 Jan`. */
 export function shortDay(atMs: number): string {
   const date = new Date(atMs)
   return `${date.getDate()} ${MONTHS[date.getMonth()]}`
 }
 
-/** What the reader's clocks are ahead of UTC at that time: `UTC`, `UTC+2`, `UTC−3:30`. */
+/** Formats the local UTC offset, as in `UTC`, `UTC+2` or `UTC−3:30`. */
 export function zone(nowMs: number): string {
   const minutes = -new Date(nowMs).getTimezoneOffset()
   if (minutes === 0) return 'UTC'

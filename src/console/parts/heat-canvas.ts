@@ -1,5 +1,5 @@
 /**
- * Paints a heat map on a canvas: one pixel for each cell, scaled by the browser. Colours come from the style sheet, so that they follow light and dark.
+ * Paints the heat map with one pixel per cell, which the browser scales. Colours come from CSS and follow the theme.
  */
 import { type Heat, type HeatGrid, type Window, warmth } from './heat.ts'
 
@@ -18,7 +18,7 @@ export function paintHeat(canvas: HTMLCanvasElement, grid: HeatGrid, window: Win
   for (let y = 0; y < height; y++) {
     for (let x = 0; x < width; x++) {
       const value = grid.value(heat, { step: window.fromStep + x, row: window.fromRow + y })
-      // What nobody knows stays transparent.
+      // Cells without data stay transparent.
       if (value !== null) image.data.set(colourAt(stops, warmth(value, highest)), (y * width + x) * 4)
     }
   }
@@ -27,7 +27,7 @@ export function paintHeat(canvas: HTMLCanvasElement, grid: HeatGrid, window: Win
 
 type Colour = readonly [red: number, green: number, blue: number]
 
-/** What the browser makes of `--heat-0` to `--heat-4` now. */
+/** Resolves `--heat-0` to `--heat-4` for the current theme. */
 function colourStops(canvas: HTMLCanvasElement): Colour[] {
   const probe = document.createElement('i')
   canvas.parentElement?.append(probe)

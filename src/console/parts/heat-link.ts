@@ -1,12 +1,10 @@
-/**
- * What part of the heat map a link shows, as times and keys: steps and rows are others as soon as the map has grown. Spells and reads links, draws nothing.
- */
+/** Encodes heat map selections in links as times and keys, because cell coordinates change as the map grows. */
 import type { Cell, HeatGrid, Window } from './heat.ts'
 import { compareKeys, percentBytes } from './keys.ts'
 
 type Query = Readonly<Record<string, string | undefined>>
 
-/** `from`, `to` (ISO 8601), `start` and `end` (percent-encoded keys); what reaches to an end of the map is left out. */
+/** Returns `from` and `to` (ISO 8601), and `start` and `end` (percent-encoded keys). Omits bounds at the map's edge. */
 export function windowQuery(grid: HeatGrid, window: Window | undefined): Query {
   if (window === undefined || grid.isEmpty) return {}
   const { whole } = grid
@@ -18,13 +16,13 @@ export function windowQuery(grid: HeatGrid, window: Window | undefined): Query {
   }
 }
 
-/** `at`, and the first key of the cell under `key`. */
+/** Returns the cell's time as `at`, and its start key as `key`. */
 export function cellQuery(grid: HeatGrid, cell: Cell | undefined): Query {
   if (cell === undefined || grid.isEmpty) return {}
   return { at: timeText(grid, cell.step), key: grid.start(cell.row) }
 }
 
-/** Undefined: the link names no part. Gone: what it names is older than the map. */
+/** Returns undefined if the link selects no window, or `gone` if the window is no longer in the map. */
 export function windowOf(grid: HeatGrid, query: URLSearchParams): Window | 'gone' | undefined {
   if (!['from', 'to', 'start', 'end'].some((name) => query.has(name)) || grid.isEmpty) return undefined
   const { whole } = grid
@@ -51,7 +49,7 @@ function timeText(grid: HeatGrid, step: number): string {
   return new Date(grid.stepMs(step)).toISOString()
 }
 
-/** Not whole where the time lies within a step. */
+/** The result is fractional for a time within a step. */
 function stepOf(grid: HeatGrid, text: string | null): number | undefined {
   const timeMs = text === null ? Number.NaN : Date.parse(text)
   return Number.isNaN(timeMs) ? undefined : (timeMs - grid.stepMs(0)) / (grid.stepMs(1) - grid.stepMs(0))

@@ -1,11 +1,9 @@
-/**
- * The heat map as data: which cells there are, what part of them is in sight, how hot each is. Draws nothing.
- */
+/** The heat map's data model: cells, the visible window and colour intensity. */
 import type { Heatmap } from '../api/shapes.ts'
 
 export type Heat = 'reads' | 'writes' | 'both'
 
-/** A part of the map: steps of time and rows of keys, ends not included. */
+/** A rectangle of time steps and key rows, with exclusive upper bounds. */
 export interface Window {
   readonly fromStep: number
   readonly toStep: number
@@ -27,7 +25,7 @@ export class HeatGrid {
   constructor(map: Heatmap) {
     this.#map = map
     this.steps = Math.min(map.reads.length, map.writes.length)
-    // Where the last bucket is only the upper end, it has no row of its own.
+    // The last bucket may be only an upper bound, without a row.
     this.rows = Math.min(map.buckets.length, Math.max(0, ...map.reads.map((step) => step.length)))
     this.#fromMs = Date.parse(map.from)
   }
@@ -40,7 +38,7 @@ export class HeatGrid {
     return this.steps === 0 || this.rows === 0
   }
 
-  /** Requests per second; null where nobody looked. */
+  /** Returns requests per second, or null if there is no sample. */
   value(heat: Heat, { step, row }: Cell): number | null {
     const { [step]: { [row]: reads = null } = [] } = this.#map.reads
     const { [step]: { [row]: writes = null } = [] } = this.#map.writes
@@ -57,7 +55,7 @@ export class HeatGrid {
     return most
   }
 
-  /** Percent-encoded; the lowest key is the empty text. */
+  /** Returns the row's percent-encoded start key. The lowest key is the empty string. */
   start(row: number): string {
     return this.#map.buckets[row] ?? ''
   }
@@ -66,21 +64,21 @@ export class HeatGrid {
     return this.#map.buckets[row + 1] ?? null
   }
 
-  /** When a step began. */
+  /** Returns a step's start time. */
   stepMs(step: number): number {
     return this.#fromMs + step * this.#map.stepSeconds * 1000
   }
 }
 
-/** The larger, the more of the colours goes to what is a hundredth of the highest. */
+/** Higher values give more of the colour range to lightly loaded cells. */
 const CONTRAST = 100
 
-/** From 0 to 1; between linear and logarithmic, because hot ranges are a hundred times as busy as others and both should be seen. */
+/** Maps load to [0, 1] on a semi-logarithmic scale, so that ranges with a hundredth of the peak remain visible. */
 export function warmth(value: number, highest: number): number {
   return highest <= 0 ? 0 : Math.log1p((CONTRAST * value) / highest) / Math.log1p(CONTRAST)
 }
 
-/** Stays within the map when that has become smaller, and keeps at least one cell. */
+/** Clamps a window to the map, keeping at least one cell. */
 export function clamped(window: Window, whole: Window): Window {
   const fromStep = clamp(window.fromStep, 0, Math.max(0, whole.toStep - 1))
   const fromRow = clamp(window.fromRow, 0, Math.max(0, whole.toRow - 1))
@@ -92,7 +90,7 @@ export function clamped(window: Window, whole: Window): Window {
   }
 }
 
-/** Half as much around a cell. */
+/** Zooms in by a factor of two around a cell. */
 export function closer(window: Window, { step, row }: Cell, whole: Window): Window {
   const steps = Math.max(1, Math.floor((window.toStep - window.fromStep) / 2))
   const rows = Math.max(1, Math.floor((window.toRow - window.fromRow) / 2))
@@ -101,7 +99,7 @@ export function closer(window: Window, { step, row }: Cell, whole: Window): Wind
   return { fromStep, toStep: fromStep + steps, fromRow, toRow: fromRow + rows }
 }
 
-/** The part between two cells, both included. */
+/** Returns the rectangle that includes both cells. */
 export function between(a: Cell, b: Cell): Window {
   return {
     fromStep: Math.min(a.step, b.step),

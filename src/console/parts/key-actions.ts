@@ -1,6 +1,4 @@
-/**
- * What can be done to a key, as actions. Each carries the condition that makes it safe: nothing that somebody else wrote meanwhile is lost.
- */
+/** Actions on keys. Each is conditional, so that it cannot overwrite a concurrent write. */
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import type { Action, Plan } from './action.ts'
 import { keyWords, separated } from './command.ts'
@@ -8,17 +6,17 @@ import type { ChosenFile } from './files.ts'
 import { bytes as size } from './format.ts'
 import { keyPath, keyText, utf8Bytes, utf8Text, visible } from './keys.ts'
 
-/** Longer ones do not belong on a command line. */
+/** Longer values are passed on standard input in the displayed command. */
 const ARGUMENT_CHARS_MAX = 200
 
 export interface Before {
   readonly bytes: number
   readonly revision: number
-  /** Seconds that the key has left, which it keeps; undefined for one that stays. */
+  /** The remaining TTL in seconds, which saving preserves. Undefined if the key has none. */
   readonly expiresIn: number | undefined
 }
 
-/** Another value over the one that was seen. `file`: where it comes from. */
+/** Replaces the displayed revision of a value. `file` names an uploaded file. */
 export function saveAction(
   key: Uint8Array,
   value: Uint8Array<ArrayBuffer>,
@@ -40,12 +38,12 @@ export function saveAction(
       ...putCommand(key, value, flags, file),
     }),
     dryRun: () =>
-      condition(`${size(before.bytes)} become ${size(value.length)}`, `it still has revision ${before.revision}`),
+      condition(`The value (${size(before.bytes)}) will be replaced with ${size(value.length)}`, `it still has revision ${before.revision}`),
     done,
   }
 }
 
-/** The bytes of a file under a key that was seen not to exist. */
+/** Stores a file under a key that must not exist. */
 export function uploadAction(key: Uint8Array, { name, bytes }: ChosenFile, done: () => void): Action {
   return {
     title: 'Store the file',
@@ -76,7 +74,7 @@ export function deleteAction(key: Uint8Array, revision: number, done: () => void
       headers: { 'If-Match': `"${revision}"` },
       command: ['del', '--if-revision', String(revision), ...flags, ...separated([word])],
     }),
-    dryRun: () => condition('The key will not exist any more', `it still has revision ${revision}`),
+    dryRun: () => condition('The key will be deleted', `it still has revision ${revision}`),
     done,
   }
 }
@@ -84,14 +82,14 @@ export function deleteAction(key: Uint8Array, revision: number, done: () => void
 export function createAction(prefix: string, done: () => void): Action {
   return {
     title: 'New key',
-    about: 'Stores a text under a key that does not exist yet.',
+    about: 'Creates a key with a text value.',
     verb: 'Create',
     fields: [
       { kind: 'text', name: 'key', label: 'Key', initial: prefix },
       { kind: 'text', name: 'value', label: 'Value', initial: '' },
     ],
     plan: ({ key = '', value = '' }) => {
-      if (key === '') return 'A key has at least one byte.'
+      if (key === '') return 'The key must not be empty.'
       const keyBytes = utf8Bytes(key)
       const valueBytes = utf8Bytes(value)
       return {

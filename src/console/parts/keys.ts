@@ -1,15 +1,15 @@
 /**
- * Keys and values as people see them: bytes to readable text and back, in the spellings of the gateway. Nothing keyText is ever invisible: what
- * would hide or reorder text is shown as an escape.
+ * Converts keys and values between bytes, display text and the gateway's encodings. Characters that could hide or
+ * reorder text are displayed as escapes.
  */
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const ENCODER = new TextEncoder()
 
-/** Controls, and characters that hide, join or turn around what stands beside them; blanks that are not the usual one. */
+/** Control and formatting characters, line separators, and spaces other than U+0020. */
 const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}]|(?! )\p{Zs}/gu
 
-/** The bytes that percent-encoded text spells. Undefined when an escape is malformed. */
+/** Decodes percent-encoded text. Returns undefined if an escape is malformed. */
 export function percentBytes(text: string): Uint8Array<ArrayBuffer> | undefined {
   const bytes: number[] = []
   const plain = ENCODER.encode(text)
@@ -36,7 +36,7 @@ export function percentText(bytes: Uint8Array): string {
   return text
 }
 
-/** UTF-8 text where the bytes are some; undefined where they are not. */
+/** Returns undefined if the bytes are not valid UTF-8. */
 export function utf8Text(bytes: Uint8Array): string | undefined {
   try {
     return UTF8.decode(bytes)
@@ -50,7 +50,7 @@ export function utf8Bytes(text: string): Uint8Array<ArrayBuffer> {
   return ENCODER.encode(text)
 }
 
-/** One line that shows every character; bytes that are no text as `\xff`. */
+/** Formats bytes as one line, with escapes such as `\xff` for non-text bytes. */
 export function keyText(bytes: Uint8Array): string {
   const text = utf8Text(bytes)
   if (text !== undefined) return visible(text)
@@ -66,14 +66,14 @@ export function visible(text: string): string {
   })
 }
 
-/** A key bound of the shard map, for people: the ends have words. */
+/** Formats a shard bound, using "lowest" or "highest" for an open end. */
 export function boundText(bound: string | null | undefined, end: 'lowest' | 'highest'): string {
   if (bound === null || bound === undefined || bound === '') return end
   const bytes = percentBytes(bound)
   return bytes === undefined ? bound : keyText(bytes)
 }
 
-/** The bytes of a key or value of a document. */
+/** Decodes a key or value from a JSON response. */
 export function documentBytes(text: string, encoding: string | undefined): Uint8Array<ArrayBuffer> {
   return encoding === 'base64' ? base64Bytes(text) : utf8Bytes(text)
 }
@@ -88,12 +88,12 @@ export function base64Text(bytes: Uint8Array): string {
   return btoa(text)
 }
 
-/** The path of a key that no proxy and no browser will touch. */
+/** Uses the base64url route, which browsers and proxies do not normalise. */
 export function keyPath(key: Uint8Array): string {
   return `kv64/${base64Text(key).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '')}`
 }
 
-/** As documents spell a key. */
+/** Encodes a key for a JSON request. */
 export function keyFields(key: Uint8Array, name = 'key'): Record<string, string> {
   const text = utf8Text(key)
   return text === undefined ? { [name]: base64Text(key), [`${name}Encoding`]: 'base64' } : { [name]: text }
@@ -101,7 +101,7 @@ export function keyFields(key: Uint8Array, name = 'key'): Record<string, string>
 
 const HEX_COLUMNS = 16
 
-/** Offset, bytes, characters: as `hexdump -C` shows them. */
+/** Formats bytes like `hexdump -C`. */
 export function hexDump(bytes: Uint8Array, bytesMax: number): string {
   const lines: string[] = []
   for (let offset = 0; offset < Math.min(bytes.length, bytesMax); offset += HEX_COLUMNS) {
@@ -116,7 +116,7 @@ export function hexDump(bytes: Uint8Array, bytesMax: number): string {
   return lines.join('\n')
 }
 
-/** The bytes that hex digits spell, blanks between them or not; undefined when they spell none. */
+/** Parses hex digits, ignoring whitespace. Returns undefined for invalid input. */
 export function hexBytes(text: string): Uint8Array<ArrayBuffer> | undefined {
   const digits = text.replaceAll(/\s+/g, '')
   if (!/^([0-9a-f]{2})*$/i.test(digits)) return undefined
@@ -131,7 +131,7 @@ function hexByte(byte: number): string {
   return byte.toString(16).padStart(2, '0')
 }
 
-/** Byte by byte; a key that begins another stands before it. */
+/** Compares bytewise. A prefix sorts first. */
 export function compareKeys(a: Uint8Array, b: Uint8Array): number {
   for (let i = 0; i < Math.min(a.length, b.length); i++) {
     const difference = (a[i] as number) - (b[i] as number)

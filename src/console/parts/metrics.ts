@@ -1,8 +1,6 @@
-/**
- * Single numbers out of a metrics page. Histograms are read by `api/latency.ts`.
- */
+/** Extracts single values from a Prometheus page. `api/latency.ts` handles histograms. */
 
-/** The value of a series without labels; undefined where the page has none. */
+/** Returns the value of an unlabelled series, if it is present. */
 export function metricValue(page: string, name: string): number | undefined {
   const line = page.split('\n').find((each) => each.startsWith(`${name} `))
   return line === undefined ? undefined : Number(line.slice(name.length + 1))

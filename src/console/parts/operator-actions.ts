@@ -1,6 +1,4 @@
-/**
- * What can be done to operators and to the schedulers that start them, as actions.
- */
+/** Actions on operators and schedulers. */
 import type { Operator, Scheduler } from '../api/shapes.ts'
 import { h } from '../dom/node.ts'
 import type { Action } from './action.ts'
@@ -12,8 +10,8 @@ const PAUSE_SECONDS_MAX = 86_400
 export function rebalanceAction(): Action {
   return {
     title: 'Rebalance now',
-    about: 'Asks every scheduler at once instead of waiting for its turn.',
-    verb: 'Start them',
+    about: 'Runs all schedulers immediately.',
+    verb: 'Start operators',
     plan: () => ({ method: 'POST', path: 'admin/rebalance', command: ['rebalance', 'run'] }),
     isNothing: (answer) => (answer as { operators: readonly Operator[] }).operators.length === 0,
   }
@@ -23,15 +21,15 @@ export function cancelAction(operator: Operator): Action {
   const id = operator.id ?? ''
   return {
     title: `Cancel operator ${id}`,
-    about: 'What it did so far is taken back where that is possible.',
-    verb: 'Cancel it',
+    about: 'Completed steps are rolled back where possible.',
+    verb: 'Cancel operator',
     isDangerous: true,
     plan: () => ({
       method: 'DELETE',
       path: `admin/operators/${encodeURIComponent(id)}`,
       command: ['operator', 'cancel', id],
     }),
-    preview: (answer) => [h('p', 'The operator ends. This is how far it is:'), stepList((answer as Operator).steps)],
+    preview: (answer) => [h('p', 'The operator will stop. Current progress:'), stepList((answer as Operator).steps)],
   }
 }
 
@@ -39,13 +37,13 @@ export function pauseAction(scheduler: Scheduler, nowMs: number): Action {
   const { name } = scheduler
   return {
     title: `Pause ${name}`,
-    about: 'It plans nothing for a while; what runs already goes on.',
+    about: 'The scheduler starts no new operators. Running operators continue.',
     verb: 'Pause',
     fields: [
       {
         kind: 'number',
         name: 'seconds',
-        label: 'For how many seconds',
+        label: 'Duration in seconds',
         initial: '600',
         min: 1,
         max: PAUSE_SECONDS_MAX,
@@ -54,7 +52,7 @@ export function pauseAction(scheduler: Scheduler, nowMs: number): Action {
     plan: (values) => {
       const seconds = Number(values.seconds)
       const isValid = Number.isInteger(seconds) && seconds >= 1 && seconds <= PAUSE_SECONDS_MAX
-      if (!isValid) return `A whole number from 1 to ${PAUSE_SECONDS_MAX} is needed.`
+      if (!isValid) return `The duration must be a whole number from 1 to ${PAUSE_SECONDS_MAX}.`
       const path = `admin/schedulers/${name}/pause`
       return { method: 'POST', path, json: { seconds }, command: ['scheduler', 'pause', name, String(seconds)] }
     },
@@ -62,7 +60,7 @@ export function pauseAction(scheduler: Scheduler, nowMs: number): Action {
       const { pausedUntil } = answer as Scheduler
       return h(
         'p',
-        `${name} starts no operator until `,
+        `${name} will be paused until `,
         pausedUntil === null ? 'now' : timeOfDay(pausedUntil, nowMs),
         '.',
       )
@@ -73,7 +71,7 @@ export function pauseAction(scheduler: Scheduler, nowMs: number): Action {
 export function resumeAction({ name }: Scheduler): Action {
   return {
     title: `Resume ${name}`,
-    about: 'It plans again from now on.',
+    about: 'The scheduler resumes immediately.',
     verb: 'Resume',
     plan: () => ({ method: 'POST', path: `admin/schedulers/${name}/resume`, command: ['scheduler', 'resume', name] }),
     preview: () => h('p', `${name} starts operators again.`),

@@ -1,6 +1,6 @@
 /**
- * Operators as bars over time: one each, from its begin to its end, in the colour of its outcome, which stands beside it in words. A bar that is opened
- * sees its steps, on a scale of their own, because a step may take a thousandth of what is in sight.
+ * A timeline with one bar per operator. Expanding a bar shows its steps on their own scale, because a step can be a
+ * tiny fraction of the timeline.
  */
 import type { Operator, OperatorStep } from '../api/shapes.ts'
 import { link } from '../app/route.ts'
@@ -12,10 +12,10 @@ import { moment, operatorState, timeOfDay } from './pieces.ts'
 import { timeAxis } from './time-axis.ts'
 import { placeOf, type Span, ticksOf } from './time-shape.ts'
 
-/** Operators that took milliseconds still get an axis that can be read. */
+/** Keeps the axis readable if all operators took only milliseconds. */
 const SPAN_MS_MIN = 10_000
 
-/** From the first begin to the last end, or to now where one still runs. */
+/** Spans from the first start to the last end, or to the present if an operator is running. */
 export function spanOf(operators: readonly Operator[], nowMs: number): Span {
   const spans = operators.map((operator) => operatorSpan(operator, nowMs))
   const toMs = Math.max(...spans.map((span) => span.toMs))
@@ -25,13 +25,13 @@ export function spanOf(operators: readonly Operator[], nowMs: number): Span {
 
 function operatorSpan({ createdAt, endedAt }: Operator, nowMs: number): Span {
   const fromMs = Date.parse(createdAt)
-  // Clocks of a browser and a store differ.
+  // The browser's clock may be behind the store's.
   return { fromMs, toMs: Math.max(fromMs, endedAt === null ? nowMs : Date.parse(endedAt)) }
 }
 
-/** `opened` holds the ids of those whose steps are in sight; a click changes it. */
+/** `opened` holds the ids of the expanded operators, and is updated on click. */
 export function operatorBars(operators: readonly Operator[], opened: Set<string>, nowMs: number): Child {
-  if (operators.length === 0) return h('p.empty', 'None has run lately.')
+  if (operators.length === 0) return h('p.empty', 'No recent operators.')
   const whole = spanOf(operators, nowMs)
   return h(
     'div.timeline',
@@ -59,7 +59,7 @@ function row(operator: Operator, whole: Span, opened: Set<string>, nowMs: number
         type: 'button',
         'aria-expanded': String(isOpen),
         'aria-label': `Steps of operator ${id}`,
-        title: isOpen ? 'Hide its steps' : 'Show its steps',
+        title: isOpen ? 'Hide steps' : 'Show steps',
         onclick: () => {
           if (!opened.delete(id)) opened.add(id)
         },
@@ -79,7 +79,7 @@ function row(operator: Operator, whole: Span, opened: Set<string>, nowMs: number
 
 function bar(tone: string, part: Span, whole: Span): VirtualNode {
   const { left, width } = placeOf(part, whole)
-  // Thinner ones than can be seen begin further left, so that they stay within.
+  // Give short bars a minimum width, and shift them left if they would overflow.
   return h('i.span', { class: tone, style: { left: `min(${left}%, 100% - 4px)`, width: `max(${width}%, 4px)` } })
 }
 
@@ -93,12 +93,12 @@ function closer(operator: Operator, nowMs: number): Child {
       visible(operator.reason),
     ),
     stepBars(operator, nowMs),
-    waitsFor !== undefined && operator.state === 'running' && h('p', 'It waits: ', visible(waitsFor)),
+    waitsFor !== undefined && operator.state === 'running' && h('p', 'Waiting: ', visible(waitsFor)),
     operatorError(operator),
   ]
 }
 
-/** The steps of one operator, each where it stands between its begin and its end. */
+/** Renders an operator's steps relative to its own duration. */
 export function stepBars(operator: Operator, nowMs: number): VirtualNode {
   const whole = operatorSpan(operator, nowMs)
   return h(

@@ -1,6 +1,4 @@
-/**
- * Operators as a short list, and their steps.
- */
+/** Compact lists of operators and their steps. */
 import type { Operator, OperatorStep } from '../api/shapes.ts'
 import { link } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
@@ -9,7 +7,7 @@ import { visible } from './keys.ts'
 import { moment, operatorState, shardLink, storeLink } from './pieces.ts'
 
 export function operatorList(operators: readonly Operator[], nowMs: number): VirtualNode {
-  if (operators.length === 0) return h('p.empty', 'None has run lately.')
+  if (operators.length === 0) return h('p.empty', 'No recent operators.')
   return h(
     'ul.rows.told-below',
     operators.map((operator) =>
@@ -65,11 +63,11 @@ export function tookWords(tookMs: number): string {
   return tookMs < 1000 ? `${tookMs} ms` : span(tookMs / 1000)
 }
 
-/** What a dry run answered: one operator, or a list of them. */
+/** Renders a dry-run response, which is one operator or a list. */
 export function operatorPreview(answer: unknown): Child {
   const operators =
     'operators' in (answer as object) ? (answer as { operators: Operator[] }).operators : [answer as Operator]
-  if (operators.length === 0) return h('p.muted', 'Nothing: there is nothing to be done.')
+  if (operators.length === 0) return h('p.muted', 'No changes are needed.')
   return operators.map((operator) => [
     operators.length > 1 &&
       h('p', operator.kind, ' ', operatorSubject(operator), ' ', h('span.muted', visible(operator.reason))),
@@ -77,7 +75,7 @@ export function operatorPreview(answer: unknown): Child {
   ])
 }
 
-/** Why it did not finish. That somebody cancelled it is nothing bad. */
+/** Shows why an operator stopped. Cancellation is not styled as an error. */
 export function operatorError({ state, error }: Operator): Child {
   return error !== null && h(state === 'cancelled' ? 'p.muted' : 'p.notice.bad', visible(error))
 }

@@ -1,6 +1,4 @@
-/**
- * Pages of a long list that is there already, so that a table of hundreds of rows can be gone through on a phone.
- */
+/** Client-side pagination, which keeps long tables usable on small screens. */
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 
 const PAGE_ROWS = 25
@@ -9,7 +7,7 @@ export class Pager {
   readonly #isHeld: boolean
   #page = 0
 
-  /** `isHeld`: only the first page is looked at anew, because new rows would push those away that somebody reads. */
+  /** With `isHeld`, updates pause beyond the first page, so that new rows do not shift the ones being read. */
   constructor(isHeld = false) {
     this.#isHeld = isHeld
   }
@@ -22,13 +20,13 @@ export class Pager {
     this.#page = 0
   }
 
-  /** The rows of this page. */
+  /** Returns the rows of the current page. */
   cut<Row>(rows: readonly Row[]): readonly Row[] {
     this.#page = Math.max(0, Math.min(this.#page, Math.ceil(rows.length / PAGE_ROWS) - 1))
     return rows.slice(this.#page * PAGE_ROWS, (this.#page + 1) * PAGE_ROWS)
   }
 
-  /** Below the rows: which ones they are, and the way to the others. Nothing where there are no others. */
+  /** Renders the page controls, unless there is only one page. */
   ways(rows: number): Child {
     if (rows <= PAGE_ROWS) return null
     const first = this.#page * PAGE_ROWS
@@ -40,7 +38,7 @@ export class Pager {
         'span.muted',
         { role: 'status' },
         `${first + 1} to ${end} of ${rows}`,
-        this.#isHeld && !this.isAtStart && ', held still',
+        this.#isHeld && !this.isAtStart && ', updates paused',
       ),
       this.#way('Next', 1, end === rows),
     )
@@ -54,7 +52,7 @@ export class Pager {
         disabled: isEnd,
         onclick: (event: Event) => {
           this.#page += pages
-          // The reader is at the end of this page, and wants the beginning of the next one.
+          // The controls are at the bottom, so scroll to the top of the new page.
           const card = (event.currentTarget as Element).closest('.card')
           if ((card?.getBoundingClientRect().top ?? 0) < 0) card?.scrollIntoView()
         },

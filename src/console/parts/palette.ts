@@ -1,13 +1,11 @@
-/**
- * Which colour stands for which store: by its place among all, so that it is the same in every view. The colours themselves are in the style sheet.
- */
+/** Assigns CSS colour classes to stores in sorted order, so that all views agree. */
 import type { Shard, Store } from '../api/shapes.ts'
 import { h, type VirtualNode } from '../dom/node.ts'
 import { visible } from './keys.ts'
 
 const COLOURS = 8
 
-/** Of all stores; until they are known, of those that hold replicas. */
+/** Until the store list has loaded, uses the stores that hold replicas. */
 export function paletteOf(stores: readonly Store[] | undefined, shards: readonly Shard[]): Palette {
   return new Palette(
     stores?.map(({ id }) => id) ?? shards.flatMap(({ replicas }) => replicas.map(({ store }) => store)),
@@ -25,7 +23,7 @@ export class Palette {
     return this.#order
   }
 
-  /** A class. A shard without a leader has a colour of its own. */
+  /** Returns a CSS class. Null, for a leaderless shard, has its own colour. */
   of(store: string | null): string {
     const position = store === null ? -1 : this.#order.indexOf(store)
     return position < 0 ? 'store-none' : `store-${position % COLOURS}`

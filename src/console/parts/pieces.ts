@@ -1,6 +1,4 @@
-/**
- * Small things that every view shows in the same way: cards, notices, states, times, links to shards and stores.
- */
+/** Shared components: cards, notices, badges, timestamps and links. */
 import type { Failure } from '../api/client.ts'
 import type { Old } from '../api/reads.ts'
 import type { MissingStore, Operator, Store } from '../api/shapes.ts'
@@ -18,7 +16,7 @@ export function card(title: Child, ...content: readonly Child[]): VirtualNode {
   return h('section.card', title !== undefined && h('h2', title), content)
 }
 
-/** What was loaded, or why it was not; old values stay in sight beside the reason that there are no newer ones. */
+/** Renders a query's value, loading state or error. A stale value stays visible below the error. */
 export function shown<Value>(loaded: Loaded<Value>, render: (value: Value) => Child): Child {
   const { value, failure, ageSeconds } = loaded
   const age = ageSeconds === undefined ? undefined : span(ageSeconds)
@@ -26,57 +24,57 @@ export function shown<Value>(loaded: Loaded<Value>, render: (value: Value) => Ch
     failure !== undefined && failureNotice(failure, age),
     failure === undefined &&
       age !== undefined &&
-      h('p.age', `This is how it was ${age} ago. A newer answer is on its way.`),
+      h('p.age', `Showing data from ${age} ago while refreshing.`),
     value === undefined ? failure === undefined && waiting(loaded.waitedSeconds) : render(value),
   ]
 }
 
 function waiting(seconds: number | undefined): VirtualNode {
   if (seconds === undefined) return h('p.loading', { role: 'status' }, 'Loading …')
-  return h('p.loading', { role: 'status' }, 'No answer yet. Stores that do not answer are waited for a few seconds …')
+  return h('p.loading', { role: 'status' }, 'Still loading. Unreachable stores can delay the response by a few seconds …')
 }
 
-/** The stores that a picture of the whole cluster has nothing of. Gateways of older releases name none. */
+/** Lists the stores missing from a cluster-wide result. Older gateways do not report them. */
 export function missingNotice(missing: readonly MissingStore[] = []): Child {
   if (missing.length === 0) return null
   return h(
     'div.notice.warn',
     { role: 'status' },
     missing.map(({ store, reason }) =>
-      h('p', { key: store }, h('b', `Nothing of ${visible(store)} is shown: `), visible(reason)),
+      h('p', { key: store }, h('b', `No data from ${visible(store)}: `), visible(reason)),
     ),
   )
 }
 
-/** Commands stand between backticks. */
+/** Renders text between backticks as code. */
 export function withCommands(text: string): Child {
   return text.split('`').map((part, place) => (place % 2 === 0 ? visible(part) : h('code', visible(part))))
 }
 
-/** `age`: of what stands below it. */
+/** `age` is the age of the stale data shown below the notice. */
 export function failureNotice(failure: Failure, age?: string): VirtualNode {
   return h(
     'div.notice.bad',
     { role: 'alert' },
     h('p', h('b', visible(failure.message)), failure.status > 0 && h('span.code', ` ${failure.code}`)),
     failure.hint !== undefined && h('p', withCommands(failure.hint)),
-    age !== undefined && h('p', `What stands below is how it was ${age} ago.`),
+    age !== undefined && h('p', `Showing data from ${age} ago.`),
     failure.requestId !== undefined && h('p.muted', `request ${failure.requestId}`),
   )
 }
 
-/** Of data that a replica had, because no leader answered. */
+/** Marks data that came from a stale read. */
 export function oldNotice({ why, seconds }: Old): VirtualNode {
-  const age = seconds === undefined ? 'Nobody can tell how old this is' : `This may be ${span(Math.ceil(seconds))} old`
+  const age = seconds === undefined ? 'The age of this data is unknown' : `This data may be ${span(Math.ceil(seconds))} old`
   return h(
     'div.notice.warn',
     { role: 'status' },
-    h('p', h('b', `${age}: it is what a replica has.`)),
+    h('p', h('b', `${age}: it was read from a replica.`)),
     h('p', visible(why.message), '.'),
   )
 }
 
-/** The page of something that was never there: nothing else on it would be true. */
+/** True if the resource was not found, in which case the page should show only the error. */
 export function isUnknown({ value, failure }: Loaded<unknown>): boolean {
   return value === undefined && failure?.status === 404
 }
@@ -142,7 +140,7 @@ export interface Choice<Value extends string> {
   readonly words: string
 }
 
-/** A few exclusive choices side by side. */
+/** A segmented control. */
 export function choices<Value extends string>(
   name: string,
   all: readonly Choice<Value>[],

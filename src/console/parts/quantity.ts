@@ -1,6 +1,4 @@
-/**
- * Named numbers as words with units: events and decisions carry them under names such as `durationMs` and `splitBytes`, whose ends say the unit.
- */
+/** Formats numeric fields of events and decisions, inferring the unit from suffixes such as `Ms` and `Bytes`. */
 import { bytes, rate, seconds } from './format.ts'
 
 const UNITS: readonly (readonly [end: RegExp, words: string, show: (value: number) => string])[] = [
@@ -10,7 +8,7 @@ const UNITS: readonly (readonly [end: RegExp, words: string, show: (value: numbe
   [/PerSecond$/, '', rate],
 ]
 
-/** `durationMs` and 12.25 become `duration 12.3 ms`; what is no number is said as it is. */
+/** Formats `durationMs` and 12.25 as `duration 12.3 ms`. Non-numeric values are unchanged. */
 export function quantity(name: string, value: unknown): string {
   if (typeof value !== 'number') return `${spaced(name)} ${String(value)}`
   const unit = UNITS.find(([end]) => end.test(name))
@@ -19,7 +17,7 @@ export function quantity(name: string, value: unknown): string {
   return `${spaced(name.replace(end, ''))}${words} ${show(value)}`.trim()
 }
 
-/** `mapVersion` as words. */
+/** Converts `mapVersion` to "map version". */
 function spaced(name: string): string {
   return name.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)
 }

@@ -1,6 +1,4 @@
-/**
- * The logs of a shard's replicas on one scale: what is kept, flushed, applied, committed, and what waits. Asked of each store for itself.
- */
+/** Compares the Raft logs of a shard's replicas on a common scale. Each store is queried separately. */
 
 import type { Client } from '../api/client.ts'
 import { Failure } from '../api/client.ts'
@@ -18,7 +16,7 @@ interface LogEntry {
   readonly bytes: number
 }
 
-/** As `GET /debug/raft/{shard}` tells it. */
+/** The response of `GET /debug/raft/{shard}`. */
 export interface ReplicaInside {
   readonly store: string
   readonly role: string
@@ -29,18 +27,18 @@ export interface ReplicaInside {
   readonly appliedIndex: number
   readonly flushedIndex: number
   readonly logBytes: number
-  /** The last entries; stores of an older version do not tell them. */
+  /** The last entries. Absent in older releases. */
   readonly logTail?: readonly LogEntry[]
 }
 
-/** Those that answer; a store that does not is seen in the table of members. */
+/** Omits unreachable replicas, which the member table already shows. */
 export async function loadReplicas(client: Client, shard: Shard | undefined): Promise<readonly ReplicaInside[]> {
   if (shard === undefined) return []
   const asked = shard.replicas.map(({ store }) =>
     client
       .json<{ replica: ReplicaInside }>(`debug/raft/${shard.id}?store=${encodeURIComponent(store)}`)
       .catch((error: unknown) => {
-        // The route is closed to this caller, and all the same for each store.
+        // A permission error applies to all stores, so report it.
         if (error instanceof Failure && error.status === 403) throw error
         return undefined
       }),
@@ -49,7 +47,7 @@ export async function loadReplicas(client: Client, shard: Shard | undefined): Pr
 }
 
 export function replicaLogs(replicas: readonly ReplicaInside[], palette: Palette): Child {
-  if (replicas.length === 0) return h('p.empty', 'No replica answers.')
+  if (replicas.length === 0) return h('p.empty', 'No replica is reachable.')
   const lowest = Math.min(...replicas.map(({ firstIndex }) => firstIndex))
   const highest = Math.max(lowest + 1, ...replicas.map(({ lastIndex }) => lastIndex))
   return table<ReplicaInside>(
@@ -68,7 +66,7 @@ export function replicaLogs(replicas: readonly ReplicaInside[], palette: Palette
   )
 }
 
-/** The last entries of the leader, or of a replica that answers. */
+/** Shows the last entries of the leader, or else of any reachable replica. */
 export function logTail(replicas: readonly ReplicaInside[]): Child {
   const teller = replicas.find(({ role }) => role === 'leader') ?? replicas[0]
   const entries = [...(teller?.logTail ?? [])].reverse()
@@ -81,7 +79,7 @@ export function logTail(replicas: readonly ReplicaInside[]): Child {
       { name: 'Committed', cell: ({ index }) => (index <= (teller?.commitIndex ?? 0) ? 'yes' : 'not yet') },
     ],
     entries,
-    { label: 'Last entries', key: ({ index }) => index, empty: 'The log is empty: everything is in the data.' },
+    { label: 'Last entries', key: ({ index }) => index, empty: 'The log is empty: all entries have been compacted.' },
   )
 }
 

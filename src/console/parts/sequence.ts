@@ -1,6 +1,6 @@
 /**
- * An election as a sequence: a lane for each store, time downwards, messages as arrows, what stores decided as marks. What is drawn is computed first,
- * so that it can be tested; drawing adds nothing to it.
+ * The model of an election's sequence diagram, with a lane per store, arrows for messages and marks for events. It is
+ * separate from rendering so that it can be tested.
  */
 import type { Call, EventRow } from '../api/shapes.ts'
 
@@ -36,7 +36,7 @@ const TONES: Readonly<Record<string, Mark['tone']>> = {
   leader_lost: 'bad',
   quorum_lost: 'bad',
 }
-/** What may have led to an election happened in the term before it. */
+/** Events and messages of the previous term that can trigger an election. */
 const CAUSES: ReadonlySet<string> = new Set([
   'PreVote',
   'TimeoutNow',
@@ -46,14 +46,12 @@ const CAUSES: ReadonlySet<string> = new Set([
   'leadership_lost',
   'quorum_lost',
 ])
-/** How long before its first sign a cause may lie. */
+/** How long before the term's first record a trigger may have occurred. */
 const CAUSE_MS_MAX = 3_000
-/** An election takes less, even one that is tried again. */
+/** Longer than any election, including retries. */
 const ELECTION_MS_MAX = 10_000
 
-/**
- * `stores` get a lane even where nothing is known of them. Undefined where nothing of the term is known.
- */
+/** Every store in `stores` gets a lane. Returns undefined if there are no records of the term. */
 export function sequenceOf(
   term: number,
   events: readonly EventRow[],
@@ -92,7 +90,7 @@ function markOf(event: EventRow): Mark {
   }
 }
 
-/** The answer took the same way back; when it came is known, so that is where its arrow ends. */
+/** Only the round-trip time is known, so each direction is drawn as half of it. */
 function arrowsOf(call: Call): Arrow[] {
   const startMs = Date.parse(call.ts)
   const { from, to, type, term, latencyMs, error } = call

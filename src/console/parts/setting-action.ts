@@ -1,5 +1,5 @@
 /**
- * Changing a setting of the whole cluster, as an action. Values are typed as in a configuration file; the gateway judges them.
+ * The action that changes a cluster-wide setting. Values use configuration file syntax, and the gateway validates them.
  */
 import type { Setting } from '../api/shapes.ts'
 import { type Child, h } from '../dom/node.ts'
@@ -19,7 +19,7 @@ const UNITS: Readonly<Record<string, readonly (readonly [name: string, factor: n
   ],
 }
 
-/** As a configuration file would say it: sizes and durations in the largest unit that they are a multiple of. Settings named by their unit are plain numbers. */
+/** Formats sizes and durations in the largest exact unit. Settings whose names end in `Ms` stay plain numbers. */
 export function settingText(name: string, value: unknown, unit: string | undefined): string {
   if (typeof value === 'string') return value
   const plain = JSON.stringify(value) ?? ''
@@ -32,7 +32,7 @@ export function settingAction(name: string, setting: Setting, changed: () => voi
   return {
     title: `Change ${name}`,
     about: [
-      'Takes effect on every store at once, and stays over restarts. Default: ',
+      'Applies to all stores immediately, and persists across restarts. Default: ',
       h('code', settingText(name, setting.default, setting.unit)),
       '.',
     ],
@@ -41,12 +41,12 @@ export function settingAction(name: string, setting: Setting, changed: () => voi
       {
         kind: 'text',
         name: 'value',
-        label: 'Value; null returns to what the stores were started with',
+        label: "Value (null restores each store's startup value)",
         initial: settingText(name, setting.value, setting.unit),
       },
     ],
     plan: ({ value = '' }) => {
-      if (value.trim() === '') return 'A value is needed.'
+      if (value.trim() === '') return 'Enter a value.'
       return {
         method: 'PATCH',
         path: 'admin/config',
@@ -61,7 +61,7 @@ export function settingAction(name: string, setting: Setting, changed: () => voi
 
 function previewOf(settings: Readonly<Record<string, Setting>>): Child {
   const rows = Object.entries(settings)
-  if (rows.length === 0) return h('p.muted', 'Nothing: it is so already.')
+  if (rows.length === 0) return h('p.muted', 'The setting is unchanged.')
   return rows.map(([name, { value, source, unit }]) =>
     h(
       'p',
@@ -74,7 +74,7 @@ function previewOf(settings: Readonly<Record<string, Setting>>): Child {
   )
 }
 
-/** What reads as JSON is that; all else is text, as durations and sizes are. */
+/** Parses JSON if possible, and otherwise keeps the string. */
 function typed(text: string): unknown {
   try {
     return JSON.parse(text)

@@ -1,6 +1,4 @@
-/**
- * What can be done to a shard, as actions: the requests of the gateway with their fields and command lines.
- */
+/** Actions on shards, with their fields, requests and command lines. */
 import type { Shard, Store } from '../api/shapes.ts'
 import { h } from '../dom/node.ts'
 import type { Action, Plan } from './action.ts'
@@ -22,13 +20,13 @@ function holders(shard: Shard): string[] {
   return shard.replicas.map(({ store }) => store)
 }
 
-/** Stores that have no replica of a shard and may get one. */
+/** Returns the stores that can receive a replica of the shard. */
 function others(shard: Shard, stores: readonly Store[]): string[] {
   const has = new Set(holders(shard))
   return stores.filter(({ id, state }) => !has.has(id) && (state === 'up' || state === 'suspect')).map(({ id }) => id)
 }
 
-/** `at`: percent-encoded, where a key is proposed. */
+/** `at` is an optional percent-encoded split key. */
 export function splitAction(shard: Shard, at?: string): Action {
   const proposed = at === undefined ? undefined : percentBytes(at)
   const proposedText = proposed === undefined ? undefined : utf8Text(proposed)
@@ -36,7 +34,7 @@ export function splitAction(shard: Shard, at?: string): Action {
   return {
     title: `Split shard ${shard.id}`,
     about:
-      'Cuts the shard in two. Nothing is moved: both halves stay where they are, and are led from where the whole was.',
+      'Splits the shard in two. No data moves: both halves keep the same stores and leader.',
     verb: 'Split',
     fields: [
       {
@@ -45,10 +43,10 @@ export function splitAction(shard: Shard, at?: string): Action {
         label: 'Where',
         initial: at === undefined ? 'size' : isBinary ? 'bytes' : 'key',
         options: [
-          ['size', 'in the middle of its size'],
-          ['load', 'in the middle of its load'],
+          ['size', 'at the midpoint by size'],
+          ['load', 'at the midpoint by load'],
           ['key', 'before a key'],
-          ['bytes', 'before a key that is no text, percent-encoded'],
+          ['bytes', 'before a binary key (percent-encoded)'],
         ],
       },
       {
@@ -63,9 +61,9 @@ export function splitAction(shard: Shard, at?: string): Action {
       if (values.where === 'size' || values.where === 'load') {
         return request(shard, 'split', { policy: values.where }, ['--policy', values.where])
       }
-      if (values.key === undefined || values.key === '') return 'A key is needed.'
+      if (values.key === undefined || values.key === '') return 'Enter a key.'
       const key = values.where === 'bytes' ? percentBytes(values.key) : utf8Bytes(values.key)
-      if (key === undefined) return 'After each % there are two hexadecimal digits.'
+      if (key === undefined) return 'Each % must be followed by two hexadecimal digits.'
       const { word, flags } = keyWords(key)
       return request(shard, 'split', keyFields(key), [...flags, ...separated([word])])
     },
@@ -75,7 +73,7 @@ export function splitAction(shard: Shard, at?: string): Action {
 export function mergeAction(shard: Shard, neighbours: readonly Shard[]): Action {
   return {
     title: `Merge shard ${shard.id}`,
-    about: 'Makes one shard of two neighbours. The left one of the two survives.',
+    about: 'Merges two adjacent shards into the left one.',
     verb: 'Merge',
     fields: [
       {
@@ -88,7 +86,7 @@ export function mergeAction(shard: Shard, neighbours: readonly Shard[]): Action 
     ],
     plan: (values) =>
       values.with === '' || values.with === undefined
-        ? 'It has no neighbour.'
+        ? 'The shard has no neighbour.'
         : request(shard, 'merge', { with: Number(values.with) }, [values.with]),
   }
 }
@@ -96,10 +94,10 @@ export function mergeAction(shard: Shard, neighbours: readonly Shard[]): Action 
 export function transferAction(shard: Shard): Action {
   const targets = shard.replicas.filter(({ store, role }) => role === 'voter' && store !== shard.leader)
   return {
-    title: `Let another store lead shard ${shard.id}`,
+    title: `Transfer leadership of shard ${shard.id}`,
     about: [
-      'The leader hands over in order; writes wait for a moment. Now it is ',
-      h('b', shard.leader ?? 'nobody'),
+      'Writes pause briefly during the transfer. Current leader: ',
+      h('b', shard.leader ?? 'none'),
       '.',
     ],
     verb: 'Transfer',
@@ -121,7 +119,7 @@ export function moveAction(shard: Shard, stores: readonly Store[]): Action {
   const targets = others(shard, stores)
   return {
     title: `Move a replica of shard ${shard.id}`,
-    about: 'Makes a new replica, waits until it has caught up, and then gives up the old one.',
+    about: 'Adds a replica, waits for it to catch up, and then removes the old one.',
     verb: 'Move',
     fields: [
       {
@@ -135,7 +133,7 @@ export function moveAction(shard: Shard, stores: readonly Store[]): Action {
     ],
     plan: ({ from = '', to = '' }) =>
       to === ''
-        ? 'Every store that could take one has a replica already.'
+        ? 'Every eligible store already has a replica.'
         : request(shard, 'move', { from, to }, [from, to]),
   }
 }
@@ -144,7 +142,7 @@ export function addReplicaAction(shard: Shard, stores: readonly Store[]): Action
   const targets = others(shard, stores)
   return {
     title: `Add a replica of shard ${shard.id}`,
-    about: 'The new replica learns until it has caught up; a voter then counts for the quorum.',
+    about: 'The replica starts as a learner. A voter is promoted once it has caught up.',
     verb: 'Add',
     fields: [
       { kind: 'choice', name: 'store', label: 'Store', initial: targets[0] ?? '', options: storeOptions(targets) },
@@ -161,7 +159,7 @@ export function addReplicaAction(shard: Shard, stores: readonly Store[]): Action
     ],
     plan: ({ store = '', role = 'voter' }) =>
       store === ''
-        ? 'Every store that could take one has a replica already.'
+        ? 'Every eligible store already has a replica.'
         : request(shard, 'add-replica', { store, role }, role === 'voter' ? [store] : [store, '--learner']),
   }
 }
@@ -170,7 +168,7 @@ export function removeReplicaAction(shard: Shard): Action {
   return {
     title: `Remove a replica of shard ${shard.id}`,
     about:
-      'The shard goes on without it. Possible where it has more replicas than it should, and for those that only learn.',
+      'Only learners, and replicas beyond the replication factor, can be removed.',
     verb: 'Remove',
     isDangerous: true,
     fields: [
@@ -183,6 +181,6 @@ export function removeReplicaAction(shard: Shard): Action {
       },
     ],
     plan: ({ store = '' }) =>
-      store === '' ? 'It has no replica.' : request(shard, 'remove-replica', { store }, [store]),
+      store === '' ? 'The shard has no replica to remove.' : request(shard, 'remove-replica', { store }, [store]),
   }
 }

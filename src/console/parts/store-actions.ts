@@ -1,6 +1,4 @@
-/**
- * What can be done to a store, as actions.
- */
+/** Actions on stores. */
 import type { Store } from '../api/shapes.ts'
 import { h } from '../dom/node.ts'
 import type { Action, Plan } from './action.ts'
@@ -10,15 +8,15 @@ import { labelList } from './pieces.ts'
 type Change = 'drain' | 'decommission' | 'recommission'
 
 const ABOUT: Readonly<Record<Change, string>> = {
-  drain: 'Takes all leaders away from the store; it keeps its replicas. Right before a restart or a repair.',
-  decommission: 'Takes every replica away from the store, for good. Its data moves to the others.',
-  recommission: 'Takes the store back that was to leave: it may have leaders and replicas again.',
+  drain: 'Moves all leaders off the store and keeps its replicas. Use this before a restart or maintenance.',
+  decommission: 'Moves all replicas to other stores and removes this store permanently.',
+  recommission: 'Returns the store to service, so that it can hold leaders and replicas again.',
 }
 
 const VERBS: Readonly<Record<Change, string>> = {
   drain: 'Drain',
   decommission: 'Decommission',
-  recommission: 'Take back',
+  recommission: 'Recommission',
 }
 
 function change(store: Store, what: Change): Plan {
@@ -36,7 +34,7 @@ export function storeChangeAction(store: Store, what: Change): Action {
   }
 }
 
-/** What makes sense in the state that the store is in. */
+/** Returns the changes that are valid in the store's current state. */
 export function storeChanges(store: Store): readonly Change[] {
   switch (store.state) {
     case 'up':
@@ -58,17 +56,17 @@ export function labelsAction(store: Store): Action {
     .join(' ')
   return {
     title: `Labels of ${visible(store.id)}`,
-    about: 'Replicas of one shard are kept on different hosts and zones, as the labels say.',
+    about: 'The replicas of a shard are spread across different zone and host labels.',
     verb: 'Change',
     fields: [{ kind: 'text', name: 'labels', label: 'Labels', initial: before, hint: 'zone=z1 host=a' }],
     plan: ({ labels: text = '' }) => {
       const labels = readLabels(text)
-      if (labels === undefined) return 'Labels are written as name=value, with blanks between them.'
+      if (labels === undefined) return 'Labels must be name=value pairs, separated by spaces.'
       const patch: Record<string, string | null> = {}
       for (const name of Object.keys(store.labels)) if (!(name in labels)) patch[name] = null
       for (const [name, value] of Object.entries(labels)) if (store.labels[name] !== value) patch[name] = value
       const words = Object.entries(patch).map(([name, value]) => `${name}=${value ?? ''}`)
-      if (words.length === 0) return 'Nothing: the labels are the same.'
+      if (words.length === 0) return 'The labels are unchanged.'
       const path = `admin/stores/${encodeURIComponent(store.id)}`
       return { method: 'PATCH', path, json: { labels: patch }, command: ['store', 'label', store.id, ...words] }
     },
@@ -86,16 +84,16 @@ function readLabels(text: string): Readonly<Record<string, string>> | undefined 
   return Object.fromEntries(labels)
 }
 
-/** `gone`: called when the cluster knows nothing of it any more. */
+/** `gone` is called after the store's record is deleted. */
 export function forgetAction(store: Store, gone: () => void): Action {
   const path = `admin/nodes/${encodeURIComponent(store.id)}`
   return {
     title: `Forget ${visible(store.id)}`,
-    about: 'Removes the store from the list. Possible while it is only registered, or gone.',
+    about: 'Deletes the record of a store that never joined or has been removed.',
     verb: 'Forget',
     isDangerous: true,
     plan: () => ({ method: 'DELETE', path, command: ['store', 'forget', store.id] }),
     done: gone,
-    preview: () => h('p', 'The cluster will know nothing of this store.'),
+    preview: () => h('p', 'The store will be removed from the list.'),
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The key space as one strip: each shard a piece, wide as it is large, in the colour of the store that leads it. Pieces keep their identity, so that
- * splits, merges and moves can be seen happening.
+ * Draws the key space as a strip of shards, with width for size and colour for the leader. Elements keep their identity
+ * across renders, so that splits, merges and moves are visible as they happen.
  */
 import type { Operator, Shard } from '../api/shapes.ts'
 import { link } from '../app/route.ts'
@@ -10,32 +10,32 @@ import { boundText } from './keys.ts'
 import { known, lastSize, total } from './known.ts'
 import type { Palette } from './palette.ts'
 
-/** More pieces than this are not to be told apart. */
+/** More segments than this would be too narrow to distinguish. */
 const PIECES_MAX = 240
-/** Of the width, shared equally, so that empty shards can be seen too. */
+/** This fraction of the width is divided equally, so that empty shards stay visible. */
 const EQUAL_SHARE = 0.3
 
 export interface Piece {
-  /** In key order, at least one. */
+  /** At least one shard, in key order. */
   readonly shards: readonly Shard[]
-  /** Relative to all others. */
+  /** A fraction of the total width. */
   readonly width: number
 }
 
-/** Shards in the order of their keys, without the placement driver. */
+/** Returns the data shards in key order. */
 export function inKeyOrder(shards: readonly Shard[]): Shard[] {
   const data = shards.filter(({ kind }) => kind === 'data')
   return data.sort((a, b) => (startOf(a) < startOf(b) ? -1 : 1))
 }
 
-/** Percent-encoded text does not sort as its bytes do. */
+/** Decodes the start key, because percent-encoded text does not sort like its bytes. */
 function startOf(shard: Shard): string {
   return (shard.start ?? '').replace(/%([0-9A-F]{2})/g, (_, hex: string) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
   )
 }
 
-/** Neighbours are drawn as one piece where there are too many. */
+/** Groups adjacent shards if there are more than `piecesMax`. */
 export function piecesOf(shards: readonly Shard[], piecesMax = PIECES_MAX): Piece[] {
   const ordered = inKeyOrder(shards)
   const { sum: all } = total(ordered.map((shard) => lastSize(shard, 'bytes')))
@@ -54,7 +54,7 @@ export function piecesOf(shards: readonly Shard[], piecesMax = PIECES_MAX): Piec
 export interface StripOptions {
   readonly palette: Palette
   readonly operators: readonly Operator[]
-  /** Drawn with a frame. */
+  /** The id of a shard to highlight. */
   readonly marked?: number
   readonly isSmall?: boolean
 }
@@ -110,5 +110,5 @@ function describe(shards: readonly Shard[]): string {
   const size = known(sizes.unknown === shards.length ? null : sizes.sum, bytes)
   const load = total(shards.flatMap((shard) => [shard.load.readsPerSecond, shard.load.writesPerSecond])).sum
   const name = shards.length === 1 ? `Shard ${first?.id}` : `${shards.length} shards from ${first?.id}`
-  return `${name}: ${range}, ${size}, ${rate(load)}, led by ${first?.leader ?? 'nobody'}`
+  return `${name}: ${range}, ${size}, ${rate(load)}, ${first?.leader ? `led by ${first.leader}` : 'no leader'}`
 }

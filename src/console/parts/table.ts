@@ -1,16 +1,14 @@
-/**
- * Tables that can be sorted by their heads; on a narrow screen each row becomes a card, with the heads as labels.
- */
+/** Sortable tables. On narrow screens, each row becomes a card labelled with the column names. */
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import type { Pager } from './pager.ts'
 
 export interface Column<Row> {
   readonly name: string
   readonly cell: (row: Row) => Child
-  /** Absent: the table cannot be sorted by this. */
+  /** The sort key. If absent, the column is not sortable. */
   readonly sort?: (row: Row) => number | string
   readonly isNumber?: boolean
-  /** Left out where there is little room. */
+  /** Hides the column on narrow screens. */
   readonly isMinor?: boolean
 }
 
@@ -23,10 +21,10 @@ export interface TableOptions<Row> {
   readonly label: string
   readonly key: (row: Row) => string | number
   readonly sorting?: Sorting
-  /** Marks a row. */
+  /** Returns a CSS class for a row. */
   readonly tone?: (row: Row) => string | undefined
   readonly empty?: string
-  /** Absent: all rows are shown at once. */
+  /** If absent, all rows are shown. */
   readonly pager?: Pager
 }
 
@@ -63,7 +61,7 @@ export function table<Row>(
         ),
       ),
     ),
-    rows.length === 0 && h('p.empty', options.empty ?? 'Nothing here.'),
+    rows.length === 0 && h('p.empty', options.empty ?? 'No entries.'),
     pager?.ways(rows.length),
   )
 }
@@ -91,7 +89,7 @@ function headCell<Row>(column: Column<Row>, sorting: Sorting | undefined): Virtu
           sorting.column = column.name
         },
       },
-      // Words of a column of numbers end where the numbers end.
+      // Put the arrow first in numeric columns, so that the heading stays right-aligned.
       column.isNumber === true ? [arrow, column.name] : [column.name, arrow],
     ),
   )

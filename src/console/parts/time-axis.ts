@@ -1,10 +1,8 @@
-/**
- * The axis below a chart whose time runs to the right. The first and the last label stay within the chart, and there is room for all of them on a phone.
- */
+/** A horizontal time axis whose labels stay inside the chart and fit on a phone. */
 import { h, type VirtualNode } from '../dom/node.ts'
 import { type Span, ticksOf } from './time-shape.ts'
 
-/** Hidden from screen readers: whatever stands above it says its times itself. */
+/** Hidden from screen readers, because the content above it has its own timestamps. */
 export function timeAxis(span: Span): VirtualNode {
   return h(
     'div.time-axis',

@@ -1,4 +1,4 @@
-/** Places on an axis of time: at which round moments it has marks, and where a span stands. Computed before anything is drawn. Pure. */
+/** Computes tick and bar positions on a time axis. */
 import { clockTime, shortDay } from './format.ts'
 
 export interface Span {
@@ -8,12 +8,12 @@ export interface Span {
 
 export interface Tick {
   readonly atMs: number
-  /** Of the width. */
+  /** The position as a percentage of the width. */
   readonly percent: number
   readonly words: string
 }
 
-/** So many labels stand side by side on a phone. */
+/** The number of labels that fit on a phone. */
 const TICKS_MAX = 5
 const SECOND = 1_000
 const MINUTE = 60 * SECOND
@@ -26,14 +26,14 @@ const STEPS_MS: readonly number[] = [
   ...[1, 2, 4, 7, 14, 30, 60, 120, 365].map((each) => each * DAY),
 ]
 
-/** Marks at round moments of the reader's own clock, at most five. A span of no length has none. */
+/** Returns up to five ticks at round local times, or none for an empty span. */
 export function ticksOf({ fromMs, toMs }: Span): Tick[] {
   const lengthMs = toMs - fromMs
   const stepMs = STEPS_MS.find((each) => lengthMs / each <= TICKS_MAX - 1) ?? lengthMs
   if (!(lengthMs > 0)) return []
   const ticks: Tick[] = []
   for (let local = Math.ceil((fromMs + aheadMs(fromMs)) / stepMs) * stepMs; ; local += stepMs) {
-    // Clocks may have been turned since the span began.
+    // The UTC offset may change within the span.
     const atMs = local - aheadMs(local - aheadMs(fromMs))
     if (atMs > toMs) return ticks
     if (atMs >= fromMs) ticks.push({ atMs, percent: (100 * (atMs - fromMs)) / lengthMs, words: wordsOf(atMs, stepMs) })
@@ -46,11 +46,11 @@ function aheadMs(atMs: number): number {
 
 function wordsOf(atMs: number, stepMs: number): string {
   const time = clockTime(new Date(atMs).toISOString(), atMs).slice(0, stepMs < MINUTE ? 8 : 5)
-  // Midnight says which day begins: the same time may stand on both sides of it.
+  // Label midnight with the date, to distinguish equal times on different days.
   return stepMs >= DAY || time === '00:00' ? shortDay(atMs) : time
 }
 
-/** Where a part stands within a whole, in percent of its width; what lies outside of it is cut off. */
+/** Returns a span's offset and width as percentages of `whole`, clipped to it. */
 export function placeOf(part: Span, whole: Span): { readonly left: number; readonly width: number } {
   const lengthMs = Math.max(1, whole.toMs - whole.fromMs)
   const percent = (atMs: number): number => Math.max(0, Math.min(100, (100 * (atMs - whole.fromMs)) / lengthMs))

@@ -1,6 +1,6 @@
 /**
- * The value of one key, as text, JSON or bytes, and the draft of another one. A draft is kept while the value is looked at again; saving it is refused
- * when the key has changed since it was begun.
+ * Displays and edits one value as text, JSON or hex. A draft survives refreshes, and saving it fails if the key has
+ * changed since editing began.
  */
 import { asFailure, bytesOf, type Failure } from '../api/client.ts'
 import { type Old, readData } from '../api/reads.ts'
@@ -17,13 +17,13 @@ import { button, choices, facts, failureNotice, oldNotice, textOf } from './piec
 
 type Form = 'text' | 'json' | 'hex'
 
-/** More is not shown, and not edited: a browser is no editor for it. */
+/** Larger values are truncated for display and cannot be edited. */
 const SHOWN_BYTES_MAX = 64 * 1024
 
 interface Stored {
   readonly bytes: Uint8Array<ArrayBuffer>
   readonly revision: number
-  /** Seconds; undefined for a key that stays. */
+  /** The remaining TTL in seconds, if any. */
   readonly expiresIn: number | undefined
   readonly shard: string
   readonly epoch: string
@@ -40,16 +40,16 @@ export class ValuePanel {
   readonly #context: Context
   readonly #changed: () => void
   #stored: Stored | undefined
-  /** Where it is what a replica had. */
+  /** Set if the value came from a stale read. */
   #old: Old | undefined
   #isAbsent = false
   #failure: Failure | undefined
   #form: Form | undefined
   #draft: Draft | undefined
-  /** Why the file that was chosen last is not taken. */
+  /** Why the last selected file was rejected. */
   #refusal: string | undefined
 
-  /** `changed` is called when something was saved or deleted here. */
+  /** `changed` is called after a save or delete. */
   constructor(context: Context, key: Uint8Array<ArrayBuffer>, changed: () => void) {
     this.#context = context
     this.key = key
@@ -85,7 +85,7 @@ export class ValuePanel {
       'div.value-panel',
       {
         key: percentText(this.key),
-        // Far down a long list, and on a phone, it would be out of sight.
+        // The panel may open off-screen, in a long list or on a phone.
         mounted: (element) => {
           ;(element as HTMLElement).scrollIntoView({ block: 'nearest' })
           return undefined
@@ -136,7 +136,7 @@ export class ValuePanel {
         button('Delete …', () => act(this.#context, deleteAction(this.key, stored.revision, this.#changed))),
       ),
       text === undefined
-        ? h('p.muted', form === 'json' ? 'It is not JSON.' : 'It is not UTF-8 text.')
+        ? h('p.muted', form === 'json' ? 'The value is not valid JSON.' : 'The value is not valid UTF-8.')
         : h(
             'pre.stored',
             { class: form, tabindex: '0', 'aria-label': 'Value' },
@@ -145,12 +145,12 @@ export class ValuePanel {
       !isWhole &&
         h(
           'p.muted',
-          `The first ${size(SHOWN_BYTES_MAX)} are shown. Larger values cannot be edited here: download it, change the file, and upload that.`,
+          `Showing the first ${size(SHOWN_BYTES_MAX)}. To edit a larger value, download it and upload the changed file.`,
         ),
     ]
   }
 
-  /** The file goes over what is in sight when the button is pressed. */
+  /** The upload is conditional on the revision that was displayed when the button was pressed. */
   #upload(actionOf: (file: ChosenFile) => Action): VirtualNode {
     return uploadButton('Upload …', (file) => {
       this.#refusal = typeof file === 'string' ? file : undefined
@@ -202,7 +202,7 @@ export class ValuePanel {
       isOutdated &&
         h(
           'p.notice.warn',
-          `The key has revision ${stored.revision} by now; this was begun at ${basedOn.revision}, so saving will be refused.`,
+          `The key changed from revision ${basedOn.revision} to ${stored.revision} while you were editing, so saving will fail.`,
         ),
       h(
         'div.row',
@@ -238,7 +238,7 @@ function bestForm(bytes: Uint8Array): Form {
   return /^\s*[[{]/.test(text) && formed(bytes, 'json') !== undefined ? 'json' : 'text'
 }
 
-/** Undefined where the bytes are nothing of the kind. */
+/** Returns undefined if the bytes are invalid in this format. */
 function formed(bytes: Uint8Array, form: Form): string | undefined {
   if (form === 'hex') return hexDump(bytes, SHOWN_BYTES_MAX)
   const text = utf8Text(bytes)
@@ -255,19 +255,19 @@ function editable(bytes: Uint8Array, form: Form): string {
   return form === 'hex' ? hexText(bytes) : (formed(bytes, form) ?? '')
 }
 
-/** The bytes that a draft stands for, or what is wrong with it. */
+/** Returns a draft's bytes, or a validation message. */
 function draftBytes({ form, text }: Draft): Uint8Array<ArrayBuffer> | string {
   switch (form) {
     case 'text':
       return utf8Bytes(text)
     case 'hex':
-      return hexBytes(text) ?? 'Bytes are pairs of hex digits.'
+      return hexBytes(text) ?? 'The value must consist of pairs of hex digits.'
     case 'json':
       try {
         JSON.parse(text)
       } catch (error) {
-        // What the browser says of it helps the person who typed it.
-        return `It is not JSON: ${String(error instanceof Error ? error.message : error)}`
+        // The browser's message locates the syntax error.
+        return `Invalid JSON: ${String(error instanceof Error ? error.message : error)}`
       }
       return utf8Bytes(text)
   }

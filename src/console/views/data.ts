@@ -1,6 +1,4 @@
-/**
- * The data itself: keys under a prefix, page by page, and beside them the value of one. Changing is left to the actions, which always carry a condition.
- */
+/** The data browser: a paginated key list and the selected key's value. */
 import { type Client, whole } from '../api/client.ts'
 import { type Old, readData } from '../api/reads.ts'
 import type { Entry } from '../api/shapes.ts'
@@ -37,10 +35,10 @@ class DataPage implements Page {
   readonly #context: Context
   readonly #keys
   #prefix: string
-  /** What the list shows, while the field may say something else already. */
+  /** The prefix of the displayed list, which may differ from the input field. */
   #shownPrefix: string
   #isReversed = false
-  /** Of this page and those before it; the first has none. */
+  /** The cursors of this page and all earlier pages. The first is undefined. */
   #cursors: readonly (string | undefined)[] = [undefined]
   #panel: ValuePanel | undefined
   readonly #changes
@@ -97,7 +95,7 @@ class DataPage implements Page {
   #turnTo(cursors: readonly (string | undefined)[]): void {
     this.#cursors = cursors
     this.#rename()
-    // A page that is on its way is not the one that is wanted now.
+    // Load twice, because the first call may join a pending request for the previous page.
     void this.#keys.load().then(() => this.#keys.load())
   }
 
@@ -145,7 +143,7 @@ class DataPage implements Page {
       },
       h('input', {
         type: 'search',
-        placeholder: 'Keys that begin with …',
+        placeholder: 'Key prefix …',
         'aria-label': 'Prefix',
         'data-search': true,
         value: this.#prefix,
@@ -164,7 +162,7 @@ class DataPage implements Page {
             this.#search()
           },
         }),
-        'from the end',
+        'descending',
       ),
     )
   }
@@ -175,7 +173,7 @@ class DataPage implements Page {
     return [
       old !== undefined && oldNotice(old),
       items.length === 0
-        ? h('p.empty', 'There is no such key.')
+        ? h('p.empty', 'No matching keys.')
         : h(
             'ul.keylist',
             items.map((item) => {

@@ -1,6 +1,4 @@
-/**
- * One election of one shard, drawn as a sequence from the events of all stores and the RPC log of this one.
- */
+/** A sequence diagram of one election, from the events of all stores and this store's RPC log. */
 import { allStores, lastEvents } from '../api/cluster.ts'
 import type { Call, Shard } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
@@ -24,7 +22,7 @@ export function openElection(context: Context, route: Route): Page {
   const sequence = new Loaded(context, `election ${group} ${term}`, async () => {
     const [shard, all, events, calls] = await Promise.all([
       client.json<Shard>(`admin/shards/${encodeURIComponent(group)}`),
-      // Only for their colours, which are the same in every view.
+      // Needed for consistent store colours.
       allStores(client),
       lastEvents(client, { group, type: TYPES, limit: '1000' }),
       client
@@ -32,7 +30,7 @@ export function openElection(context: Context, route: Route): Page {
           `rpc-log?group=${encodeURIComponent(group)}&type=RequestVote,PreVote,TimeoutNow&limit=1000`,
         )
         .then((answer) => answer.calls)
-        // Without the log of messages, what the store decided can still be drawn.
+        // Events alone are enough for a diagram.
         .catch(() => []),
     ])
     const stores = shard.replicas.map(({ store }) => store)
@@ -44,8 +42,8 @@ export function openElection(context: Context, route: Route): Page {
     render: () => [
       heading(
         `Election of shard ${visible(group)}, term ${term}`,
-        h('a.button', { href: link('election', group, { term: String(Math.max(1, term - 1)) }) }, 'Term before'),
-        h('a.button', { href: link('election', group, { term: String(term + 1) }) }, 'Term after'),
+        h('a.button', { href: link('election', group, { term: String(Math.max(1, term - 1)) }) }, 'Previous term'),
+        h('a.button', { href: link('election', group, { term: String(term + 1) }) }, 'Next term'),
       ),
       card(
         undefined,
@@ -54,7 +52,7 @@ export function openElection(context: Context, route: Route): Page {
         ),
         h(
           'p.muted',
-          'Drawn from what all stores decided, and the messages that this one sent. The console of the store that won shows the votes that it asked for. ',
+          "Shows the events of all stores, and the RPCs that this store sent. To see the winner's vote requests, open its console. ",
           /^\d+$/.test(group) && shardLink(Number(group)),
         ),
       ),
@@ -63,23 +61,23 @@ export function openElection(context: Context, route: Route): Page {
 }
 
 function noElection(): Page {
-  const way = h('a', { href: link('events', '', { type: 'election_won,leader_changed' }) }, 'the events')
+  const way = h('a', { href: link('events', '', { type: 'election_won,leader_changed' }) }, 'election event')
   return {
     title: 'Elections',
     refresh: () => Promise.resolve(),
-    render: () => [heading('Elections'), h('p.empty', 'Choose “draw” beside one of ', way, ' of an election.')],
+    render: () => [heading('Elections'), h('p.empty', 'Select “diagram” next to an ', way, ' to view it.')],
   }
 }
 
 function nothing(term: number): VirtualNode {
-  return h('p.empty', `This store has noted nothing of term ${term}, or no longer has it.`)
+  return h('p.empty', `There are no records of term ${term}.`)
 }
 
 function times({ fromMs, toMs }: Sequence, nowMs: number): VirtualNode {
   const from = `${clockTime(new Date(fromMs).toISOString(), nowMs)} (${zone(fromMs)})`
   return h(
     'p.muted',
-    `From ${from}, ${(toMs - fromMs).toFixed(0)} ms in all. Rows are in the order of time; gaps are not to scale.`,
+    `Started at ${from} and took ${(toMs - fromMs).toFixed(0)} ms. Rows are in time order, but not to scale.`,
   )
 }
 
@@ -87,10 +85,10 @@ const LANE_WIDTH = 240
 const ROW_HEIGHT = 30
 const TOP = 34
 
-/** Every arrow and mark gets a row: elections are bursts, and a true scale would show one line. */
+/** Each arrow and mark gets its own row, because on a true time scale they would overlap. */
 function drawing({ lanes, arrows, marks, fromMs }: Sequence, palette: Palette): VirtualNode {
   const rows = [
-    // Within a millisecond: what was answered, what was decided then, what was asked because of it.
+    // Within one millisecond, use causal order: responses, then events, then requests.
     ...arrows.map((arrow) => ({ atMs: arrow.startMs, rank: arrow.kind === 'answer' ? 0 : 2, arrow, mark: undefined })),
     ...marks.map((mark) => ({ atMs: mark.atMs, rank: 1, arrow: undefined, mark })),
   ].sort((a, b) => a.atMs - b.atMs || a.rank - b.rank)

@@ -1,6 +1,4 @@
-/**
- * What the stores did, newest first, as it happens: with filters that are part of the link, and as CSV.
- */
+/** The live event list, with linkable filters and CSV export. */
 import { listEvents } from '../api/cluster.ts'
 import type { EventRow } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
@@ -23,7 +21,7 @@ const FILTERS: readonly Filter[] = [
   {
     name: 'level',
     label: 'Level',
-    // Each flush of the data is one of level debug, and would hide everything else.
+    // Frequent debug events, such as flushes, would crowd out the others.
     initial: 'info',
     options: [
       ['debug', 'all'],
@@ -33,7 +31,7 @@ const FILTERS: readonly Filter[] = [
     ],
   },
   { name: 'group', label: 'Shard', hint: '5' },
-  { name: 'peer', label: 'Of or about store', hint: 's2' },
+  { name: 'peer', label: 'From or about store', hint: 's2' },
   { name: 'since', label: 'Since', hint: '5m' },
 ]
 
@@ -58,7 +56,7 @@ export function openEvents(context: Context, route: Route): Page {
     render: () => [
       heading(
         'Events',
-        button(isPaused ? 'Go on' : 'Hold still', () => {
+        button(isPaused ? 'Resume' : 'Pause', () => {
           isPaused = !isPaused
         }),
         downloadButton('CSV', `events?${csvQuery(filters)}`, 'events.csv', context),
@@ -76,7 +74,7 @@ function csvQuery(filters: Filters): string {
   return new URLSearchParams({ ...filters.query, format: 'csv', limit: CSV_ROWS }).toString()
 }
 
-/** Types that belong to an election, which can be drawn. */
+/** Event types that link to an election diagram. */
 const OF_ELECTIONS = /^(?:pre_vote|election|vote|campaign|leader)_/
 
 function eventTable(events: readonly EventRow[], pager: Pager, level: string | undefined, nowMs: number): VirtualNode {
@@ -86,13 +84,13 @@ function eventTable(events: readonly EventRow[], pager: Pager, level: string | u
       { name: 'Type', cell: ({ level, type }) => h('span.whole', eventType(type), ' ', levelBadge(level)) },
       { name: 'Store', cell: ({ store }) => storeLink(store) },
       { name: 'Shard', cell: ({ group }) => (group === undefined ? null : h('span.whole', shardLink(group))) },
-      { name: 'What it told', cell: (event) => h('span.muted.told', eventDetail(event)) },
+      { name: 'Details', cell: (event) => h('span.muted.told', eventDetail(event)) },
       {
         name: '',
         cell: ({ type, group, term }) =>
           group === undefined || term === undefined || !OF_ELECTIONS.test(type)
             ? null
-            : h('a', { href: link('election', String(group), { term: String(term) }) }, 'draw'),
+            : h('a', { href: link('election', String(group), { term: String(term) }) }, 'diagram'),
       },
     ],
     events,
@@ -101,7 +99,7 @@ function eventTable(events: readonly EventRow[], pager: Pager, level: string | u
       pager,
       key: ({ id }) => id,
       tone: ({ level }) => (level === 'error' ? 'bad' : undefined),
-      empty: `Nothing passes the filters${level === 'debug' ? '' : '; levels below the chosen one are left out'}.`,
+      empty: `No events match the filters${level === 'debug' ? '' : '; lower levels are hidden'}.`,
     },
   )
 }

@@ -1,6 +1,6 @@
 /**
- * Which keys were busy when: keys downwards, time to the right, colour for requests per second. A rectangle that is dragged comes closer; the cell that
- * was chosen can be split at. What is looked at is part of the link.
+ * The heat map of request rates by key range and time. Dragging zooms in, and a selected cell can be used as a split
+ * point. The window and selection are stored in the link.
  */
 import { asFailure } from '../api/client.ts'
 import type { Heatmap, Shard } from '../api/shapes.ts'
@@ -31,16 +31,16 @@ class HeatmapPage implements Page {
   readonly #context: Context
   readonly #grid
   #heat: Heat
-  /** Undefined: all of it, also when it grows. */
+  /** If undefined, the whole map is shown as it grows. */
   #window: Window | undefined
-  /** What the link names, until there is a map to find it in. */
+  /** The link's selection, kept until the map has loaded. */
   #named: URLSearchParams | undefined
-  /** The link named what the map no longer has. */
+  /** The link's window is no longer in the map. */
   #isGone = false
   #chosen: Cell | undefined
   #dragFrom: Cell | undefined
   #dragTo: Cell | undefined
-  /** Under the pointer. */
+  /** The cell under the pointer. */
   #pointed: Cell | undefined
 
   constructor(context: Context, route: Route) {
@@ -53,7 +53,7 @@ class HeatmapPage implements Page {
     })
   }
 
-  /** An older map than the present one may be there first; what the link names is found anew in the next. */
+  /** Resolves the link's selection. If the map came from the cache, it is resolved again for the fresh one. */
   #find(grid: HeatGrid | undefined): void {
     if (this.#named === undefined || grid === undefined || grid.isEmpty) return
     const window = windowOf(grid, this.#named)
@@ -63,7 +63,7 @@ class HeatmapPage implements Page {
     this.#window = window === 'gone' ? undefined : window
   }
 
-  /** Into the link. */
+  /** Stores the current selection in the link. */
   #rename(): void {
     this.#named = undefined
     const grid = this.#grid.value
@@ -83,7 +83,7 @@ class HeatmapPage implements Page {
   }
 
   refresh(): Promise<void> {
-    // What is looked at closely does not move away.
+    // Pause updates while zoomed in, so that the cells do not shift.
     return this.#window === undefined || !this.#grid.isOwn ? this.#grid.load() : Promise.resolve()
   }
 
@@ -113,10 +113,10 @@ class HeatmapPage implements Page {
       ),
       shown(this.#grid, (grid) =>
         grid.isEmpty
-          ? card(undefined, h('p.empty', 'Nothing was measured yet. The first quarter of a minute has to be over.'))
+          ? card(undefined, h('p.empty', 'No data yet. The first sample takes 15 seconds.'))
           : [
-              this.#isGone && h('p.notice.warn', 'The map no longer has what the link names; this is all of it.'),
-              card(`Requests per second: keys downwards, time (${zone(this.#nowMs)}) to the right`, this.#map(grid)),
+              this.#isGone && h('p.notice.warn', 'The linked range is no longer available. Showing the whole map.'),
+              card(`Requests per second by key range and time (${zone(this.#nowMs)})`, this.#map(grid)),
               this.#detail(grid),
             ],
       ),
@@ -139,7 +139,7 @@ class HeatmapPage implements Page {
           {
             tabindex: '0',
             role: 'application',
-            'aria-label': 'Heat map: arrow keys choose a cell, Enter comes closer, Escape shows all',
+            'aria-label': 'Heat map: arrow keys select a cell, Enter zooms in, Escape shows all',
             onpointerdown: (event: Event) => this.#press(event as PointerEvent, window),
             onpointermove: (event: Event) => this.#drag(event as PointerEvent, window),
             onpointerup: () => this.#release(grid),
@@ -170,7 +170,7 @@ class HeatmapPage implements Page {
     return Array.from({ length: Math.ceil(rows / every) }, (_, position) => {
       const row = window.fromRow + position * every
       const text = boundText(grid.start(row), 'lowest')
-      // Neighbours differ at their ends, so what has no room is left out before that.
+      // Adjacent keys differ at the end, so truncate the middle of the label.
       return h(
         'span',
         { key: position, title: text, style: { top: `${(100 * position * every) / rows}%` } },
@@ -205,7 +205,7 @@ class HeatmapPage implements Page {
   #pointedWords(grid: HeatGrid): Child {
     const cell = this.#pointed
     if (cell === undefined || cell.row >= grid.rows || cell.step >= grid.steps)
-      return 'Drag to come closer; click to choose a cell.'
+      return 'Drag to zoom in, or click to select a cell.'
     return [
       h('b', known(grid.value(this.#heat, cell), rate)),
       ` at ${timeOf(grid, cell.step, this.#nowMs)}, keys from `,
@@ -244,7 +244,7 @@ class HeatmapPage implements Page {
     if (cell === undefined) return null
     const start = grid.start(cell.row)
     return card(
-      'The chosen cell',
+      'Selected cell',
       facts(
         ['Keys from', h('code', boundText(start, 'lowest'))],
         ['Up to', h('code', boundText(grid.end(cell.row), 'highest'))],
@@ -254,7 +254,7 @@ class HeatmapPage implements Page {
       ),
       h(
         'div.row.under-facts',
-        button('Come closer', () => {
+        button('Zoom in', () => {
           this.#look(closer(clamped(this.#window ?? grid.whole, grid.whole), cell, grid.whole))
         }),
         button('Split here …', () => void this.#split(start), { disabled: start === '' }),
@@ -262,7 +262,7 @@ class HeatmapPage implements Page {
     )
   }
 
-  /** Cuts the shard that holds the key right before it. */
+  /** Opens the split dialog for the shard that contains this key. */
   async #split(start: string): Promise<void> {
     try {
       const { shard } = await this.#context.client.json<{ shard: Shard }>(`admin/shards/lookup?key=${start}`)
@@ -273,7 +273,7 @@ class HeatmapPage implements Page {
   }
 }
 
-/** To the second, with the day where it is not that of `nowMs`. */
+/** Formats a step's time to the second, with the date unless it is today. */
 function timeOf(grid: HeatGrid, step: number, nowMs: number): string {
   return clockTime(new Date(grid.stepMs(step)).toISOString(), nowMs).replace(/\.\d+$/, '')
 }

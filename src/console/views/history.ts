@@ -1,6 +1,4 @@
-/**
- * How the figures of the stores went, up to two weeks back, with what happened on the same axis of time. The stores keep them; this page need not have been open.
- */
+/** Charts of the stores' two-week metric history, annotated with events. */
 import type { History } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
@@ -12,26 +10,26 @@ import { visible } from '../parts/keys.ts'
 import { Palette } from '../parts/palette.ts'
 import { card, choices, heading, missingNotice, shown, timeOfDay } from '../parts/pieces.ts'
 
-/** Titles and figures, in the order in which one looks for a reason. */
+/** Ordered from symptoms to causes. */
 const CHARTS: readonly (readonly [figure: string, title: string, meaning: string])[] = [
-  ['requests', 'Requests', 'for data, at the gateway of each store'],
-  ['read_p99', 'Reads, p99', 'all but one in a hundred took no longer'],
-  ['write_p99', 'Writes, p99', 'all but one in a hundred took no longer'],
-  ['failures', 'Failures', 'requests that failed for no fault of the client'],
-  ['refusals', 'Refusals', 'requests that were refused because there were too many'],
-  ['sync_p99', 'Log writes, p99', 'until they were durable: the disk'],
-  ['syncs', 'Log writes', 'made durable'],
-  ['loop_delay_p99', 'Event loop delay, p99', 'how late the process was'],
-  ['loop_busy', 'Event loop', 'share of the time that it was busy'],
-  ['gc_pause_max', 'Longest garbage collection', 'nothing else happens meanwhile'],
-  ['cpu', 'Processor', 'of one core'],
-  ['memory', 'Memory', 'of the process'],
-  ['disk_free', 'Disk free', 'where the data directory is'],
-  ['unflushed', 'Not yet flushed', 'applied writes that only memory and the log hold'],
-  ['snapshots', 'Snapshots', 'on their way to other stores'],
-  ['received_bytes', 'Received', 'over the broker'],
-  ['leaders', 'Leaders', 'shards that each store led'],
-  ['leaderless', 'Without a leader', 'replicas that knew none'],
+  ['requests', 'Requests', 'data requests per gateway'],
+  ['read_p99', 'Reads, p99', '99th percentile latency'],
+  ['write_p99', 'Writes, p99', '99th percentile latency'],
+  ['failures', 'Failures', 'server errors (5xx)'],
+  ['refusals', 'Rejections', 'requests rejected because of overload (429)'],
+  ['sync_p99', 'Log writes, p99', 'disk sync latency'],
+  ['syncs', 'Log writes', 'syncs per second'],
+  ['loop_delay_p99', 'Event loop delay, p99', 'how late timers fired'],
+  ['loop_busy', 'Event loop', 'utilisation'],
+  ['gc_pause_max', 'Longest garbage collection', 'maximum pause'],
+  ['cpu', 'CPU', 'fraction of one core'],
+  ['memory', 'Memory', 'resident memory'],
+  ['disk_free', 'Disk free', 'on the data disk'],
+  ['unflushed', 'Not yet flushed', 'applied writes not yet in the storage engine'],
+  ['snapshots', 'Snapshots', 'outgoing Raft snapshots'],
+  ['received_bytes', 'Received', 'bytes from the broker'],
+  ['leaders', 'Leaders', 'shards led by each store'],
+  ['leaderless', 'Without a leader', 'replicas without a known leader'],
 ]
 
 const RANGES = [
@@ -45,7 +43,7 @@ type Range = (typeof RANGES)[number]['value']
 
 const POINTS = '300'
 const MARKS_SHOWN = 100
-/** Figures come every ten seconds. */
+/** The stores' sampling interval. */
 const AGAIN_MS = 10_000
 
 export function openHistory(context: Context, route: Route): Page {
@@ -129,15 +127,15 @@ class HistoryPage implements Page {
           }),
         ),
       ),
-      card('What happened', this.#markList(history)),
+      card('Annotations', this.#markList(history)),
     ]
   }
 
-  /** The same for all charts. */
+  /** The time caption shared by all charts. */
   #moment(fromMs: number, toMs: number, stepMs: number): string {
     if (this.#pointed !== undefined) return this.#clock(fromMs + this.#pointed * stepMs)
     const nowMs = this.#context.world.nowMs()
-    return `${this.#clock(fromMs)} to ${this.#clock(toMs)}, ${zone(nowMs)}. Point at a chart for the numbers of a moment.`
+    return `${this.#clock(fromMs)} to ${this.#clock(toMs)}, ${zone(nowMs)}. Hover over a chart to see its values.`
   }
 
   #clock(ms: number): string {
@@ -155,7 +153,7 @@ class HistoryPage implements Page {
           h('li', { key: `${ts} ${type} ${store} ${text}` }, timeOfDay(ts, nowMs), h('span.what', visible(text))),
         ),
       ),
-      marks.length > latest.length && h('p.muted', `and ${marks.length - latest.length} before`),
+      marks.length > latest.length && h('p.muted', `and ${marks.length - latest.length} earlier`),
     ]
   }
 }

@@ -1,6 +1,4 @@
-/**
- * Operators that run and ran, the schedulers that start them, and the reasons of the placement driver.
- */
+/** Running and recent operators, and the schedulers that start them. */
 import { allOperators } from '../api/cluster.ts'
 import type { Operator, Scheduler } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
@@ -49,7 +47,7 @@ export function openOperators(context: Context, route: Route): Page {
         choices<Form>(
           'Shown as',
           [
-            { value: 'bars', words: 'Over time' },
+            { value: 'bars', words: 'Timeline' },
             { value: 'table', words: 'Table' },
           ],
           form,
@@ -69,7 +67,7 @@ export function openOperators(context: Context, route: Route): Page {
         ),
       ),
       card(
-        'Schedulers, in the order in which they are asked',
+        'Schedulers, in priority order',
         shown(schedulers, (all) => schedulerTable(all, context)),
       ),
     ],
@@ -82,14 +80,14 @@ function operatorTable(operators: readonly Operator[], pager: Pager, context: Co
     [
       { name: 'Operator', cell: ({ id }) => h('a', { href: link('operators', id ?? '') }, id) },
       { name: 'Kind', cell: ({ kind }) => kind },
-      { name: 'Of', cell: operatorSubject },
+      { name: 'Target', cell: operatorSubject },
       { name: 'State', cell: ({ state }) => operatorState(state) },
       { name: 'Steps', cell: ({ steps }) => stepMarks(steps) },
       { name: 'Reason', cell: ({ reason, error }) => visible(error ?? reason) },
-      { name: 'Begun', cell: ({ createdAt }) => moment(createdAt, nowMs) },
+      { name: 'Started', cell: ({ createdAt }) => moment(createdAt, nowMs) },
     ],
     operators,
-    { label: 'Operators', pager, key: ({ id }) => id ?? '', empty: 'None has run lately.' },
+    { label: 'Operators', pager, key: ({ id }) => id ?? '', empty: 'No recent operators.' },
   )
 }
 
@@ -114,7 +112,7 @@ function schedulerTable(schedulers: readonly Scheduler[], context: Context): Vir
             : badge('on', 'good'),
       },
       {
-        name: 'Last asked',
+        name: 'Last run',
         cell: ({ lastRunAt }) => (lastRunAt === null ? h('span.muted', 'never') : moment(lastRunAt, nowMs)),
       },
       {
@@ -158,10 +156,10 @@ function operatorCards(operator: Operator, context: Context): Child {
       undefined,
       facts(
         ['Kind', operator.kind],
-        ['Of', operatorSubject(operator)],
+        ['Target', operatorSubject(operator)],
         ['State', operatorState(operator.state)],
         ['Reason', visible(operator.reason)],
-        ['Begun', moment(operator.createdAt, nowMs)],
+        ['Started', moment(operator.createdAt, nowMs)],
         ['Ended', operator.endedAt === null ? 'not yet' : moment(operator.endedAt, nowMs)],
       ),
       operatorError(operator),

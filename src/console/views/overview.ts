@@ -1,6 +1,4 @@
-/**
- * The cluster at a glance: one sentence, a few figures with their recent shape, the key space, stores, operators, the last events.
- */
+/** The overview: health, key metrics, the key space, stores, operators and recent events. */
 import { allOperators, allShards, allStores, lastEvents } from '../api/cluster.ts'
 import { beginCurves } from '../api/curves.ts'
 import { type Histogram, quantile, requestHistogram, since } from '../api/latency.ts'
@@ -100,7 +98,7 @@ class Overview implements Page {
         ),
       ),
       card(
-        h('span', 'Last events ', h('a.more', { href: link('events') }, 'all')),
+        h('span', 'Recent events ', h('a.more', { href: link('events') }, 'all')),
         shown(this.#events, (events) => eventList(events, this.#nowMs)),
       ),
     ]
@@ -142,7 +140,7 @@ class Overview implements Page {
           : `p50 ${seconds(latency.p50)}, at this gateway`,
         curve(readings.of('p99'), this.#nowMs, 'Latency'),
       ),
-      shards === undefined ? figure('Data', '–', 'not known') : dataFigure(shards),
+      shards === undefined ? figure('Data', '–', 'unknown') : dataFigure(shards),
     )
   }
 
@@ -215,16 +213,16 @@ function shardLinks(ids: readonly number[]): Child {
   ]
 }
 
-/** Shards without a leader count as they were known last: an outage is no loss of data. */
+/** Uses the last known size of leaderless shards, so that an outage does not look like data loss. */
 function dataFigure(shards: readonly Shard[]): VirtualNode {
   const data = total(shards.map((shard) => lastSize(shard, 'bytes')))
   const keys = total(shards.map((shard) => lastSize(shard, 'keys')))
   const isKnown = data.unknown < shards.length
-  const rest = data.unknown > 0 && isKnown ? `, ${plural(data.unknown, 'shard')} not known` : ''
+  const rest = data.unknown > 0 && isKnown ? `, ${plural(data.unknown, 'shard')} unknown` : ''
   return figure(
     'Data',
     known(isKnown ? data.sum : null, bytes),
-    isKnown ? `about ${count(keys.sum)} keys${rest}` : 'not known',
+    isKnown ? `about ${count(keys.sum)} keys${rest}` : 'unknown',
   )
 }
 

@@ -1,6 +1,4 @@
-/**
- * The messages of this store to others and what became of them: votes and appends, with filters, figures and CSV.
- */
+/** This store's RPC log, with filters, statistics and CSV export. */
 import type { Call } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
@@ -32,7 +30,7 @@ const FILTERS: readonly Filter[] = [
     name: 'heartbeats',
     label: 'Heartbeats',
     options: [
-      ['', 'left out'],
+      ['', 'hidden'],
       ['true', 'shown'],
     ],
   },
@@ -64,7 +62,7 @@ export function openRpcLog(context: Context, route: Route): Page {
     render: () => [
       heading(
         'RPC log of this store',
-        button(isPaused ? 'Go on' : 'Hold still', () => {
+        button(isPaused ? 'Resume' : 'Pause', () => {
           isPaused = !isPaused
         }),
         downloadButton('CSV', `rpc-log?${csvQuery()}`, 'rpc-log.csv', context),
@@ -78,7 +76,7 @@ export function openRpcLog(context: Context, route: Route): Page {
   }
 }
 
-/** Of the calls that are shown. */
+/** Summarises the loaded calls. */
 function summary(calls: readonly Call[]): VirtualNode {
   const latencies = calls.flatMap(({ latencyMs }) => (latencyMs === null ? [] : [latencyMs])).sort((a, b) => a - b)
   const at = (part: number): string => {
@@ -100,7 +98,7 @@ function callTable(calls: readonly Call[], pager: Pager, nowMs: number): Virtual
     [
       { name: `Time, ${zone(nowMs)}`, cell: ({ ts }) => timeOfDay(ts, nowMs) },
       { name: 'Type', cell: ({ type, heartbeat }) => [type, heartbeat && [' ', badge('heartbeat', 'idle')]] },
-      // All are of this store.
+      // The sender is always this store.
       { name: 'From', cell: ({ from }) => storeLink(from), isMinor: true },
       { name: 'To', cell: ({ to }) => storeLink(to) },
       { name: 'Shard', cell: ({ group }) => shardLink(group) },
@@ -120,7 +118,7 @@ function callTable(calls: readonly Call[], pager: Pager, nowMs: number): Virtual
       pager,
       key: ({ id }) => id,
       tone: ({ error }) => (error === null ? undefined : 'bad'),
-      empty: 'Nothing that passes the filters. Heartbeats are left out unless they are asked for.',
+      empty: 'No RPCs match the filters. Heartbeats are hidden by default.',
     },
   )
 }

@@ -1,6 +1,4 @@
-/**
- * The configuration as this store goes by it, and changes of what can be changed while it runs.
- */
+/** This store's effective configuration, with editing of dynamic settings. */
 import type { Setting } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
@@ -41,7 +39,7 @@ export function openSettings(context: Context, route: Route): Page {
         const rows = Object.entries(all).filter(([name]) => name.toLowerCase().includes(filter.toLowerCase()))
         return card(
           undefined,
-          h('p.muted', 'As this store goes by them. What is changed here holds for the whole cluster, at once.'),
+          h('p.muted', 'The effective settings of this store. Changes apply to the whole cluster immediately.'),
           settingTable(rows, () => void settings.load(), context),
         )
       }),
@@ -62,17 +60,17 @@ function settingTable(rows: readonly Row[], changed: () => void, context: Contex
       {
         name: 'Default',
         cell: ([name, { source, default: usual, unit }]) =>
-          h('span.muted', source === 'default' ? 'the same' : visible(settingText(name, usual, unit))),
+          h('span.muted', source === 'default' ? 'same' : visible(settingText(name, usual, unit))),
       },
       {
         name: '',
         cell: ([name, setting]) =>
           setting.dynamic
             ? button('Change …', () => act(context, settingAction(name, setting, changed)))
-            : h('span.muted', 'at start only'),
+            : h('span.muted', 'requires restart'),
       },
     ],
     rows,
-    { label: 'Settings', key: ([name]) => name, empty: 'No setting has such a name.' },
+    { label: 'Settings', key: ([name]) => name, empty: 'No matching settings.' },
   )
 }

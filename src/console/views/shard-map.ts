@@ -1,6 +1,4 @@
-/**
- * Where keys live: the strip of the key space, a question by key, and all shards as a table.
- */
+/** The shard map: the key space strip, lookup by key, and a table of all shards. */
 
 import { asFailure, type Failure } from '../api/client.ts'
 import { allOperators, allShards, allStores } from '../api/cluster.ts'
@@ -40,7 +38,7 @@ class ShardMapPage implements Page {
     const { client } = context
     this.#shards = new Loaded(context, 'shards', () => allShards(client))
     this.#operators = new Loaded(context, 'operators', () => allOperators(client))
-    // Only for their colours, which are the same in every view.
+    // Needed for consistent store colours.
     this.#stores = new Loaded(context, 'stores', () => allStores(client))
     if (key !== '') void this.#lookUp()
   }
@@ -71,7 +69,7 @@ class ShardMapPage implements Page {
       shown(this.#shards, (shards) => {
         const palette = paletteOf(this.#stores.value, shards)
         const operators = this.#operators.value ?? []
-        // Old ones that are still in sight may have ended long ago.
+        // A stale list may show operators that have already finished.
         const isKnown = this.#operators.value !== undefined && this.#operators.failure === undefined
         const running = operators.filter(({ state }) => state === 'running').length
         const marked = this.#found === undefined ? {} : { marked: this.#found }
@@ -106,7 +104,7 @@ class ShardMapPage implements Page {
       },
       h('input', {
         type: 'search',
-        placeholder: 'Which shard has the key …',
+        placeholder: 'Find the shard of a key …',
         'aria-label': 'Key to look up',
         'data-search': true,
         value: this.#key,
@@ -137,7 +135,7 @@ function columns(palette: Palette): readonly Column<Shard>[] {
       name: 'Keys from',
       cell: (shard) =>
         shard.kind === 'placement' ? h('span.muted', 'placement driver') : h('code', boundText(shard.start, 'lowest')),
-      // The placement driver stands before all.
+      // The placement group sorts first.
       sort: (shard) => (shard.kind === 'placement' ? '' : ` ${shard.start ?? ''}`),
     },
     {

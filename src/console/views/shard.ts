@@ -1,6 +1,4 @@
-/**
- * One shard: its range, its members and how far each is, its history as its stores saw it, and what can be done with it.
- */
+/** The detail page of a shard: range, members, replication progress, history and actions. */
 import { allOperators, allShards, allStores, lastEvents } from '../api/cluster.ts'
 import type { Decision, Replica, Shard } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
@@ -29,7 +27,7 @@ import {
 import { inKeyOrder, strip } from '../parts/strip.ts'
 import { table } from '../parts/table.ts'
 
-/** What changed range or members, and who led. */
+/** Events for range, membership and leadership changes. */
 const HISTORY_TYPES =
   'split_applied,merge_prepared,merge_committed,merge_rolled_back,member_added,member_removed,member_role_changed,leader_changed,election_won,leader_lost,replica_created'
 
@@ -48,7 +46,7 @@ class ShardPage implements Page {
   readonly #events
   readonly #decisions
   readonly #replicas: Loaded<readonly ReplicaInside[]>
-  /** Leader, term and members at the last look at the replicas. */
+  /** The leader, term and membership epoch when the replicas were last queried. */
   #seenInside = ''
 
   constructor(context: Context, id: string) {
@@ -86,7 +84,7 @@ class ShardPage implements Page {
     ])
   }
 
-  /** Only when another leads or others are members: each look at the inside of a replica is noted as an act of administration. */
+  /** Queries the replicas only after a leadership or membership change, because each query emits an audit event. */
   async #lookInside(): Promise<void> {
     const shard = this.#shard.value
     const seen = shard === undefined ? '' : `${shard.leader} ${shard.term} ${shard.epoch.membership}`
@@ -111,8 +109,8 @@ class ShardPage implements Page {
         card(
           h(
             'span',
-            'Logs of the replicas ',
-            button('Look again', () => void this.#replicas.load(), { class: 'quiet' }),
+            'Replica logs ',
+            button('Refresh', () => void this.#replicas.load(), { class: 'quiet' }),
           ),
           shown(this.#replicas, (replicas) => replicaLogs(replicas, palette)),
         ),
@@ -123,14 +121,14 @@ class ShardPage implements Page {
       ),
       h(
         'div.columns',
-        card('Last entries of the log', shown(this.#replicas, logTail)),
+        card('Recent log entries', shown(this.#replicas, logTail)),
         card(
           h('span', 'History ', h('a.more', { href: link('events', '', { group: this.#id }) }, 'all events')),
           shown(this.#events, (events) => eventList(events, nowMs, true)),
         ),
       ),
       card(
-        'Why the placement driver did or did not act',
+        'Placement decisions',
         shown(this.#decisions, (decisions) => decisionList(decisions, this.#context.world.nowMs())),
       ),
     ]
@@ -143,7 +141,7 @@ class ShardPage implements Page {
   #place(shard: Shard, palette: Palette): Child {
     const all = this.#shards.value
     if (shard.kind === 'placement')
-      return h('p.muted', 'The placement driver’s own group: it keeps the shard map and the operators.')
+      return h('p.muted', 'The placement driver’s Raft group, which stores the shard map and the operators.')
     if (all === undefined) return null
     return strip(all, { palette, operators: this.#operators.value ?? [], marked: shard.id, isSmall: true })
   }
@@ -164,7 +162,7 @@ class ShardPage implements Page {
       ['Applied index', known(shard.appliedIndex, String)],
       [
         'Epoch',
-        h('span', { title: 'Changes of members, changes of range' }, `${shard.epoch.membership}.${shard.epoch.range}`),
+        h('span', { title: 'Membership version and range version' }, `${shard.epoch.membership}.${shard.epoch.range}`),
       ],
       ['Size', shardSize(shard, 'bytes', bytes)],
       ['Keys', shardSize(shard, 'keys', count)],
@@ -176,7 +174,7 @@ class ShardPage implements Page {
   #buttons(shard: Shard): Child {
     const context = this.#context
     const stores = this.#stores.value ?? []
-    // Until they are known, a dialog would say that there is none to choose.
+    // Disable these actions until their choices have loaded.
     const storesAwaited = { disabled: this.#stores.value === undefined }
     const neighboursAwaited = { disabled: this.#shards.value === undefined }
     const transfer = button('Transfer leader …', () => act(context, transferAction(shard)))
@@ -207,13 +205,13 @@ function members(shard: Shard, palette: Palette): VirtualNode {
   return table<Replica>(
     [
       { name: 'Store', cell: ({ store }) => [palette.swatch(store), storeLink(store)] },
-      { name: 'Role', cell: ({ store, role }) => (store === shard.leader ? `${role}, leads` : role) },
+      { name: 'Role', cell: ({ store, role }) => (store === shard.leader ? `${role}, leader` : role) },
       { name: 'Match index', cell: ({ matchIndex }) => matchIndex ?? '–', isNumber: true },
       { name: 'Behind', cell: ({ store }) => lagCell(entriesBehind(shard, store)), isNumber: true },
       {
         name: 'Replication',
         cell: ({ state }) =>
-          state === null ? h('span.muted', 'not known') : badge(state, STATE_TONES[state] ?? 'idle'),
+          state === null ? h('span.muted', 'unknown') : badge(state, STATE_TONES[state] ?? 'idle'),
       },
     ],
     shard.replicas,

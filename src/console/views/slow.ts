@@ -1,6 +1,4 @@
-/**
- * Requests for data that took long, of all stores, the newest first: what each was, and where its time went.
- */
+/** The slow-request log of all stores, with latency breakdowns. */
 import type { MissingStore, SlowRequest } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
@@ -20,7 +18,7 @@ const CSV_ROWS = '1000'
 const FILTERS: readonly Filter[] = [
   { name: 'since', label: 'Since', hint: '2h' },
   { name: 'shard', label: 'Shard', hint: '5' },
-  { name: 'store', label: 'Came to store', hint: 's2' },
+  { name: 'store', label: 'Received by store', hint: 's2' },
 ]
 
 interface Answer {
@@ -66,16 +64,16 @@ export function openSlow(context: Context, route: Route): Page {
 function requestTable(requests: readonly SlowRequest[], pager: Pager, sorting: Sorting, nowMs: number): VirtualNode {
   return table<SlowRequest>(
     [
-      { name: `Answered, ${zone(nowMs)}`, cell: ({ ts }) => timeOfDay(ts, nowMs), sort: ({ ts }) => ts },
+      { name: `Completed, ${zone(nowMs)}`, cell: ({ ts }) => timeOfDay(ts, nowMs), sort: ({ ts }) => ts },
       {
-        name: 'Took',
+        name: 'Duration',
         cell: ({ tookMs }) => h('span.whole', seconds(tookMs / 1000)),
         sort: ({ tookMs }) => tookMs,
         isNumber: true,
       },
       { name: 'Request', cell: requestCell },
       { name: 'Shard', cell: ({ shard }) => (shard === undefined ? null : h('span.whole', shardLink(shard))) },
-      { name: 'Answered by', cell: ({ servedBy }) => storeLink(servedBy), isMinor: true },
+      { name: 'Served by', cell: ({ servedBy }) => storeLink(servedBy), isMinor: true },
       { name: 'Why', cell: (request) => [visible(request.sentence), partList(request)] },
     ],
     requests,
@@ -96,9 +94,9 @@ function requestCell({ method, route, key, status, store }: SlowRequest): Child 
 
 const PARTS: readonly (readonly [keyof SlowRequest['parts'], string])[] = [
   ['receiveMs', 'received'],
-  ['seekMs', 'sought a leader'],
-  ['travelMs', 'travelled'],
-  ['waitMs', 'waited'],
+  ['seekMs', 'leader lookup'],
+  ['travelMs', 'network'],
+  ['waitMs', 'queue'],
   ['logMs', 'log'],
   ['replicateMs', 'replicated'],
   ['commitMs', 'committed'],

@@ -1,6 +1,6 @@
 /**
- * One store: how it is, what it holds, how far others are behind it, and what can be done with it. What only its own process knows is asked of it
- * when this page came from it.
+ * The detail page of a store: state, replicas, replication lag and actions. Process metrics are available only if this
+ * store serves the console.
  */
 import { allShards, allStores } from '../api/cluster.ts'
 import type { Decision, Shard, Store } from '../api/shapes.ts'
@@ -37,7 +37,7 @@ export function openStore(context: Context, route: Route): Page {
   return new StorePage(context, route.item)
 }
 
-const WORDS = { drain: 'Drain …', decommission: 'Decommission …', recommission: 'Take back …' } as const
+const WORDS = { drain: 'Drain …', decommission: 'Decommission …', recommission: 'Recommission …' } as const
 
 class StorePage implements Page {
   readonly title: string
@@ -96,7 +96,7 @@ class StorePage implements Page {
       this.#process(),
       shown(this.#shards, (shards) => this.#held(shards)),
       card(
-        'Why the placement driver did or did not act',
+        'Placement decisions',
         shown(this.#decisions, (decisions) => decisionList(decisions, this.#context.world.nowMs())),
       ),
     ]
@@ -126,8 +126,8 @@ class StorePage implements Page {
       ['Labels', labelList(store.labels)],
       ['Version', visible(store.version)],
       store.answers
-        ? ['Up for', known(store.uptimeSeconds, span)]
-        : ['Silent for', known(store.lastKnown?.ageSeconds ?? null, span)],
+        ? ['Uptime', known(store.uptimeSeconds, span)]
+        : ['Unreachable for', known(store.lastKnown?.ageSeconds ?? null, span)],
       ['Leaders', known(store.leaders, String)],
       ['Replicas', store.replicas],
       ['Data', storeBytes(store, bytes)],
@@ -144,7 +144,7 @@ class StorePage implements Page {
     const peers = Object.entries(store.lag)
     if (peers.length === 0) return null
     return card(
-      'Entries that others are behind, in the shards led here',
+      'Follower lag in the shards led by this store',
       h(
         'ul.bars',
         peers.map(([peer, entries]) =>
@@ -162,7 +162,7 @@ class StorePage implements Page {
     )
   }
 
-  /** Loop, memory and log, where this page was served by the store itself. */
+  /** Renders process metrics, or a link to the store's own console. */
   #process(): Child {
     const page = this.#metrics.value
     if (this.#own.value === undefined || this.#store.value?.answers === false) return null
@@ -170,7 +170,7 @@ class StorePage implements Page {
       const address = this.#store.value?.address
       return h(
         'p.muted',
-        'Loop, memory and log of this store are shown by its own console',
+        "Process metrics are available in this store's own console",
         address !== undefined &&
           /^[\w.[\]:-]+$/.test(address) && [
             ', ',
@@ -189,7 +189,7 @@ class StorePage implements Page {
       return value === undefined ? '–' : show(value)
     }
     return card(
-      'Its process',
+      'Process',
       facts(
         ['Loop delay, p99', reading('nodejs_eventloop_lag_p99_seconds', seconds)],
         ['Loop delay, highest', reading('nodejs_eventloop_lag_max_seconds', seconds)],
@@ -197,7 +197,7 @@ class StorePage implements Page {
         ['Log on disk', reading('storage_log_size_bytes', bytes)],
         ['Segments', reading('storage_log_segments', String)],
         ['Not yet flushed', reading('storage_overlay_bytes', bytes)],
-        ['Damaged replicas', reading('storage_damaged_groups', String)],
+        ['Corrupt replicas', reading('storage_damaged_groups', String)],
       ),
     )
   }
@@ -217,7 +217,7 @@ class StorePage implements Page {
           { name: 'Behind the leader', cell: (shard) => this.#behind(shard), isNumber: true },
         ],
         here,
-        { label: 'Replicas on this store', pager: this.#pager, key: ({ id }) => id, empty: 'It holds nothing.' },
+        { label: 'Replicas on this store', pager: this.#pager, key: ({ id }) => id, empty: 'No replicas.' },
       ),
     )
   }

@@ -1,6 +1,4 @@
-/**
- * All stores side by side.
- */
+/** The store list and the network table. */
 import { allStores } from '../api/cluster.ts'
 import type { Status, Store } from '../api/shapes.ts'
 import { Loaded } from '../app/loaded.ts'
