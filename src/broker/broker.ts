@@ -1,7 +1,7 @@
 /**
- * The embedded broker: a small server of the core NATS protocol in this process, for `npm start`, demos and tests when no nats-server is
- * configured. No clustering, no persistence, no TLS: production uses nats-server, which speaks the same protocol. This file listens,
- * keeps the list of connections and hands each message to those subscribed; everything about one client is in its connection.
+ * An in-process server for the core NATS protocol, used by `npm start`, demos and tests when no nats-server is
+ * configured. It has no clustering, persistence or TLS; production uses nats-server. This file accepts connections and
+ * routes messages. Per-client state is in `ClientConnection`.
  */
 import { type AddressInfo, createServer, isIPv6, type Server, type Socket } from 'node:net'
 import { assert, type Clock, type Logger, silentLogger, type Timer } from '../base/index.ts'
@@ -16,31 +16,31 @@ import { RouteTable } from './route-table.ts'
 import type { Subscriber, Subscription } from './subscription.ts'
 import { systemClock } from './system-clock.ts'
 
-/** The version of nats-server whose behaviour this follows; clients decide by it what they may use. */
+/** The nats-server version being emulated. Clients use it for feature detection. */
 const PROTOCOL_VERSION = '2.9.10'
 
 export interface BrokerOptions {
-  /** An address of this machine, IPv4 or IPv6, or a name of it. */
+  /** A local IPv4 or IPv6 address, or a host name. */
   readonly host: string
-  /** 0 takes any free port; see `Broker.port`. */
+  /** 0 picks a free port; see `Broker.port`. */
   readonly port: number
-  /** Absent: everybody who can reach the address may connect. */
+  /** If absent, clients are not authenticated. */
   readonly auth?: BrokerAuth
   readonly limits?: Partial<BrokerLimits>
   readonly clock?: Clock
   readonly logger?: Logger
 }
 
-/** Counters since the start, except where they say "now". */
+/** Cumulative counters, except for the fields marked as gauges. */
 export interface BrokerStats {
-  /** Now. */
+  /** Gauge. */
   readonly connections: number
   readonly connectionsTotal: number
-  /** Now. */
+  /** Gauge. */
   readonly subscriptions: number
   /** Publications received. */
   readonly messagesIn: number
-  /** Deliveries to subscriptions; more than `messagesIn` where several subscribe. */
+  /** Deliveries to subscriptions. Exceeds `messagesIn` with fan-out. */
   readonly messagesOut: number
   /** Header and body bytes of `messagesIn`, without control lines. */
   readonly bytesIn: number
@@ -48,25 +48,25 @@ export interface BrokerStats {
   readonly bytesOut: number
   /** Clients closed because they did not read fast enough. */
   readonly slowConsumers: number
-  /** Now: bytes that wait for clients to read them. */
+  /** Gauge: bytes buffered for clients. */
   readonly pendingBytes: number
 }
 
 export interface Broker {
-  /** The address it listens on, as the system names it. */
+  /** The bound address. */
   readonly address: string
   readonly port: number
   /** For clients: `nats://address:port`. */
   readonly url: string
   stats(): BrokerStats
   /**
-   * Takes no more clients, sends each what it is owed, closes all connections. Resolves when the port is free and all sockets are
-   * closed, after `closeGraceMs` at the latest. Calling it again returns the same promise.
+   * Stops accepting clients, flushes pending output and closes all connections. Resolves within `closeGraceMs`, once
+   * the port is free and all sockets are closed. Idempotent.
    */
   stop(): Promise<void>
 }
 
-/** Listens and serves. Rejects with `BrokerListenError`, whose code is `ADDRESS_IN_USE` when somebody already listens there. */
+/** Rejects with `BrokerListenError` if the address cannot be bound. */
 export async function startBroker(options: BrokerOptions): Promise<Broker> {
   const broker = new EmbeddedBroker(options)
   await broker.listen(options.host, options.port)
@@ -81,7 +81,7 @@ class EmbeddedBroker implements Broker, ConnectionHost {
   readonly #logger: Logger
   readonly #server: Server
   readonly #routes: RouteTable
-  /** Connections whose socket is open, those that are leaving included. */
+  /** Connections with an open socket, including those that are closing. */
   readonly #connections = new Set<ClientConnection>()
   #dirty: ClientConnection[] = []
   readonly #flushDirty = (): void => this.#flushAll()
@@ -102,7 +102,7 @@ class EmbeddedBroker implements Broker, ConnectionHost {
     this.#auth = options.auth
     this.#logger = options.logger ?? silentLogger
     this.#routes = new RouteTable(this.limits.routeCacheSubjectsMax)
-    // Half-open sockets, so that a client that has said everything still gets what it is owed.
+    // A client that half-closes must still receive its pending output.
     this.#server = createServer({ allowHalfOpen: true }, (socket) => this.#accept(socket))
   }
 
@@ -115,7 +115,7 @@ class EmbeddedBroker implements Broker, ConnectionHost {
         resolve()
       })
     })
-    // After a successful listen: running out of file descriptors, for instance. The connections there are go on.
+    // Accept errors, such as running out of file descriptors, do not affect existing connections.
     this.#server.on('error', (error) => this.#logger.log('error', 'broker cannot accept', { error: error.message }))
     const address = this.#server.address()
     assert(typeof address === 'object' && address !== null, 'a listening TCP server has an address')
@@ -199,7 +199,7 @@ class EmbeddedBroker implements Broker, ConnectionHost {
     }
     for (const group of groups) {
       const { members } = group
-      // The next in turn; where that one cannot take it, the one after, until all were asked.
+      // Round-robin, skipping members that cannot take the message.
       for (let asked = 0; asked < members.length; asked++) {
         const member = members[group.next++ % members.length] as Subscription
         if (!this.#deliver(member, from, subject, reply, headerBytes, bytes, start, end)) continue
@@ -224,7 +224,7 @@ class EmbeddedBroker implements Broker, ConnectionHost {
     this.#connections.delete(connection)
   }
 
-  // Inner workings
+  // Internals
 
   /** Whether the subscription took the message. */
   #deliver(
@@ -289,7 +289,7 @@ class EmbeddedBroker implements Broker, ConnectionHost {
     return `INFO ${JSON.stringify(info)} \r\n`
   }
 
-  /** One timer looks at all connections; none of them has its own. */
+  /** One shared timer checks all connections. */
   #watchLiveness(): void {
     this.#livenessTimer = this.clock.after(this.limits.pingIntervalMs, () => {
       for (const connection of [...this.#connections]) connection.checkLiveness()

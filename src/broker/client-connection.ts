@@ -1,9 +1,7 @@
 /**
- * One client of the broker, from its socket to its subscriptions: performs the operations the parser finds, gathers what the client is
- * sent, and ends the connection when it must. Who else receives a message is the business of the host (the broker), which also calls
- * `flush` once per turn of the event loop for connections that announced output.
- *
- * Life: open -> closing (its last bytes are on the way, nothing more is heeded) -> closed.
+ * One client connection. Executes parsed operations and buffers output. The host routes messages, and calls `flush`
+ * once per event loop turn on connections with pending output. States: open -> closing (output drains, input is
+ * ignored) -> closed.
  */
 import type { Socket } from 'node:net'
 import { type Clock, present, type Timer } from '../base/index.ts'
@@ -15,7 +13,7 @@ import { PROTOCOL_ERROR, type ProtocolErrorText } from './protocol-error.ts'
 import { isValidPublishSubject, isValidSubscriptionSubject, subjectMatches } from './subject.ts'
 import type { Subscriber, Subscription } from './subscription.ts'
 
-/** More than this is not held back until the end of the turn: the socket can take it meanwhile. */
+/** Output above this size is flushed without waiting for the end of the turn. */
 const EARLY_FLUSH_BYTES = 256 * 1024
 
 /** What a connection needs from the broker. */
@@ -27,7 +25,7 @@ export interface ConnectionHost {
   isAuthorized(options: ConnectOptions): boolean
   subscribed(subscription: Subscription): void
   unsubscribed(subscription: Subscription): void
-  /** Hands out one message; returns to how many subscriptions it went. See `ProtocolSink.publish` for the range. */
+  /** Routes a message and returns the number of deliveries. See `ProtocolSink.publish` for the range. */
   route(
     from: Subscriber,
     subject: string,
@@ -37,11 +35,11 @@ export interface ConnectionHost {
     start: number,
     end: number,
   ): number
-  /** The connection has output and was clean before: `flush` must be called at the end of this turn. */
+  /** Requests a `flush` at the end of this turn. */
   wantsFlush(connection: ClientConnection): void
-  /** The connection has stopped taking part; called once, with the reason. */
+  /** Called once, when the connection starts closing. */
   left(connection: ClientConnection, reason: string): void
-  /** The socket is gone as well; called once, after `left`. */
+  /** Called once, after `left`, when the socket has closed. */
   closed(connection: ClientConnection): void
 }
 
@@ -57,12 +55,14 @@ export class ClientConnection implements ProtocolSink, Subscriber {
   #isAwaitingAuth: boolean
   #authTimer: Timer | undefined
   #graceTimer: Timer | undefined
-  /** Bytes came since the last look at this connection. */
+  /** Whether data has arrived since the last liveness check. */
   #wasActive = true
   #pingsOut = 0
-  /** On the host's list for this turn. */
+  /** Whether a flush is scheduled for this turn. */
   #isDirty = false
-  /** The write the socket has not finished; at most one, so that a blocked socket leaves the rest here, where it can be dropped. */
+  /**
+   * The write in flight. There is at most one, so that the backlog of a blocked socket stays here and can be dropped.
+   */
   #writing: OutputBatch | undefined
   readonly #onWritten = (error?: Error | null): void => this.#written(error ?? undefined)
 
@@ -76,7 +76,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     socket.setNoDelay(true)
     socket.on('data', (chunk: Buffer) => this.#received(chunk))
     socket.on('end', () => this.close('client closed the connection'))
-    // What is wrong with a socket is told once more by `close`, which always follows.
+    // A `close` event always follows and does the cleanup.
     socket.on('error', (error) => this.#leave(`socket error: ${error.message}`))
     socket.on('close', () => this.#socketClosed())
   }
@@ -89,12 +89,12 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     return this.#options.echo
   }
 
-  /** Bytes gathered for the client that its socket has not taken. */
+  /** Bytes buffered but not yet written to the socket. */
   get pendingBytes(): number {
     return this.#output.bytes + (this.#writing?.bytes ?? 0)
   }
 
-  /** Greets the client with the INFO line and, where it must prove who it is, starts the time it has for that. */
+  /** Sends INFO and, if credentials are required, starts the authentication timeout. */
   open(infoLine: string): void {
     this.#say(infoLine)
     if (!this.#isAwaitingAuth) return
@@ -103,7 +103,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     )
   }
 
-  /** The periodic look at this connection: pings one that is silent, ends one that left too many pings unanswered. */
+  /** Pings an idle client, and closes the connection after too many unanswered pings. */
   checkLiveness(): void {
     if (this.#state !== 'open') return
     if (this.#wasActive) {
@@ -119,14 +119,14 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     this.#say('PING\r\n')
   }
 
-  /** Tells the client what is wrong, after all it was already sent, and ends the connection. */
+  /** Sends an error after the pending output, then closes the connection. */
   fail(error: ProtocolErrorText): void {
     if (this.#state !== 'open') return
     this.#sayError(error)
     this.close(error)
   }
 
-  /** Ends the connection once the client has been sent what was gathered for it, or after the grace time. */
+  /** Closes the connection once pending output is written or the grace period expires. */
   close(reason: string): void {
     if (this.#state !== 'open') return
     this.#leave(reason)
@@ -134,7 +134,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     this.flush()
   }
 
-  /** Hands the gathered output to the socket, unless an earlier write is still under way: that one continues with the rest. */
+  /** Writes buffered output. If a write is in flight, its completion triggers the next one. */
   flush(): void {
     this.#isDirty = false
     if (this.#writing !== undefined || this.#state === 'closed') return
@@ -165,7 +165,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     this.#endSubscription(subscription)
   }
 
-  // ProtocolSink: what the client says
+  // ProtocolSink
 
   connect(json: string): void {
     const options = parseConnectOptions(json, this.#options)
@@ -192,7 +192,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
 
   subscribe(subject: string, queue: string | undefined, sid: string): void {
     if (this.#isRefused()) return
-    // A name that is taken keeps its first subject, as in nats-server.
+    // A duplicate sid keeps its original subject, as in nats-server.
     if (!this.#subscriptions.has(sid)) {
       if (this.#subscriptions.size >= this.#host.limits.subscriptionsMax) {
         this.#sayError(PROTOCOL_ERROR.subscriptionsExceeded)
@@ -244,7 +244,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     this.fail(this.#isAwaitingAuth ? PROTOCOL_ERROR.authorizationViolation : error)
   }
 
-  // Inner workings
+  // Internals
 
   #received(chunk: Buffer): void {
     if (this.#state !== 'open') return
@@ -252,13 +252,13 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     this.#parser.feed(chunk)
   }
 
-  /** Until CONNECT has proved who the client is, every other operation is a violation. */
+  /** Before authentication, every operation other than CONNECT is a violation. */
   #isRefused(): boolean {
     if (this.#isAwaitingAuth) this.fail(PROTOCOL_ERROR.authorizationViolation)
     return this.#isAwaitingAuth
   }
 
-  /** Why CONNECT is refused; undefined when it is not. */
+  /** Returns the reason to reject CONNECT, or undefined to accept it. */
   #refusalOf(options: ConnectOptions | undefined): ProtocolErrorText | undefined {
     if (options === undefined) return PROTOCOL_ERROR.unknownOperation
     if (options.protocol < 0 || options.protocol > 1) return PROTOCOL_ERROR.invalidClientProtocol
@@ -280,7 +280,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     this.#announce()
   }
 
-  /** A request that nobody received is answered on the requester's own subscription, with a header and no body. */
+  /** Sends a header-only 503 to the requester's reply subscription. */
   #sayNoResponders(reply: string): void {
     for (const subscription of this.#subscriptions.values()) {
       if (!subjectMatches(subscription.subject, reply)) continue
@@ -289,7 +289,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     }
   }
 
-  /** Puts the connection on the list for this turn; ends it when more waits for its client than may. */
+  /** Schedules a flush, or closes a slow consumer. */
   #announce(): void {
     if (this.#writing === undefined && this.#output.bytes > EARLY_FLUSH_BYTES && this.#state === 'open') {
       this.flush()
@@ -313,7 +313,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     this.#host.unsubscribed(subscription)
   }
 
-  /** Stops taking part: nothing is heeded or delivered from here on. */
+  /** Stops processing input and delivering messages. */
   #leave(reason: string): void {
     if (this.#state !== 'open') return
     this.#state = 'closing'
@@ -327,7 +327,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     const batch = this.#writing
     this.#writing = undefined
     if (batch === undefined) return
-    // After an error the `close` event follows. The chunks are not reused: who still holds them is not known.
+    // A `close` event follows. The socket may still reference the chunks, so they are not reused.
     if (error !== undefined) return
     this.#host.chunks.giveBack(batch.chunks)
     if (!this.#isDirty) this.flush()

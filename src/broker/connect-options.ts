@@ -1,28 +1,28 @@
 /**
- * The JSON that a client sends with CONNECT, checked and reduced to what the broker heeds. Unknown fields are ignored, as the protocol
- * asks; a known field of the wrong type refuses the whole line.
+ * Parses the JSON argument of CONNECT. Unknown fields are ignored, as the protocol requires. A known field of the wrong
+ * type rejects the whole line.
  */
 export interface ConnectOptions {
   /** Acknowledge each operation with +OK. */
   readonly verbose: boolean
-  /** Refuse malformed subjects of publications instead of letting them match nothing. */
+  /** Report malformed publish subjects as errors. */
   readonly pedantic: boolean
   /** Deliver the client's own publications to its own subscriptions. */
   readonly echo: boolean
   /** The client understands HMSG and may send HPUB. */
   readonly headers: boolean
-  /** Answer a request that nobody receives with status 503. */
+  /** Respond with status 503 to a request that has no subscribers. */
   readonly noResponders: boolean
   /** 0 or 1. */
   readonly protocol: number
   readonly user: string | undefined
   readonly password: string | undefined
   readonly token: string | undefined
-  /** What the client calls itself, for diagnostics. */
+  /** The client name, for diagnostics. */
   readonly name: string | undefined
 }
 
-/** What holds before CONNECT, and for fields that it leaves out. Talkative, because people type this by hand. */
+/** Applies before CONNECT and to omitted fields. Verbose, for interactive sessions. */
 export const DEFAULT_CONNECT_OPTIONS: ConnectOptions = {
   verbose: true,
   pedantic: true,
@@ -36,7 +36,7 @@ export const DEFAULT_CONNECT_OPTIONS: ConnectOptions = {
   name: undefined,
 }
 
-/** Reads the argument of CONNECT on top of `current`; undefined when it is not an object of the right types. */
+/** Merges the argument of CONNECT into `current`. Returns undefined if it is malformed. */
 export function parseConnectOptions(json: string, current: ConnectOptions): ConnectOptions | undefined {
   const fields = parseObject(json)
   if (fields === undefined) return undefined
@@ -65,7 +65,7 @@ function parseObject(json: string): Record<string, unknown> | undefined {
     if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined
     return value as Record<string, unknown>
   } catch {
-    // The only error of JSON.parse is malformed input, and that is the answer.
+    // JSON.parse throws only for malformed input.
     return undefined
   }
 }

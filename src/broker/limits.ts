@@ -1,29 +1,29 @@
 /**
- * The limits of one embedded broker, each with its reason, and the one place where they are checked. Defaults are those of nats-server
- * unless a line says otherwise, so that moving from one to the other changes nothing a client can see.
+ * Limits of the embedded broker. Defaults match nats-server unless noted, so that clients see the same behaviour with
+ * both.
  */
 import { assert } from '../base/index.ts'
 
 export interface BrokerLimits {
   /** Header and body of one message together. Announced as `max_payload`; a client that exceeds it is disconnected. */
   readonly payloadBytesMax: number
-  /** One line of the protocol without its line end: bounds what a connection can make the parser remember. */
+  /** The length of a control line, excluding its terminator. Bounds parser memory per connection. */
   readonly controlLineBytesMax: number
-  /** Clients connected at once; one more is told so and closed. */
+  /** Concurrent clients. Further clients receive an error and are disconnected. */
   readonly connectionsMax: number
-  /** Subscriptions of one client; nats-server has no bound by default, a process that also hosts a store needs one. */
+  /** Subscriptions per client. nats-server has no default limit, but this broker shares its process with a store. */
   readonly subscriptionsMax: number
-  /** Bytes that wait for one client to read them. Beyond it the client is a slow consumer and is closed. */
+  /** Buffered bytes per client, above which it is disconnected as a slow consumer. */
   readonly pendingBytesMax: number
-  /** How often a connection is looked at; one that was silent for a whole interval is sent a PING. */
+  /** The liveness check interval. A client that is idle for a whole interval is sent a PING. */
   readonly pingIntervalMs: number
-  /** PINGs that a silent client may leave unanswered before it counts as stale. */
+  /** Unanswered PINGs after which a connection is stale. */
   readonly pingsOutMax: number
   /** Time from the connection to a valid CONNECT, where credentials are required. */
   readonly authTimeoutMs: number
-  /** Time that a closing connection gets to read its last bytes before it is cut. */
+  /** How long a closing connection may take to read its remaining output. */
   readonly closeGraceMs: number
-  /** Subjects whose subscribers are remembered. Bounds the memory that one-time reply subjects can take. */
+  /** The size of the route cache. Bounds the memory used by one-time reply subjects. */
   readonly routeCacheSubjectsMax: number
 }
 
@@ -40,10 +40,10 @@ export const DEFAULT_BROKER_LIMITS: BrokerLimits = {
   routeCacheSubjectsMax: 8_192,
 }
 
-/** Heads of messages are written into fixed chunks, which must hold two control lines and a small payload. */
+/** A fixed-size output chunk must hold two control lines and a small payload. */
 const CONTROL_LINE_BYTES_CEILING = 16 * 1024
 
-/** Fills in the defaults. A limit that is not a positive whole number is the caller's mistake, so it is an assertion. */
+/** Applies the defaults and asserts that every limit is a positive integer. */
 export function resolveBrokerLimits(overrides: Partial<BrokerLimits> = {}): BrokerLimits {
   const limits: BrokerLimits = { ...DEFAULT_BROKER_LIMITS, ...overrides }
   for (const [name, value] of Object.entries(limits)) {

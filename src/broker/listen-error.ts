@@ -1,10 +1,10 @@
-/** Why a broker could not listen, as a value with a stable code and the cure. Thrown by `startBroker` only. */
+/** The error that `startBroker` throws when it cannot listen. */
 export type BrokerListenErrorCode = 'ADDRESS_IN_USE' | 'ADDRESS_NOT_AVAILABLE' | 'PERMISSION_DENIED' | 'LISTEN_FAILED'
 
 export class BrokerListenError extends Error {
   override readonly name = 'BrokerListenError'
   readonly code: BrokerListenErrorCode
-  /** What to do about it, for people. */
+  /** A human-readable hint. */
   readonly cure: string
 
   constructor(code: BrokerListenErrorCode, address: string, cause: Error) {
@@ -22,7 +22,7 @@ const CURES: Record<BrokerListenErrorCode, string> = {
   LISTEN_FAILED: 'see the cause',
 }
 
-/** Sorts an error of `net.Server.listen` by its system code. */
+/** Classifies an error from `net.Server.listen` by its system code. */
 export function toBrokerListenError(address: string, cause: NodeJS.ErrnoException): BrokerListenError {
   switch (cause.code) {
     case 'EADDRINUSE':

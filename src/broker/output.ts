@@ -1,18 +1,17 @@
 /**
- * Bytes on their way to one client, gathered during a turn of the event loop and handed to the socket at once. Small messages are copied
- * side by side into a chunk (one copy is cheaper than one more entry in a gathered write); large payloads are kept by reference. Knows
- * nothing of sockets: the connection takes the segments and says when they are written.
+ * A per-client output buffer, filled during an event loop turn and written in one batch. Small messages are copied into
+ * a shared chunk, which is cheaper than an extra entry in a vectored write. Large payloads are kept by reference.
  */
 import { assert } from '../base/index.ts'
 
 /** Holds any two control lines and a payload below the threshold, see `resolveBrokerLimits`. */
 const CHUNK_BYTES = 64 * 1024
-/** From here on a payload is referenced. It then pins at most the received chunk it lies in: 64 KiB, four times this. */
+/** Payloads of at least this size are referenced. Each pins at most its 64 KiB receive buffer, four times this size. */
 const REFERENCE_BYTES_MIN = 16 * 1024
-/** Below this a loop is faster than the call that copies. */
+/** Up to this size a loop is faster than `Buffer.copy`. */
 const LOOP_COPY_BYTES_MAX = 48
 
-/** Chunks that were written and can be filled again, shared by all connections of a broker. */
+/** Reusable chunks, shared by all connections of a broker. */
 export class ChunkPool {
   readonly #free: Buffer[] = []
   readonly #freeMax: number
@@ -25,7 +24,7 @@ export class ChunkPool {
     return this.#free.pop() ?? Buffer.allocUnsafeSlow(CHUNK_BYTES)
   }
 
-  /** The caller promises that nothing reads the chunks any more. */
+  /** The chunks must no longer be in use. */
   giveBack(chunks: readonly Buffer[]): void {
     for (const chunk of chunks) {
       if (this.#free.length < this.#freeMax) this.#free.push(chunk)
@@ -33,10 +32,10 @@ export class ChunkPool {
   }
 }
 
-/** What one write to a socket carries. */
+/** The data of one socket write. */
 export interface OutputBatch {
   readonly segments: readonly Uint8Array[]
-  /** Chunks that the segments lie in, for the pool once the write is done. */
+  /** The chunks backing the segments, returned to the pool after the write. */
   readonly chunks: readonly Buffer[]
   readonly bytes: number
 }
@@ -55,7 +54,7 @@ export class Output {
     this.#pool = pool
   }
 
-  /** Bytes gathered and not yet taken. */
+  /** The number of buffered bytes. */
   get bytes(): number {
     return this.#bytes
   }
@@ -91,7 +90,7 @@ export class Output {
     this.#bytes += length
   }
 
-  /** Hands over all that was gathered, in order, and starts anew. */
+  /** Returns the buffered output in order and resets the buffer. */
   take(): OutputBatch {
     this.#seal()
     const batch: OutputBatch = { segments: this.#segments, chunks: this.#chunks, bytes: this.#bytes }
@@ -102,7 +101,7 @@ export class Output {
     return batch
   }
 
-  /** Drops all that was gathered. Whole messages only, so what follows is still a valid stream. */
+  /** Drops the buffered output. It consists of whole messages, so the stream stays valid. */
   clear(): void {
     this.#pool.giveBack(this.take().chunks)
   }

@@ -1,14 +1,14 @@
 /**
- * The client side of the NATS protocol, taken apart incrementally. Bytes come in chunks cut anywhere; operations go out to a sink, the
- * same ones for every way of cutting. Payloads are not copied: the sink gets a range of the received chunk, or of one joined buffer when
- * a message spans chunks. The parser knows nothing of sessions, permissions or subjects' meaning. One per connection.
+ * An incremental parser for client-to-server NATS operations, one per connection. The result does not depend on chunk
+ * boundaries. Payloads are passed as a range of the received chunk, and copied only if they span chunks.
  *
  *   CONNECT {json}                               PING   PONG   +OK   INFO {json}
  *   PUB  subject [reply] size                    then `size` bytes and CR LF
  *   HPUB subject [reply] headerSize totalSize    then `totalSize` bytes and CR LF
  *   SUB  subject [queue] sid                     UNSUB sid [max]
  *
- * Operations are case-insensitive, arguments are separated by blanks or tabs, a line ends with LF and an optional CR before it.
+ * Operations are case-insensitive, arguments are separated by blanks or tabs, a line ends with LF and an optional CR
+ * before it.
  */
 import { PROTOCOL_ERROR, type ProtocolErrorText } from './protocol-error.ts'
 
@@ -17,7 +17,7 @@ export interface ProtocolSink {
   ping(): void
   pong(): void
   subscribe(subject: string, queue: string | undefined, sid: string): void
-  /** `max` of zero: at once. */
+  /** A `max` of zero unsubscribes immediately. */
   unsubscribe(sid: string, max: number): void
   /**
    * `bytes[start, end)` is header and body, followed by CR LF; the first `headerBytes` are the header, -1 means a PUB.
@@ -31,7 +31,7 @@ export interface ProtocolSink {
     start: number,
     end: number,
   ): void
-  /** The stream makes no sense from here on; the parser takes nothing more. */
+  /** Reports a protocol error. The parser ignores all further input. */
   violation(error: ProtocolErrorText): void
 }
 
@@ -48,7 +48,7 @@ const TAB = 0x09
 const OPERATIONS = ['PUB', 'HPUB', 'SUB', 'UNSUB', 'PING', 'PONG', 'CONNECT', 'INFO', '+OK'] as const
 type Operation = (typeof OPERATIONS)[number]
 
-/** The longest line of arguments has four of them, after the operation itself. */
+/** The operation and up to four arguments. */
 const WORDS_MAX = 5
 const SIZE_DIGITS_MAX = 9
 
@@ -57,7 +57,7 @@ export class ProtocolParser {
   readonly #limits: ParserLimits
   #stopped = false
 
-  /** The beginning of a control line whose end has not arrived; allocated when first needed. */
+  /** An incomplete control line. Allocated lazily. */
   #partial: Buffer | undefined
   #partialBytes = 0
 
@@ -86,7 +86,7 @@ export class ProtocolParser {
     this.#joined = undefined
   }
 
-  /** Takes the next bytes of the stream. The chunk must not change afterwards. */
+  /** Consumes the next chunk, which must not be modified afterwards. */
   feed(chunk: Buffer): void {
     let position = 0
     const end = chunk.length
@@ -101,7 +101,7 @@ export class ProtocolParser {
     this.#sink.violation(error)
   }
 
-  /** Takes bytes of a control line; returns how far it came. */
+  /** Consumes bytes of a control line and returns the new position. */
   #feedLine(chunk: Buffer, start: number): number {
     if (this.#partialBytes === 0) {
       const lineEnd = this.#scan(chunk, start, chunk.length)
@@ -112,7 +112,7 @@ export class ProtocolParser {
     }
     const lineEnd = chunk.indexOf(LF, start)
     const stop = lineEnd < 0 ? chunk.length : lineEnd + 1
-    // One line end more than a line may be long: what does not fit is too long whatever follows.
+    // Sized for the longest line plus CR LF, so anything that does not fit is too long.
     this.#partial ??= Buffer.allocUnsafeSlow(this.#limits.controlLineBytesMax + 2)
     const partial = this.#partial
     const copied = chunk.copy(partial, this.#partialBytes, start, stop)
@@ -125,13 +125,13 @@ export class ProtocolParser {
       this.#line(partial, 0, bytes - 1)
       return stop
     }
-    // Garbage is refused as soon as it cannot become an operation: waiting for its line end could mean waiting for ever.
+    // Reject garbage early, because its line terminator may never arrive.
     if (!mayBecomeOperation(partial, this.#partialBytes)) this.#fail(PROTOCOL_ERROR.unknownOperation)
     else if (this.#partialBytes === partial.length) this.#fail(PROTOCOL_ERROR.controlLineExceeded)
     return stop
   }
 
-  /** Finds the words of the line that begins at `start`; returns the place of its LF, or -1 when it is not there yet. */
+  /** Tokenizes the line at `start`. Returns the index of its LF, or -1 if the line is incomplete. */
   #scan(bytes: Buffer, start: number, end: number): number {
     const words = this.#words
     let count = 0
@@ -162,10 +162,10 @@ export class ProtocolParser {
     return -1
   }
 
-  /** Performs the scanned line `[start, lineEnd)`. */
+  /** Executes the scanned line `[start, lineEnd)`. */
   #line(bytes: Buffer, start: number, lineEnd: number): void {
     const words = this.#words
-    // A line begins with its operation: leading blanks and empty lines are no operation.
+    // Leading whitespace and empty lines are invalid.
     const startsWithWord = this.#wordCount > 0 && words[0] === start
     const operation = startsWithWord ? operationOf(bytes, start, words[1] as number) : undefined
     const lineBytes = lineEnd - start - (bytes[lineEnd - 1] === CR ? 1 : 0)
@@ -213,7 +213,7 @@ export class ProtocolParser {
         return true
       case 'INFO':
       case '+OK':
-        // Servers say these to clients; the other way round they are legal and mean nothing.
+        // Server-to-client operations. From a client they are legal no-ops.
         return true
     }
   }
@@ -234,7 +234,7 @@ export class ProtocolParser {
     return true
   }
 
-  /** Takes bytes of a payload and its line end; returns how far it came. */
+  /** Consumes bytes of a payload and its terminator, and returns the new position. */
   #feedPayload(chunk: Buffer, start: number): number {
     const wanted = this.#payloadBytes + 2
     if (this.#joined === undefined) {
@@ -304,7 +304,7 @@ function operationOf(bytes: Buffer, start: number, end: number): Operation | und
   return undefined
 }
 
-/** Whether the beginning of a line can still turn out to be an operation. */
+/** Whether an incomplete line is a prefix of a valid operation. */
 function mayBecomeOperation(bytes: Buffer, length: number): boolean {
   for (const operation of OPERATIONS) {
     if (length <= operation.length) {

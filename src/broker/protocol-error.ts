@@ -1,7 +1,4 @@
-/**
- * What the broker says after `-ERR`. The texts are those of nats-server, because clients match on them. This file decides nothing: the
- * connection knows which of them end it.
- */
+/** The texts sent after `-ERR`. They must equal those of nats-server, because clients match on them. */
 export const PROTOCOL_ERROR = {
   unknownOperation: 'Unknown Protocol Operation',
   authorizationViolation: 'Authorization Violation',

@@ -1,7 +1,6 @@
 /**
- * From a literal subject to those who get its messages, remembered per subject: the index is searched once per subject and change of
- * subscriptions, not once per message. Routes are immutable arrays, so one that is being delivered survives any change made meanwhile;
- * what closed since is marked on the subscription itself.
+ * Caches the subscribers of each literal subject, so that the index is not searched for every message. Routes are
+ * immutable, so subscriptions may change during delivery. Delivery skips those marked as closed.
  */
 import { present } from '../base/index.ts'
 import { hasWildcard } from './subject.ts'
@@ -11,7 +10,7 @@ import { SubscriptionIndex } from './subscription-index.ts'
 export interface QueueGroup {
   /** At least one. */
   readonly members: readonly Subscription[]
-  /** Whose turn is next; may run past the end, so take it modulo the length. */
+  /** The round-robin position, modulo the number of members. */
   next: number
 }
 
@@ -24,12 +23,15 @@ export class RouteTable {
   readonly #index = new SubscriptionIndex()
   readonly #subjectsMax: number
   /**
-   * Two generations bound the cache without a list of uses: when the young one is full it becomes the old one, and the old one is
-   * forgotten. A subject in use is promoted on its next message, so a stream of one-time reply subjects cannot drive it out.
+   * Two generations approximate LRU: when the young one is full, it replaces the old one. An active subject is promoted
+   * on its next message, so one-time reply subjects cannot evict it.
    */
   #young = new Map<string, Route>()
   #old = new Map<string, Route>()
-  /** Spreads the first pick of new groups, so that groups on many one-time subjects do not all begin with the same member. */
+  /**
+   * Spreads the first pick of new groups, so that groups on many one-time subjects do not all begin with the same
+   * member.
+   */
   #firstPick = 0
 
   constructor(subjectsMax: number) {
@@ -80,7 +82,7 @@ export class RouteTable {
         plain.push(subscription)
         continue
       }
-      // Members of one group may have come by different patterns; a message still goes to one of them.
+      // Group members may subscribe with different patterns. Each message still goes to only one of them.
       if (!byQueue.has(subscription.queue)) byQueue.set(subscription.queue, [])
       present(byQueue.get(subscription.queue), 'queue group').push(subscription)
     }

@@ -1,10 +1,9 @@
 /**
- * The rules of subjects: which are well formed, and which literal subject a pattern matches. Pure text functions; how many patterns are
- * searched at once is the business of the subscription index. A subject is held as latin1 text, one code unit per byte received, so that
- * any bytes travel unchanged.
+ * Subject validation and matching. Subjects are latin1 strings, one code unit per byte, so arbitrary bytes pass through
+ * unchanged.
  */
 
-/** A subject to subscribe to: tokens that are not empty, separated by dots; `>` as a whole token only at the end. */
+/** Requires non-empty, dot-separated tokens. `>` may only be the last token. */
 export function isValidSubscriptionSubject(subject: string): boolean {
   if (subject.length === 0) return false
   const tokens = subject.split('.')
@@ -12,7 +11,7 @@ export function isValidSubscriptionSubject(subject: string): boolean {
   return tokens.every((token, i) => token !== '' && (token !== '>' || i === last))
 }
 
-/** A subject to publish to: as above, and without a wildcard. Only clients that asked for pedantry are told otherwise. */
+/** Also forbids wildcards. Only pedantic clients receive an error. */
 export function isValidPublishSubject(subject: string): boolean {
   return isValidSubscriptionSubject(subject) && !hasWildcard(subject)
 }

@@ -1,6 +1,6 @@
 /**
- * Finds the subscriptions that match a literal subject: a tree with one level per token, where `*` and `>` are separate branches. It
- * remembers no results (the route cache does) and delivers nothing. Called on SUB, UNSUB, and on the first message of a subject.
+ * A trie of subscriptions with one level per token and separate branches for `*` and `>`. `RouteTable` caches its
+ * results.
  */
 import { assert } from '../base/index.ts'
 import type { Subscription } from './subscription.ts'
@@ -48,7 +48,7 @@ export class SubscriptionIndex {
     this.#size++
   }
 
-  /** Removes what `add` added, and the branches that hold nothing any more. */
+  /** Removes the subscription and prunes empty branches. */
   remove(subscription: Subscription): void {
     const tokens = subscription.subject.split('.')
     const isTail = tokens.at(-1) === '>'
@@ -74,7 +74,7 @@ export class SubscriptionIndex {
     }
   }
 
-  /** Every subscription that covers the literal `subject`. A subject with an empty token is covered by none. */
+  /** Returns the subscriptions that match a literal subject. A subject with an empty token matches none. */
   match(subject: string): Subscription[] {
     const tokens = subject.split('.')
     const found: Subscription[] = []

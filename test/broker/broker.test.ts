@@ -1,4 +1,4 @@
-/** What belongs to the embedded broker alone: how it starts and stops, its counters, its clock, its extra words. */
+/** Behaviour specific to the embedded broker: lifecycle, counters, timeouts and additional error messages. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { networkInterfaces } from 'node:os'
@@ -21,7 +21,7 @@ async function withBroker(options: Partial<Parameters<typeof startBroker>[0]>, r
   }
 }
 
-/** Time stands still until told otherwise; turns of the event loop are real, since sockets are. */
+/** A manual clock. Event loop turns are real, because the sockets are. */
 class ManualClock implements Clock {
   #nowMs = 0
   #waiting: { dueMs: number; run: () => void }[] = []
@@ -53,14 +53,14 @@ class ManualClock implements Clock {
 }
 
 describe('listening', () => {
-  test('takes a free port and says where', () =>
+  test('binds a free port and reports it', () =>
     withBroker({}, async (broker) => {
       assert.ok(broker.port > 0)
       assert.equal(broker.address, '127.0.0.1')
       assert.equal(broker.url, `nats://127.0.0.1:${broker.port}`)
     }))
 
-  test('says that the address is in use, with the cure', () =>
+  test('reports an address in use, with a hint', () =>
     withBroker({}, async ({ port }) => {
       await assert.rejects(startBroker({ host: '127.0.0.1', port }), (error) => {
         assert.ok(error instanceof BrokerListenError)
@@ -71,7 +71,7 @@ describe('listening', () => {
       })
     }))
 
-  test('says that the address is not of this machine', async () => {
+  test('reports a non-local address', async () => {
     // 192.0.2.0/24 is reserved for documentation, so no machine has it.
     await assert.rejects(startBroker({ host: '192.0.2.1', port: 0 }), { code: 'ADDRESS_NOT_AVAILABLE' })
   })
@@ -98,7 +98,7 @@ describe('listening', () => {
     }),
   )
 
-  test('refuses limits that are none', async () => {
+  test('rejects invalid limits', async () => {
     await assert.rejects(startBroker({ ...LOCAL, limits: { pendingBytesMax: 0 } }), { name: 'AssertionFailure' })
     await assert.rejects(startBroker({ ...LOCAL, limits: { controlLineBytesMax: 1 << 20 } }), {
       name: 'AssertionFailure',
@@ -107,7 +107,7 @@ describe('listening', () => {
 })
 
 describe('stopping', () => {
-  test('sends what clients are owed, then closes', async () => {
+  test('flushes pending output before closing', async () => {
     const broker = await startBroker(LOCAL)
     const listener = await RawClient.connect(broker.url)
     listener.send(`${QUIET}SUB last.words 1\r\n`)
@@ -125,13 +125,13 @@ describe('stopping', () => {
     assert.equal(broker.stats().subscriptions, 0)
   })
 
-  test('twice is once', async () => {
+  test('is idempotent', async () => {
     const broker = await startBroker(LOCAL)
     assert.equal(broker.stop(), broker.stop())
     await broker.stop()
   })
 
-  test('does not wait for ever for a client that does not read', async () => {
+  test('times out on a client that does not read', async () => {
     const broker = await startBroker({ ...LOCAL, limits: { closeGraceMs: 50 } })
     const client = await RawClient.connect(broker.url)
     client.send(`${QUIET}SUB a 1\r\n`)
@@ -189,10 +189,11 @@ describe('counters', () => {
       assert.equal(broker.stats().connectionsTotal, 1)
     }))
 
-  test('count slow consumers, who are told', () =>
+  test('count slow consumers, which receive an error', () =>
     withBroker({ limits: { pendingBytesMax: 1_000_000, closeGraceMs: 20_000 } }, async (broker) => {
       const slow = await RawClient.connect(broker.url)
-      // Several subscriptions: the limit is reached while one message is being handed to them, and the rest must not get it.
+      // Several subscriptions: the limit is reached while one message is being handed to them, and the rest must not
+      // get it.
       slow.send(`${QUIET}${[1, 2, 3, 4, 5, 6, 7, 8].map((sid) => `SUB a ${sid}\r\n`).join('')}`)
       await slow.settle()
       slow.socket.pause()
@@ -208,7 +209,7 @@ describe('counters', () => {
       assert.equal(broker.stats().connections, 1)
       slow.socket.resume()
       const said = await slow.untilClosed()
-      // The stream is cut between messages, so the last words can be read.
+      // The stream is truncated between messages, so the final error is readable.
       assert.ok(said.endsWith("x\r\n-ERR 'Slow Consumer'\r\n"), said.slice(-50))
       assert.ok((said.match(/MSG a /g)?.length ?? 0) < broker.stats().messagesOut, 'what waited was dropped')
       assert.equal(broker.stats().slowConsumers, 1)
@@ -217,8 +218,8 @@ describe('counters', () => {
     }))
 })
 
-describe('time', () => {
-  test('credentials are awaited as long as the limit says', () => {
+describe('timeouts', () => {
+  test('authentication times out at the configured limit', () => {
     const clock = new ManualClock()
     return withBroker(
       { clock, auth: { token: 't' }, limits: { authTimeoutMs: 500, closeGraceMs: 10 } },
@@ -237,7 +238,7 @@ describe('time', () => {
     )
   })
 
-  test('a client that says anything in time is neither pinged nor stale', () => {
+  test('an active client is neither pinged nor stale', () => {
     const clock = new ManualClock()
     return withBroker({ clock, limits: { pingIntervalMs: 1000, pingsOutMax: 1 } }, async (broker) => {
       const busy = await RawClient.connect(broker.url)
@@ -258,8 +259,8 @@ describe('time', () => {
   })
 })
 
-describe('words', () => {
-  // nats-server closes without a word here; a person who types deserves one.
+describe('error messages', () => {
+  // nats-server closes silently here, but an error helps interactive users.
   for (const script of ['PUB a x\r\n', 'PUB a\r\n', 'SUB a\r\n', 'UNSUB 1 x\r\n', 'CONNECT {x\r\n', 'HPUB a 3 2\r\n']) {
     test(`says what is wrong with ${JSON.stringify(script)}`, () =>
       withBroker({}, async (broker) => {
@@ -332,7 +333,7 @@ describe('hostile bytes', () => {
     assert.equal(broker.stats().subscriptions, 1, 'nothing is left behind')
   })
 
-  test('a client that says all and closes its half is answered', async () => {
+  test('a client that half-closes still receives its responses', async () => {
     const client = await RawClient.connect(broker.url)
     client.socket.end(`${QUIET}SUB half 1\r\nPUB half 2\r\nok\r\nPING\r\n`)
     assert.equal(await client.untilClosed(), 'MSG half 1 2\r\nok\r\nPONG\r\n')

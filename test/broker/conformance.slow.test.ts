@@ -20,7 +20,8 @@ async function startReal(options: TargetOptions = {}): Promise<Target> {
   set('max_pending', options.pendingBytesMax)
   set('ping_interval', options.pingIntervalMs, 'ms')
   set('ping_max', options.pingsOutMax)
-  // A consumer may also be found slow by a write that takes too long, ten seconds by default; a test need not wait for that.
+  // A consumer may also be found slow by a write that takes too long, ten seconds by default; a test need not wait for
+  // that.
   if (options.pendingBytesMax !== undefined) config.push('write_deadline: "500ms"')
   const server = await startNatsServer({
     config,

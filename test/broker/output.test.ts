@@ -1,4 +1,4 @@
-/** Output: whatever is gathered comes out in order, whether copied or kept by reference. */
+/** Buffered output keeps its order, whether copied or referenced. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
@@ -12,7 +12,7 @@ describe('the output of a connection', () => {
     takeAfter: fc.boolean(),
   })
 
-  test('is what was put in, in order, and its size is counted', () => {
+  test('preserves order and tracks its size', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 25 }), (pieces) => {
         const pool = new ChunkPool()

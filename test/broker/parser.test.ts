@@ -1,4 +1,4 @@
-/** The parser: the same operations for every way of cutting the stream, and no way to make it fail. */
+/** The parser yields the same operations however the stream is chunked, and never throws. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
@@ -6,7 +6,7 @@ import { ProtocolParser, type ProtocolSink } from '../../src/broker/parser.ts'
 
 const LIMITS = { controlLineBytesMax: 64, payloadBytesMax: 200 }
 
-/** Writes down all operations; `stopAfter` of them it calls `stop`, as a connection does that has had enough. */
+/** Records all operations, and calls `stop` after `stopAfter` of them. */
 class Recorder implements ProtocolSink {
   readonly operations: unknown[] = []
   readonly parser = new ProtocolParser(this, LIMITS)
@@ -66,7 +66,7 @@ const gap = fc.constantFrom(' ', '  ', '\t', ' \t ')
 const lineEnd = fc.constantFrom('\r\n', '\n', ' \r\n')
 const body = fc.uint8Array({ maxLength: 200 }).map((bytes) => Buffer.from(bytes).toString('latin1'))
 
-/** A valid operation: its bytes and what the sink should hear of it. */
+/** A valid operation and the expected sink call. */
 const operation: fc.Arbitrary<{ bytes: string; heard: unknown[] | undefined }> = fc.oneof(
   fc.tuple(lineEnd).map(([end]) => ({ bytes: `PING${end}`, heard: ['ping'] })),
   fc.tuple(lineEnd).map(([end]) => ({ bytes: `pong${end}`, heard: ['pong'] })),
@@ -124,7 +124,7 @@ const nearly = fc
 const places = fc.array(fc.nat({ max: 3000 }), { maxLength: 30 })
 
 describe('the protocol parser', () => {
-  test('hears what was said, however it was cut', () => {
+  test('parses valid input however it is chunked', () => {
     fc.assert(
       fc.property(fc.array(operation, { maxLength: 12 }), places, (operations, cuts) => {
         const stream = latin1(operations.map(({ bytes }) => bytes).join(''))
@@ -136,7 +136,7 @@ describe('the protocol parser', () => {
     )
   })
 
-  test('hears the same of nonsense whether whole, cut, or byte by byte', () => {
+  test('treats malformed input the same however it is chunked', () => {
     fc.assert(
       fc.property(nearly, places, (stream, cuts) => {
         const whole = parse([stream])
@@ -147,7 +147,7 @@ describe('the protocol parser', () => {
     )
   })
 
-  test('takes any bytes without throwing, and nothing after a violation', () => {
+  test('never throws, and ignores input after a violation', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 5 }), (chunks) => {
         const heard = parse(chunks) as unknown[][]
@@ -159,7 +159,7 @@ describe('the protocol parser', () => {
     )
   })
 
-  test('takes nothing after the sink stopped it', () => {
+  test('ignores input after stop', () => {
     fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 12 }),
@@ -193,7 +193,7 @@ describe('the protocol parser', () => {
     }
   })
 
-  test('limits payloads before they come', () => {
+  test('rejects an oversized payload before it arrives', () => {
     assert.deepEqual(parse([latin1('PUB a 201\r\n')]), [['violation', 'Maximum Payload Violation']])
     assert.deepEqual(parse([latin1('HPUB a 1 201\r\n')]), [['violation', 'Maximum Payload Violation']])
     assert.deepEqual(parse([latin1('PUB a 200\r\n')]), [])

@@ -1,7 +1,4 @@
-/**
- * A client that knows nothing: it sends the bytes it is told and remembers all that comes back. For what the npm client would never send,
- * or would hide.
- */
+/** A raw socket client, for input that the npm client would never send and output that it would hide. */
 import { connect, type Socket } from 'node:net'
 
 /** Long enough for any machine; a test that reaches it has failed. */
@@ -56,7 +53,7 @@ export class RawClient {
     else this.socket.write(text)
   }
 
-  /** Waits until what came matches. */
+  /** Waits until the received data matches. */
   until(pattern: RegExp): Promise<void> {
     return this.#waitFor(() => pattern.test(this.received), `waiting for ${pattern}`)
   }

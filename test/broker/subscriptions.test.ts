@@ -1,4 +1,4 @@
-/** Subjects, the index and the route table against the definition: every subscription tried one by one. */
+/** Compares the index and the route table with a linear scan of all subscriptions. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
@@ -26,7 +26,7 @@ const pattern = fc
   .map(([tokens, isTail]) => (isTail || tokens.length === 0 ? [...tokens, '>'] : tokens).join('.'))
 
 describe('subjects', () => {
-  test('well formed or not', () => {
+  test('validation', () => {
     for (const subject of ['a', 'a.b', '*', '>', 'a.*.b', 'a.>', 'a*.b>', '$SYS.x', '*.*']) {
       assert.ok(isValidSubscriptionSubject(subject), subject)
     }
@@ -64,7 +64,7 @@ describe('the subscription index and the route table', () => {
     fc.record({ kind: fc.constant('look' as const), subject: literal }),
   )
 
-  test('find what trying each one finds, after any history', () => {
+  test('match a linear scan after any sequence of changes', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), fc.constantFrom(1, 4, 1000), (steps, subjectsMax) => {
         const index = new SubscriptionIndex()
@@ -103,7 +103,7 @@ describe('the subscription index and the route table', () => {
     )
   })
 
-  test('a new pattern is seen by every subject that was remembered before, recent or not', () => {
+  test('a new wildcard invalidates both cache generations', () => {
     const routes = new RouteTable(4)
     const subjects = ['a.1', 'a.2', 'a.3', 'a.4']
     for (const subject of subjects) assert.deepEqual(routes.routeOf(subject).plain, [])
@@ -121,7 +121,7 @@ describe('the subscription index and the route table', () => {
     for (const subject of ['', '.', 'a.', '.a', 'a..b']) assert.deepEqual(index.match(subject), [])
   })
 
-  test('a subject of thousands of tokens is no trouble', () => {
+  test('handle a subject with thousands of tokens', () => {
     const index = new SubscriptionIndex()
     const deep = Array.from({ length: 2000 }, () => '*').join('.')
     const added = subscription(deep)
@@ -131,7 +131,7 @@ describe('the subscription index and the route table', () => {
     assert.equal(index.size, 0)
   })
 
-  test('removing what is not there is a programmer error', () => {
+  test('removing an unknown subscription throws', () => {
     const index = new SubscriptionIndex()
     assert.throws(() => index.remove(subscription('a.b')), { name: 'AssertionFailure' })
   })

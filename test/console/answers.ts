@@ -1,6 +1,6 @@
 /**
- * Answers of a gateway to views whose real ones would take minutes to become interesting: a heat map with a hot range that wanders, messages of an
- * election, settings of every kind. The shapes are those of the public contract.
+ * Mock gateway responses for views whose real data would take minutes to accumulate: a moving hot range, an election
+ * and settings of every type.
  */
 import type { Call, Heatmap, Operator, Setting } from '../../src/console/api/shapes.ts'
 
@@ -30,7 +30,7 @@ export function heatmapAnswer(nowMs: number): Heatmap {
   }
 }
 
-/** A pre-vote and a vote that two others were asked for; one of them did not answer at first. */
+/** A pre-vote and a vote sent to two peers, one of which initially does not respond. */
 export function electionCalls(group: number, term: number, atMs: number, [from, ...others]: readonly string[]): Call[] {
   const call = (type: string, position: number, to: string, error: string | null): Call => ({
     id: `c-${type}-${position}`,
@@ -52,7 +52,7 @@ export function electionCalls(group: number, term: number, atMs: number, [from, 
   ])
 }
 
-/** One that runs and waits, one that somebody cancelled, one that failed after minutes, and many small ones before. */
+/** A waiting, a cancelled and a failed operator, preceded by many short ones. */
 export function operatorsAnswer(nowMs: number): { readonly operators: readonly Operator[] } {
   const at = (secondsAgo: number): string => new Date(nowMs - secondsAgo * 1000).toISOString()
   const operator = (id: number, kind: string, begunAgo: number, tookSeconds: number, state: Operator['state']) => {

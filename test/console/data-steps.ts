@@ -1,13 +1,11 @@
-/**
- * The part of the console's story that is about data: values in all their forms, edits that lose nothing, keys that are meant to do harm.
- */
+/** Browser test steps for the data view: value formats, conditional edits and hostile keys. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { picture, type Viewer } from '../support/browser.ts'
 import type { Story } from './story.ts'
 
 export function dataSteps({ cluster, viewer, step, visit }: Story): void {
-  step('shows a value as text, JSON and bytes, and saves another only over what was seen', async ({ page }) => {
+  step('shows a value as text, JSON and bytes, and saves edits conditionally', async ({ page }) => {
     expectAbsenceAndConflict(viewer(), 'fruit/7')
     await cluster().http('s1', { method: 'PUT', path: '/kv/fruit/7', body: '{"name":"fig","tons":7}' })
     await visit(viewer(), 'data?prefix=fruit%2F')
@@ -49,7 +47,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await dialog.getByRole('button', { name: 'Close' }).last().click()
   })
 
-  step('shows changes as they happen, when somebody wants that', async ({ page }) => {
+  step('shows live changes on request', async ({ page }) => {
     await visit(viewer(), 'data?prefix=live%2F')
     await page.getByText('No matching keys.').waitFor()
     await page.getByRole('button', { name: 'Watch changes' }).click()
@@ -68,7 +66,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await changes.waitFor({ state: 'detached' })
   })
 
-  step('gives a value out as a file and takes one, byte for byte, over what was seen', async ({ page }) => {
+  step('downloads and conditionally uploads a value byte for byte', async ({ page }) => {
     const every = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))
     const photo = Buffer.concat(Array.from({ length: 4096 }, () => every))
     const path = '/kv/files/photo.png'
@@ -96,7 +94,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await page.getByRole('button', { name: 'Edit' }).waitFor()
     assert.deepEqual(await stored(), every)
 
-    // The largest value there can be is too large to be edited, and one byte more is refused before it is sent.
+    // A maximum-size value is too large to edit, and one more byte is rejected before upload.
     await choose('more.png', Buffer.concat([photo, Buffer.of(0)]))
     await page.getByText('more.png has 1048577 bytes, but a value must be at most 1048576.').waitFor()
     await choose('photo.png', photo)
@@ -127,7 +125,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     assert.equal((await stored()).toString(), 'of somebody else')
   })
 
-  step('shows hostile keys and values as what they are', async ({ page }) => {
+  step('renders hostile keys and values as plain text', async ({ page }) => {
     const hostile = ['<img src=x onerror=alert(1)>', '\u202egnp.exe', 'a"\'><script>alert(1)</script>', 'x\n\0y']
     for (const key of hostile) {
       const path = `/kv64/${Buffer.from(`hostile/${key}`).toString('base64url')}`

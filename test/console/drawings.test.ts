@@ -1,4 +1,4 @@
-/** What is drawn of elections and heat, before it is drawn: who asked whom when, which cells are in sight, how warm they are. */
+/** Layout computations for charts, election diagrams and the heat map. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -19,7 +19,7 @@ function event(type: string, term: number, afterMs: number): EventRow {
   return { id: `${type}-${term}-${afterMs}`, ts, level: 'info', type, store: 's1', group: 2, term, data: {} }
 }
 
-test('a chart ends at a round number, and draws no line through what is not known', () => {
+test('a chart has a round maximum and leaves gaps for missing data', () => {
   assert.deepEqual(
     [0, 0.3, 1, 1.1, 260, 1_000].map((value) => niceTop(value)),
     [1, 0.5, 1, 2, 500, 1_000],
@@ -34,7 +34,7 @@ test('a chart ends at a round number, and draws no line through what is not know
   )
 })
 
-test('an axis of time has a few marks at round moments, with room for their words', () => {
+test('a time axis has ticks at round times, with room for labels', () => {
   const words = (from: string, to: string): string[] =>
     ticksOf({ fromMs: new Date(from).getTime(), toMs: new Date(to).getTime() }).map((tick) => tick.words)
   assert.deepEqual(words('2026-03-03T12:00:01', '2026-03-03T12:00:11'), ['12:00:05', '12:00:10'])
@@ -49,7 +49,7 @@ test('an axis of time has a few marks at round moments, with room for their word
       const ticks = ticksOf({ fromMs, toMs: fromMs + lengthMs })
       assert.ok(ticks.length >= 1 && ticks.length <= 5, `${ticks.length} marks`)
       assert.ok(ticks.every(({ percent }) => percent >= 0 && percent <= 100))
-      // Between two marks with the same words stands the name of a day.
+      // A day name separates ticks with equal labels.
       const words = ticks.map((tick) => tick.words)
       for (const [place, word] of words.entries()) {
         const next = words.indexOf(word, place + 1)
@@ -59,14 +59,14 @@ test('an axis of time has a few marks at round moments, with room for their word
   )
 })
 
-test('a part stands within its whole, cut off where it reaches out', () => {
+test('a span is clipped to its container', () => {
   const whole = { fromMs: 100, toMs: 200 }
   assert.deepEqual(placeOf({ fromMs: 125, toMs: 175 }, whole), { left: 25, width: 50 })
   assert.deepEqual(placeOf({ fromMs: 0, toMs: 300 }, whole), { left: 0, width: 100 })
   assert.deepEqual(placeOf({ fromMs: 300, toMs: 400 }, whole), { left: 100, width: 0 })
 })
 
-test('a sequence has the messages, decisions and causes of one election, and nothing of the one before', () => {
+test('a sequence diagram contains exactly one election', () => {
   const calls = electionCalls(2, 3, START_MS, ['s1', 's2', 's3'])
   const events = [
     event('election_won', 2, -1_000),
@@ -100,7 +100,7 @@ test('a sequence has the messages, decisions and causes of one election, and not
   assert.equal(sequenceOf(9, events, calls, []), undefined)
 })
 
-test('the heat map keeps within itself, however it is looked at', () => {
+test('the heat map viewport stays in bounds', () => {
   const grid = new HeatGrid(heatmapAnswer(START_MS))
   assert.deepEqual(grid.whole, { fromStep: 0, toStep: 120, fromRow: 0, toRow: 48 })
   assert.equal(grid.start(0), '')
@@ -130,7 +130,7 @@ test('the heat map keeps within itself, however it is looked at', () => {
   assert.equal(warmth(0, 0), 0)
 })
 
-test('a link to a part of the heat map finds that part again, also after the map has grown', () => {
+test('a heat map link restores its viewport after the map has grown', () => {
   const grid = new HeatGrid(heatmapAnswer(START_MS))
   const later = new HeatGrid(heatmapAnswer(START_MS + 150_000))
   const query = (parts: Readonly<Record<string, string | undefined>>): URLSearchParams =>

@@ -1,4 +1,4 @@
-/** What a view shows while nobody answers: what another view knew last, with its age, and nothing that is gone or belongs to another token. */
+/** During an outage, views show cached data with its age, but never deleted data or data fetched with another token. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Client, Failure } from '../../src/console/api/client.ts'
@@ -6,7 +6,7 @@ import { readData } from '../../src/console/api/reads.ts'
 import { Answers } from '../../src/console/app/answers.ts'
 import { Loaded, type LoadedContext } from '../../src/console/app/loaded.ts'
 
-/** A clock that goes on when it is told to. */
+/** A manual clock. */
 class Clock {
   nowMs = 1_000_000
   #timers: { readonly atMs: number; readonly run: () => void }[] = []
@@ -41,7 +41,7 @@ function contextOf(clock: Clock, answers: Answers): LoadedContext {
 
 const silence = (): Promise<string> => new Promise(() => {})
 
-test('a view that is opened while nobody answers shows what was known last, and how old it is', async () => {
+test('a view opened during an outage shows cached data and its age', async () => {
   const clock = new Clock()
   const context = contextOf(clock, new Answers())
   const before = new Loaded(context, 'stores', () => Promise.resolve('three stores'))
@@ -64,7 +64,7 @@ test('a view that is opened while nobody answers shows what was known last, and 
   assert.equal(other.waitedSeconds, 2)
 })
 
-test('an old value is said to be old while a newer one fails or is late, and no longer', async () => {
+test('data is marked stale only while a refresh fails or is late', async () => {
   const clock = new Clock()
   let answer: () => Promise<string> = () => Promise.resolve('first')
   const loaded = new Loaded(contextOf(clock, new Answers()), 'status', () => answer())
@@ -84,7 +84,7 @@ test('an old value is said to be old while a newer one fails or is late, and no 
   assert.deepEqual([loaded.value, loaded.ageSeconds], ['second', undefined])
 })
 
-test('what is gone is not shown because a list still had it', async () => {
+test('a deleted item is not shown from a cached list', async () => {
   const clock = new Clock()
   const answers = new Answers()
   answers.remember('shards', { value: [{ id: 2 }, { id: 3 }], atMs: clock.nowMs })
@@ -100,7 +100,7 @@ test('what is gone is not shown because a list still had it', async () => {
   assert.equal(gone.value, undefined)
 })
 
-test('data that no leader gives are asked of a replica, which says how old they may be', async () => {
+test('reads fall back to a replica and report staleness', async () => {
   const refusal = new Failure('no leader', 'QUORUM_LOST', 503)
   const asked: string[] = []
   const client = (staleness: string, refused = refusal): Client => {
@@ -128,7 +128,7 @@ test('data that no leader gives are asked of a replica, which says how old they 
   assert.equal(asked.length, 1)
 })
 
-test('only so many answers are kept, and those that were asked for lately', () => {
+test('the response cache is bounded and keeps recent entries', () => {
   const answers = new Answers()
   for (let i = 0; i < 100; i++) {
     answers.remember(`events ${i}`, { value: i, atMs: i })

@@ -1,6 +1,6 @@
 /**
- * The part of the console's story that changes a cluster of four stores: each step sees what would happen and a command line that the command line
- * program itself understands, does it, and looks through the API at what became of it.
+ * Browser test steps that operate a four-store cluster. Each checks the preview and the equivalent command, applies the
+ * action and verifies it through the API.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -13,7 +13,7 @@ import { FLOTILLA } from '../support/places.ts'
 import type { Story } from './story.ts'
 
 const SEEN_MS = 20_000
-/** Nothing but what the story does may change the cluster. */
+/** Only the test may change the cluster. */
 const PAUSE_SECONDS = 3600
 
 export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
@@ -39,10 +39,10 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     return { id: first.id, without, follower }
   }
 
-  step('pauses what plans by itself', async () => {
+  step('pauses the schedulers', async () => {
     const { schedulers } = (await cluster().json('s1', '/admin/schedulers')) as { schedulers: { name: string }[] }
     for (const { name } of schedulers) {
-      // What is to leave a store is to leave it.
+      // Stores must still be evacuated.
       if (name !== 'drain') await post(`/admin/schedulers/${name}/pause`, { seconds: PAUSE_SECONDS })
     }
   })
@@ -63,7 +63,8 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     })
     const members = page.getByRole('table', { name: 'Members' })
     await members.getByRole('link', { name: without }).waitFor()
-    // The page may still show the middle of the move, with a replica on every store; the next step's dialog would offer none.
+    // The page may still show the middle of the move, with a replica on every store; the next step's dialog would offer
+    // none.
     await members.getByRole('link', { name: follower }).waitFor({ state: 'detached' })
     forgive(viewer())
   })
@@ -95,7 +96,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await picture(viewer(), 'remove-replica')
     await carryOut(dialog, 'Remove')
     await poll(`${follower} has none`, SEEN_MS, async () => !(await holders(id)).includes(follower))
-    // The browser notes every refusal, also long after it was shown, and these were wanted.
+    // The browser logs every rejected request, sometimes late. These are expected.
     const { complaints } = viewer()
     complaints.splice(0, complaints.length, ...complaints.filter((text) => !text.includes('400 (Bad Request)')))
     forgive(viewer())
@@ -123,9 +124,9 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     forgive(viewer())
   })
 
-  step('cancels an operator that waits', async ({ page }) => {
+  step('cancels a waiting operator', async ({ page }) => {
     const { follower } = await choose()
-    // Nothing is taken away from the store while the scheduler rests that does it.
+    // The store is not evacuated while that scheduler is paused.
     await post('/admin/schedulers/drain/pause', { seconds: PAUSE_SECONDS })
     const operator = JSON.parse(await post(`/admin/stores/${follower}/decommission`, {})) as { id: string }
     await visit(viewer(), 'operators?as=table')
@@ -171,7 +172,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     assert.deepEqual((await store('s2')).labels, { zone: 'z1' })
   })
 
-  step('drains a store and takes it back', async ({ page }) => {
+  step('drains a store and returns it to service', async ({ page }) => {
     await visit(viewer(), 'stores/s3')
     await page.getByRole('button', { name: 'Drain …' }).click()
     const dialog = page.getByRole('dialog')
@@ -185,7 +186,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     assert.equal((await store('s3')).state, 'up')
   })
 
-  step('changes a setting of the cluster, and is told why another value cannot be', async ({ page }) => {
+  step('changes a cluster setting and explains an invalid value', async ({ page }) => {
     const downAfter = async (via: string): Promise<unknown> => {
       const settings = (await cluster().json(via, '/admin/config')) as Record<string, { value: unknown }>
       return settings['placement.downAfter']?.value
@@ -221,7 +222,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await picture(viewer(), 'settings-real')
   })
 
-  step('lets a store leave for good, and forgets it', async ({ page }) => {
+  step('decommissions and forgets a store', async ({ page }) => {
     await visit(viewer(), 'stores/s4')
     await page.getByRole('button', { name: 'Decommission …' }).click()
     const dialog = page.getByRole('dialog')
@@ -239,7 +240,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await assertPlanned(dialog, 'flotilla store forget s4')
     await picture(viewer(), 'forget')
     await dialog.getByRole('button', { name: 'Forget', exact: true }).click()
-    // There is no page of it any more.
+    // Its page no longer exists.
     await dialog.waitFor({ state: 'detached' })
     await page.getByRole('heading', { level: 1, name: 'Stores' }).waitFor()
     const { stores } = (await cluster().json('s1', '/admin/stores')) as { stores: { id: string }[] }
@@ -251,12 +252,14 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
   })
 }
 
-/** The page asks about replicas that may have moved away a moment ago, or a store that was just forgotten, and the browser complains of the answer. */
+/**
+ * The page may query a replica that just moved or a store that was just forgotten, which the browser logs as an error.
+ */
 function forgive({ complaints }: Viewer): void {
   complaints.splice(0, complaints.length, ...complaints.filter((text) => !text.includes('404 (Not Found)')))
 }
 
-/** The dialog says what would happen, and its command line, with `--dry-run` where there is one, is understood by the program. */
+/** Checks that the dialog shows a preview and that the CLI accepts its command, with `--dry-run` if supported. */
 async function assertPlanned(dialog: Locator, command: string): Promise<void> {
   const line = dialog.locator('.command code')
   await line.getByText(new RegExp(`^${command.replaceAll(/[.*+?^${}()|[\]\\]/g, '\\$&')} -e `)).waitFor()
@@ -265,7 +268,7 @@ async function assertPlanned(dialog: Locator, command: string): Promise<void> {
   await runShown((await line.textContent()) ?? '')
 }
 
-/** As people do: where the placement driver changed at that very moment, nobody knows whether it was done, and they try again. */
+/** Retries if a change of placement driver leader left the outcome unknown. */
 async function carryOut(dialog: Locator, verb: string): Promise<void> {
   const finished = dialog.getByText('finished')
   const problem = dialog.getByRole('alert')
@@ -275,7 +278,7 @@ async function carryOut(dialog: Locator, verb: string): Promise<void> {
     if (await finished.isVisible()) break
     const text = (await problem.textContent()) ?? ''
     if (isRepeated && text.includes('already')) {
-      // It was, and what comes next looks at it.
+      // The first attempt succeeded; the caller verifies the result.
       await dialog.getByRole('button', { name: 'Cancel' }).click()
       return
     }
@@ -284,7 +287,7 @@ async function carryOut(dialog: Locator, verb: string): Promise<void> {
   await dialog.getByRole('button', { name: 'Close' }).last().click()
 }
 
-/** A shell splits the line, as it would for whoever copied it; exit code 2 is what the program does not understand. */
+/** Runs the line through a shell, as if pasted. Exit code 2 is a usage error. */
 async function runShown(line: string): Promise<void> {
   const script = `flotilla() { "$NODE" ${FLOTILLA.join(' ')} "$@"; }; ${line} --dry-run`
   const child = spawn('sh', ['-c', script], {

@@ -1,5 +1,6 @@
 /**
- * The end of the console's story: two of three stores are killed. What was known stays in sight with its age, and data are shown as the last replica has them.
+ * Browser test steps after two of three stores are killed. Cached data stays visible with its age, and keys are read
+ * from the surviving replica.
  */
 import { it } from 'node:test'
 import type { Page } from 'playwright-core'
@@ -10,7 +11,7 @@ import type { Story } from './story.ts'
 const SOON_MS = 3_000
 
 export function outageSteps({ cluster, browser, visit }: Story): void {
-  it('shows what is known, and how old it is, when most stores are gone', async () => {
+  it('shows stale data and its age after quorum loss', async () => {
     const viewer = await openViewer(browser())
     const { page } = viewer
     await visit(viewer, 'stores')
@@ -20,7 +21,7 @@ export function outageSteps({ cluster, browser, visit }: Story): void {
     const [, gone = '', alsoGone = ''] = cluster().ids
     await cluster().kill9(gone, alsoGone)
 
-    // Another view of the same page begins with what this one knew.
+    // Another view starts from the shared cache.
     await visit(viewer, 'stores/s2')
     await page
       .getByText(/^Showing data from \d+ s ago while refreshing/)
@@ -39,7 +40,7 @@ export function outageSteps({ cluster, browser, visit }: Story): void {
       .waitFor()
     await picture(viewer, 'outage-operators')
 
-    // One that was never open has the word of a replica.
+    // A view that was never open reads from a replica.
     const fresh = await openViewer(browser(), { phone: true })
     await visit(fresh, 'data?prefix=fruit%2F&key=fruit%2F8')
     await fresh.page.getByText('it was read from a replica').first().waitFor()

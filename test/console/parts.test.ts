@@ -1,4 +1,4 @@
-/** What the console computes before it draws: bytes as text, quantiles, pieces of the strip, command lines, links, streams. */
+/** Pure console helpers: byte formatting, quantiles, the shard strip, command lines, links and streams. */
 // Runs in a process of its own: it changes the time zone.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,7 +20,7 @@ import { percentDecode, percentEncode } from '../../src/gateway/percent.ts'
 
 const bytes = fc.uint8Array({ maxLength: 64 })
 
-test('every key survives each of its spellings, and the gateway spells it alike', () => {
+test('keys round-trip through every encoding and match the gateway', () => {
   fc.assert(
     fc.property(bytes, (key) => {
       const plain = Uint8Array.from(key)
@@ -36,7 +36,7 @@ test('every key survives each of its spellings, and the gateway spells it alike'
   )
 })
 
-test('percent-encoded text that is malformed is refused as the gateway refuses it', () => {
+test('rejects the same malformed percent-encoding as the gateway', () => {
   fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom('%', 'a', '0', 'F', 'g', '+', ' '), maxLength: 8 }), (text) => {
       const decoded = percentDecode(text)
@@ -46,7 +46,7 @@ test('percent-encoded text that is malformed is refused as the gateway refuses i
   )
 })
 
-test('a readable key hides nothing and turns nothing around', () => {
+test('a displayed key has no invisible or bidirectional characters', () => {
   const cases: [string, string][] = [
     ['plain text', 'plain text'],
     ['<b>&amp;', '<b>&amp;'],
@@ -61,7 +61,7 @@ test('a readable key hides nothing and turns nothing around', () => {
   fc.assert(fc.property(bytes, (key) => assert.match(keys.keyText(Uint8Array.from(key)), /^[^\p{C}\p{Zl}\p{Zp}]*$/u)))
 })
 
-test('named numbers are said with the unit that their name ends with', () => {
+test('numbers take their unit from the suffix of their name', () => {
   const cases: [string, unknown, string][] = [
     ['bytes', 177_644, 'size 173 KiB'],
     ['splitBytes', 100_663_296, 'split size 96 MiB'],
@@ -77,7 +77,7 @@ test('named numbers are said with the unit that their name ends with', () => {
   for (const [name, value, expected] of cases) assert.equal(quantity(name, value), expected)
 })
 
-test('bounds of the map read as words where they are the ends', () => {
+test('unbounded ends of the shard map are shown as words', () => {
   assert.equal(keys.boundText('', 'lowest'), 'lowest')
   assert.equal(keys.boundText(null, 'highest'), 'highest')
   assert.equal(keys.boundText('a%2Fb', 'lowest'), 'a/b')
@@ -123,7 +123,7 @@ test('numbers have few digits and one unit', () => {
   assert.equal(format.ago('2026-01-01T00:00:00Z', Date.parse('2026-01-01T00:01:30Z')), '1 min ago')
 })
 
-test('times are those of the reader, with the day where it is another one, and say how far from UTC they are', () => {
+test('times are local, with the date if needed and the UTC offset', () => {
   const at = new Date(2026, 0, 2, 3, 4, 5, 6)
   assert.equal(format.clockTime(at.toISOString(), new Date(2026, 0, 2, 23, 59).getTime()), '03:04:05.006')
   assert.equal(format.clockTime(at.toISOString(), new Date(2026, 0, 3, 0, 0).getTime()), '2026-01-02 03:04:05.006')
@@ -142,7 +142,7 @@ test('times are those of the reader, with the day where it is another one, and s
   }
 })
 
-test('quantiles come from what was counted between two looks', () => {
+test('quantiles are computed from the difference between two samples', () => {
   const series = (counts: readonly number[]): string =>
     ['0.001', '0.01', '+Inf']
       .map(
@@ -180,7 +180,7 @@ function shard(id: number, start: string, size: number): Shard {
   }
 }
 
-test('pieces of the strip are in key order and make one whole, however many shards there are', () => {
+test('strip segments are in key order and fill the strip for any shard count', () => {
   const few = [shard(4, '%FF', 10), shard(2, '', 0), shard(3, 'a', 30), shard(5, '~', 0)]
   assert.deepEqual(
     inKeyOrder(few).map(({ id }) => id),
@@ -219,12 +219,12 @@ test('command lines can be pasted into a shell', () => {
   assert.deepEqual(keyWords(keys.utf8Bytes('ä b')), { word: 'ä b', flags: [] })
 })
 
-test('a command that reads a file names it, whatever it is called', () => {
+test('commands quote any file name', () => {
   const line = commandLine(['put', 'k', '-'], 'http://127.0.0.1:8080', "a b'; rm c")
   assert.equal(line, "flotilla put k - < 'a b'\\''; rm c'")
 })
 
-test('the file of a value is called as the key ends, and never starts a program', () => {
+test('downloads are named after the key and are never executable', () => {
   const cases: [string, string][] = [
     ['images/logo.png', 'logo.png'],
     ['fruit/7', '7.bin'],
@@ -247,12 +247,12 @@ test('the file of a value is called as the key ends, and never starts a program'
   assert.equal(VALUE_BYTES_MAX, LIMITS.valueBytesMax)
 })
 
-test('a bar of entries grows by the same for each power of ten, and is full at the last mark', () => {
+test('the lag bar is logarithmic and full at the last tick', () => {
   assert.deepEqual([0, 1, 1_000, 100_000, 5_000_000].map(lagPercent), [0, 100 / 6, 400 / 6, 100, 100])
   assert.ok(lagPercent(3) < 30)
 })
 
-test('links say what they were made of', () => {
+test('links round-trip', () => {
   fc.assert(
     fc.property(
       fc.string({ minLength: 1, unit: 'grapheme' }),
@@ -267,7 +267,7 @@ test('links say what they were made of', () => {
   assert.equal(routeOf('#/shards/%').item, '%')
 })
 
-test('a stream of events is split wherever its bytes were cut', () => {
+test('an event stream is parsed however it is chunked', () => {
   const text =
     ': hello\n\nretry: 1000\n\nid: 1\nevent: a\ndata: {"x":1}\n\nid: 2\r\nevent: b\r\ndata: y\r\ndata: z\r\n\r\n'
   const expected = [
@@ -284,7 +284,7 @@ test('a stream of events is split wherever its bytes were cut', () => {
   }
 })
 
-test('what a view says is text or elements, and nothing else', () => {
+test('views contain only text and elements', () => {
   const node = h('p.a.b', { class: 'c', id: 'x' }, 'one', 2, false, null, [undefined, h('b', '<i>')])
   assert.equal(node.properties.class, 'a b c')
   assert.deepEqual(node.children, ['one', '2', { tag: 'b', properties: {}, children: ['<i>'] }])

@@ -1,6 +1,6 @@
 /**
- * The frame of a story that the console is put through in a real browser on a cluster of real processes: what starts and ends both, and steps that
- * must not make the browser complain. Declares tests where it is called; what is clicked is for the files that use it.
+ * Runs a sequence of console test steps in a real browser against a multi-process cluster. A browser error fails the
+ * step.
  */
 import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
@@ -14,9 +14,9 @@ export interface Story {
   cluster(): ProcessCluster
   browser(): Browser
   viewer(): Viewer
-  /** Declares a step that must not make the browser complain. */
+  /** Declares a step that must not cause browser errors. */
   step(name: string, run: (viewer: Viewer) => Promise<void>): void
-  /** Follows a link of the console of s1, and waits until its view is drawn; its data may still be on their way. */
+  /** Navigates the console of s1 and waits for the view to render. Its data may still be loading. */
   visit(viewer: Viewer, route: string): Promise<void>
 }
 

@@ -1,4 +1,4 @@
-/** The console at a gateway that wants a token: it asks, keeps the token in the tab, sends it with everything, and forgets it when told to. */
+/** The console prompts for a token, keeps it per tab, sends it with every request and forgets it on demand. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
@@ -58,7 +58,7 @@ test('the console asks for a token and sends it', {
   await page.getByText('the token does not have the role admin').first().waitFor()
   await page.getByRole('button', { name: 'Forget token' }).click()
   await dialog.waitFor()
-  // Who closes the question is not asked again and again.
+  // A dismissed prompt does not reopen automatically.
   await page.keyboard.press('Escape')
   await dialog.waitFor({ state: 'detached' })
   await page.getByRole('button', { name: 'Enter token' }).click()

@@ -1,6 +1,6 @@
 /**
- * Whether every page and dialog of the console can be read: contrast of all text, nothing wider than the window, a focus that can be seen, in light and dark, on
- * a desk and on a phone. Pictures of what was seen are in `.artifacts/console`.
+ * Checks contrast, overflow and visible focus on every console page and dialog, in both themes, on desktop and phone.
+ * Screenshots go to `.artifacts/console`.
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -39,7 +39,7 @@ interface Asked {
   readonly name: string
   readonly route: string
   readonly button: string
-  /** Fills in what is refused. */
+  /** Enters invalid input. */
   readonly spoil?: (page: Page) => Promise<void>
 }
 
@@ -70,7 +70,7 @@ const WAYS = [
   { name: 'phone-dark', options: { phone: true, dark: true } },
 ] as const
 
-it('contrast is counted as the rule says', () => {
+it('computes the standard contrast ratio', () => {
   const of = (a: string, b: string): string => contrast(parseColour(a), parseColour(b)).toFixed(2)
   assert.equal(of('rgb(0, 0, 0)', 'rgb(255, 255, 255)'), '21.00')
   assert.equal(of('rgb(255, 255, 255)', 'color(srgb 1 1 1)'), '1.00')
@@ -79,7 +79,7 @@ it('contrast is counted as the rule says', () => {
   assert.throws(() => parseColour('oklch(0 0 0)'))
 })
 
-describe('the looks of the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false }, () => {
+describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false }, () => {
   const story = consoleStory({ shards: 3 })
 
   for (const { name, options } of WAYS) {
@@ -95,7 +95,7 @@ describe('the looks of the console', { skip: CHROMIUM === undefined ? CHROMIUM_A
       for (const route of PAGES) {
         await story.visit(viewer, route)
         await waitUntilShown(viewer, route)
-        // The steps of operators are in sight only where somebody opened them.
+        // Operator steps are visible only when expanded.
         for (const id of route === 'operators' ? [60, 58] : []) {
           await page.getByRole('button', { name: `Steps of operator ${id}` }).click()
         }
@@ -125,7 +125,7 @@ describe('the looks of the console', { skip: CHROMIUM === undefined ? CHROMIUM_A
         await page.keyboard.press('Escape')
         await dialog.waitFor({ state: 'detached' })
       }
-      // An open page goes on asking, and would take processor time from the next.
+      // An open page keeps polling and would slow down the next test.
       await page.context().close()
     })
   }
@@ -147,7 +147,7 @@ async function assertReadable(viewer: Viewer, where: string): Promise<void> {
   assert.deepEqual(await viewer.page.evaluate(CROWDED_AXES), [], where)
 }
 
-/** Axes of time without a label, and labels that touch one another or stand outside of their axis. */
+/** Finds time axes with missing, overlapping or overflowing labels. */
 const CROWDED_AXES = `[...document.querySelectorAll('.time-axis')].flatMap((axis) => {
   const { left, right } = axis.getBoundingClientRect()
   const labels = [...axis.querySelectorAll('span')].map((span) => [span.textContent, span.getBoundingClientRect()])
@@ -158,7 +158,7 @@ const CROWDED_AXES = `[...document.querySelectorAll('.time-axis')].flatMap((axis
   })
 })`
 
-/** Tab goes round within a dialog, and whatever has the focus has a ring. */
+/** Tab cycles within a dialog, and the focused element has a ring. */
 async function assertFocusSeen(page: Page, name: string): Promise<void> {
   const seen = new Set<string>()
   for (let i = 0; i < 8; i++) {
@@ -170,7 +170,7 @@ async function assertFocusSeen(page: Page, name: string): Promise<void> {
       const isInside = element.closest('dialog') !== null
       return [isInside ? element.tagName + ' ' + element.textContent.slice(0, 20) : 'below the dialog', outlineStyle, outlineWidth]
     })()`)) as [string, string, string]
-    // The browser's own bars come once in a round.
+    // Focus visits the browser chrome once per cycle.
     if (where === 'outside') continue
     assert.notEqual(where, 'below the dialog', name)
     assert.ok(style === 'solid' && Number.parseFloat(width) >= 2, `${where} of ${name} shows no focus`)

@@ -1,6 +1,5 @@
 /**
- * The console changes a cluster of real processes: every action on shards, stores, operators and settings, through a real browser. What it looks like
- * is in `.artifacts/console`.
+ * Runs every console action in a real browser against a multi-process cluster. Screenshots go to `.artifacts/console`.
  */
 import { describe } from 'node:test'
 import { operatingSteps } from '../console/operating-steps.ts'

@@ -1,6 +1,5 @@
 /**
- * The console in a real browser on a cluster of real processes: every view, every action, no complaint of the browser. Pictures of what was seen are
- * in `.artifacts/console`.
+ * Opens every console view in a real browser against a multi-process cluster. Screenshots go to `.artifacts/console`.
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -16,11 +15,11 @@ if (CHROMIUM === undefined) console.log(CHROMIUM_ABSENT)
 const PAGE_BYTES_MAX = 150 * 1024
 
 describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false }, () => {
-  // Shards are not merged by themselves while they are looked at.
+  // Prevents automatic merges during the test.
   const story = consoleStory({ shards: 4, config: { placement: { merge: { bytes: 0 } } } })
   const { step, visit } = story
 
-  step('loads with little, and nothing from elsewhere', async ({ page }) => {
+  step('loads within its size budget and without external resources', async ({ page }) => {
     const loads: Promise<number>[] = []
     page.on('response', (answer) => {
       const { pathname, host } = new URL(answer.url())
@@ -40,7 +39,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     page.removeAllListeners('response')
   })
 
-  it('says what to do when one of its files does not arrive', async () => {
+  it('shows advice if an asset fails to load', async () => {
     const viewer = await openViewer(story.browser())
     const { page } = viewer
     await page.route('**/console/parts/format.js', (route) => route.abort())
@@ -63,7 +62,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await picture(story.viewer(), 'overview')
   })
 
-  step('shows where keys live, and finds the shard of one', async ({ page }) => {
+  step('shows the shard map and looks up a key', async ({ page }) => {
     await page.getByRole('link', { name: 'Shard map', exact: true }).click()
     await page.getByRole('heading', { name: '4 shards' }).waitFor()
     await page.keyboard.press('/')
@@ -76,7 +75,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await picture(story.viewer(), 'shard-map')
   })
 
-  step('splits a shard after showing what would happen', async ({ page }) => {
+  step('previews and splits a shard', async ({ page }) => {
     const { shard } = (await story.cluster().json('s1', '/admin/shards/lookup?key=fruit%2F7')) as {
       shard: { id: number }
     }
@@ -102,7 +101,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await page.getByRole('heading', { name: '5 shards' }).waitFor()
   })
 
-  step('hands a leader over, and says what became of it', async ({ page }) => {
+  step('transfers leadership and reports the result', async ({ page }) => {
     const { shards } = (await story.cluster().json('s1', '/admin/shards')) as {
       shards: { id: number; leader: string }[]
     }
@@ -121,7 +120,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await picture(story.viewer(), 'shard')
   })
 
-  step('drains a store and takes it back', async ({ page }) => {
+  step('drains a store and returns it to service', async ({ page }) => {
     await visit(story.viewer(), 'stores')
     await page.getByRole('table', { name: 'Stores' }).getByRole('link', { name: 's2' }).click()
     await page.getByRole('button', { name: 'Drain' }).click()
@@ -138,14 +137,14 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await picture(story.viewer(), 'store')
   })
 
-  step('knows every figure of the process that it came from', async ({ page }) => {
+  step('shows every metric of the serving process', async ({ page }) => {
     await visit(story.viewer(), 'stores/s1')
     const card = page.locator('main .card', { hasText: 'Process' })
     await card.getByText('Corrupt replicas').waitFor()
     assert.doesNotMatch((await card.textContent()) ?? '', /–|NaN|undefined/)
   })
 
-  step('shows how far others are behind on a scale that three entries do not fill', async ({ page }) => {
+  step('shows follower lag on a scale that three entries do not fill', async ({ page }) => {
     await page.route('**/admin/stores/s1', async (route) => {
       const store = (await (await route.fetch()).json()) as object
       await route.fulfill({ json: { ...store, lag: { s2: 3, s3: 12_400 } } })
@@ -164,11 +163,11 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     )
     assert.ok(Number(little) > 10 && Number(little) < Number(much) / 2, `${little} and ${much} pixels`)
     await picture(story.viewer(), 'lag')
-    // The page asks again and again: an answer of ours may be on its way.
+    // The page polls, so a mocked response may still be in flight.
     await page.unrouteAll({ behavior: 'wait' })
   })
 
-  step('shows what became of operators, pauses a scheduler and lets it go on', async ({ page }) => {
+  step('shows operator results, and pauses and resumes a scheduler', async ({ page }) => {
     await visit(story.viewer(), 'operators')
     const drain = page
       .getByRole('list', { name: 'Operators over time' })
@@ -216,7 +215,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await picture(story.viewer(), 'election')
   })
 
-  step('shows what was hot when, comes closer, and splits there', async ({ page }) => {
+  step('shows the heat map, zooms in and splits at a cell', async ({ page }) => {
     const map = heatmapAnswer(Date.now())
     await page.route('**/admin/heatmap', (route) => route.fulfill({ json: map }))
     await visit(story.viewer(), 'heatmap')
@@ -235,7 +234,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await page.keyboard.press('ArrowDown')
     await page.getByText('Selected cell').waitFor()
     await picture(story.viewer(), 'heatmap-closer')
-    // The link is of just this part and this cell.
+    // The link encodes the viewport and the selected cell.
     const rows = await page.locator('.rows-axis').textContent()
     const cell = await page.locator('.card', { hasText: 'Selected cell' }).textContent()
     await page.reload()
@@ -256,7 +255,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await visit(story.viewer(), 'rpc?type=AppendEntries')
     await page.getByRole('table', { name: 'Calls' }).getByText('AppendEntries').first().waitFor()
     await page.getByText('Latency, p99').waitFor()
-    // Mocks stay, because views look again at any time.
+    // The mocks stay, because views may refresh at any time.
     await page.route('**/rpc-log?*', (route) => route.fulfill({ json: { calls: appendCalls(60, Date.now()) } }))
     await visit(story.viewer(), 'rpc')
     await page.getByText('1 to 25 of 60').waitFor()
@@ -278,7 +277,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await picture(story.viewer(), 'election-calls')
   })
 
-  step('shows settings, and changes one after showing what that would do', async ({ page }) => {
+  step('shows settings, and previews and applies a change', async ({ page }) => {
     const all = settingsAnswer()
     const asked: unknown[] = []
     await page.route(/\/admin\/config(\?|$)/, async (route) => {
@@ -303,7 +302,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await picture(story.viewer(), 'settings')
   })
 
-  step('goes everywhere by keyboard, and lists the keys', async ({ page }) => {
+  step('supports keyboard navigation and lists the shortcuts', async ({ page }) => {
     await visit(story.viewer(), '')
     await page.locator('main').focus()
     for (const [key, title] of Object.entries({ t: 'Stores', e: 'Events', d: 'Data', s: 'Shard map' })) {
@@ -326,7 +325,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await dialog.waitFor({ state: 'detached' })
   })
 
-  step('is light or dark as the system, or as chosen', async ({ page }) => {
+  step('follows the system theme unless one is chosen', async ({ page }) => {
     const ground = (): Promise<string> => page.evaluate('getComputedStyle(document.body).backgroundColor')
     const light = await ground()
     await page.keyboard.press('Escape')
@@ -339,7 +338,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await page.getByText('Colours: system').first().waitFor()
   })
 
-  it('fits a phone, in the dark', async () => {
+  it('fits a phone in the dark theme', async () => {
     const phone = await openViewer(story.browser(), { dark: true, phone: true })
     for (const route of [
       '',
@@ -363,7 +362,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     assert.deepEqual(phone.complaints, [])
   })
 
-  it('says no more of a shard and a store that never were than that, and where the others are', async () => {
+  it('shows a not-found page for an unknown shard or store', async () => {
     const viewer = await openViewer(story.browser())
     for (const [route, words, way] of [
       ['shards/999', 'there is no shard 999', 'All shards'],

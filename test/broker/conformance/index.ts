@@ -1,6 +1,7 @@
 /**
- * How a broker behaves towards clients, written once and run on every broker: the embedded one and a real nats-server. Only behaviour that is
- * meant to be equal is here; what differs on purpose is tested with the embedded broker and says so.
+ * How a broker behaves towards clients, written once and run on every broker: the embedded one and a real nats-server.
+ * Only behaviour that is meant to be equal is here; what differs on purpose is tested with the embedded broker and says
+ * so.
  */
 import { limitConformance } from './limits.ts'
 import { npmClientConformance } from './npm-client.ts'

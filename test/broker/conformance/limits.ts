@@ -1,4 +1,4 @@
-/** Who may connect, how much is allowed, and what becomes of those who stay silent or do not read. */
+/** Authentication, limits, idle clients and slow consumers. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { connect } from 'nats'
@@ -24,7 +24,7 @@ export function limitConformance(name: string, start: StartTarget): void {
       return client.untilClosed()
     }
 
-    /** The server may still count the connection by which somebody saw that it has started. */
+    /** The server may still count the connection of the startup probe. */
     async function letIn(url: string): Promise<RawClient> {
       for (;;) {
         const client = await RawClient.connect(url)
@@ -122,7 +122,7 @@ export function limitConformance(name: string, start: StartTarget): void {
         client.close()
       }))
 
-    test('a client that does not read is closed, and nobody else suffers', () =>
+    test('a slow consumer is closed without affecting other clients', () =>
       withTarget({ pendingBytesMax: 2 * 1024 * 1024 }, async ({ url }) => {
         const slow = await RawClient.connect(url)
         slow.send(`${QUIET}SUB flood 1\r\n`)

@@ -128,7 +128,7 @@ export function npmClientConformance(name: string, start: StartTarget): void {
       service.unsubscribe()
     })
 
-    test('a request that nobody serves fails at once with 503', async () => {
+    test('a request without responders fails immediately with 503', async () => {
       await assert.rejects(one.request('nobody.here', Empty, { timeout: 20_000 }), { code: '503' })
     })
 
@@ -174,7 +174,7 @@ export function npmClientConformance(name: string, start: StartTarget): void {
       assert.equal(messages.length, 200)
     })
 
-    test('a subscription with a maximum ends by itself', async () => {
+    test('auto-unsubscribes after the maximum', async () => {
       const received: string[] = []
       const subscription = two.subscribe('limited', {
         max: 3,
@@ -188,7 +188,7 @@ export function npmClientConformance(name: string, start: StartTarget): void {
       assert.ok(subscription.isClosed())
     })
 
-    test('noEcho keeps own publications away', async () => {
+    test('noEcho suppresses own publications', async () => {
       const quiet = await connect({ servers: target.url, noEcho: true })
       const received: string[] = []
       quiet.subscribe('echo.off', { callback: (_, message) => void received.push(text(message)) })
@@ -201,7 +201,7 @@ export function npmClientConformance(name: string, start: StartTarget): void {
       assert.deepEqual(received, ['other'])
     })
 
-    test('drain delivers what is on the way', async () => {
+    test('drain delivers in-flight messages', async () => {
       const drained = await connect({ servers: target.url })
       let count = 0
       drained.subscribe('drain', { callback: () => void count++ })

@@ -1,11 +1,11 @@
-/** What goes over the wire, word by word: dialogues with a client that says exactly what it is told. */
+/** Wire-level protocol tests with a scripted client. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { RawClient } from '../raw-client.ts'
 import { QUIET, QUIET_HEADERS, type StartTarget, type Target } from './target.ts'
 
 export function wordConformance(name: string, start: StartTarget): void {
-  describe(`${name}: word by word`, () => {
+  describe(`${name}: wire protocol`, () => {
     let target: Target
     before(async () => {
       target = await start()
@@ -14,7 +14,7 @@ export function wordConformance(name: string, start: StartTarget): void {
       await target?.stop()
     })
 
-    /** Sends a script to a new connection; returns what the broker said, and whether it closed. */
+    /** Sends a script on a new connection. Returns the response and whether the broker closed it. */
     async function converse(script: string): Promise<string> {
       const client = await RawClient.connect(target.url)
       client.send(script)
@@ -29,7 +29,7 @@ export function wordConformance(name: string, start: StartTarget): void {
       return client.untilClosed()
     }
 
-    test('INFO says what a client must know', async () => {
+    test('INFO contains the required fields', async () => {
       const client = await RawClient.connect(target.url)
       const { info } = client
       client.close()
@@ -49,7 +49,7 @@ export function wordConformance(name: string, start: StartTarget): void {
       for (const client of clients) client.close()
     })
 
-    test('says 503 where nobody receives', async () => {
+    test('returns 503 without responders', async () => {
       const said = await converse(`${QUIET_HEADERS}SUB n2.r.* 7\r\nPUB n2.q n2.r.1 1\r\nx\r\n`)
       const plain = 'HMSG n2.r.1 7 16 16\r\nNATS/1.0 503\r\n\r\n\r\n'
       // As newer releases of nats-server say it.
@@ -212,7 +212,7 @@ export function wordConformance(name: string, start: StartTarget): void {
       old.close()
     })
 
-    test('a script means the same byte by byte', async () => {
+    test('a script sent byte by byte has the same result', async () => {
       const client = await RawClient.connect(target.url)
       for (const byte of `${QUIET_HEADERS}SUB b.* g 1\r\nPUB b.1 r 3\r\nabc\r\nHPUB b.2 12 13\r\nNATS/1.0\r\n\r\nx\r\n`) {
         client.send(byte)
