@@ -16,7 +16,7 @@ const EXPOSED_HEADERS =
   'ETag, Request-Id, Flotilla-Shard, Flotilla-Epoch, Flotilla-Leader, Flotilla-Revision, Flotilla-Deleted, Flotilla-Warning, Flotilla-Staleness-Ms, Flotilla-Missing-Stores, Server-Timing, Retry-After, Location, traceparent'
 const ALLOWED_HEADERS =
   'Authorization, Content-Type, Accept, If-Match, If-None-Match, Request-Id, Flotilla-Timeout-Ms, Idempotency-Key, Last-Event-ID, traceparent'
-const OVERLOAD_CURE = 'Try again after a moment, or use another store.'
+const OVERLOAD_CURE = 'Retry shortly, or use another store.'
 /** A browser may remember a preflight for ten minutes. */
 const PREFLIGHT_SECONDS = 600
 
@@ -76,7 +76,7 @@ export class Admission {
   #identify(exchange: Exchange, route: RouteDefinition): void {
     if (this.#tokens !== undefined) this.#authorize(exchange, route, this.#tokens)
     else if (route.access === 'local' && !isLoopback(exchange.remoteAddress)) {
-      throw refusal('PERMISSION_DENIED', 'this route answers loopback addresses only, or callers with a token')
+      throw refusal('PERMISSION_DENIED', 'this route requires a token or a loopback address')
     }
     if (route.method === 'POST') this.#refuseForeignPage(exchange)
   }
@@ -85,7 +85,7 @@ export class Admission {
     const grant = tokens.grantOf(exchange.requestHeaders.authorization)
     if (grant === undefined) {
       exchange.header('WWW-Authenticate', 'Bearer')
-      throw refusal('UNAUTHENTICATED', 'a valid token is needed', 'Send Authorization: Bearer <token>.')
+      throw refusal('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')
     }
     exchange.grant = grant
     const role = roleFor(route)
@@ -95,7 +95,7 @@ export class Admission {
     }
     // A route that forgot to look at keys must not be a way around the prefixes.
     if (grant.isScoped && route.tag === 'data' && route.checksKeys !== true) {
-      throw refusal('PERMISSION_DENIED', 'this route is not for tokens that are confined to key prefixes')
+      throw refusal('PERMISSION_DENIED', 'this route is not available to tokens that are restricted to key prefixes')
     }
   }
 
@@ -125,8 +125,8 @@ export class Admission {
     if (origin !== undefined && this.#origins !== undefined && isAllowed(origin, this.#origins)) return
     throw refusal(
       'PERMISSION_DENIED',
-      'pages of other sites may not use this gateway',
-      'Put their origin into gateway.cors.origins.',
+      'cross-origin requests from this origin are not allowed',
+      'Add the origin to gateway.cors.origins.',
     )
   }
 

@@ -105,7 +105,7 @@ function allowedMethods(routes: readonly RouteDefinition[]): string {
 
 function methodNotAllowed(exchange: Exchange, allowed: string): Error {
   exchange.header('Allow', allowed)
-  return refusal('METHOD_NOT_ALLOWED', `this route takes ${allowed}`)
+  return refusal('METHOD_NOT_ALLOWED', `the method must be one of ${allowed}`)
 }
 
 function routeNotFound(exchange: Exchange): Error {

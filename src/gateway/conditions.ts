@@ -21,7 +21,7 @@ export function parseConditions(ifMatch: string | undefined, ifNoneMatch: string
   if (ifMatch === undefined) {
     if (ifNoneMatch === undefined) return UNCONDITIONAL
     if (ifNoneMatch === '*') return ABSENT
-    throw invalidArgument('If-None-Match takes only *', 'Use If-None-Match: * to write only when the key is absent.')
+    throw invalidArgument('If-None-Match must be *', 'Use If-None-Match: * to write only when the key is absent.')
   }
   if (ifNoneMatch !== undefined) throw invalidArgument('If-Match and If-None-Match cannot be used together')
   if (ifMatch === '*') return EXISTS
@@ -29,13 +29,13 @@ export function parseConditions(ifMatch: string | undefined, ifNoneMatch: string
   if (revision !== undefined) return { kind: 'revision', revision }
   if (ifMatch.startsWith(WEAK) && revisionOf(ifMatch.slice(WEAK.length)) !== undefined) {
     throw invalidArgument(
-      'a weak tag matches nothing: something between you and the store, such as a proxy that compresses, has altered the ETag',
+      'a weak ETag never matches; an intermediary such as a compressing proxy has altered the ETag',
       'Send the number of the header Flotilla-Revision in double quotes, for example If-Match: "42".',
     )
   }
   throw invalidArgument(
-    'If-Match takes * or one revision in double quotes',
-    'Send the ETag of an earlier answer, for example If-Match: "42".',
+    'If-Match must be * or one revision in double quotes',
+    'Send the ETag of an earlier response, for example If-Match: "42".',
   )
 }
 
@@ -47,14 +47,14 @@ export function refuseDates(exchange: Exchange): void {
   if (exchange.requestHeaders['if-unmodified-since'] === undefined) return
   if (exchange.requestHeaders['if-match'] !== undefined || exchange.requestHeaders['if-none-match'] !== undefined)
     return
-  throw invalidArgument('keys have no dates, so If-Unmodified-Since cannot be kept', 'Use If-Match with the ETag.')
+  throw invalidArgument('If-Unmodified-Since is not supported, because keys have no modification time', 'Use If-Match with the ETag.')
 }
 
 /** Throws INVALID_ARGUMENT when a request carries conditions that `what` cannot keep. */
 export function refuseConditions(exchange: Exchange, what: string): void {
   refuseDates(exchange)
   if (exchange.requestHeaders['if-match'] !== undefined || exchange.requestHeaders['if-none-match'] !== undefined) {
-    throw invalidArgument(`${what} takes no If-Match and no If-None-Match`)
+    throw invalidArgument(`${what} does not support If-Match or If-None-Match`)
   }
 }
 

@@ -36,7 +36,7 @@ export function decodeCursor(query: string, text: string): string {
   return position
 }
 
-const CURE = 'Send the same query again with the cursor of its last answer, or leave the cursor out.'
+const CURE = 'Repeat the same query with the cursor from its last response, or omit the cursor.'
 
 /** FNV-1a over both, with a separator that cannot move: the length of the first. */
 function checksum(query: string, position: string): number {

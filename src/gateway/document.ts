@@ -78,7 +78,7 @@ export class Fields {
       ArrayBuffer.isView(value) ||
       value instanceof Date
     ) {
-      throw invalidArgument(`${this.where} is not an object`)
+      throw invalidArgument(`${this.where} must be an object`)
     }
     this.all = value as Readonly<Record<string, unknown>>
     if (known !== undefined) this.allowOnly(known)
@@ -92,7 +92,7 @@ export class Fields {
   allowOnly(known: readonly string[], kind?: string): void {
     for (const name in this.all) {
       if (known.includes(name) || !Object.hasOwn(this.all, name)) continue
-      const field = kind === undefined ? 'an unknown field' : `a field that ${kind} does not take`
+      const field = kind === undefined ? 'an unknown field' : `a field that is not allowed in ${kind}`
       throw invalidArgument(`${this.where} has ${field}`, `Known fields: ${known.join(', ')}.`)
     }
   }
@@ -102,7 +102,7 @@ export class Fields {
   }
 
   refuse(name: string, expected: string): Error {
-    return invalidArgument(`${this.where}: ${name} is ${expected}`)
+    return invalidArgument(`${this.where}: ${name} must be ${expected}`)
   }
 
   text(name: string): string {

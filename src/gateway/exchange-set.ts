@@ -132,7 +132,7 @@ export class ExchangeSet {
         (exchange.phase === 'working' || exchange.phase === 'waiting') &&
         nowMs > exchange.deadlineMs + DEADLINE_GRACE_MS
       ) {
-        const message = 'the request was not answered before its deadline'
+        const message = 'the request did not complete before its deadline'
         exchange.sendError(timeout(message, exchange.mayHaveWritten ? 'unknown' : 'none'))
       }
     }

@@ -313,7 +313,7 @@ export class Exchange implements BodySink, CallWitness {
         throw error
       })
     }
-    const message = 'the server failed in a way it did not expect; the request id leads to its log'
+    const message = 'internal error; search the server log for the request id'
     return internal(message, this.mayHaveWritten ? 'unknown' : 'none')
   }
 
@@ -424,5 +424,5 @@ function clientGone(): FlotillaError {
 }
 
 function bodyTooLarge(code: BodyTooLargeCode, bytesMax: number): FlotillaError {
-  return refusal(code, `the request body has more than ${bytesMax} bytes`)
+  return refusal(code, `the request body must be at most ${bytesMax} bytes`)
 }

@@ -48,13 +48,13 @@ function textOf(event: EventView, count: number): string {
     case 'node_started':
       return `${store} started, version ${String(data.version)}`
     case 'node_stopping':
-      return `${store} stops`
+      return `${store} is stopping`
     case 'store_suspected':
-      return `${peer ?? 'a store'} fell silent`
+      return `${peer ?? 'a store'} became unreachable`
     case 'store_down':
-      return `${peer ?? 'a store'} counts as down`
+      return `${peer ?? 'a store'} was marked down`
     case 'store_up':
-      return `${peer ?? 'a store'} is heard again`
+      return `${peer ?? 'a store'} is reachable again`
     default:
       return `${type.replaceAll('_', ' ')} on ${store}`
   }

@@ -64,7 +64,7 @@ export function createHttpServer(
     answerRaw(
       services,
       socket,
-      refusal('METHOD_NOT_ALLOWED', 'CONNECT is not possible here'),
+      refusal('METHOD_NOT_ALLOWED', 'CONNECT is not supported'),
       'Allow: DELETE, GET, HEAD, POST, PUT\r\n',
     )
   })
@@ -113,9 +113,9 @@ function onClientError(services: Services, set: ExchangeSet, error: ParserError,
 function failureOf(error: ParserError): FlotillaError {
   switch (error.code) {
     case 'HPE_HEADER_OVERFLOW':
-      return refusal('HEADERS_TOO_LARGE', `the head of a request has at most ${LIMITS.httpHeadBytesMax} bytes`)
+      return refusal('HEADERS_TOO_LARGE', `the request line and headers must be at most ${LIMITS.httpHeadBytesMax} bytes`)
     case HEAD_TIMEOUT:
-      return refusal('REQUEST_TIMEOUT', 'the head of the request did not arrive in time')
+      return refusal('REQUEST_TIMEOUT', 'the request headers did not arrive in time')
     case 'HPE_INVALID_URL':
       return invalidArgument(addressMistake(error.rawPacket))
     default:
@@ -126,11 +126,11 @@ function failureOf(error: ParserError): FlotillaError {
 /** Programs such as curl send what was typed, and the parser takes nothing beyond ASCII in a query. `packet` is what came last on the connection. */
 function addressMistake(packet: Buffer | undefined): string {
   const typed = /[\x80-\xff]+/.exec(packet?.toString('latin1').split('\n', 1)[0] ?? '')?.[0]
-  if (typed === undefined) return 'the address has characters that no address has; write them as %XX'
+  if (typed === undefined) return 'the URL contains invalid characters; write them as %XX'
   const [first = ''] = Buffer.from(typed, 'latin1').toString('utf8')
   const isText = first !== '\ufffd'
   const code = percentEncode(isText ? Buffer.from(first, 'utf8').toString('latin1') : typed.slice(0, 1))
-  return `an address has only ASCII characters: write ${code}${isText ? ` for ${first}` : ''}`
+  return `the URL must be ASCII: write ${code}${isText ? ` for ${first}` : ''}`
 }
 
 /** Answers where there is no request to answer, and closes. */

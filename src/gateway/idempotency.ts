@@ -11,7 +11,7 @@ export function idempotencyKeyOf(exchange: Exchange): string | undefined {
   if (key === undefined) return undefined
   if (key.length <= LIMITS.idempotencyKeyCharsMax && PRINTABLE.test(key)) return key
   throw invalidArgument(
-    `Idempotency-Key has 1 to ${LIMITS.idempotencyKeyCharsMax} printable ASCII characters`,
-    'Make a random one for each request, such as a UUID, and send the same one when you repeat it.',
+    `Idempotency-Key must be 1 to ${LIMITS.idempotencyKeyCharsMax} printable ASCII characters`,
+    'Generate a random key, such as a UUID, for each request, and reuse it for retries.',
   )
 }

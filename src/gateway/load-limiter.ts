@@ -91,7 +91,7 @@ export class LoadLimiter {
 
   /** One goes on without counting: a stream is paced by its reader, and may last for days. */
   withdraw(): void {
-    assert(this.#inflight > 0, 'more requests left than were let in')
+    assert(this.#inflight > 0, 'more requests were released than admitted')
     this.#inflight--
   }
 

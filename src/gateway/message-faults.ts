@@ -12,10 +12,10 @@ export function faultOf(incoming: IncomingMessage, expectation: Expectation): st
   const hosts = hostsIn(incoming.rawHeaders)
   if (hosts > 1) return 'there is more than one Host header'
   if (hosts === 0 && httpVersion === '1.1') return 'the Host header is missing'
-  if (expectation === 'unknown') return 'the Expect header takes only 100-continue'
+  if (expectation === 'unknown') return 'the Expect header must be 100-continue'
   const coding = headers['transfer-encoding']
   // Node undoes chunks and nothing else; what is left would be stored as if it were the value.
-  if (coding !== undefined && coding.toLowerCase() !== 'chunked') return 'the only Transfer-Encoding here is chunked'
+  if (coding !== undefined && coding.toLowerCase() !== 'chunked') return 'Transfer-Encoding must be chunked'
   return undefined
 }
 

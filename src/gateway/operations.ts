@@ -46,7 +46,7 @@ export function isWrite({ kind }: KvOperation): boolean {
 export function authorizeOperations(grant: Grant, name: string, operations: readonly KvOperation[]): void {
   for (const [index, operation] of operations.entries()) {
     if (operation.kind !== 'get' && !grant.includes('write')) {
-      throw refusal('PERMISSION_DENIED', `${name}[${index}] writes, and the token may only read`)
+      throw refusal('PERMISSION_DENIED', `${name}[${index}] is a write, but the token is read-only`)
     }
     if (!grant.covers(operation.key)) throw outOfScope(`the token does not cover the key of ${name}[${index}]`)
   }
@@ -68,7 +68,7 @@ function parseOperation(fields: Fields, valueBytesMax: number): KvOperation {
     case 'touch': {
       const key = keyOf(fields, FIELDS_OF.touch, 'a touch')
       const ttlSeconds = parseTtl(fields)
-      if (ttlSeconds === undefined) throw fields.refuse('ttl', 'needed: the seconds that the key has from now on')
+      if (ttlSeconds === undefined) throw fields.refuse('ttl', 'set to the new TTL in seconds')
       return { kind, key, condition: parseCondition(fields), ttlSeconds }
     }
     default:
@@ -96,7 +96,7 @@ function parseCondition(fields: Fields): KvCondition {
   if (revision === undefined) return { kind: ifAbsent ? 'absent' : 'none' }
   if (ifAbsent) throw invalidArgument('ifRevision and ifAbsent cannot be used together')
   if (typeof revision !== 'number' || !Number.isSafeInteger(revision) || revision < 0) {
-    throw fields.refuse('ifRevision', 'a revision: a whole number below 2^53')
+    throw fields.refuse('ifRevision', 'a revision (a whole number below 2^53)')
   }
   // That of a key which does not exist, as in other stores: programs send what they have read, or 0.
   return revision === 0 ? { kind: 'absent' } : { kind: 'revision', revision }

@@ -37,7 +37,7 @@ export class Pipelines {
       if (!isSafe) this.#lastWrite.set(socket, exchange)
       run()
     } else if (this.#waiting >= this.#limits.inflightMax) {
-      exchange.sendError(refusal('OVERLOADED', 'too many requests wait for those before them on their connections'))
+      exchange.sendError(refusal('OVERLOADED', 'too many pipelined requests are queued'))
     } else this.#wait(exchange, isSafe, socket, outgoing, run)
   }
 

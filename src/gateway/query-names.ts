@@ -18,7 +18,7 @@ export function checkQueryNames(exchange: Exchange, route: RouteDefinition): voi
   for (const name of exchange.query.names) {
     if (known.includes(name)) continue
     const shown = JSON.stringify(name.slice(0, SHOWN_CHARS_MAX))
-    const takes = known.length === 0 ? 'It takes none.' : `It takes ${known.join(', ')}.`
+    const takes = known.length === 0 ? 'This route has no query parameters.' : `Known parameters: ${known.join(', ')}.`
     throw invalidArgument(`${route.method} ${route.path} has no query parameter ${shown}`, takes)
   }
 }

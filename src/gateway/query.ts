@@ -46,7 +46,7 @@ export class Query {
   bound(name: string): Key | undefined {
     const value = this.#parameters.get(name)
     if (value !== undefined && value.length > BOUND_BYTES_MAX) {
-      throw refusal('KEY_TOO_LARGE', `${name} has ${value.length} bytes; keys have at most ${LIMITS.keyBytesMax}`)
+      throw refusal('KEY_TOO_LARGE', `${name} must be at most ${LIMITS.keyBytesMax} bytes, but is ${value.length}`)
     }
     return value
   }
@@ -63,7 +63,7 @@ export class Query {
     const value = this.#parameters.get(name)
     if (value === undefined || value === 'false') return false
     if (value === 'true') return true
-    throw invalidArgument(`${name} is true or false`)
+    throw invalidArgument(`${name} must be true or false`)
   }
 
   /** A whole number in [1, max]. */
@@ -71,7 +71,7 @@ export class Query {
     const value = this.#parameters.get(name)
     if (value === undefined) return undefined
     const count = /^[0-9]{1,10}$/.test(value) ? Number(value) : 0
-    if (count < 1 || count > max) throw invalidArgument(`${name} is a whole number from 1 to ${max}`)
+    if (count < 1 || count > max) throw invalidArgument(`${name} must be a whole number from 1 to ${max}`)
     return count
   }
 
@@ -86,7 +86,7 @@ export class Query {
     if (value === undefined) return undefined
     const milliseconds = /^[0-9]{1,9}(?:ms|s|m|h)$/.test(value) ? durationToMs(value) : Number.NaN
     if (!(milliseconds >= 0 && milliseconds <= msMax)) {
-      throw invalidArgument(`${name} is a duration such as 30s, at most ${msMax / 1000}s`)
+      throw invalidArgument(`${name} must be a duration such as 30s, at most ${msMax / 1000}s`)
     }
     return milliseconds
   }
@@ -99,7 +99,7 @@ export class Query {
     const isComplete = /^[0-9]{4}-[0-9]{2}-[0-9]{2}(?:T[0-9:.]{5,16}(?:Z|[+-][0-9]{2}:[0-9]{2}))?$/.test(value)
     const moment = isComplete ? Date.parse(value) : Number.NaN
     if (Number.isNaN(moment)) {
-      throw invalidArgument(`${name} is ISO 8601 such as 2026-01-31T12:00:00Z, or a duration such as 5m`)
+      throw invalidArgument(`${name} must be an ISO 8601 time such as 2026-01-31T12:00:00Z, or a duration such as 5m`)
     }
     return moment
   }
@@ -108,7 +108,7 @@ export class Query {
     const value = this.#parameters.get('consistency')
     if (value === undefined || value === 'linearizable') return 'linearizable'
     if (value === 'stale') return 'stale'
-    throw invalidArgument('consistency is linearizable or stale')
+    throw invalidArgument('consistency must be linearizable or stale')
   }
 }
 

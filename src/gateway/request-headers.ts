@@ -16,7 +16,7 @@ export function isSaneRequestId(value: string): boolean {
 export function parseTimeoutMs(value: string): number {
   const milliseconds = /^[0-9]{1,5}$/.test(value) ? Number(value) : 0
   if (milliseconds < 1 || milliseconds > LIMITS.requestTimeoutMsMax) {
-    throw invalidArgument(`Flotilla-Timeout-Ms is a whole number from 1 to ${LIMITS.requestTimeoutMsMax}`)
+    throw invalidArgument(`Flotilla-Timeout-Ms must be a whole number from 1 to ${LIMITS.requestTimeoutMsMax}`)
   }
   return milliseconds
 }
@@ -25,7 +25,7 @@ export function parseTimeoutMs(value: string): number {
 export function parseRevisions(value: string | undefined): boolean {
   if (value === undefined || value === 'true') return true
   if (value === 'false') return false
-  throw invalidArgument('Flotilla-Revisions is true or false')
+  throw invalidArgument('Flotilla-Revisions must be true or false')
 }
 
 /**

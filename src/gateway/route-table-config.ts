@@ -14,7 +14,7 @@ export function configRoutes({ settings }: GatewayOptions): RouteDefinition[] {
       handler: showConfig(settings),
       operationId: 'showConfig',
       summary:
-        'Every setting of this store with its value, its default and where the value comes from; secrets are replaced',
+        "List this store's settings with their values, defaults and sources; secrets are redacted",
       responses: [json(schemas.settings, 'The settings by dotted name')],
     }),
     operating({
@@ -22,23 +22,23 @@ export function configRoutes({ settings }: GatewayOptions): RouteDefinition[] {
       path: '/admin/config',
       handler: patchConfig(settings),
       operationId: 'patchConfig',
-      summary: 'Change settings of the whole cluster while it runs; answers when every store that lives goes by them',
+      summary: 'Change cluster settings at runtime; responds once every live store has applied them',
       parameters: [dryRunParameter],
       body: {
-        description: 'A merge patch, nested as the file is; null returns a setting to the next source',
+        description: 'A merge patch with the structure of the configuration file; null removes an override',
         content: [
           { type: 'application/json', schema: schemas.anyDocument },
           { type: 'application/merge-patch+json', schema: schemas.anyDocument },
         ],
       },
-      responses: [json(schemas.settings, 'The settings that the patch names, as they are now')],
+      responses: [json(schemas.settings, 'The current values of the patched settings')],
     }),
     operating({
       path: '/admin/config/history',
       handler: showConfigHistory(settings),
       operationId: 'showConfigHistory',
-      summary: 'Who changed which settings of the cluster, the newest first',
-      responses: [json(schemas.settingsHistory, 'The last changes')],
+      summary: 'List changes to cluster settings, newest first',
+      responses: [json(schemas.settingsHistory, 'Recent changes')],
     }),
   ]
 }

@@ -20,8 +20,8 @@ export function consoleRoutes(): RouteDefinition[] {
     ...common,
     handler: handlers.file,
     responses: [
-      { status: 200, description: 'A script, a style sheet or a picture', content: [{ type: 'text/javascript' }] },
-      { status: 304, description: 'It is still the one with this ETag' },
+      { status: 200, description: 'A script, style sheet or image', content: [{ type: 'text/javascript' }] },
+      { status: 304, description: 'Not modified' },
       { status: 404, description: 'There is no such file' },
     ],
   }
@@ -32,8 +32,8 @@ export function consoleRoutes(): RouteDefinition[] {
       path: '/console/',
       handler: handlers.aside,
       operationId: 'findConsole',
-      summary: 'Leads to the console',
-      responses: [{ status: 308, description: 'It is at /console', headers: ['Location'] }],
+      summary: 'Redirect to the console',
+      responses: [{ status: 308, description: 'A redirect to /console', headers: ['Location'] }],
     },
     {
       ...files,

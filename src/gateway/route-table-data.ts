@@ -21,7 +21,7 @@ const MSGPACK_TYPE = 'application/vnd.msgpack'
 const consistency: ParameterDefinition = {
   in: 'query',
   name: 'consistency',
-  description: 'linearizable (default), or stale: what this store has, with Flotilla-Staleness-Ms',
+  description: 'linearizable (default), or stale to read from a replica; see Flotilla-Staleness-Ms',
   schema: z.enum(['linearizable', 'stale']),
 }
 const timeout: ParameterDefinition = {
@@ -33,7 +33,7 @@ const timeout: ParameterDefinition = {
 const ifMatch: ParameterDefinition = {
   in: 'header',
   name: 'If-Match',
-  description: '"<revision>" as ETag has it, or * when the key must exist; "0" never holds',
+  description: '"<revision>" from the ETag, or * if the key must exist; "0" never matches',
 }
 const ifNoneMatch: ParameterDefinition = {
   in: 'header',
@@ -43,21 +43,21 @@ const ifNoneMatch: ParameterDefinition = {
 const ttl: ParameterDefinition = {
   in: 'query',
   name: 'ttl',
-  description: 'Seconds after which the key goes by itself; without it the key stays',
+  description: 'The TTL in seconds; by default the key does not expire',
   schema: z.int().min(1).max(LIMITS.ttlSecondsMax),
 }
 const idempotencyKey: ParameterDefinition = {
   in: 'header',
   name: 'Idempotency-Key',
   description:
-    'A name for this request: sent again with the same one within ten minutes, it happens once and is answered like the first time',
+    'Makes the request idempotent: a retry with the same key within ten minutes returns the original response',
   schema: z.string().min(1).max(LIMITS.idempotencyKeyCharsMax),
 }
 const revisions: ParameterDefinition = {
   in: 'header',
   name: 'Flotilla-Revisions',
   description:
-    '`false`: a transaction over several shards is answered as soon as it is decided, and writes in other shards than that of its first key may have revision 0',
+    'If `false`, a cross-shard transaction responds as soon as it commits, and writes outside the shard of its first key may report revision 0',
   schema: z.enum(['true', 'false']),
 }
 const keyReused: ResponseDefinition = {
@@ -67,16 +67,16 @@ const keyReused: ResponseDefinition = {
 const readIfMatch: ParameterDefinition = {
   in: 'header',
   name: 'If-Match',
-  description: 'Revisions in double quotes, of which the key must have one',
+  description: 'Revisions in double quotes; the key must have one of them',
 }
 const readIfNoneMatch: ParameterDefinition = {
   in: 'header',
   name: 'If-None-Match',
-  description: 'Revisions in double quotes that need not be sent again: answered with 304',
+  description: 'Revisions in double quotes; the response is 304 if the key has one of them',
 }
 const notModified: ResponseDefinition = {
   status: 304,
-  description: 'The key has a revision that If-None-Match names',
+  description: 'The revision matches If-None-Match',
   headers: ['ETag', 'Flotilla-Revision', 'Flotilla-Expires-In', ...SERVED_HEADERS],
 }
 const preconditionFailed: ResponseDefinition = {
@@ -121,7 +121,7 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
       method: 'POST',
       handler: postKey,
       operationId: `postKey${suffix}`,
-      summary: 'Store a text under the key',
+      summary: 'Store a string under the key',
       body: { description: 'The value as JSON', content: [{ type: JSON_TYPE, schema: schemas.postRequest }] },
       responses: [
         {
@@ -140,12 +140,12 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
       method: 'GET',
       handler: getKey,
       operationId: `getKey${suffix}`,
-      summary: 'The value of the key',
+      summary: 'Get the value of the key',
       parameters: [key, readIfMatch, readIfNoneMatch, consistency, timeout],
       responses: [
         {
           status: 200,
-          description: 'The value as it was stored, or as JSON where Accept prefers that',
+          description: 'The stored value, or JSON if Accept prefers it',
           headers: [...written, 'Flotilla-Staleness-Ms'],
           content: [{ type: RAW_TYPE }, { type: JSON_TYPE, schema: schemas.entry }],
         },
@@ -159,10 +159,10 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
       method: 'HEAD',
       handler: getKey,
       operationId: `headKey${suffix}`,
-      summary: 'Whether the key exists, and its revision',
+      summary: 'Check whether the key exists, and get its revision',
       parameters: [key, readIfMatch, readIfNoneMatch, consistency, timeout],
       responses: [
-        { status: 200, description: 'It exists', headers: [...written, 'Flotilla-Staleness-Ms'] },
+        { status: 200, description: 'The key exists', headers: [...written, 'Flotilla-Staleness-Ms'] },
         notModified,
         absent,
         preconditionFailed,
@@ -177,7 +177,7 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
       responses: [
         {
           status: 204,
-          description: 'The key does not exist any more; Flotilla-Deleted says whether it did',
+          description: 'The key is absent; Flotilla-Deleted reports whether it existed',
           headers: ['Flotilla-Deleted', 'Flotilla-Revision', ...SERVED_HEADERS],
         },
         preconditionFailed,
@@ -190,8 +190,8 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
 
 const bounds: readonly ParameterDefinition[] = [
   { in: 'query', name: 'prefix', description: 'Keys that begin with these percent-encoded bytes' },
-  { in: 'query', name: 'start', description: 'Keys from this one on (inclusive)' },
-  { in: 'query', name: 'end', description: 'Keys below this one (exclusive)' },
+  { in: 'query', name: 'start', description: 'The start of the range (inclusive)' },
+  { in: 'query', name: 'end', description: 'The end of the range (exclusive)' },
 ]
 const flag = z.enum(['true', 'false'])
 
@@ -205,25 +205,25 @@ export function watchRoutes(): RouteDefinition[] {
       tag: 'data',
       checksKeys: true,
       operationId: 'watchKeys',
-      summary: 'Each change of some keys as it happens, as server-sent events',
+      summary: 'Watch keys for changes, as server-sent events',
       parameters: [
         { in: 'query', name: 'key', description: 'Only this key, percent-encoded' },
         ...bounds,
-        { in: 'query', name: 'from', description: 'Go on behind the event with this id; the keys must be the same' },
-        { in: 'query', name: 'initial', description: 'First what is there, then `synced`', schema: flag },
-        { in: 'query', name: 'previous', description: 'Also what was there before each change', schema: flag },
-        { in: 'query', name: 'keys_only', description: 'Without values', schema: flag },
-        { in: 'header', name: 'Last-Event-ID', description: 'The same as `from`, and before it' },
+        { in: 'query', name: 'from', description: 'Resume after the event with this id; the range must be the same' },
+        { in: 'query', name: 'initial', description: 'Send the existing keys first, followed by `synced`', schema: flag },
+        { in: 'query', name: 'previous', description: 'Include the previous value with each change', schema: flag },
+        { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
+        { in: 'header', name: 'Last-Event-ID', description: 'Equivalent to `from`, and takes precedence' },
         timeout,
       ],
       responses: [
         {
           status: 200,
           description:
-            'Events `put` and `delete` for changes, `progress` when it hears of everything and at least every 10 s without a change, `synced`, `restart`; `failed` with a problem before the end',
+            'Events: `put` and `delete` for changes; `progress` once the watch is established and at least every 10 s while idle; `synced`; `restart`; and a final `failed` with a problem document',
           content: [{ type: 'text/event-stream', schema: schemas.watchEvent }],
         },
-        { status: 410, description: 'The history after `from` is gone' },
+        { status: 410, description: 'The history after `from` is no longer available' },
       ],
     },
   ]
@@ -241,11 +241,11 @@ export function transactionRoutes(): RouteDefinition[] {
       role: 'read',
       checksKeys: true,
       operationId: 'runTransaction',
-      summary: 'If, then, else in one step: conditions, reads and writes are of one moment',
+      summary: 'Run an atomic if/then/else transaction',
       parameters: [idempotencyKey, revisions, timeout],
       body: {
         description:
-          'At most 1000 keys and 100 ranges that are compared, 1000 operations in each list, and 4 MiB of keys and values',
+          'At most 1000 key conditions, 100 range conditions, 1000 operations per branch, and 4 MiB of keys and values',
         content: [{ type: JSON_TYPE, schema: schemas.txnRequest }, { type: MSGPACK_TYPE }],
       },
       responses: [
@@ -254,7 +254,7 @@ export function transactionRoutes(): RouteDefinition[] {
           description: 'Whether the conditions held, and one result for each operation of `then` or `else`',
           content: [{ type: JSON_TYPE, schema: schemas.txnAnswer }, { type: MSGPACK_TYPE }],
         },
-        { status: 409, description: 'Others were faster again and again; nothing was written' },
+        { status: 409, description: 'The transaction conflicted repeatedly; nothing was written' },
         { status: 412, description: 'The condition of operation `index` itself does not hold; nothing was written' },
         { status: 413, description: 'Too many conditions or operations, or too many bytes' },
         { status: 422, description: 'The idempotency key belongs to another request' },
@@ -265,7 +265,7 @@ export function transactionRoutes(): RouteDefinition[] {
 
 const snapshotLost: ResponseDefinition = {
   status: 410,
-  description: 'The snapshot is gone: a store was restarted, or nobody had read it for a minute',
+  description: 'The snapshot has expired: a store restarted, or it was idle for a minute',
 }
 
 export function snapshotRoutes(): RouteDefinition[] {
@@ -277,15 +277,15 @@ export function snapshotRoutes(): RouteDefinition[] {
       path: '/snapshots',
       handler: takeSnapshot,
       operationId: 'takeSnapshot',
-      summary: 'All keys of a range at one moment, across shards, to be read with GET /kv',
+      summary: 'Create a consistent cross-shard snapshot of a range, to read with GET /kv',
       parameters: [timeout],
       body: {
-        description: 'The range; without a body all keys',
+        description: 'The range; all keys by default',
         content: [{ type: JSON_TYPE, schema: schemas.keySnapshotRequest }],
       },
       responses: [
         { status: 201, description: 'Taken', content: [{ type: JSON_TYPE, schema: schemas.keySnapshot }] },
-        { status: 429, description: 'A store keeps as many snapshots as it may' },
+        { status: 429, description: 'A store has reached its snapshot limit' },
       ],
     },
     {
@@ -294,9 +294,9 @@ export function snapshotRoutes(): RouteDefinition[] {
       path: '/snapshots/{id}',
       handler: closeSnapshot,
       operationId: 'closeSnapshot',
-      summary: 'Nobody needs the snapshot any more',
-      parameters: [{ in: 'path', name: 'id', description: 'Of the snapshot', required: true }, timeout],
-      responses: [{ status: 204, description: 'It is gone' }],
+      summary: 'Release a snapshot',
+      parameters: [{ in: 'path', name: 'id', description: 'The snapshot id', required: true }, timeout],
+      responses: [{ status: 204, description: 'The snapshot was released' }],
     },
   ]
 }
@@ -311,27 +311,27 @@ export function rangeRoutes(): RouteDefinition[] {
       tag: 'data',
       checksKeys: true,
       operationId: 'listKeys',
-      summary: 'Keys and values in key order, page by page or as a stream of lines',
+      summary: 'List keys and values in key order, paginated or as a stream of lines',
       parameters: [
         ...bounds,
         {
           in: 'query',
           name: 'limit',
-          description: `At most this many; ${LIMITS.scanPageItemsDefault} on a page, and no limit on a stream, by default`,
+          description: `The maximum number of keys; by default ${LIMITS.scanPageItemsDefault} for a page and unlimited for a stream`,
           schema: z.int().min(1).max(LIMITS.scanPageItemsMax),
         },
-        { in: 'query', name: 'reverse', description: 'From the highest key down', schema: flag },
-        { in: 'query', name: 'keys_only', description: 'Without values', schema: flag },
-        { in: 'query', name: 'cursor', description: '`next` of the page before, with the same query' },
+        { in: 'query', name: 'reverse', description: 'List in descending order', schema: flag },
+        { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
+        { in: 'query', name: 'cursor', description: '`next` from the previous page of the same query' },
         consistency,
-        { in: 'query', name: 'snapshot', description: 'Of the moment of this snapshot, by its id' },
+        { in: 'query', name: 'snapshot', description: 'The id of a snapshot to read from' },
         timeout,
       ],
       responses: [
         snapshotLost,
         {
           status: 200,
-          description: 'A page, or lines; a stream that fails ends with a line that holds an error',
+          description: 'A page or a stream of lines; a failed stream ends with an error line',
           headers: ['Flotilla-Staleness-Ms', 'Flotilla-Warning'],
           content: [
             { type: JSON_TYPE, schema: schemas.page },
@@ -348,12 +348,12 @@ export function rangeRoutes(): RouteDefinition[] {
       tag: 'data',
       checksKeys: true,
       operationId: 'deleteKeys',
-      summary: 'Delete a range; at least one bound is needed; not atomic across shards',
+      summary: 'Delete a range; requires at least one bound; not atomic across shards',
       parameters: [...bounds, idempotencyKey, timeout],
       responses: [
         {
           status: 200,
-          description: 'How many there were',
+          description: 'The number of deleted keys',
           content: [{ type: JSON_TYPE, schema: schemas.rangeDeleteAnswer }],
         },
         keyReused,
@@ -369,7 +369,7 @@ export function rangeRoutes(): RouteDefinition[] {
       role: 'read',
       checksKeys: true,
       operationId: 'runBatch',
-      summary: 'Many operations at once; all or nothing where atomic',
+      summary: 'Run a batch of operations, optionally atomic',
       parameters: [idempotencyKey, timeout],
       body: {
         description:
@@ -382,7 +382,7 @@ export function rangeRoutes(): RouteDefinition[] {
           description: 'One result for each operation, in order',
           content: [{ type: JSON_TYPE, schema: schemas.batchAnswer }, { type: MSGPACK_TYPE }],
         },
-        { status: 409, description: 'Atomic: others wanted the same keys again and again; nothing was written' },
+        { status: 409, description: 'Atomic: the batch conflicted repeatedly; nothing was written' },
         { status: 412, description: 'Atomic: the condition of operation `index` does not hold' },
         { status: 413, description: 'Too many operations, or too many bytes' },
         { status: 422, description: 'The idempotency key belongs to another request' },

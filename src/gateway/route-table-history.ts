@@ -14,7 +14,7 @@ const COMMON_PARAMETERS: readonly ParameterDefinition[] = [
   { in: 'query', name: 'group', description: 'A shard id', schema: z.int().min(1) },
   { in: 'query', name: 'peer', description: 'A store id' },
   { in: 'query', name: 'since', description: 'ISO 8601, or a duration such as 5m' },
-  { in: 'query', name: 'limit', description: 'At most this many', schema: z.int().min(1).max(HISTORY_LIMIT_MAX) },
+  { in: 'query', name: 'limit', description: 'The maximum number of results', schema: z.int().min(1).max(HISTORY_LIMIT_MAX) },
   { in: 'query', name: 'format', description: 'json by default', schema: z.enum(HISTORY_FORMATS) },
 ]
 
@@ -22,12 +22,12 @@ const COMMON_PARAMETERS: readonly ParameterDefinition[] = [
 const heartbeats: ParameterDefinition = {
   in: 'query',
   name: 'heartbeats',
-  description: 'Heartbeats too, where there are any',
+  description: 'Include heartbeats',
   schema: z.enum(['true', 'false']),
 }
 
 const CALL_PARAMETERS: readonly ParameterDefinition[] = [
-  { in: 'query', name: 'type', description: `Some of ${CALL_TYPES.join(', ')}, separated by commas` },
+  { in: 'query', name: 'type', description: `A comma-separated subset of ${CALL_TYPES.join(', ')}` },
   heartbeats,
 ]
 
@@ -40,14 +40,14 @@ export function historyRoutes(options: GatewayOptions): RouteDefinition[] {
       access: 'token',
       tag: 'operating',
       operationId: 'listEvents',
-      summary: 'What the stores did, newest first; as server-sent events it goes on',
+      summary: 'List events, newest first, or follow them as server-sent events',
       parameters: [
         { in: 'query', name: 'type', description: 'Types, separated by commas' },
         { in: 'query', name: 'level', description: 'This level and above: debug, info, warn or error' },
-        { in: 'query', name: 'store', description: 'A store id: only what it did, and no other store is asked' },
+        { in: 'query', name: 'store', description: 'Query only the store with this id' },
         heartbeats,
         ...COMMON_PARAMETERS,
-        { in: 'header', name: 'Last-Event-ID', description: 'Go on after this event (format=sse)' },
+        { in: 'header', name: 'Last-Event-ID', description: 'Resume after this event (format=sse)' },
       ],
       responses: [
         {
@@ -90,7 +90,7 @@ export function historyRoutes(options: GatewayOptions): RouteDefinition[] {
       access: 'token',
       tag: 'operating',
       operationId: 'showCallStats',
-      summary: 'How many of them, and how fast, per type and receiver',
+      summary: 'Get RPC counts and latencies by type and receiver',
       parameters: [...CALL_PARAMETERS, ...COMMON_PARAMETERS.slice(0, 3)],
       responses: [
         { status: 200, description: 'Figures', content: [{ type: 'application/json', schema: schemas.anyDocument }] },
@@ -110,13 +110,13 @@ function keptRoutes(options: GatewayOptions): RouteDefinition[] {
       tag: 'operating',
       operationId: 'listSlow',
       summary:
-        'Data requests that took longer than `observability.slow.after`, of all stores, newest first, and where the time went',
+        'List data requests slower than `observability.slow.after` on all stores, newest first, with a latency breakdown',
       parameters: [
         { in: 'query', name: 'shard', description: 'A shard id', schema: z.int().min(1) },
         {
           in: 'query',
           name: 'store',
-          description: 'A store id: those that came to its gateway; no other store is asked',
+          description: 'Query only the gateway of the store with this id',
         },
         ...COMMON_PARAMETERS.slice(2, 4),
         { in: 'query', name: 'format', description: 'json by default', schema: z.enum(['json', 'csv']) },
@@ -136,20 +136,20 @@ function keptRoutes(options: GatewayOptions): RouteDefinition[] {
       access: 'token',
       tag: 'operating',
       operationId: 'showHistory',
-      summary: 'The figures of all stores over up to two weeks, and what happened meanwhile',
+      summary: 'Get up to two weeks of metrics and notable events for all stores',
       parameters: [
         {
           in: 'query',
           name: 'figures',
-          description: 'Only these, separated by commas, such as write_p99,sync_p99',
+          description: 'Comma-separated metric names, such as write_p99,sync_p99',
         },
-        { in: 'query', name: 'store', description: 'A store id: no other store is asked' },
-        { in: 'query', name: 'since', description: 'ISO 8601, or a duration such as 6h; an hour when absent' },
-        { in: 'query', name: 'until', description: 'ISO 8601, or a duration; now when absent' },
+        { in: 'query', name: 'store', description: 'Query only the store with this id' },
+        { in: 'query', name: 'since', description: 'ISO 8601, or a duration such as 6h; 1h by default' },
+        { in: 'query', name: 'until', description: 'ISO 8601, or a duration; now by default' },
         {
           in: 'query',
           name: 'points',
-          description: 'At most so many steps; 240 when absent',
+          description: 'The maximum number of steps; 240 by default',
           schema: z.int().min(1).max(POINTS_MAX),
         },
         { in: 'query', name: 'format', description: 'json by default', schema: z.enum(['json', 'csv']) },
@@ -157,7 +157,7 @@ function keptRoutes(options: GatewayOptions): RouteDefinition[] {
       responses: [
         {
           status: 200,
-          description: 'Figures and marks on one axis of time',
+          description: 'Metrics and events on a common time axis',
           content: [{ type: 'application/json', schema: schemas.history }, { type: 'text/csv; charset=utf-8' }],
         },
       ],

@@ -23,7 +23,7 @@ function json(schema: z.ZodType, description: string): ResponseDefinition {
   return { status: 200, description, content: [{ type: 'application/json', schema }] }
 }
 
-const notReady: ResponseDefinition = { status: 503, description: 'It is not; `reasons` says why' }
+const notReady: ResponseDefinition = { status: 503, description: 'Not ready; see `reasons`' }
 
 export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter: LoadLimiter): RouteDefinition[] {
   const common = { method: 'GET', tag: 'operating' } as const
@@ -35,8 +35,8 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
       handler: showLive,
       access: 'open',
       operationId: 'showLive',
-      summary: 'Whether the process runs',
-      responses: [json(schemas.live, 'It does')],
+      summary: 'Check liveness',
+      responses: [json(schemas.live, 'The process is running')],
     },
     {
       ...common,
@@ -44,8 +44,8 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
       handler: showReady(options),
       access: 'open',
       operationId: 'showReady',
-      summary: 'Whether the store, or a gateway without one, can serve',
-      responses: [json(schemas.ready, 'It can'), notReady],
+      summary: 'Check the readiness of the store or standalone gateway',
+      responses: [json(schemas.ready, 'Ready'), notReady],
     },
     {
       ...common,
@@ -54,8 +54,8 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
       access: 'token',
       role: 'read',
       operationId: 'showHealth',
-      summary: 'Whether the store can serve, and how the cluster is',
-      responses: [json(schemas.health, 'It can; `ok`, `health` and `next` are those of /admin/status'), notReady],
+      summary: 'Check readiness and cluster health',
+      responses: [json(schemas.health, 'Ready; `ok`, `health` and `next` are as in /admin/status'), notReady],
     },
     ...identityRoutes(options),
     {
@@ -75,7 +75,7 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
       access: 'token',
       role: 'read',
       operationId: 'showStats',
-      summary: 'Figures of this process for people',
+      summary: 'Get human-readable process statistics',
       responses: [json(schemas.anyDocument, 'Figures')],
     },
     ...profileRoutes(debug),
@@ -85,7 +85,7 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
       handler: debug.bundle,
       access: 'local',
       operationId: 'makeSupportBundle',
-      summary: 'What somebody needs to help, without secrets, keys and values',
+      summary: 'Get a support bundle, which excludes secrets, keys and values',
       responses: [{ status: 200, description: 'A .tar.gz', content: [{ type: 'application/gzip' }] }, busy],
     },
     {
@@ -95,13 +95,13 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
       auditLevel: 'debug',
       access: 'local',
       operationId: 'debugRaft',
-      summary: 'The inside of one replica',
+      summary: 'Get the internal state of a replica',
       parameters: [
         { in: 'path', name: 'shard', description: 'A shard id', required: true },
         {
           in: 'query',
           name: 'store',
-          description: 'Whose replica; by default this store’s, or the leader’s',
+          description: 'The store to query; by default this store, or else the leader',
         },
       ],
       responses: [json(schemas.anyDocument, 'The replica'), { status: 404, description: 'There is no such replica' }],
@@ -109,14 +109,14 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
   ]
 }
 
-const busy: ResponseDefinition = { status: 429, description: 'Another profile or bundle is being made' }
+const busy: ResponseDefinition = { status: 429, description: 'Another profile or bundle is in progress' }
 
 function profileRoutes(debug: DebugHandlers): RouteDefinition[] {
   const common = { method: 'GET', tag: 'operating', access: 'local' } as const
   const seconds: ParameterDefinition = {
     in: 'query',
     name: 'seconds',
-    description: `For how long to look, 1 to ${PROFILE_SECONDS_MAX}`,
+    description: `The duration in seconds, 1 to ${PROFILE_SECONDS_MAX}`,
   }
   const file = (description: string): ResponseDefinition[] => [
     { status: 200, description, content: [{ type: 'application/json' }] },
@@ -129,7 +129,7 @@ function profileRoutes(debug: DebugHandlers): RouteDefinition[] {
       path: '/debug/profile/cpu',
       handler: debug.cpuProfile,
       operationId: 'profileCpu',
-      summary: 'Where the processor spends its time',
+      summary: 'Record a CPU profile',
       parameters: [seconds],
       responses: file('A .cpuprofile, for the developer tools of a browser'),
     },
@@ -138,7 +138,7 @@ function profileRoutes(debug: DebugHandlers): RouteDefinition[] {
       path: '/debug/profile/heap',
       handler: debug.heapProfile,
       operationId: 'profileHeap',
-      summary: 'Who allocates memory',
+      summary: 'Record a heap allocation profile',
       parameters: [seconds],
       responses: file('A .heapprofile, for the developer tools of a browser'),
     },
@@ -154,7 +154,7 @@ function identityRoutes(options: GatewayOptions): RouteDefinition[] {
       handler: showVersion(options),
       access: 'open',
       operationId: 'showVersion',
-      summary: 'What runs here',
+      summary: 'Get the version',
       responses: [json(schemas.version, 'Name and version')],
     },
     {

@@ -54,7 +54,7 @@ function documentRoute(text: () => string): RouteDefinition {
     role: 'read',
     tag: 'operating',
     operationId: 'describeRoutes',
-    summary: 'This description, for programs',
+    summary: 'Get the OpenAPI document',
     responses: [{ status: 200, description: 'An OpenAPI 3.1 document', content: [{ type: 'application/json' }] }],
   }
 }
@@ -67,6 +67,6 @@ const docsRoute: RouteDefinition = {
   role: 'read',
   tag: 'operating',
   operationId: 'showDocs',
-  summary: 'This description, for people',
+  summary: 'Browse the API reference',
   responses: [{ status: 200, description: 'A page', content: [{ type: 'text/html; charset=utf-8' }] }],
 }

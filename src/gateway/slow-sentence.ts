@@ -20,7 +20,7 @@ export function whereTimeWent(facts: SlowFacts): string {
   )
   const known = Object.values(parts).reduce((sum, part: number) => sum + part, 0)
   if (calls > 1 && tookMs - known > ms)
-    return `It consisted of ${calls} requests to shards, which took ${seconds(tookMs)} together; none of them took most of that.`
+    return `${calls} shard requests took ${seconds(tookMs)} in total; no single one dominated.`
   return `${seconds(ms)} of ${seconds(tookMs)}: ${reasonOf(name as keyof SlowParts, facts)}.`
 }
 
@@ -29,41 +29,41 @@ function reasonOf(part: keyof SlowParts, { shard, servedBy, detours }: SlowFacts
   const its = shard === undefined ? 'the shard' : `shard ${shard}`
   switch (part) {
     case 'receiveMs':
-      return 'the whole request was not there yet (a slow client, or a busy gateway)'
+      return 'receiving the request (slow client or busy gateway)'
     case 'seekMs':
       return detours.length === 0
-        ? `nobody was known to lead ${its}`
-        : `attempts for ${its} brought no answer (${tried(detours)})`
+        ? `waiting for a leader of ${its}`
+        : `failed attempts to reach ${its} (${tried(detours)})`
     case 'travelMs':
-      return `on the way to ${store} and back (a slow network, or a busy process)`
+      return `round trip to ${store} (slow network or busy process)`
     case 'waitMs':
-      return `${store} had to finish other writes to its log first (a busy disk, or a busy process)`
+      return `queued behind other log writes on ${store} (busy disk or process)`
     case 'logMs':
-      return `${store} wrote it to its log (a slow disk)`
+      return `log write on ${store} (slow disk)`
     case 'replicateMs':
-      return `the other stores of ${its} wrote it, as many as had to (slow disks there, or a slow network)`
+      return `replication to a quorum of ${its} (slow follower disks or network)`
     case 'commitMs':
-      return `the stores of ${its} wrote it; ${store}, which led it, does not say which part was its own`
+      return `commit in ${its} (its leader, ${store}, reports no breakdown)`
     case 'confirmMs':
-      return `${store} made sure that its answer would be current (slow other stores, or older writes of ${its})`
+      return `read confirmation on ${store} (slow followers or pending writes in ${its})`
     case 'applyMs':
-      return `${store} reached for the data of ${its} (a slow disk, or much to apply)`
+      return `reading or applying data of ${its} on ${store} (slow disk or apply backlog)`
     default:
-      return 'of unknown kind'
+      return 'unknown phase'
   }
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  'no-answer': 'did not answer',
-  'not-sent': 'could not be reached',
-  NOT_LEADER: 'did not lead',
+  'no-answer': 'did not respond',
+  'not-sent': 'was unreachable',
+  NOT_LEADER: 'was not the leader',
   NOT_READY: 'was not ready',
   DRAINING: 'was stopping',
 }
 
 /** Repetitions of one another are told once. */
 function tried(detours: readonly Detour[]): string {
-  const told = detours.map(({ store, reason }) => `${store} ${REASONS[reason] ?? `said ${reason}`}`)
+  const told = detours.map(({ store, reason }) => `${store} ${REASONS[reason] ?? `returned ${reason}`}`)
   return [...new Set(told)].join(', ')
 }
 

@@ -70,5 +70,5 @@ export function optionalKeyField(fields: Fields): Key | undefined {
 }
 
 export function valueTooLarge(bytesMax: number): Error {
-  return refusal('VALUE_TOO_LARGE', `a value has at most ${bytesMax} bytes`)
+  return refusal('VALUE_TOO_LARGE', `a value must be at most ${bytesMax} bytes`)
 }

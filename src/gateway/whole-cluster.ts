@@ -38,7 +38,7 @@ export async function askEverywhere(
       const document = await (isMine ? mine(what, query) : router.admin.recall(store, what, query, { timeoutMs }))
       if (typeof document === 'object' && document !== null) answers.push({ store, document })
       // A gateway without a store remembers less, which is nothing to warn of.
-      else if (!isMine) missing.push({ store, reason: 'it remembers nothing of that' })
+      else if (!isMine) missing.push({ store, reason: 'the store has no such history' })
     } catch (error) {
       // Whatever it is, the others can be shown.
       missing.push({ store, reason: error instanceof Error ? error.message : String(error) })

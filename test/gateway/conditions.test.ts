@@ -35,7 +35,7 @@ test('a write takes a tag that says how a proxy encoded the value, and is told h
   checkProblem(await put('"1-gzip"'), 412, 'PRECONDITION_FAILED')
   assert.equal((await put('"2--gzip"')).status, 204)
   const { hint, detail } = checkProblem(await put('W/"3"'), 400, 'INVALID_ARGUMENT')
-  assert.match(`${detail} ${hint}`, /weak tag .* proxy .* Flotilla-Revision/)
+  assert.match(`${detail} ${hint}`, /weak ETag .* proxy .* Flotilla-Revision/)
   checkProblem(await put('W/"x"'), 400, 'INVALID_ARGUMENT')
 })
 

@@ -120,7 +120,7 @@ test('events of one kind within a step are one mark', () => {
       ['split of shard 7', 1],
       ['move of shard 8 failed', 1],
       ['settings changed: a from 1 to 2', 1],
-      ['s3 counts as down', 1],
+      ['s3 was marked down', 1],
       ['disk filling on s1', 1],
       ['s1 was elected for shard 4', 1],
     ],

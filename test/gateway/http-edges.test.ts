@@ -39,7 +39,7 @@ test('who types more than ASCII into an address is told how to write it', async 
   for (const [query, encoding, advice] of typed) {
     const answer = await h.raw(Buffer.from(`GET /kv?${query} HTTP/1.1\r\nHost: x\r\n\r\n`, encoding))
     const { detail } = rawProblem(Buffer.from(answer, 'latin1').toString('utf8'), 400, 'INVALID_ARGUMENT')
-    assert.equal(detail, `an address has only ASCII characters: ${advice}`)
+    assert.equal(detail, `the URL must be ASCII: ${advice}`)
   }
 })
 

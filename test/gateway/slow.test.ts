@@ -54,15 +54,15 @@ test('keys are only kept where that is wanted, as JSON has them everywhere', () 
 test('each longest part has its sentence, which names who spent the time', () => {
   const facts = { tookMs: 1_200, shard: 5, servedBy: 's2', calls: 1, detours: [] }
   const sentence = (part: string): string => whereTimeWent({ ...facts, parts: { travelMs: 3, [part]: 1_100 } })
-  assert.match(sentence('receiveMs'), /^1\.1 s of 1\.2 s: the whole request was not there yet/)
-  assert.match(sentence('seekMs'), /nobody was known to lead shard 5/)
-  assert.match(sentence('travelMs'), /on the way to store s2/)
-  assert.match(sentence('waitMs'), /store s2 had to finish other writes to its log first/)
-  assert.match(sentence('logMs'), /store s2 wrote it to its log/)
-  assert.match(sentence('replicateMs'), /other stores of shard 5/)
-  assert.match(sentence('commitMs'), /store s2, which led it, does not say/)
-  assert.match(sentence('confirmMs'), /store s2 made sure/)
-  assert.match(sentence('applyMs'), /store s2 reached for the data of shard 5/)
+  assert.match(sentence('receiveMs'), /^1\.1 s of 1\.2 s: receiving the request/)
+  assert.match(sentence('seekMs'), /leader of shard 5/)
+  assert.match(sentence('travelMs'), /round trip to store s2/)
+  assert.match(sentence('waitMs'), /queued .* store s2/)
+  assert.match(sentence('logMs'), /log write on store s2/)
+  assert.match(sentence('replicateMs'), /quorum of shard 5/)
+  assert.match(sentence('commitMs'), /store s2, reports no breakdown/)
+  assert.match(sentence('confirmMs'), /confirmation on store s2/)
+  assert.match(sentence('applyMs'), /data of shard 5 on store s2/)
   const detours = ['no-answer', 'no-answer', 'NOT_LEADER', 'OVERLOADED'].map((reason) => ({
     store: 's3',
     reason,
@@ -70,9 +70,9 @@ test('each longest part has its sentence, which names who spent the time', () =>
   }))
   assert.match(
     whereTimeWent({ ...facts, detours, parts: { seekMs: 900 } }),
-    /^900 ms of 1\.2 s: .* \(s3 did not answer, s3 did not lead, s3 said OVERLOADED\)\.$/,
+    /^900 ms of 1\.2 s: .* \(s3 did not respond, s3 was not the leader, s3 returned OVERLOADED\)\.$/,
   )
-  assert.match(whereTimeWent({ ...facts, calls: 40, parts: { commitMs: 30 } }), /40 requests to shards/)
+  assert.match(whereTimeWent({ ...facts, calls: 40, parts: { commitMs: 30 } }), /40 shard requests/)
 })
 
 test('the gateway keeps data requests from the threshold on, and nothing else', async (t) => {
@@ -105,7 +105,7 @@ test('other stores are asked, and what they say is put in order; filters are che
     answer.requests.map(({ id }: { id: string }) => id),
     ['a', 'c'],
   )
-  assert.match(answer.requests[0].sentence, /store s2 wrote it to its log/)
+  assert.match(answer.requests[0].sentence, /log write on store s2/)
   assert.deepEqual(answer.missing, [{ store: 's3', reason: 'store s3 does not answer' }])
   assert.deepEqual(asked[0], ['s2', 'slow', { limit: 2, shard: 5, sinceMs: Date.parse('2026-01-31T00:00:00Z') }])
   const csv = await h.ask('/admin/slow?format=csv')

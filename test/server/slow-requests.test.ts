@@ -134,14 +134,14 @@ test('attributes a slow write to the right disk through any gateway', async (t) 
   // The quorum needs two disks, including the leader's.
   const atDisk = await slowDisks(follower, [leader, other, follower], 'a')
   assert.ok((atDisk.parts.logMs ?? 0) > 250, JSON.stringify(atDisk))
-  assert.match(atDisk.sentence, new RegExp(`^\\d+ ms of \\d+ ms: store ${leader.id} wrote it to its log`))
+  assert.match(atDisk.sentence, new RegExp(`^\\d+ ms of \\d+ ms: log write on store ${leader.id}`))
   assert.deepEqual(
     [atDisk.store, atDisk.servedBy, atDisk.shard, atDisk.method, atDisk.route, atDisk.status, atDisk.key],
     [follower.id, leader.id, shard.id, 'PUT', '/kv/{key}', 204, undefined],
   )
   const elsewhere = await slowDisks(leader, [follower, other], 'b')
   assert.ok((elsewhere.parts.replicateMs ?? 0) > 250 && (elsewhere.parts.logMs ?? 0) < 50, JSON.stringify(elsewhere))
-  assert.match(elsewhere.sentence, /the other stores of shard \d+ wrote it/)
+  assert.match(elsewhere.sentence, /replication to a quorum of shard \d+/)
 
   // The second write queues behind the first.
   leader.slow.keepsKeys = true

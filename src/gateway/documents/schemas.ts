@@ -6,7 +6,7 @@ import { z } from 'zod'
 
 const load = z
   .object({ readsPerSecond: z.number().nullable(), writesPerSecond: z.number().nullable() })
-  .describe('Null where nobody can say: the store does not answer, or the shard has no leader.')
+  .describe('Null if the store is unreachable or the shard has no leader.')
   .meta({ id: 'Load' })
 const encoding = z.enum(['utf8', 'base64'])
 const revision = z
@@ -20,7 +20,7 @@ export const problem = z
     title: z.string(),
     status: z.int(),
     detail: z.string(),
-    code: z.string().describe('Stable; what programs should look at.'),
+    code: z.string().describe('A stable code for programs to match on.'),
     retryable: z.boolean(),
     outcome: z.enum(['none', 'applied', 'unknown']).describe('Whether the write happened.'),
     reason: z.string().optional().describe('A machine-readable refinement of `code`, such as `upgrade-required`.'),
@@ -33,7 +33,7 @@ export const problem = z
   })
   .meta({ id: 'Problem' })
 
-const expiresIn = z.int().optional().describe('Seconds after which the key goes by itself; absent for those that stay.')
+const expiresIn = z.int().optional().describe('The remaining TTL in seconds. Absent if the key does not expire.')
 
 export const postRequest = z.object({ value: z.string(), encoding: encoding.optional() }).meta({ id: 'PostRequest' })
 
@@ -85,7 +85,7 @@ export const keySnapshot = z
     revision,
     parts: z
       .array(z.object({ start: z.string(), end: z.string().nullable() }))
-      .describe('Ranges that different stores have, in key order, percent-encoded: they can be read side by side.'),
+      .describe('Percent-encoded ranges on different stores, in key order. They can be read in parallel.'),
   })
   .meta({ id: 'KeySnapshot' })
 
@@ -97,9 +97,9 @@ export const watchEvent = z
     encoding: encoding.optional(),
     revision: revision.optional(),
     previous: z.object({ value: z.string(), encoding }).optional(),
-    expired: z.literal(true).optional().describe('The key was due, and nobody deleted it.'),
+    expired: z.literal(true).optional().describe('The key was deleted because its TTL expired.'),
   })
-  .describe('The data of one event; empty where the event is no change.')
+  .describe('The data of one event. Empty unless the event is a change.')
   .meta({ id: 'WatchEvent' })
 
 export const rangeDeleteAnswer = z.object({ deleted: z.int() }).meta({ id: 'RangeDeleteAnswer' })
@@ -119,7 +119,7 @@ const operations = z
         .min(1)
         .max(1_000_000_000)
         .optional()
-        .describe('Of a put or touch: seconds after which the key goes by itself.'),
+        .describe('The TTL in seconds, for a put or touch.'),
     }),
   )
   .max(1000)
@@ -128,11 +128,11 @@ export const batchRequest = z
   .object({
     ops: operations,
     atomic: z.boolean().optional(),
-    snapshot: z.string().optional().describe('The id of a snapshot that only gets read.'),
+    snapshot: z.string().optional().describe('The id of a snapshot to read from. Requires a read-only batch.'),
     lifetimes: z
       .boolean()
       .optional()
-      .describe('Say of each key how long it has left; for batches in which there are only gets.'),
+      .describe('Return the remaining TTL of each key. Requires a read-only batch.'),
   })
   .meta({ id: 'BatchRequest' })
 
@@ -167,7 +167,7 @@ export const txnRequest = z
             keyEncoding: encoding.optional(),
             holds: z
               .array(z.object({ ...conditionKey, revision }))
-              .describe('All keys of the range, ascending, as a listing has them.'),
+              .describe('All keys in the range, in ascending order.'),
           }),
         ]),
       )
@@ -190,8 +190,8 @@ export const store = z
     state: z.enum(['up', 'suspect', 'down', 'draining', 'decommissioning', 'gone', 'registered']),
     answers: z
       .boolean()
-      .describe('Whether it answered when it was asked for this. If not, what it alone knows is null.'),
-    replicas: z.int().describe('By the shard map where the store does not answer.'),
+      .describe('Whether the store responded. If not, the fields that it reports are null.'),
+    replicas: z.int().describe('Taken from the shard map if the store is unreachable.'),
     leaders: z.int().nullable(),
     bytes: z.number().nullable(),
     load,
@@ -201,18 +201,18 @@ export const store = z
     disk: z
       .object({
         capacityBytes: z.number(),
-        availableBytes: z.number().describe('What the store may still use.'),
-        reserveBytes: z.number().describe('With less than this available, nothing that grows data is taken.'),
+        availableBytes: z.number().describe('Space available to the store.'),
+        reserveBytes: z.number().describe('Writes that add data are rejected when less space than this is available.'),
         state: z.enum(['ample', 'filling', 'full', 'exhausted']),
       })
       .nullable()
-      .describe('Of the disk with its data directory; null where the store cannot tell, or does not answer.'),
+      .describe('The disk that holds the data directory. Null if unknown or if the store is unreachable.'),
     lastKnown: z
       .object({ bytes: z.number(), ageSeconds: z.number() })
       .nullable()
       .optional()
-      .describe('What the placement driver heard last of a store that does not answer; null when it heard nothing.'),
-    notReady: z.array(z.string()).optional().describe('Why the store cannot serve yet; empty when it can.'),
+      .describe('The last heartbeat that the placement driver received from an unreachable store, or null.'),
+    notReady: z.array(z.string()).optional().describe('Why the store is not ready. Empty if it is.'),
   })
   .meta({ id: 'Store' })
 
@@ -225,7 +225,7 @@ export const shard = z
     start: z.string().optional().describe('Percent-encoded; empty is the lowest key.'),
     end: z.string().nullable().optional().describe('Percent-encoded; null is beyond the highest key.'),
     epoch: z.object({ membership: z.int(), range: z.int() }),
-    leader: z.string().nullable().describe('Null while there is none; then what only a leader knows is null, too.'),
+    leader: z.string().nullable().describe('Null if there is no leader, as are the fields that the leader reports.'),
     term: z.int().nullable(),
     commitIndex: z.int().nullable(),
     appliedIndex: z.int().nullable(),
@@ -251,11 +251,11 @@ export const shard = z
         appliedIndex: z.int(),
         bytes: z.number().nullable(),
         keys: z.number().nullable(),
-        ageSeconds: z.number().describe('For how long this replica has known no leader.'),
+        ageSeconds: z.number().describe('How long this replica has been without a leader.'),
       })
       .nullable()
       .optional()
-      .describe('Where there is no leader: the replica that is furthest, of those that answer; null when none does.'),
+      .describe('For a leaderless shard, the most up-to-date reachable replica. Null if none is reachable.'),
   })
   .meta({ id: 'Shard' })
 
@@ -269,13 +269,13 @@ export const operator = z
   .looseObject({
     id: z.string().nullable(),
     kind: z.string(),
-    shard: z.int().describe('0 where the operator is about a store.'),
+    shard: z.int().describe('0 if the operator targets a store.'),
     with: z.int().optional().describe('The other shard of a merge.'),
-    store: z.string().optional().describe('The store that it is about.'),
+    store: z.string().optional().describe('The target store.'),
     state: z.enum(['running', 'finished', 'failed', 'cancelled']),
     reason: z.string(),
-    scheduler: z.string().optional().describe('Who planned it; `by-hand` where somebody asked for it.'),
-    numbers: z.record(z.string(), z.number()).optional().describe('What the scheduler went by.'),
+    scheduler: z.string().optional().describe('The scheduler that created it, or `by-hand` for a manual request.'),
+    numbers: z.record(z.string(), z.number()).optional().describe("The inputs to the scheduler's decision."),
     steps: z.array(
       z.object({
         what: z.string(),
@@ -287,8 +287,8 @@ export const operator = z
     createdAt: z.string(),
     endedAt: z.string().nullable(),
     error: z.string().nullable(),
-    endsAs: z.enum(['failed', 'cancelled']).optional().describe('While its steps are taken back: how it will end.'),
-    waitsFor: z.string().optional().describe('Why the present step is not done yet.'),
+    endsAs: z.enum(['failed', 'cancelled']).optional().describe('During a rollback, the state in which the operator will end.'),
+    waitsFor: z.string().optional().describe('What the current step is waiting for.'),
   })
   .meta({ id: 'Operator' })
 
@@ -364,12 +364,12 @@ export const explanation = z
   })
   .meta({ id: 'Explanation' })
 
-const lostStores = z.array(z.string()).describe('Stores that are lost for good.')
+const lostStores = z.array(z.string()).describe('Stores that are permanently lost.')
 
 export const recoveryRequest = z
   .object({
     lost: lostStores,
-    beginEmpty: z.boolean().optional().describe('Shards of which nothing is left begin again, without data.'),
+    beginEmpty: z.boolean().optional().describe('Recreate shards with no surviving replica as empty shards.'),
   })
   .meta({ id: 'RecoveryRequest' })
 
@@ -377,13 +377,13 @@ export const recovery = z
   .object({
     ok: z.boolean().describe('Whether every shard has a majority of its replicas.'),
     summary: z.string(),
-    next: z.string().nullable().describe('What to do; null when nothing is left to do.'),
+    next: z.string().nullable().describe('The recommended action, or null.'),
     stores: z.object({
       living: z.array(z.string()),
       lost: lostStores,
       silent: z
         .array(z.string())
-        .describe('Neither heard nor named as lost: they may come back with more than the others have.'),
+        .describe('Unreachable stores that were not declared lost. They may return with newer data.'),
     }),
     shards: z.object({ total: z.int(), served: z.int() }),
     lost: z
@@ -395,9 +395,9 @@ export const recovery = z
           state: z
             .enum(['lost', 'covered', 'divided', 'gone'])
             .describe(
-              'lost: it can begin anew from a replica; covered: newer shards have its keys; divided: newer shards have keys in its middle; gone: nothing is left.',
+              'lost: recoverable from a replica; covered: newer shards hold its keys; divided: newer shards hold the middle of its range; gone: no replica survives.',
             ),
-          missing: z.array(z.string()).describe('Stores of replicas that do not live.'),
+          missing: z.array(z.string()).describe('Stores whose replicas are unavailable.'),
           replicas: z.array(
             z.object({
               store: z.string(),
@@ -406,16 +406,16 @@ export const recovery = z
               behind: z.int().describe('Entries.'),
             }),
           ),
-          from: z.string().nullable().describe('The store whose replica has the most.'),
-          uncertain: z.int().describe('Entries at its end that may have been acknowledged, or not; they are kept.'),
+          from: z.string().nullable().describe('The store with the most up-to-date replica.'),
+          uncertain: z.int().describe('Trailing log entries that may or may not have been acknowledged. They are kept.'),
           heardUntil: z
             .string()
             .nullable()
-            .describe('When that replica last knew a leader: what others acknowledged after that may be missing.'),
+            .describe('When that replica last had a leader. Writes acknowledged later may be missing.'),
         }),
       )
       .describe('Shards without a majority.'),
-    reports: z.array(z.looseObject({ at: z.string() })).describe('Of recoveries before, the newest first.'),
+    reports: z.array(z.looseObject({ at: z.string() })).describe('Reports of earlier recoveries, newest first.'),
   })
   .meta({ id: 'Recovery' })
 
@@ -432,14 +432,14 @@ export const hot = z
 
 export const heatMap = z
   .object({
-    from: z.string().describe('ISO 8601, where the first step begins'),
-    to: z.string().describe('ISO 8601, where the last step ends'),
+    from: z.string().describe('Start of the first step, ISO 8601'),
+    to: z.string().describe('End of the last step, ISO 8601'),
     stepSeconds: z.number(),
     buckets: z.array(z.string()).describe('The first key of each bucket, percent-encoded; the last one has no end'),
     reads: z
       .array(z.array(z.number().nullable()))
-      .describe('Reads per second: for each step a list with a number for each bucket, null where nobody looked'),
-    writes: z.array(z.array(z.number().nullable())).describe('Writes per second, likewise'),
+      .describe('Reads per second, by step and bucket. Null if there is no sample'),
+    writes: z.array(z.array(z.number().nullable())).describe('Writes per second, by step and bucket'),
   })
   .meta({ id: 'HeatMap' })
 
@@ -468,18 +468,18 @@ export const storeNetwork = z
 
 export const status = z
   .looseObject({
-    health: z.string().describe('One sentence that names who and what is missing.'),
+    health: z.string().describe('A one-sentence summary of cluster health.'),
     ok: z.boolean(),
-    next: z.string().nullable().describe('What to do about it; null when all is well.'),
+    next: z.string().nullable().describe('The recommended action. Null if the cluster is healthy.'),
     version: z.string(),
     stores: z.object({
-      total: z.int().describe('Without those that have yet to join and those that have left.'),
+      total: z.int().describe('Excludes stores that have not joined yet or have left.'),
       up: z.int(),
-      missing: z.array(z.string()).describe('The ids of those that do not answer.'),
+      missing: z.array(z.string()).describe('The ids of unreachable stores.'),
     }),
     shards: z.object({ total: z.int(), leaderless: z.array(z.int()), underReplicated: z.array(z.int()) }),
     leaders: z.record(z.string(), z.int()),
-    operators: z.object({ running: z.int().nullable().describe('Null while the placement driver does not answer.') }),
+    operators: z.object({ running: z.int().nullable().describe('Null while the placement driver is unreachable.') }),
     placement: z.object({ leader: z.string().nullable(), term: z.int().nullable() }),
     isolated: z
       .boolean()
@@ -502,13 +502,13 @@ export const event = z
     index: z.int().optional(),
     peer: z.string().optional(),
     traceId: z.string().optional(),
-    data: z.record(z.string(), z.unknown()).describe('Empty where the type says it all.'),
+    data: z.record(z.string(), z.unknown()).describe('Empty if the event has no details.'),
   })
   .meta({ id: 'Event' })
 
 export const missing = z
   .array(z.object({ store: z.string(), reason: z.string() }))
-  .describe('Stores that did not answer: what they know is not here.')
+  .describe('Unreachable stores, whose data is missing from this response.')
 
 export const events = z.object({ events: z.array(event), missing }).meta({ id: 'Events' })
 
@@ -517,37 +517,37 @@ const slowPart = z.number().optional()
 export const slowRequest = z
   .object({
     id: z.string(),
-    ts: z.string().describe('ISO 8601, when it was answered'),
-    store: z.string().describe('Whose gateway it came to'),
+    ts: z.string().describe('Time of the response, ISO 8601'),
+    store: z.string().describe('The store whose gateway received the request'),
     requestId: z.string(),
     traceId: z.string().optional(),
     method: z.string(),
-    route: z.string().describe('As in this document: without keys'),
+    route: z.string().describe('The route template, without keys'),
     status: z.int(),
     tookMs: z.number(),
     key: z.string().optional().describe('Only with `observability.slow.keys`.'),
     keyEncoding: z.literal('base64').optional(),
-    calls: z.int().describe('Requests to shards that it consisted of; the parts are those of the longest one.'),
+    calls: z.int().describe('The number of shard requests. `parts` describes the slowest.'),
     shard: z.int().optional(),
-    servedBy: z.string().optional().describe('The store that answered it, or was asked last'),
+    servedBy: z.string().optional().describe('The store that responded, or the last one tried'),
     parts: z
       .object({
-        receiveMs: slowPart.describe('Until the whole request was there'),
-        seekMs: slowPart.describe('Until it was on its way to the store that answered'),
-        travelMs: slowPart.describe('To that store and back'),
-        waitMs: slowPart.describe('A write, until the log of the leader was free for it'),
-        logMs: slowPart.describe('A write, until the log of the leader had it'),
-        replicateMs: slowPart.describe('A write, until a quorum had it'),
-        commitMs: slowPart.describe('The three above together, where the leader does not tell them apart'),
-        confirmMs: slowPart.describe('A read, until it was certain that the answer would be current'),
-        applyMs: slowPart.describe('A write, until it was applied; a read, until the data was there'),
+        receiveMs: slowPart.describe('Receiving the request'),
+        seekMs: slowPart.describe('Finding the store that served it'),
+        travelMs: slowPart.describe('The round trip to that store'),
+        waitMs: slowPart.describe("Writes: queueing for the leader's log"),
+        logMs: slowPart.describe("Writes: appending to the leader's log"),
+        replicateMs: slowPart.describe('Writes: replicating to a quorum'),
+        commitMs: slowPart.describe('The sum of the previous three, if the leader does not report them separately'),
+        confirmMs: slowPart.describe('Reads: confirming that the result is linearizable'),
+        applyMs: slowPart.describe('Applying a write, or reading the data'),
       })
-      .describe('Milliseconds, one after the other; what is absent took no time, or is not known.'),
+      .describe('Consecutive phases in milliseconds. An absent phase took no time or is unknown.'),
     detours: z
       .array(z.object({ store: z.string(), reason: z.string(), tookMs: z.number() }))
-      .describe('Attempts before that brought no answer'),
-    untold: z.int().optional().describe('So many more were slow at that store in the second before, and were not kept'),
-    sentence: z.string().describe('Where the time went'),
+      .describe('Earlier failed attempts'),
+    untold: z.int().optional().describe('Slow requests at that store in the preceding second that were not recorded'),
+    sentence: z.string().describe('A summary of the longest phase'),
   })
   .meta({ id: 'SlowRequest' })
 
@@ -555,29 +555,29 @@ export const slowRequests = z.object({ requests: z.array(slowRequest), missing }
 
 export const history = z
   .object({
-    from: z.string().describe('ISO 8601, where the first step begins'),
-    to: z.string().describe('ISO 8601, where the last step ends'),
+    from: z.string().describe('Start of the first step, ISO 8601'),
+    to: z.string().describe('End of the last step, ISO 8601'),
     stepSeconds: z.number(),
-    units: z.record(z.string(), z.string()).describe('Of each figure'),
+    units: z.record(z.string(), z.string()).describe('The unit of each metric'),
     stores: z.array(
       z.object({
         store: z.string(),
         figures: z
           .record(z.string(), z.array(z.number().nullable()))
-          .describe('For each figure a number for each step, null where nothing is known'),
+          .describe('Values by metric and step. Null if there is no sample'),
       }),
     ),
     marks: z
       .array(
         z.object({
-          ts: z.string().describe('ISO 8601, of the first of them'),
+          ts: z.string().describe('Time of the first event, ISO 8601'),
           type: z.string().describe('The type of the event'),
           store: z.string(),
-          count: z.int().describe('So many of the same kind happened there within the step'),
+          count: z.int().describe('The number of such events within the step'),
           text: z.string(),
         }),
       )
-      .describe('What happened: elections, operators, restarts, changed settings; oldest first'),
+      .describe('Elections, operators, restarts and setting changes, oldest first'),
     missing,
   })
   .meta({ id: 'History' })
@@ -635,10 +635,10 @@ export const health = z
     status: z.enum(['healthy', 'degraded']),
     ready: z.boolean(),
     reasons: z.array(z.string()),
-    store: z.string().nullable().describe('Null where a gateway runs without a store; `gateway` is its name then.'),
+    store: z.string().nullable().describe('Null for a standalone gateway, which is named in `gateway`.'),
     gateway: z.string().optional(),
     version: z.string(),
-    ok: z.boolean().nullable().describe('Null when the cluster could not be asked.'),
+    ok: z.boolean().nullable().describe('Null if the cluster is unreachable.'),
     health: z.string().nullable(),
     next: z.string().nullable(),
   })

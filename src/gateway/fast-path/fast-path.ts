@@ -19,7 +19,7 @@ export class FastPath {
     const isTls = server instanceof TlsServer
     const event = isTls ? 'secureConnection' : 'connection'
     const [accept, ...others] = server.listeners(event)
-    assert(accept !== undefined && others.length === 0, `Node's server has not exactly one listener for ${event}`)
+    assert(accept !== undefined && others.length === 0, `Node's server must have exactly one listener for ${event}`)
     const host: ConnectionHost = {
       ...options,
       heads: new ResponseHeads(options.clock),

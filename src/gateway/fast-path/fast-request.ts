@@ -60,7 +60,7 @@ export class FastRequest implements Carrier {
   }
 
   stream(): never {
-    throw new AssertionFailure('a route that streams was taken for one that answers in one piece')
+    throw new AssertionFailure('a streaming route must not use the fast path')
   }
 
   whenClosed(run: () => void): void {

@@ -77,7 +77,7 @@ async function read(
 ): Promise<readonly GetAnswer['found'][]> {
   if (operations.some(({ kind }) => kind !== 'get'))
     throw invalidArgument(
-      snapshot === undefined ? 'lifetimes are for batches that only get' : 'a snapshot can only be read',
+      snapshot === undefined ? 'lifetimes requires a batch that contains only gets' : 'snapshot requires a batch that contains only gets',
     )
   const keys = operations.map(({ key }) => key)
   const options = { timeoutMs, signal }

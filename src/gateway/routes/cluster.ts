@@ -73,7 +73,7 @@ export async function lookupShard(exchange: Exchange): Promise<void> {
   const key = exchange.query.bytes('key')
   if (key === undefined || key === '')
     throw invalidArgument('key is missing', 'GET /admin/shards/lookup?key=<percent-encoded bytes>')
-  if (key.length > LIMITS.keyBytesMax) throw refusal('KEY_TOO_LARGE', `keys have at most ${LIMITS.keyBytesMax} bytes`)
+  if (key.length > LIMITS.keyBytesMax) throw refusal('KEY_TOO_LARGE', `key must be at most ${LIMITS.keyBytesMax} bytes`)
   const options = { timeoutMs: exchange.remainingMs, signal: exchange.signal }
   let shard = await exchange.services.router.locate(key, options)
   let description = await describeShard(exchange, shard)
@@ -116,7 +116,7 @@ export function namedShard(exchange: Exchange, map: ShardMap): Shard {
 export function shardId(exchange: Exchange): number {
   const text = exchange.pathParameter('shard')
   const id = /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN
-  if (!Number.isSafeInteger(id)) throw invalidArgument('a shard id is a whole number')
+  if (!Number.isSafeInteger(id)) throw invalidArgument('the shard id must be a whole number')
   return id
 }
 

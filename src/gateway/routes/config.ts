@@ -142,6 +142,6 @@ function kept(document: unknown): Kept {
 }
 
 function present(port: SettingsPort | undefined): SettingsPort {
-  if (port === undefined) throw refusal('ROUTE_NOT_FOUND', 'this gateway stands alone and has no configuration to show')
+  if (port === undefined) throw refusal('ROUTE_NOT_FOUND', 'this standalone gateway does not expose its configuration')
   return port
 }

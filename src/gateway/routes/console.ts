@@ -30,7 +30,7 @@ export function consoleHandlers(): { readonly page: Handler; readonly file: Hand
     reading ??= consoleFiles().catch(() => {
       // Nothing was built yet; the next request looks again.
       reading = undefined
-      throw refusal('ROUTE_NOT_FOUND', 'this build has no console', 'npm run build makes it.')
+      throw refusal('ROUTE_NOT_FOUND', 'this build has no console', 'Run npm run build.')
     })
     return reading
   }
@@ -50,7 +50,7 @@ export function consoleHandlers(): { readonly page: Handler; readonly file: Hand
 }
 
 function send(exchange: Exchange, file: ConsoleFile | undefined): void {
-  if (file === undefined) throw refusal('ROUTE_NOT_FOUND', 'the console has no such file', 'It begins at /console.')
+  if (file === undefined) throw refusal('ROUTE_NOT_FOUND', 'the console has no such file', 'Open /console.')
   exchange.header('ETag', file.etag)
   exchange.header('Vary', 'Accept-Encoding')
   exchange.header('X-Content-Type-Options', 'nosniff')

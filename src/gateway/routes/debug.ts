@@ -28,9 +28,9 @@ export function debugHandlers(port: DebugPort | undefined): DebugHandlers {
     seconds: number,
     make: (port: DebugPort) => Promise<void>,
   ): Promise<void> => {
-    if (port === undefined) throw refusal('ROUTE_NOT_FOUND', 'this process does not show its inside')
+    if (port === undefined) throw refusal('ROUTE_NOT_FOUND', 'this process does not expose debug information')
     if (busy !== undefined)
-      throw refusal('OVERLOADED', `a ${busy} is being made already`, 'One at a time: try again when it has ended.')
+      throw refusal('OVERLOADED', `a ${busy} is already in progress`, 'Retry when it has finished.')
     busy = what
     exchange.deadlineMs += seconds * 1000 + WRITE_MS_MAX
     try {

@@ -50,7 +50,7 @@ export async function raiseRevisions(exchange: Exchange): Promise<void> {
   const fields = await bodyFields(exchange, ['above'], false)
   const revision = fields.get('above')
   if (!Number.isSafeInteger(revision) || (revision as number) < 0 || (revision as number) > LIMITS.raisedRevisionMax)
-    throw fields.refuse('above', `a revision: a whole number up to ${LIMITS.raisedRevisionMax}`)
+    throw fields.refuse('above', `a whole number up to ${LIMITS.raisedRevisionMax}`)
   if (exchange.query.boolean('dry_run')) {
     exchange.sendEmpty(204)
     return
@@ -72,14 +72,14 @@ export async function explain(exchange: Exchange): Promise<void> {
   const shard = exchange.query.text('shard')
   const store = exchange.query.text('store')
   if ((shard === undefined) === (store === undefined)) {
-    throw invalidArgument('one of shard and store is to be explained', 'GET /admin/explain?shard=2')
+    throw invalidArgument('exactly one of shard and store is required', 'GET /admin/explain?shard=2')
   }
   if (store !== undefined) {
     exchange.sendJson(200, await ask(exchange, { what: 'explain-store', store }))
     return
   }
   const id = /^[0-9]{1,15}$/.test(shard ?? '') ? Number(shard) : Number.NaN
-  if (Number.isNaN(id)) throw invalidArgument('a shard id is a whole number')
+  if (Number.isNaN(id)) throw invalidArgument('the shard id must be a whole number')
   exchange.sendJson(200, await ask(exchange, { what: 'explain-shard', shard: id }))
 }
 
@@ -104,7 +104,7 @@ export async function registerStore(exchange: Exchange): Promise<void> {
   const fields = await bodyFields(exchange, ['id', 'address', 'labels'], false)
   const store = fields.text('id')
   if (!/^[\w.-]+$/.test(store) || store.length > LIMITS.storeIdCharsMax) {
-    throw fields.refuse('id', `made of letters, digits, ".", "_" and "-", at most ${LIMITS.storeIdCharsMax}`)
+    throw fields.refuse('id', `at most ${LIMITS.storeIdCharsMax} letters, digits, ".", "_" or "-"`)
   }
   const address = fields.text('address')
   const port = Number(/^\S+:([0-9]{1,5})$/.exec(address)?.[1] ?? 0)
@@ -136,7 +136,7 @@ export const patchStore: Handler = async (exchange) => {
     throw fields.refuse('weight', 'a number from 0 to 1000, or null for 1')
   }
   if (weight !== undefined) labels.weight = weight === null ? null : String(weight)
-  if (Object.keys(labels).length === 0) throw invalidArgument('the body changes nothing', 'Name labels, or a weight.')
+  if (Object.keys(labels).length === 0) throw invalidArgument('the body contains no changes', 'Specify labels or weight.')
   if (exchange.query.boolean('dry_run')) {
     return tryStoreChange(exchange, store, { kind: 'label-store', store, labels })
   }
@@ -148,10 +148,10 @@ export const patchStore: Handler = async (exchange) => {
 function labelsOf(fields: Fields, mayRemove: boolean): Record<string, string | null> {
   const plain = fields.get('labels')
   if (plain === undefined) return {}
-  const expected = mayRemove ? 'a map of texts, or of null for a label to go' : 'a map of texts'
+  const expected = mayRemove ? 'a map of strings (null removes a label)' : 'a map of strings'
   if (typeof plain !== 'object' || plain === null || Array.isArray(plain)) throw fields.refuse('labels', expected)
   const labels = Object.entries(plain)
-  if (labels.length > LIMITS.labelsMax) throw fields.refuse('labels', `at most ${LIMITS.labelsMax} of them`)
+  if (labels.length > LIMITS.labelsMax) throw fields.refuse('labels', `a map with at most ${LIMITS.labelsMax} entries`)
   for (const [name, value] of labels) {
     const isText = typeof value === 'string' && value.length <= LABEL_CHARS_MAX
     if (!/^[\w.-]{1,63}$/.test(name) || !(isText || (mayRemove && value === null)))

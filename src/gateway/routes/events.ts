@@ -106,12 +106,12 @@ function filterOf(exchange: Exchange, port: EventsPort): EventQuery {
   const { query } = exchange
   const types = query.text('type')?.split(',')
   const unknown = types?.find((type) => !port.types.includes(type) && !/^custom_[a-z0-9_]{1,64}$/.test(type))
-  if (unknown !== undefined) throw invalidArgument('type names an event that does not exist', hintForTypes(port))
+  if (unknown !== undefined) throw invalidArgument('type contains an unknown event type', hintForTypes(port))
   // Changes nothing here, but must be what it may be.
   query.boolean('heartbeats')
   const level = query.text('level')
   if (level !== undefined && !LEVELS.some((known) => known === level)) {
-    throw invalidArgument(`level is one of ${LEVELS.join(', ')}`)
+    throw invalidArgument(`level must be one of ${LEVELS.join(', ')}`)
   }
   return {
     ...(types === undefined ? {} : { types }),
@@ -159,6 +159,6 @@ export function historyFormat(exchange: Exchange): HistoryFormat {
   const text = exchange.query.text('format')
   if (text === undefined) return exchange.requestHeaders.accept === 'text/event-stream' ? 'sse' : 'json'
   const format = HISTORY_FORMATS.find((known) => known === text)
-  if (format === undefined) throw invalidArgument(`format is one of ${HISTORY_FORMATS.join(', ')}`)
+  if (format === undefined) throw invalidArgument(`format must be one of ${HISTORY_FORMATS.join(', ')}`)
   return format
 }

@@ -82,12 +82,12 @@ function namesOf(exchange: Exchange): readonly FigureName[] {
   const names = FIGURE_NAMES.filter((name) => asked.includes(name))
   const unknown = asked.find((name) => !names.some((known) => known === name))
   if (unknown === undefined) return names
-  throw invalidArgument('figures names one that does not exist', `There are ${FIGURE_NAMES.join(', ')}.`)
+  throw invalidArgument('figures contains an unknown metric', `Known metrics: ${FIGURE_NAMES.join(', ')}.`)
 }
 
 function wantsCsv(exchange: Exchange): boolean {
   const format = exchange.query.text('format') ?? 'json'
-  if (format !== 'json' && format !== 'csv') throw invalidArgument('format is json or csv')
+  if (format !== 'json' && format !== 'csv') throw invalidArgument('format must be json or csv')
   return format === 'csv'
 }
 
@@ -97,7 +97,7 @@ function axisOf(exchange: Exchange): Axis {
   const nowMs = services.clock.wallMs()
   const untilMs = Math.min(nowMs, query.moment('until', nowMs, KEPT_MS) ?? nowMs)
   const sinceMs = Math.max(nowMs - KEPT_MS, query.moment('since', nowMs, KEPT_MS) ?? untilMs - SINCE_MS_DEFAULT)
-  if (sinceMs >= untilMs) throw invalidArgument('since is not before until', 'History reaches back two weeks.')
+  if (sinceMs >= untilMs) throw invalidArgument('since must be before until', 'History is retained for two weeks.')
   const points = query.count('points', POINTS_MAX) ?? POINTS_DEFAULT
   const stepMs = STEPS_MS.find((ms) => (untilMs - sinceMs) / ms <= points) ?? (STEPS_MS.at(-1) as number)
   const fromMs = Math.floor(sinceMs / stepMs) * stepMs

@@ -30,7 +30,7 @@ export async function putKey(exchange: Exchange): Promise<void> {
   const ttlSeconds = exchange.query.ttl()
   // A part taken for the whole would destroy the rest (RFC 9110 section 14.5).
   if (exchange.requestHeaders['content-range'] !== undefined)
-    throw invalidArgument('a value is stored as a whole', 'Send all of it, without Content-Range.')
+    throw invalidArgument('partial writes are not supported', 'Send the whole value, without Content-Range.')
   const { valueBytesMax } = exchange.services.limits
   const value = exchange.takeBody(valueBytesMax) ?? (await exchange.readBody(valueBytesMax, 'VALUE_TOO_LARGE'))
   const answer = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
@@ -119,14 +119,14 @@ export async function deleteKey(exchange: Exchange): Promise<void> {
     exchange.header('Flotilla-Deleted', result.deleted ? '1' : '0')
     exchange.header('Flotilla-Revision', String(result.revision))
     exchange.sendEmpty(204)
-  } else throw new Error(`a delete was answered with ${result.kind}`)
+  } else throw new Error(`unexpected result for a delete: ${result.kind}`)
 }
 
 function keyOf(exchange: Exchange): Key {
   const { target } = exchange
   if (target.kind !== 'key') throw new Error('a key route without a key')
   const key = decodeKey(target.encoding, target.encodedKey)
-  if (key.length === 0) throw invalidArgument('the key is empty', 'A key has 1 to 4096 bytes; GET /kv lists keys.')
+  if (key.length === 0) throw invalidArgument('the key is empty', 'A key must be 1 to 4096 bytes. GET /kv lists keys.')
   if (key.length > LIMITS.keyBytesMax) {
     throw refusal('KEY_TOO_LARGE', `the key has ${key.length} bytes; at most ${LIMITS.keyBytesMax} are allowed`)
   }
@@ -189,7 +189,7 @@ function putRevision(exchange: Exchange, answer: WriteAnswer): number | undefine
   exchange.servedHeaders(answer.served)
   const { result } = answer
   if (result.kind === 'put') return result.revision
-  if (result.kind !== 'condition-failed') throw new Error(`a put was answered with ${result.kind}`)
+  if (result.kind !== 'condition-failed') throw new Error(`unexpected result for a put: ${result.kind}`)
   sendConditionFailed(exchange, answer, result.revision)
   return undefined
 }

@@ -57,7 +57,7 @@ const BODIES: Readonly<Record<HandRequest['kind'], HandBody>> = {
       if (policy !== undefined && policy !== 'size' && policy !== 'load')
         throw fields.refuse('policy', '"size" or "load"')
       const key = optionalKeyField(fields)
-      if (key !== undefined && policy !== undefined) throw invalidArgument('a split has a key or a policy, not both')
+      if (key !== undefined && policy !== undefined) throw invalidArgument('key and policy cannot be used together')
       return {
         kind: 'split',
         shard,

@@ -82,7 +82,7 @@ function listingOf(query: Query): Listing {
   const reverse = query.boolean('reverse')
   const keysOnly = query.boolean('keys_only')
   const snapshot = query.text('snapshot')
-  if (snapshot !== undefined && query.has('consistency')) throw invalidArgument('snapshot excludes consistency')
+  if (snapshot !== undefined && query.has('consistency')) throw invalidArgument('snapshot and consistency cannot be used together')
   return {
     range,
     reverse,
@@ -122,7 +122,7 @@ function resume({ range, reverse, identity }: Listing, query: Query): KeyRange {
   if (cursor === undefined) return range
   const position = decodeCursor(identity, cursor)
   const isInside = position >= range.start && (range.end === undefined || position <= range.end)
-  if (!isInside) throw invalidArgument('the cursor lies outside of its query')
+  if (!isInside) throw invalidArgument('the cursor is outside the queried range')
   return reverse ? { start: range.start, end: position } : { start: position, end: range.end }
 }
 

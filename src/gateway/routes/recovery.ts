@@ -84,7 +84,7 @@ function shardOf(
 function summaryOf(shards: readonly ShardOutlook[], unserved: readonly ShardOutlook[]): string {
   if (unserved.length === 0) return `all ${shards.length} shards have a majority of their replicas`
   const gone = unserved.filter(({ state }) => state === 'gone').length
-  const rest = gone === 0 ? '' : `; of ${gone} nothing is left`
+  const rest = gone === 0 ? '' : `; no replica survives for ${gone} of them`
   return `${unserved.length} of ${shards.length} shards have lost the majority of their replicas${rest}`
 }
 
@@ -97,8 +97,8 @@ function adviceFor(
   const named = [...lost, ...awaited].join(',')
   const isOver = unserved.every(({ state, shard }) => state === 'gone' && shard.id !== PLACEMENT_SHARD)
   if (awaited.length > 0)
-    return `Start ${awaited.join(', ')} again if there is any way to. Only what is lost for good: flotilla recover apply --lost ${named}`
+    return `Restart ${awaited.join(', ')} if at all possible. Only if the loss is permanent: flotilla recover apply --lost ${named}`
   if (isOver)
-    return `Nothing is left to recover from. To have those keys again, without data: flotilla recover apply --lost ${named} --begin-empty`
+    return `No replica survives. To recreate these ranges empty: flotilla recover apply --lost ${named} --begin-empty`
   return `flotilla recover apply --lost ${named}`
 }

@@ -97,16 +97,16 @@ async function stream(exchange: Exchange, log: RpcLogPort, filter: CallQuery, li
 
 function present(port: RpcLogPort | undefined): RpcLogPort {
   if (port === undefined) {
-    throw refusal('ROUTE_NOT_FOUND', 'no store runs here that could keep an RPC log', 'Ask the gateway of a store.')
+    throw refusal('ROUTE_NOT_FOUND', 'a standalone gateway has no RPC log', 'Use the gateway of a store.')
   }
   if (port.isOn !== false) return port
-  throw refusal('ROUTE_NOT_FOUND', 'this store keeps no RPC log', 'Set observability.rpcLog.enabled to true.')
+  throw refusal('ROUTE_NOT_FOUND', 'the RPC log is disabled on this store', 'Set observability.rpcLog.enabled to true.')
 }
 
 function filterOf(exchange: Exchange): CallQuery {
   const types = exchange.query.text('type')?.split(',')
   if (types?.some((type) => !CALL_TYPES.some((known) => known === type)) === true) {
-    throw invalidArgument(`type is one or more of ${CALL_TYPES.join(', ')}`)
+    throw invalidArgument(`type must be one or more of ${CALL_TYPES.join(', ')}`)
   }
   return {
     ...(types === undefined ? {} : { types }),

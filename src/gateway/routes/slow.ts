@@ -49,7 +49,7 @@ export function listSlow(recall: Recall | undefined): Handler {
 
 function wantsCsv(exchange: Exchange): boolean {
   const format = exchange.query.text('format') ?? 'json'
-  if (format !== 'json' && format !== 'csv') throw invalidArgument('format is json or csv')
+  if (format !== 'json' && format !== 'csv') throw invalidArgument('format must be json or csv')
   return format === 'csv'
 }
 

@@ -17,7 +17,7 @@ export async function takeSnapshot(exchange: Exchange): Promise<void> {
     boundField(fields, 'start') ?? '',
     boundField(fields, 'end'),
   )
-  if (isEmptyRange(range)) throw invalidArgument('no key lies between start and end')
+  if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
   exchange.grant?.requireRange(range.start, range.end)
   const isBackup = fields.asBoolean('backup', fields.all.backup)
   if (isBackup && (range.start !== '' || range.end !== undefined))

@@ -84,7 +84,7 @@ function parseCondition(fields: Fields): TxnCondition {
   const target = targetOf(fields.all)
   if (target === undefined) {
     fields.allowOnly(ALL_FIELDS)
-    throw fields.refuse('what is compared', 'revision, exists, value, or what a range holds')
+    throw fields.refuse('the comparison', 'one of revision, exists, value or holds')
   }
   fields.allowOnly(FIELDS_OF[target], `a condition on ${target}`)
   if (target === 'holds') return parseRange(fields)
@@ -114,14 +114,14 @@ function parseRange(fields: Fields): TxnCondition {
       'BATCH_TOO_LARGE',
       `a range has ${holds.length} keys; at most ${LIMITS.transactionFoundMax} are allowed`,
     )
-  if (isEmptyRange({ start, end })) throw fields.refuse('start', 'below end, and within the prefix')
+  if (isEmptyRange({ start, end })) throw fields.refuse('start', 'less than end and within the prefix')
   let last: string | undefined
   const found = holds.map((item: unknown, index) => {
     const each = new Fields(item, `${fields.where}.holds`, FIELDS_OF.revision, index)
     const check = { key: keyField(each), revision: revisionField(each) }
     const isInside = check.key >= start && (end === undefined || check.key < end)
-    if (!isInside || (last !== undefined && check.key <= last)) throw each.refuse('key', 'in the range, and ascending')
-    if (check.revision === 0) throw each.refuse('revision', 'that of a key which exists')
+    if (!isInside || (last !== undefined && check.key <= last)) throw each.refuse('key', 'within the range and in ascending order')
+    if (check.revision === 0) throw each.refuse('revision', 'the revision of an existing key')
     last = check.key
     return check
   })

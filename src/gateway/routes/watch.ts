@@ -27,7 +27,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   const { router, drains, limits } = exchange.services
   const keysOnly = keysOnlyOf(exchange, request)
   if (drains.size >= limits.watchesMax)
-    throw refusal('OVERLOADED', `this gateway has ${limits.watchesMax} watches already`, 'Use another gateway.')
+    throw refusal('OVERLOADED', `this gateway has reached its limit of ${limits.watchesMax} watches`, 'Use another gateway.')
   const watch = router.watch(request, { timeoutMs: exchange.remainingMs, signal: exchange.signal })
   const close = (): void => watch.close()
   drains.add(close)
@@ -51,11 +51,11 @@ function requestOf(exchange: Exchange): WatchRequest {
   const { query } = exchange
   const key = query.bound('key')
   const isRange = query.has('prefix') || query.has('start') || query.has('end')
-  if (key !== undefined && isRange) throw invalidArgument('key excludes prefix, start and end')
-  if (key === '') throw invalidArgument('a key has at least one byte')
+  if (key !== undefined && isRange) throw invalidArgument('key cannot be combined with prefix, start or end')
+  if (key === '') throw invalidArgument('key must not be empty')
   const range: { readonly start: Key; readonly end: Key | undefined } =
     key === undefined ? rangeOf(query) : { start: key, end: keySuccessor(key) }
-  if (isEmptyRange(range)) throw invalidArgument('no key lies between start and end')
+  if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
   const lastId = exchange.requestHeaders['last-event-id']
   // Some readers send an empty one the first time.
   const from = lastId === undefined || lastId === '' ? query.text('from') : lastId
@@ -65,7 +65,7 @@ function requestOf(exchange: Exchange): WatchRequest {
 /** For readers that only want to know what has changed: values are most of what a stream carries. */
 function keysOnlyOf({ query }: Exchange, { previous }: WatchRequest): boolean {
   const keysOnly = query.boolean('keys_only')
-  if (keysOnly && previous) throw invalidArgument('keys_only excludes previous')
+  if (keysOnly && previous) throw invalidArgument('keys_only and previous cannot be used together')
   return keysOnly
 }
 
