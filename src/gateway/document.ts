@@ -7,6 +7,7 @@ import { decode, encode } from '@msgpack/msgpack'
 import { bytesToLatin1, utf8Decode } from '../base/index.ts'
 import { checkJsonShape, checkMsgpackShape } from './document-shape.ts'
 import { invalidArgument } from './failures.ts'
+import { jsonErrorPosition } from './json-error.ts'
 import { preferredType } from './request-headers.ts'
 
 const JSON_TYPE = 'application/json'
@@ -44,9 +45,9 @@ function decodeJson(body: Uint8Array): unknown {
   checkJsonShape(text)
   try {
     return JSON.parse(text)
-  } catch {
-    // Malformed input is the only reason why parsing a string fails.
-    throw invalidArgument('the body is not valid JSON')
+  } catch (error) {
+    const position = jsonErrorPosition(text, error)
+    throw invalidArgument(`the body is not valid JSON${position === undefined ? '' : ` at position ${position}`}`)
   }
 }
 
@@ -102,12 +103,18 @@ export class Fields {
   }
 
   refuse(name: string, expected: string): Error {
-    return invalidArgument(`${this.where}: ${name} must be ${expected}`)
+    const path = this.#index === undefined ? name : `${this.where}.${name}`
+    return invalidArgument(`${path} must be ${expected}`)
+  }
+
+  /** Like `refuse`, and also names the actual type. Never includes the value. */
+  wrongType(name: string, expected: string): Error {
+    return this.refuse(name, `${expected}, but is ${describeType(this.get(name))}`)
   }
 
   text(name: string): string {
     const value = this.get(name)
-    if (typeof value !== 'string') throw this.refuse(name, 'a string')
+    if (typeof value !== 'string') throw this.wrongType(name, 'a string')
     return value
   }
 
@@ -118,7 +125,15 @@ export class Fields {
   /** The same for a field that the caller has taken from `all`. */
   asBoolean(name: string, value: unknown): boolean {
     if (value === undefined) return false
-    if (typeof value !== 'boolean') throw this.refuse(name, 'true or false')
+    if (typeof value !== 'boolean') throw this.wrongType(name, 'true or false')
     return value
   }
+}
+
+function describeType(value: unknown): string {
+  if (value === undefined) return 'missing'
+  if (value === null) return 'null'
+  if (Array.isArray(value)) return 'a list'
+  if (ArrayBuffer.isView(value)) return 'binary data'
+  return typeof value === 'object' ? 'an object' : `a ${typeof value}`
 }

@@ -22,7 +22,7 @@ const ALL_FIELDS: readonly string[] = FIELDS_OF.put
 /** A list of them; `name` is that of the field. */
 export function operationsField(fields: Fields, name: string, valueBytesMax: number): readonly KvOperation[] {
   const ops = fields.get(name)
-  if (!Array.isArray(ops)) throw fields.refuse(name, 'a list of operations')
+  if (!Array.isArray(ops)) throw fields.wrongType(name, 'a list of operations')
   if (ops.length > LIMITS.batchOpsMax)
     throw refusal('BATCH_TOO_LARGE', `${name} has ${ops.length} operations; at most ${LIMITS.batchOpsMax} are allowed`)
   let bytes = 0

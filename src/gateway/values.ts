@@ -16,7 +16,7 @@ export function valueBytes(fields: Fields): Uint8Array {
     throw fields.refuse('encoding', 'utf8 or base64')
   }
   if (value instanceof Uint8Array && encoding === undefined) return value
-  if (typeof value !== 'string') throw fields.refuse('value', 'a string')
+  if (typeof value !== 'string') throw fields.wrongType('value', 'a string')
   return textBytes(fields, 'value', value, encoding)
 }
 
@@ -61,7 +61,7 @@ function keyBytesField(fields: Fields, name: string, key: unknown): Key {
   if (typeof key === 'string' && encoding !== 'base64' && isAscii(key)) return key
   if (key instanceof Uint8Array && encoding === undefined) return bytesToLatin1(key)
   if (typeof key === 'string') return bytesToLatin1(textBytes(fields, name, key, encoding))
-  throw fields.refuse(name, 'a string')
+  throw fields.wrongType(name, 'a string')
 }
 
 /** The same where it may be absent. */

@@ -84,20 +84,20 @@ test('what cannot be understood is refused as a whole', async (t) => {
   const put = { op: 'put', key: 'a', value: 'x' }
   const condition = { key: 'a', exists: true }
   for (const [document, says] of [
-    [{}, /then is a list/],
+    [{}, /^then .* a list/],
     [{ then: [put], iff: [condition] }, /^the transaction has an unknown field$/],
-    [{ then: [put], if: condition }, /if is a list/],
-    [{ then: [put], if: [{ key: 'a' }] }, /if\[0\]: the comparison/],
+    [{ then: [put], if: condition }, /^if .* a list/],
+    [{ then: [put], if: [{ key: 'a' }] }, /if\[0\] must have one of/],
     [
       { then: [put], if: [{ key: 'a', exists: true, revision: 1 }] },
       /^if\[0\] .* not allowed in a condition on revision$/,
     ],
     [{ then: [put], if: [{ key: 'a', revision: -1 }] }, /revision/],
-    [{ then: [put], if: [condition, { key: '', exists: true }] }, /if\[1\]: key/],
-    [{ then: [put], if: [{ prefix: 'a', holds: [{ key: 'b', revision: 1 }] }] }, /holds\[0\]: key must be within the range/],
-    [{ then: [put], if: [{ start: 'b', end: 'a', holds: [] }] }, /start is below end/],
+    [{ then: [put], if: [condition, { key: '', exists: true }] }, /if\[1\]\.key/],
+    [{ then: [put], if: [{ prefix: 'a', holds: [{ key: 'b', revision: 1 }] }] }, /holds\[0\]\.key must be within the range/],
+    [{ then: [put], if: [{ start: 'b', end: 'a', holds: [] }] }, /start .* less than end/],
     [{ then: [put], else: [{ op: 'put', key: 'a' }] }, /else\[0\]/],
-    [{ then: [put, { op: 'cas', key: 'a' }] }, /then\[1\]: op/],
+    [{ then: [put, { op: 'cas', key: 'a' }] }, /then\[1\]\.op/],
   ] as const)
     assert.match(String(checkProblem(await post(h, document), 400, 'INVALID_ARGUMENT').detail), says)
   const many = Array.from({ length: 1_001 }, () => put)

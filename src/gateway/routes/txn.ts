@@ -5,7 +5,7 @@ import { type Grant, outOfScope } from '../access.ts'
 import { refuseConditions } from '../conditions.ts'
 import { answerTypeOf, decodeDocument, documentTypeOf, encodeMsgpack, Fields, MSGPACK_TYPE } from '../document.ts'
 import type { Exchange } from '../exchange.ts'
-import { refusal } from '../failures.ts'
+import { invalidArgument, refusal } from '../failures.ts'
 import { idempotencyKeyOf } from '../idempotency.ts'
 import { BATCH_BODY_BYTES_MAX } from '../limits.ts'
 import { authorizeOperations, isWrite, operationsField, resultOf } from '../operations.ts'
@@ -84,7 +84,7 @@ function parseCondition(fields: Fields): TxnCondition {
   const target = targetOf(fields.all)
   if (target === undefined) {
     fields.allowOnly(ALL_FIELDS)
-    throw fields.refuse('the comparison', 'one of revision, exists, value or holds')
+    throw invalidArgument(`${fields.where} must have one of revision, exists, value or holds`)
   }
   fields.allowOnly(FIELDS_OF[target], `a condition on ${target}`)
   if (target === 'holds') return parseRange(fields)
