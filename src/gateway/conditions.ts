@@ -47,7 +47,10 @@ export function refuseDates(exchange: Exchange): void {
   if (exchange.requestHeaders['if-unmodified-since'] === undefined) return
   if (exchange.requestHeaders['if-match'] !== undefined || exchange.requestHeaders['if-none-match'] !== undefined)
     return
-  throw invalidArgument('If-Unmodified-Since is not supported, because keys have no modification time', 'Use If-Match with the ETag.')
+  throw invalidArgument(
+    'If-Unmodified-Since is not supported, because keys have no modification time',
+    'Use If-Match with the ETag.',
+  )
 }
 
 /** Throws INVALID_ARGUMENT when a request carries conditions that `what` cannot keep. */

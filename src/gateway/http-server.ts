@@ -113,7 +113,10 @@ function onClientError(services: Services, set: ExchangeSet, error: ParserError,
 function failureOf(error: ParserError): FlotillaError {
   switch (error.code) {
     case 'HPE_HEADER_OVERFLOW':
-      return refusal('HEADERS_TOO_LARGE', `the request line and headers must be at most ${LIMITS.httpHeadBytesMax} bytes`)
+      return refusal(
+        'HEADERS_TOO_LARGE',
+        `the request line and headers must be at most ${LIMITS.httpHeadBytesMax} bytes`,
+      )
     case HEAD_TIMEOUT:
       return refusal('REQUEST_TIMEOUT', 'the request headers did not arrive in time')
     case 'HPE_INVALID_URL':

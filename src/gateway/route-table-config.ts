@@ -13,8 +13,7 @@ export function configRoutes({ settings }: GatewayOptions): RouteDefinition[] {
       path: '/admin/config',
       handler: showConfig(settings),
       operationId: 'showConfig',
-      summary:
-        "List this store's settings with their values, defaults and sources; secrets are redacted",
+      summary: "List this store's settings with their values, defaults and sources; secrets are redacted",
       responses: [json(schemas.settings, 'The settings by dotted name')],
     }),
     operating({

@@ -210,7 +210,12 @@ export function watchRoutes(): RouteDefinition[] {
         { in: 'query', name: 'key', description: 'Only this key, percent-encoded' },
         ...bounds,
         { in: 'query', name: 'from', description: 'Resume after the event with this id; the range must be the same' },
-        { in: 'query', name: 'initial', description: 'Send the existing keys first, followed by `synced`', schema: flag },
+        {
+          in: 'query',
+          name: 'initial',
+          description: 'Send the existing keys first, followed by `synced`',
+          schema: flag,
+        },
         { in: 'query', name: 'previous', description: 'Include the previous value with each change', schema: flag },
         { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
         { in: 'header', name: 'Last-Event-ID', description: 'Equivalent to `from`, and takes precedence' },

@@ -174,7 +174,10 @@ function storeChanges(path: string): RouteDefinition[] {
       operationId: `register${suffix}`,
       summary: 'Register a store before it joins',
       parameters: [dryRunParameter],
-      body: { description: 'The store to register', content: [{ type: 'application/json', schema: schemas.registerRequest }] },
+      body: {
+        description: 'The store to register',
+        content: [{ type: 'application/json', schema: schemas.registerRequest }],
+      },
       responses: [
         json(schemas.store, 'The store', 201),
         json(schemas.store, 'Dry run: the store was not registered'),
@@ -260,7 +263,10 @@ function schedulerRoutes(): RouteDefinition[] {
       operationId: 'pauseScheduler',
       summary: 'Pause a scheduler',
       parameters: [schedulerParameter, dryRunParameter],
-      body: { description: 'The duration of the pause', content: [{ type: 'application/json', schema: schemas.pauseRequest }] },
+      body: {
+        description: 'The duration of the pause',
+        content: [{ type: 'application/json', schema: schemas.pauseRequest }],
+      },
       responses: [json(schemas.scheduler, 'The scheduler'), absent('scheduler')],
     }),
     operating({

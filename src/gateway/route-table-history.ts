@@ -14,7 +14,12 @@ const COMMON_PARAMETERS: readonly ParameterDefinition[] = [
   { in: 'query', name: 'group', description: 'A shard id', schema: z.int().min(1) },
   { in: 'query', name: 'peer', description: 'A store id' },
   { in: 'query', name: 'since', description: 'ISO 8601, or a duration such as 5m' },
-  { in: 'query', name: 'limit', description: 'The maximum number of results', schema: z.int().min(1).max(HISTORY_LIMIT_MAX) },
+  {
+    in: 'query',
+    name: 'limit',
+    description: 'The maximum number of results',
+    schema: z.int().min(1).max(HISTORY_LIMIT_MAX),
+  },
   { in: 'query', name: 'format', description: 'json by default', schema: z.enum(HISTORY_FORMATS) },
 ]
 

@@ -21,7 +21,10 @@ export function recoveryRoutes(): RouteDefinition[] {
       operationId: 'recover',
       summary: 'Recover shards that have permanently lost their majority; repeat until `ok`',
       parameters: [dryRunParameter],
-      body: { description: 'The lost stores', content: [{ type: 'application/json', schema: schemas.recoveryRequest }] },
+      body: {
+        description: 'The lost stores',
+        content: [{ type: 'application/json', schema: schemas.recoveryRequest }],
+      },
       responses: [
         json(schemas.recovery, 'The current recovery state'),
         { status: 409, description: 'A store is unreachable but was not declared lost' },

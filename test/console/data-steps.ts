@@ -98,7 +98,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await choose('more.png', Buffer.concat([photo, Buffer.of(0)]))
     await page.getByText('more.png has 1048577 bytes, but a value must be at most 1048576.').waitFor()
     await choose('photo.png', photo)
-    await dialog.getByText('256 B become 1 MiB').waitFor()
+    await dialog.getByText(/256 B.* 1 MiB/).waitFor()
     await picture(viewer(), 'upload')
     await save()
     await page.getByText('To edit a larger value').waitFor()

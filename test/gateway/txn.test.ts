@@ -94,7 +94,10 @@ test('what cannot be understood is refused as a whole', async (t) => {
     ],
     [{ then: [put], if: [{ key: 'a', revision: -1 }] }, /revision/],
     [{ then: [put], if: [condition, { key: '', exists: true }] }, /if\[1\]\.key/],
-    [{ then: [put], if: [{ prefix: 'a', holds: [{ key: 'b', revision: 1 }] }] }, /holds\[0\]\.key must be within the range/],
+    [
+      { then: [put], if: [{ prefix: 'a', holds: [{ key: 'b', revision: 1 }] }] },
+      /holds\[0\]\.key must be within the range/,
+    ],
     [{ then: [put], if: [{ start: 'b', end: 'a', holds: [] }] }, /start .* less than end/],
     [{ then: [put], else: [{ op: 'put', key: 'a' }] }, /else\[0\]/],
     [{ then: [put, { op: 'cas', key: 'a' }] }, /then\[1\]\.op/],

@@ -84,7 +84,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await page.getByRole('table', { name: 'Logs' }).getByText('follower').first().waitFor()
     await page.getByRole('button', { name: 'Split' }).click()
     const dialog = page.getByRole('dialog')
-    await dialog.getByText('by size').waitFor()
+    await dialog.locator('.steps').getByText('by size').waitFor()
     await picture(story.viewer(), 'split')
     await dialog.getByLabel('Where').selectOption('key')
     await dialog.getByText('Enter a key.').waitFor()
@@ -374,7 +374,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
       assert.equal(await viewer.page.locator('main .card').count(), 0)
     }
     await visit(viewer, 'election')
-    await viewer.page.getByRole('link', { name: 'the events' }).waitFor()
+    await viewer.page.locator('main').getByRole('link', { name: 'election event' }).waitFor()
   })
 
   outageSteps(story)

@@ -234,7 +234,11 @@ export class Frame {
       { href: link(''), title: failure?.message ?? value?.health ?? '' },
       h('span.dot', { class: state }),
       words,
-      h('span.muted', { title: 'Updates are driven by cluster events, or by polling' }, this.#pulse?.state === 'live' ? 'live' : 'polling'),
+      h(
+        'span.muted',
+        { title: 'Updates are driven by cluster events, or by polling' },
+        this.#pulse?.state === 'live' ? 'live' : 'polling',
+      ),
     )
   }
 
@@ -244,7 +248,11 @@ export class Frame {
       'div.tools',
       h(
         'button.quiet',
-        { type: 'button', title: 'Switch between the light, dark and system theme (t)', onclick: () => nextTheme(this.#world) },
+        {
+          type: 'button',
+          title: 'Switch between the light, dark and system theme (t)',
+          onclick: () => nextTheme(this.#world),
+        },
         `Colours: ${theme}`,
       ),
       h('button.quiet', { type: 'button', onclick: () => this.#dialogs.show(helpDialog(this.#sections)) }, 'Keys (?)'),
@@ -286,7 +294,12 @@ function lostPage(): Page {
   return {
     title: 'Not found',
     render: () =>
-      h('p.empty', 'This page does not exist. ', h('a', { href: link('') }, 'Go to the overview'), ' or choose a view from the menu.'),
+      h(
+        'p.empty',
+        'This page does not exist. ',
+        h('a', { href: link('') }, 'Go to the overview'),
+        ' or choose a view from the menu.',
+      ),
     refresh: () => Promise.resolve(),
   }
 }

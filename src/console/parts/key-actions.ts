@@ -38,7 +38,10 @@ export function saveAction(
       ...putCommand(key, value, flags, file),
     }),
     dryRun: () =>
-      condition(`The value (${size(before.bytes)}) will be replaced with ${size(value.length)}`, `it still has revision ${before.revision}`),
+      condition(
+        `The value (${size(before.bytes)}) will be replaced with ${size(value.length)}`,
+        `it still has revision ${before.revision}`,
+      ),
     done,
   }
 }

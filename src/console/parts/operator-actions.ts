@@ -58,12 +58,7 @@ export function pauseAction(scheduler: Scheduler, nowMs: number): Action {
     },
     preview: (answer) => {
       const { pausedUntil } = answer as Scheduler
-      return h(
-        'p',
-        `${name} will be paused until `,
-        pausedUntil === null ? 'now' : timeOfDay(pausedUntil, nowMs),
-        '.',
-      )
+      return h('p', `${name} will be paused until `, pausedUntil === null ? 'now' : timeOfDay(pausedUntil, nowMs), '.')
     },
   }
 }

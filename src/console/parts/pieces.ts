@@ -22,16 +22,18 @@ export function shown<Value>(loaded: Loaded<Value>, render: (value: Value) => Ch
   const age = ageSeconds === undefined ? undefined : span(ageSeconds)
   return [
     failure !== undefined && failureNotice(failure, age),
-    failure === undefined &&
-      age !== undefined &&
-      h('p.age', `Showing data from ${age} ago while refreshing.`),
+    failure === undefined && age !== undefined && h('p.age', `Showing data from ${age} ago while refreshing.`),
     value === undefined ? failure === undefined && waiting(loaded.waitedSeconds) : render(value),
   ]
 }
 
 function waiting(seconds: number | undefined): VirtualNode {
   if (seconds === undefined) return h('p.loading', { role: 'status' }, 'Loading …')
-  return h('p.loading', { role: 'status' }, 'Still loading. Unreachable stores can delay the response by a few seconds …')
+  return h(
+    'p.loading',
+    { role: 'status' },
+    'Still loading. Unreachable stores can delay the response by a few seconds …',
+  )
 }
 
 /** Lists the stores missing from a cluster-wide result. Older gateways do not report them. */
@@ -65,7 +67,8 @@ export function failureNotice(failure: Failure, age?: string): VirtualNode {
 
 /** Marks data that came from a stale read. */
 export function oldNotice({ why, seconds }: Old): VirtualNode {
-  const age = seconds === undefined ? 'The age of this data is unknown' : `This data may be ${span(Math.ceil(seconds))} old`
+  const age =
+    seconds === undefined ? 'The age of this data is unknown' : `This data may be ${span(Math.ceil(seconds))} old`
   return h(
     'div.notice.warn',
     { role: 'status' },

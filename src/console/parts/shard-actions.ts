@@ -33,8 +33,7 @@ export function splitAction(shard: Shard, at?: string): Action {
   const isBinary = proposed !== undefined && proposedText === undefined
   return {
     title: `Split shard ${shard.id}`,
-    about:
-      'Splits the shard in two. No data moves: both halves keep the same stores and leader.',
+    about: 'Splits the shard in two. No data moves: both halves keep the same stores and leader.',
     verb: 'Split',
     fields: [
       {
@@ -95,11 +94,7 @@ export function transferAction(shard: Shard): Action {
   const targets = shard.replicas.filter(({ store, role }) => role === 'voter' && store !== shard.leader)
   return {
     title: `Transfer leadership of shard ${shard.id}`,
-    about: [
-      'Writes pause briefly during the transfer. Current leader: ',
-      h('b', shard.leader ?? 'none'),
-      '.',
-    ],
+    about: ['Writes pause briefly during the transfer. Current leader: ', h('b', shard.leader ?? 'none'), '.'],
     verb: 'Transfer',
     fields: [
       {
@@ -132,9 +127,7 @@ export function moveAction(shard: Shard, stores: readonly Store[]): Action {
       { kind: 'choice', name: 'to', label: 'To', initial: targets[0] ?? '', options: storeOptions(targets) },
     ],
     plan: ({ from = '', to = '' }) =>
-      to === ''
-        ? 'Every eligible store already has a replica.'
-        : request(shard, 'move', { from, to }, [from, to]),
+      to === '' ? 'Every eligible store already has a replica.' : request(shard, 'move', { from, to }, [from, to]),
   }
 }
 
@@ -167,8 +160,7 @@ export function addReplicaAction(shard: Shard, stores: readonly Store[]): Action
 export function removeReplicaAction(shard: Shard): Action {
   return {
     title: `Remove a replica of shard ${shard.id}`,
-    about:
-      'Only learners, and replicas beyond the replication factor, can be removed.',
+    about: 'Only learners, and replicas beyond the replication factor, can be removed.',
     verb: 'Remove',
     isDangerous: true,
     fields: [

@@ -210,8 +210,7 @@ function members(shard: Shard, palette: Palette): VirtualNode {
       { name: 'Behind', cell: ({ store }) => lagCell(entriesBehind(shard, store)), isNumber: true },
       {
         name: 'Replication',
-        cell: ({ state }) =>
-          state === null ? h('span.muted', 'unknown') : badge(state, STATE_TONES[state] ?? 'idle'),
+        cell: ({ state }) => (state === null ? h('span.muted', 'unknown') : badge(state, STATE_TONES[state] ?? 'idle')),
       },
     ],
     shard.replicas,

@@ -114,12 +114,7 @@ const operations = z
       encoding: encoding.optional(),
       ifRevision: revision.optional(),
       ifAbsent: z.boolean().optional(),
-      ttl: z
-        .int()
-        .min(1)
-        .max(1_000_000_000)
-        .optional()
-        .describe('The TTL in seconds, for a put or touch.'),
+      ttl: z.int().min(1).max(1_000_000_000).optional().describe('The TTL in seconds, for a put or touch.'),
     }),
   )
   .max(1000)
@@ -129,10 +124,7 @@ export const batchRequest = z
     ops: operations,
     atomic: z.boolean().optional(),
     snapshot: z.string().optional().describe('The id of a snapshot to read from. Requires a read-only batch.'),
-    lifetimes: z
-      .boolean()
-      .optional()
-      .describe('Return the remaining TTL of each key. Requires a read-only batch.'),
+    lifetimes: z.boolean().optional().describe('Return the remaining TTL of each key. Requires a read-only batch.'),
   })
   .meta({ id: 'BatchRequest' })
 
@@ -188,9 +180,7 @@ export const store = z
     address: z.string(),
     labels: z.record(z.string(), z.string()),
     state: z.enum(['up', 'suspect', 'down', 'draining', 'decommissioning', 'gone', 'registered']),
-    answers: z
-      .boolean()
-      .describe('Whether the store responded. If not, the fields that it reports are null.'),
+    answers: z.boolean().describe('Whether the store responded. If not, the fields that it reports are null.'),
     replicas: z.int().describe('Taken from the shard map if the store is unreachable.'),
     leaders: z.int().nullable(),
     bytes: z.number().nullable(),
@@ -287,7 +277,10 @@ export const operator = z
     createdAt: z.string(),
     endedAt: z.string().nullable(),
     error: z.string().nullable(),
-    endsAs: z.enum(['failed', 'cancelled']).optional().describe('During a rollback, the state in which the operator will end.'),
+    endsAs: z
+      .enum(['failed', 'cancelled'])
+      .optional()
+      .describe('During a rollback, the state in which the operator will end.'),
     waitsFor: z.string().optional().describe('What the current step is waiting for.'),
   })
   .meta({ id: 'Operator' })
@@ -407,7 +400,9 @@ export const recovery = z
             }),
           ),
           from: z.string().nullable().describe('The store with the most up-to-date replica.'),
-          uncertain: z.int().describe('Trailing log entries that may or may not have been acknowledged. They are kept.'),
+          uncertain: z
+            .int()
+            .describe('Trailing log entries that may or may not have been acknowledged. They are kept.'),
           heardUntil: z
             .string()
             .nullable()

@@ -77,7 +77,9 @@ async function read(
 ): Promise<readonly GetAnswer['found'][]> {
   if (operations.some(({ kind }) => kind !== 'get'))
     throw invalidArgument(
-      snapshot === undefined ? 'lifetimes requires a batch that contains only gets' : 'snapshot requires a batch that contains only gets',
+      snapshot === undefined
+        ? 'lifetimes requires a batch that contains only gets'
+        : 'snapshot requires a batch that contains only gets',
     )
   const keys = operations.map(({ key }) => key)
   const options = { timeoutMs, signal }

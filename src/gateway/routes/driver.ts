@@ -136,7 +136,8 @@ export const patchStore: Handler = async (exchange) => {
     throw fields.refuse('weight', 'a number from 0 to 1000, or null for 1')
   }
   if (weight !== undefined) labels.weight = weight === null ? null : String(weight)
-  if (Object.keys(labels).length === 0) throw invalidArgument('the body contains no changes', 'Specify labels or weight.')
+  if (Object.keys(labels).length === 0)
+    throw invalidArgument('the body contains no changes', 'Specify labels or weight.')
   if (exchange.query.boolean('dry_run')) {
     return tryStoreChange(exchange, store, { kind: 'label-store', store, labels })
   }

@@ -82,7 +82,8 @@ function listingOf(query: Query): Listing {
   const reverse = query.boolean('reverse')
   const keysOnly = query.boolean('keys_only')
   const snapshot = query.text('snapshot')
-  if (snapshot !== undefined && query.has('consistency')) throw invalidArgument('snapshot and consistency cannot be used together')
+  if (snapshot !== undefined && query.has('consistency'))
+    throw invalidArgument('snapshot and consistency cannot be used together')
   return {
     range,
     reverse,

@@ -120,7 +120,8 @@ function parseRange(fields: Fields): TxnCondition {
     const each = new Fields(item, `${fields.where}.holds`, FIELDS_OF.revision, index)
     const check = { key: keyField(each), revision: revisionField(each) }
     const isInside = check.key >= start && (end === undefined || check.key < end)
-    if (!isInside || (last !== undefined && check.key <= last)) throw each.refuse('key', 'within the range and in ascending order')
+    if (!isInside || (last !== undefined && check.key <= last))
+      throw each.refuse('key', 'within the range and in ascending order')
     if (check.revision === 0) throw each.refuse('revision', 'the revision of an existing key')
     last = check.key
     return check

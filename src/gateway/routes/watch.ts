@@ -27,7 +27,11 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   const { router, drains, limits } = exchange.services
   const keysOnly = keysOnlyOf(exchange, request)
   if (drains.size >= limits.watchesMax)
-    throw refusal('OVERLOADED', `this gateway has reached its limit of ${limits.watchesMax} watches`, 'Use another gateway.')
+    throw refusal(
+      'OVERLOADED',
+      `this gateway has reached its limit of ${limits.watchesMax} watches`,
+      'Use another gateway.',
+    )
   const watch = router.watch(request, { timeoutMs: exchange.remainingMs, signal: exchange.signal })
   const close = (): void => watch.close()
   drains.add(close)
