@@ -1,8 +1,9 @@
 /**
- * Staged rows that were put lazily and that nobody has needed yet. Nearly all of them are deleted within milliseconds: then their names and values are never built. The overlay
- * owns one, and takes everything out of it before a flush and before any other access to a staged row.
+ * Write intents whose keys and values have not been built yet. Most are deleted within milliseconds and are never
+ * encoded. The overlay materialises all of them before a flush or any other access to an intent.
  *
- * A deleted row stays here until a state record covers the delete. A flush before that writes the older state, whose lock table still needs the row.
+ * A deleted row stays until a state record covers the delete, because an earlier flush would write the older state,
+ * whose lock table still needs the row.
  */
 import { assert, shorten } from '../base/index.ts'
 import type { LazyPut, LazyRow } from './data-store.ts'
@@ -13,7 +14,7 @@ const OUTSIDE = -1
 export class LazyEntry implements LazyPut {
   readonly group: GroupId
   readonly row: LazyRow
-  /** In the list of all entries. */
+  /** Its index in the list of entries. */
   position: number
   isPutCovered = false
   /** Invariant: no state record covers the delete. */
@@ -48,7 +49,7 @@ export class LazyRows {
     return entry
   }
 
-  /** False when the row was taken out meanwhile, and must be deleted like any other. */
+  /** Returns false if the row has been materialised and needs an ordinary delete. */
   delete(group: GroupId, put: LazyPut): boolean {
     assert(put instanceof LazyEntry, 'a lazy put comes from the data store')
     if (put.position === OUTSIDE) return false
@@ -58,7 +59,7 @@ export class LazyRows {
     return true
   }
 
-  /** The group has a new state record. */
+  /** Marks the group's changes as covered by a new state record. */
   cover(group: GroupId): void {
     const uncovered = this.#uncovered
     let kept = 0
@@ -70,7 +71,7 @@ export class LazyRows {
     shorten(uncovered, kept)
   }
 
-  /** In no order. */
+  /** Removes and returns all entries, unordered. */
   takeAll(): readonly LazyEntry[] {
     const entries = this.#entries
     for (const entry of entries) entry.position = OUTSIDE

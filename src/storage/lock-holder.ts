@@ -2,25 +2,25 @@ import fs from 'node:fs'
 import os from 'node:os'
 
 /**
- * Describes the process that holds a data directory, for people, and for programs that go by the description alone. Called by `directory-lock.ts` only, which
- * asks the kernel who really holds it.
+ * Describes the process that holds a data directory, for error messages and for older releases. The kernel lock is
+ * authoritative.
  *
- * Releases before `kernelLock` judge a holder by these fields, and can be judged by nothing else while they read their log. A process id alone proves nothing: ids
- * are reused, and mean something else in another container or on another machine. Where the system tells (Linux), a holder is also known by its start
- * time, the boot of the machine and the namespace of its ids.
+ * Releases without `kernelLock` rely on these fields, and can be detected only by them while they recover their log.
+ * Process ids are reused and are local to a container, so on Linux the start time, boot id and PID namespace are
+ * included.
  */
 export interface LockHolder {
   readonly pid: number
   readonly host: string
-  /** Identifies the running kernel; empty where the system does not tell. */
+  /** The kernel's boot id; empty if unavailable. */
   readonly boot: string
-  /** Identifies what process ids mean; empty where the system does not tell. */
+  /** The PID namespace; empty if unavailable. */
   readonly namespace: string
-  /** When the process started, in the system's own units since boot; empty where the system does not tell. */
+  /** The process start time in ticks since boot; empty if unavailable. */
   readonly startTicks: string
-  /** When the process started, for people: ISO 8601. */
+  /** The start time in ISO 8601, for messages. */
   readonly started: string | undefined
-  /** It also holds the kernel's lock, so that a process that gets that one knows that this holder is gone. */
+  /** The holder also has the kernel lock, so acquiring that proves that it has exited. */
   readonly kernelLock: boolean
 }
 
@@ -54,7 +54,7 @@ export function parseLockHolder(value: Record<string, unknown> | undefined): Loc
   }
 }
 
-/** Whether the holder is the process that asks; all its threads have the same start. */
+/** Whether the holder is this process, from any thread. */
 export function isThisProcess(holder: LockHolder): boolean {
   const self = describeThisProcess()
   return (
@@ -65,10 +65,10 @@ export function isThisProcess(holder: LockHolder): boolean {
   )
 }
 
-/** Whether the holder certainly runs. False says nothing where it may live in another container or on another machine. */
+/** True if the holder is certainly running. False is inconclusive for another container or machine. */
 export function isSeenRunning(holder: LockHolder): boolean {
   const self = describeThisProcess()
-  // Without these, a process id means the same to us only under the same host name.
+  // Without a boot id, process ids are comparable only under the same host name.
   const sameIds = holder.boot === self.boot && holder.namespace === self.namespace
   if (!sameIds || (holder.boot === '' && holder.host !== self.host)) return false
   if (!processExists(holder.pid)) return false
@@ -80,7 +80,7 @@ function processExists(pid: number): boolean {
     process.kill(pid, 0)
     return true
   } catch (error) {
-    // EPERM: it exists and belongs to somebody else.
+    // EPERM means that it exists under another user.
     return (error as NodeJS.ErrnoException).code === 'EPERM'
   }
 }
@@ -95,7 +95,7 @@ function readText(file: string): string {
   try {
     return fs.readFileSync(file, 'utf8').trim()
   } catch {
-    // Not every system has this file, and a process may end while it is looked at: then nothing is known.
+    // The file is unsupported here, or the process has exited.
     return ''
   }
 }

@@ -2,10 +2,7 @@ import { assert } from '../base/index.ts'
 import type { Entry } from '../raft/index.ts'
 import { type GroupId, LogStoreError, UNKNOWN_GROUP } from './log-store.ts'
 
-/**
- * What every log store asks of its caller, in one place so that all adapters refuse the same things, and how they name
- * errors of the disk.
- */
+/** Precondition checks and error conversion shared by the log stores. */
 
 /** Asserts that `entries` are consecutive and begin in [firstIndex, lastIndex + 1]. */
 export function checkAppend(group: GroupId, firstIndex: number, lastIndex: number, entries: readonly Entry[]): void {
@@ -26,13 +23,13 @@ export function checkCompact(group: GroupId, firstIndex: number, lastIndex: numb
   )
 }
 
-/** Also the group that stands for those that nobody knows may have a log: it has no entries, and its beginning makes damage before it harmless. */
+/** `UNKNOWN_GROUP` may also have a log. It has no entries, and creating it clears earlier unattributed corruption. */
 export function checkNewGroup(group: GroupId, replica: number): void {
   assert(Number.isSafeInteger(group) && group >= UNKNOWN_GROUP, `${group} is not a group id`)
   assert(Number.isSafeInteger(replica) && replica > 0, `${replica} is not a replica id`)
 }
 
-/** The error after which a log is dead. `what` completes the sentence "… failed". */
+/** Builds a fatal log error. `what` names the failed operation. */
 export function diskError(what: string, cause: NodeJS.ErrnoException): LogStoreError {
   const full = cause.code === 'ENOSPC' || cause.code === 'EDQUOT'
   const why = full

@@ -1,12 +1,10 @@
 import type { Entry, HardState, SnapshotMeta, StableLog } from '../raft/index.ts'
 
 /**
- * The port of the shared log: one append-only store for the logs of all groups of a process. It is not a Raft log by
- * itself (it neither votes nor commits) and it holds no user data. The store's loop is its only caller.
+ * The port of the shared log, which stores the Raft logs of all groups. Only the store loop calls it.
  *
- * Life of a write: any number of `append`, `compact`, `reset`, `destroy` calls of one turn fill a buffer and are visible to
- * readers at once; `sync` writes the buffer with one write and one fdatasync and then reports. Nothing may be
- * acknowledged to anybody before the report.
+ * `append`, `compact`, `reset` and `destroy` are buffered and immediately visible. `sync` persists the buffer with one
+ * write and one fdatasync (group commit). Nothing may be acknowledged before it completes.
  */
 export type GroupId = number
 
@@ -18,26 +16,26 @@ export interface GroupLog extends StableLog {
   /** Bytes of entries between firstIndex and lastIndex. */
   readonly bytes: number
   /**
-   * Adds entries, first cutting every stored entry from `entries[0].index` on, and replaces the hard state where given.
-   * Invariant: `entries[0].index` lies in [firstIndex, lastIndex + 1].
+   * Truncates the log from `entries[0].index`, appends the entries, and replaces the hard state if given. That index
+   * must be in [firstIndex, lastIndex + 1].
    */
   append(entries: readonly Entry[], hardState: HardState | undefined): void
-  /** Forgets entries up to and including `index` (which must be stored); its term stays known. */
+  /** Discards entries through the stored `index`, retaining its term. */
   compact(index: number): void
-  /** Forgets all entries and starts after (index, term): what a snapshot does. The hard state stays. */
+  /** Discards all entries and restarts after (index, term), for a snapshot. The hard state is kept. */
   reset(index: number, term: number): void
-  /** Who answers `snapshot()`: a log holds entries, only its host can describe a snapshot. Undefined until set. */
+  /** Sets the provider for `snapshot()`, which returns undefined until then. */
   describeSnapshotsWith(describe: () => SnapshotMeta | undefined): void
 }
 
 /**
- * Stands in `damaged()` for groups that may have been lost without a trace, because a record could not even be attributed. Like any damaged log it keeps
- * the segments that tell of the damage until it is destroyed. A caller that knows which replicas the damage can concern may create a log for it then, which holds no
- * entries: later damage of that kind makes it damaged again, damage before it does not.
+ * Represents, in `damaged()`, groups that may have been lost in corruption that cannot be attributed. It pins the
+ * affected segments until it is destroyed. A caller that has identified the affected replicas may then create an empty
+ * log for it, which clears earlier such corruption but not later.
  */
 export const UNKNOWN_GROUP: GroupId = 0
 
-/** A log that recovery could not trust. Its group must not start; the others may. */
+/** A corrupt log. Its group must not start; other groups may. */
 export interface DamagedLog {
   readonly group: GroupId
   readonly file: string
@@ -62,7 +60,10 @@ export type LogStoreErrorCode =
   | 'DAMAGED'
   | 'CLOSED'
 
-/** DAMAGED is thrown by reads of one group whose stored bytes fail their checksum; that replica must stop, the others may run. After an IO_ERROR or DISK_FULL from `sync` the log is dead: every later call to `sync` fails the same way. */
+/**
+ * DAMAGED comes from a read with a checksum mismatch, and stops only that replica. IO_ERROR or DISK_FULL from `sync` is
+ * fatal: every later `sync` fails too.
+ */
 export class LogStoreError extends Error {
   override readonly name = 'LogStoreError'
   readonly code: LogStoreErrorCode
@@ -79,19 +80,19 @@ export interface LogStore {
   damaged(): readonly DamagedLog[]
   /** A new, empty log that starts after (index, term). Invariant: the group has none. */
   create(group: GroupId, replica: number, start: { readonly index: number; readonly term: number }): GroupLog
-  /** Forgets the group's log, damaged or not, and remembers that this replica is gone, so that recovery does not bring it back. */
+  /** Deletes the group's log, even a corrupt one, and writes a tombstone so that recovery does not restore it. */
   destroy(group: GroupId): void
   /** Whether anything waits for `sync`. */
   readonly dirty: boolean
   /**
-   * Makes everything buffered so far durable, then calls `done` (never before returning). One sync runs at a time: the
-   * caller waits for `done` before it calls again. What is buffered meanwhile belongs to the next sync.
+   * Makes all buffered changes durable, then calls `done` asynchronously. Only one sync may run at a time. Changes made
+   * meanwhile belong to the next.
    */
   sync(done: (error: LogStoreError | undefined) => void): void
   stats(): LogStoreStats
-  /** Rewrites or deletes old segments where that frees disk; call it now and then, between turns. Its writes go through `sync`. */
+  /** Rewrites or deletes old segments. Call it periodically between turns. Its writes require a `sync`. */
   collectGarbage(): void
-  /** The last call of that had more to rewrite than it may at once: call it again soon. */
+  /** The last collection exhausted its budget and should be repeated soon. */
   readonly hasMoreGarbage: boolean
   close(): Promise<void>
 }

@@ -1,6 +1,4 @@
-/**
- * Stands between the keeper of an engine, who finds what is lost, and those who have keys there, whom it tells until all of them have ended. The data store owns one.
- */
+/** Reports corrupt key ranges found by the scrubber, repeating the report until every affected replica has stopped. */
 import type { Clock } from '../base/index.ts'
 import type { DamageNotes } from './damage-notes.ts'
 import { DataStoreError, type LossListener } from './data-store.ts'
@@ -8,7 +6,7 @@ import type { EngineKeeper, KeeperHooks, Loss } from './engine-keeper.ts'
 import type { EngineRange } from './kv-store.ts'
 import type { SealedKvStore } from './sealed-kv-store.ts'
 
-/** Somebody who is being installed, or born, cannot end in the middle of it. */
+/** A replica cannot stop while it is being created or installed. */
 const RETRY_MS = 500
 const PAGE_ITEMS = 1000
 const PAGE_BYTES = 64 * 1024
@@ -40,7 +38,7 @@ export class Losses implements KeeperHooks {
     return this.#options.kv.mayBeOld
   }
 
-  /** Those who are concerned by what was lost before have heard of it when this returns, if they can end. */
+  /** Synchronously reports the losses recorded by earlier processes. */
   start(listener: LossListener): void {
     this.#listener = listener
     const { notes, keeper } = this.#options
@@ -49,7 +47,7 @@ export class Losses implements KeeperHooks {
       const work = this.settle(loss)
         .then(() => notes.remove(loss))
         .catch((error: unknown) => {
-          // It is closing, or its disk has failed, which ends the store: the note stays.
+          // The store is closing or its disk has failed. The loss stays recorded.
           if (!(error instanceof DataStoreError)) throw error
         })
         .finally(() => this.#work.delete(work))

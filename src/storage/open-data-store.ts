@@ -1,6 +1,6 @@
 /**
- * Opens the data store of a directory (or of a memory disk): chooses the engine, checks the format, finishes what a crash interrupted, loads the
- * state records. Nothing is served before all that is done. Composition roots and the simulator call it.
+ * Opens a data store: selects the engine, checks the format, completes interrupted operations and loads the state
+ * records.
  */
 import { existsSync } from 'node:fs'
 import path from 'node:path'
@@ -45,10 +45,10 @@ export type DataEngine =
 
 export interface DataStoreOptions {
   readonly engine: DataEngine
-  /** How much only memory may hold before the store calls itself over-full. */
+  /** The unflushed bytes above which `overFull` applies backpressure. */
   readonly overlayBytes: number
   readonly clock: Clock
-  /** This store has replicas' logs: where there is no engine, it was lost. */
+  /** The store has Raft logs, so a missing engine means data loss. */
   readonly hasLog?: boolean
   /** Called once, when durability is lost. The process must stop acknowledging and end. */
   readonly onFatal: (error: DataStoreError) => void
@@ -57,21 +57,24 @@ export interface DataStoreOptions {
 const CACHE_BYTES_DEFAULT = 64 * 1024 * 1024
 const WRITE_BUFFER_BYTES_DEFAULT = 16 * 1024 * 1024
 
-/** An engine where it lies, open or not. */
+/** The location of an engine. */
 interface Place {
   readonly notes: DamageNotes
   readonly keeper: EngineKeeper
   readonly staging: Staging
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
-  /** As the adapter gives it, for recovery alone. */
+  /** Opens the raw adapter, without checksums, for recovery. */
   readonly open: () => Promise<KvStore>
-  /** Where the engine's files will be when `move` has put them aside; nothing of them is deleted. */
+  /** Plans moving the engine's files to a quarantine directory. Nothing is deleted. */
   readonly planAside: () => Promise<{ readonly where: string; readonly move: () => Promise<void> }>
   readonly runnerOn: (kv: SealedKvStore) => SnapshotRunner
 }
 
-/** Rejects with STORE_LOCKED, UNSUPPORTED_VERSION, ENGINE_UNAVAILABLE, IO_ERROR or DISK_FULL; with DAMAGED only where even a new engine is. */
+/**
+ * Rejects with STORE_LOCKED, UNSUPPORTED_VERSION, ENGINE_UNAVAILABLE, IO_ERROR or DISK_FULL, or with DAMAGED if even a
+ * new engine is corrupt.
+ */
 export async function openDataStore(options: DataStoreOptions): Promise<DataStore> {
   const { clock } = options
   const pause: Pause = () =>
@@ -102,7 +105,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
 }
 
 /**
- * An engine that cannot be used for damage is looked through, and mended where that is possible; if it still cannot, it is put aside, and an empty one takes its place.
+ * Opens the engine. If it is corrupt, scrubs it and retries. If that fails too, moves it aside and starts an empty one.
  */
 async function recoverEngine(place: Place, pause: Pause): Promise<Recovered> {
   const { notes, keeper, staging } = place
@@ -113,7 +116,7 @@ async function recoverEngine(place: Place, pause: Pause): Promise<Recovered> {
       raw = await place.open()
       return await recover(raw, staging, pause)
     } catch (error) {
-      // Whatever recovery met, the directory must not stay locked by a store that nobody has.
+      // Release the directory lock on any failure.
       await raw?.close()
       if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED' || attempt === 'empty') throw error
       if (attempt === 'as it is') {
@@ -121,7 +124,7 @@ async function recoverEngine(place: Place, pause: Pause): Promise<Recovered> {
         continue
       }
       const { where, move } = await place.planAside()
-      // First of all: an engine that begins anew, and nobody who knows why, would let replicas begin again that have voted.
+      // Record the loss first. An unexplained empty engine would let replicas that have voted start afresh.
       notes.loseEngine(`${error.message}; the files of the data engine were put aside and are in ${where}`)
       await move()
     }
@@ -186,7 +189,7 @@ function placeOf(engine: DataEngine, clock: Clock, pause: Pause): Place {
   }
 }
 
-/** As LevelDB's keeper does with tables that are gone. */
+/** Records lost ranges, as the LevelDB scrubber does for missing tables. */
 function noteHoles({ holes }: MemoryDisk, notes: DamageNotes): void {
   const reason = 'a part of the memory disk is gone'
   if (holes.some(hasOwnKeys)) throw new DataStoreError('DAMAGED', reason)

@@ -1,7 +1,6 @@
 /**
- * The data store: an overlay in memory over an ordered engine. It answers reads from both, flushes the overlay when told to, and starts the long
- * work on ranges (snapshots, destruction) in the order that survives crashes. It chooses no engine and recovers nothing: `open-data-store.ts`
- * does. The store's loop is its caller.
+ * The data store: an in-memory overlay of unflushed writes over an ordered engine. It merges reads, flushes on request,
+ * and sequences snapshot installation and range deletion so that they survive crashes.
  */
 import { assert, type Clock, EMPTY_BYTES, extended, isSideRow, type KeyMap } from '../base/index.ts'
 import { Chain } from './chain.ts'
@@ -52,13 +51,13 @@ import { SideRowFilter } from './side-row-filter.ts'
 import { SizeSurvey } from './size-survey.ts'
 import { type Pause, SnapshotReceiver, type SnapshotRunner, type Staging } from './snapshot/index.ts'
 
-/** A slice of filling a batch: about half a millisecond of small writes, about one of large ones. */
+/** A flush yields after this much work: about half a millisecond for small writes, and one for large ones. */
 const SLICE_OPS_MAX = 1024
 const SLICE_BYTES_MAX = 1024 * 1024
 
-/** The parts and what recovery found. */
+/** The components and the recovered state. */
 export interface OverlayDataStoreParts {
-  /** Gives back only what was written. */
+  /** The engine, with checksum verification. */
   readonly kv: SealedKvStore
   readonly keeper: EngineKeeper
   readonly notes: DamageNotes
@@ -67,7 +66,7 @@ export interface OverlayDataStoreParts {
   readonly states: ReadonlyMap<GroupId, Uint8Array>
   readonly chains: ReadonlyMap<GroupId, Chain>
   readonly damaged: readonly DamagedGroup[]
-  /** The first number for a staging file's name that no file has. */
+  /** The first unused staging file number. */
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
   readonly clock: Clock
@@ -87,7 +86,7 @@ export class OverlayDataStore implements DataStore {
   readonly #durableStates: Map<GroupId, Uint8Array>
   readonly #chains: Map<GroupId, Chain>
   readonly #damaged: Map<GroupId, DamagedGroup>
-  /** Groups being installed or destroyed: nobody may touch them meanwhile. */
+  /** Groups being installed or destroyed, which must not be accessed. */
   readonly #busy = new Set<GroupId>()
   readonly #work = new Set<Promise<unknown>>()
   readonly #imports = new Set<SnapshotReceiver>()
@@ -96,9 +95,9 @@ export class OverlayDataStore implements DataStore {
   #flushing: Promise<void> | undefined
   #nextFlush: Promise<void> | undefined
   #failure: DataStoreError | undefined
-  /** What the next flush brings has records with a new owner. */
+  /** The next flush includes records that have changed group. */
   #passesOn = false
-  /** Of the records put since somebody asked. */
+  /** The earliest expiry time written since `takeEarliestDue`. */
   #earliestDueMs = Number.POSITIVE_INFINITY
   readonly #losses: Losses
 
@@ -123,10 +122,10 @@ export class OverlayDataStore implements DataStore {
     return this.#readCache.get(key) ?? this.#overlay.flushed(key)
   }
 
-  /** Whether it is known without asking the engine that it does not have this side row. */
+  /** Whether the Bloom filter proves that the engine lacks this metadata row. */
   #lacks(row: DataKey): boolean {
     if (this.#sideRows.isBegun) return this.#sideRows.lacks(row)
-    // What is being installed would be seen in part.
+    // Do not build the filter during an installation, which it would see only partly.
     if (this.#busy.size === 0 && this.#failure === undefined)
       this.#track(this.#sideRows.fill(this.#overlay.frozen?.keys() ?? []))
     return false
@@ -169,9 +168,10 @@ export class OverlayDataStore implements DataStore {
   }
 
   scan(options: ScanOptions): Promise<ScanPage> {
-    // Without its value nobody can tell whether a key is one that was written. Due rows have none, and one that nobody has written does no harm: its readers look at the record.
+    // Values are read even for a keys-only scan, because their checksums cover the keys. Expiry index entries are
+    // exempt: readers verify them against the record.
     const keysOnly = options.keysOnly && options.start >= ALL_DUE_ROWS.start
-    // Both in this turn: the engine's own snapshot and the overlay's slice are one moment.
+    // Capture the overlay and open the iterator synchronously, for a consistent view.
     return scanMerged(captureOverlay(this.#overlay, options), options, (iterated) =>
       this.#kv.iterate(engineRange(options), extended(iterated, { keysOnly })),
     )
@@ -319,12 +319,12 @@ export class OverlayDataStore implements DataStore {
       }
       await batch.write()
     } catch (error) {
-      // The engine failed to make writes durable: nothing may be acknowledged any more, and nothing is retried.
+      // A failed flush is fatal and is never retried.
       throw this.#fail(error, 'flush')
     }
     for (const [group, state] of states) {
       this.#durableStates.set(group, state)
-      // What would encode it again is needed no more.
+      // Replace the lazy encoder with its result.
       if (this.#states.get(group) === frozen.states.get(group)) this.#states.set(group, state)
     }
     const isRead = this.#overlay.thaw()
@@ -344,7 +344,7 @@ export class OverlayDataStore implements DataStore {
         batch.put(engineKey(key), value)
         bytes += value.length
       } else if (!isSideRow(key) || !this.#sideRows.lacks(key)) {
-        // Most side rows are gone again before anybody has written them.
+        // Most metadata rows are deleted before they are ever flushed.
         batch.delete(engineKey(key))
       }
       if (++ops < SLICE_OPS_MAX && bytes < SLICE_BYTES_MAX) continue
@@ -369,7 +369,7 @@ export class OverlayDataStore implements DataStore {
   async surveySize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
     if (range.end !== undefined && range.end <= range.start) return { bytes: 0, keys: 0, isSettled: true }
     const pending = estimateOverlay(this.#overlay, range)
-    // What is flushed into a range behind the place where it is being counted would be missed.
+    // Unflushed writes could land behind the scan position, so the count is final only without them.
     const asOf = pending.keys === 0 ? version : undefined
     const survey = await this.#survey.look(range, itemsMax, asOf)
     const compaction = this.#compactor.consider(survey.walked)
@@ -425,13 +425,13 @@ export class OverlayDataStore implements DataStore {
       this.#chains.set(group, new Chain(group, await this.#parts.runner.install(group, chain.numbers, marker)))
       this.#forgetDamage(group)
     } catch (error) {
-      // The range is in pieces until the next open finishes the job.
+      // The range is inconsistent until the next open completes the operation.
       throw this.#fail(error, 'install a snapshot')
     }
     this.#states.set(group, state)
     this.#durableStates.set(group, state)
     await this.#parts.staging.remove(file).catch(() => {
-      // Installed is installed: a file that cannot be removed now is removed by the next open.
+      // The installation is complete. The next open removes a leftover file.
     })
   }
 
@@ -457,7 +457,7 @@ export class OverlayDataStore implements DataStore {
       else this.#chains.set(group, new Chain(group, links))
       this.#forgetDamage(group)
     } catch (error) {
-      // The range is in pieces until the next open finishes the job.
+      // The range is inconsistent until the next open completes the operation.
       throw this.#fail(error, 'delete the data of a group')
     }
     if (tombstone === undefined) {
@@ -489,7 +489,7 @@ export class OverlayDataStore implements DataStore {
     }
   }
 
-  /** Runs long work on a group of which nobody else may know anything meanwhile. */
+  /** Runs a long operation with exclusive access to a group. */
   #exclusively(group: GroupId, run: () => Promise<void>): Promise<void> {
     this.#refuseBusy(group)
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
@@ -503,7 +503,7 @@ export class OverlayDataStore implements DataStore {
     return work
   }
 
-  /** Closing waits for it. What fails here fails again for the next write, and that ends the store. */
+  /** Tracks background work for `close`. Storage errors are ignored here, because the next write reports them. */
   #track(running: Promise<void>): void {
     const work = running
       .catch((error: unknown) => {
@@ -520,7 +520,7 @@ export class OverlayDataStore implements DataStore {
   #fail(error: unknown, doing: string): DataStoreError {
     if (this.#failure !== undefined) return this.#failure
     this.#failure = engineError(error, doing)
-    // The engine refuses to write because of damage that it has met: the next opening finds and mends it.
+    // Request a full scrub at the next open.
     if (this.#failure.code === 'DAMAGED') this.#parts.notes.distrust(true)
     this.#parts.onFatal(this.#failure)
     return this.#failure

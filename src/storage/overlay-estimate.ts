@@ -1,4 +1,4 @@
-/** How large a range is, roughly: the engine's own figure, a sample of its first records, and the overlay. For decisions about splitting, not for accounting. */
+/** Estimates a range's size for split decisions, from the engine's estimate, a sample of records and the overlay. */
 import type { KeyRange } from './data-store.ts'
 import type { KvStore } from './kv-store.ts'
 import { engineRange } from './layout.ts'
@@ -8,8 +8,8 @@ const SAMPLE_ITEMS = 200
 const SAMPLE_BYTES = 256 * 1024
 
 /**
- * Exact for the engine's part of a range of fewer than 200 records. Above, LevelDB's figure leaves out what it still holds in its write buffers, and
- * keys are bytes divided by the sample's average. Overlay writes count in full even where they replace records of the engine.
+ * The engine's part is exact below 200 records. Above that, it excludes LevelDB's memtables, and the key count derives
+ * from the sample's average size. Overlay writes count in full, even if they replace stored records.
  */
 export async function estimateSize(
   kv: KvStore,
@@ -22,7 +22,7 @@ export async function estimateSize(
   return { bytes: Math.round(engine.bytes + pending.bytes), keys: Math.round(engine.keys + pending.keys) }
 }
 
-/** What the overlay brings; in full, also where it replaces what the engine has. */
+/** The overlay's contribution, including overwrites. */
 export function estimateOverlay(overlay: Overlay, range: KeyRange): { bytes: number; keys: number } {
   let overlayBytes = 0
   let overlayKeys = 0

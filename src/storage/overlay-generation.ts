@@ -1,8 +1,6 @@
 /**
- * One generation of the overlay: the writes between two flushes, from key to value (null: deleted), with the state records set meanwhile.
- * It knows nothing of flushes or engines. `overlay.ts` owns the active one and the one being flushed.
- *
- * Staged rows of transactions are kept apart, and in no order: nearly all are gone again within milliseconds, and among the others they would make every lookup slower.
+ * The writes and state records between two flushes. A null value is a tombstone. Write intents are kept in a separate
+ * unordered map, because most live for milliseconds and would slow down other lookups.
  */
 import { isStagedRow, KeyMap } from '../base/index.ts'
 import { belongsTo, reachesSideRows } from './data-keys.ts'
@@ -10,16 +8,16 @@ import type { DataKey, GroupState, KeyRange } from './data-store.ts'
 import type { GroupId } from './log-store.ts'
 import { OverlayKeys } from './overlay-keys.ts'
 
-/** What an entry, its key and its Buffer object weigh besides their bytes (measured about 180 bytes on Node 20, 64-bit). */
+/** The memory overhead per entry, measured on 64-bit Node 20. */
 const ENTRY_OVERHEAD_BYTES = 180
-/** What a state record is taken to weigh that is not encoded yet. */
+/** The assumed size of a state record that is not encoded yet. */
 const DEFERRED_STATE_BYTES = 320
 
 export class OverlayGeneration {
   readonly states = new Map<GroupId, GroupState>()
   readonly #entries = new KeyMap<Uint8Array | null>()
   readonly #staged = new KeyMap<Uint8Array | null>()
-  /** Of `#entries`. */
+  /** The key order of `#entries`. */
   readonly order: OverlayKeys
   #bytes = 0
   #replacedBytes = 0
@@ -32,12 +30,12 @@ export class OverlayGeneration {
     return this.#bytes
   }
 
-  /** What the writes weighed that later ones have replaced. Staged rows do not count: they are gone before any flush. */
+  /** The size of overwritten writes, excluding write intents. */
   get replacedBytes(): number {
     return this.#replacedBytes
   }
 
-  /** Keys of which it knows something. */
+  /** The number of keys, including tombstones. */
   get size(): number {
     return this.#entries.size + this.#staged.size
   }
@@ -47,12 +45,12 @@ export class OverlayGeneration {
     return this.#bytes - ENTRY_OVERHEAD_BYTES * (this.size + this.states.size)
   }
 
-  /** The value, null for a delete; undefined when this generation knows nothing of the key. */
+  /** Returns the value, null for a tombstone, or undefined if the key is not in this generation. */
   get(key: DataKey): Uint8Array | null | undefined {
     return isStagedRow(key) ? this.#staged.get(key) : this.#entries.get(key)
   }
 
-  /** All that it knows, in parts. Invariant: nothing is written meanwhile. */
+  /** The underlying maps. The generation must not be written while they are in use. */
   parts(): readonly KeyMap<Uint8Array | null>[] {
     return [this.#entries, this.#staged]
   }
@@ -62,12 +60,12 @@ export class OverlayGeneration {
     return this.#entries.keys.concat(this.#staged.keys)
   }
 
-  /** The keys that may lie in the range, as sorted runs. They may name what was forgotten, and are valid until the next write. */
+  /** Sorted runs that include all keys in the range, and possibly removed keys. Valid until the next write. */
   runs(range: KeyRange): readonly (readonly DataKey[])[] {
     return reachesSideRows(range) ? [...this.order.runs(), [...this.#staged.keys].sort()] : this.order.runs()
   }
 
-  /** Records a write and answers what this generation knew before: undefined for nothing. */
+  /** Records a write and returns the previous entry, if any. */
   write(key: DataKey, value: Uint8Array | null): Uint8Array | null | undefined {
     const isStaged = isStagedRow(key)
     const previous = (isStaged ? this.#staged : this.#entries).set(key, value)
@@ -78,7 +76,7 @@ export class OverlayGeneration {
     return previous
   }
 
-  /** Takes a write back: the key is again what `write` said it was before. */
+  /** Undoes a write, given the result of `write`. */
   restore(key: DataKey, previous: Uint8Array | null | undefined): void {
     if (previous === undefined) this.forget(key)
     else this.write(key, previous)

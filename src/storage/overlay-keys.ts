@@ -1,14 +1,16 @@
 /**
- * The keys of one overlay generation in order, kept lazily: new keys are collected, and sorted only when somebody asks for the order. It holds no values
- * and forgets nothing; a reader skips keys that the generation no longer knows. Used by `overlay-generation.ts` only.
+ * The lazily sorted keys of an overlay generation. Keys are never removed, so readers must skip obsolete ones.
  *
- * Sorted runs of falling size: a new run is merged with its neighbour while they are of similar size, so that a scan after every few writes
- * costs each key a logarithmic number of merges and never a rebuild, and a scan looks at a handful of runs.
+ * They are kept in sorted runs of decreasing size, and runs of similar size are merged. Interleaved writes and scans
+ * therefore cost a logarithmic number of merges per key, and a scan reads only a few runs.
  */
 import { USER_KEYS_END } from './data-keys.ts'
 import type { DataKey } from './data-store.ts'
 
-/** Once scans are seen, this many keys at a time are sorted as they come (0.2 us per key), so that no later scan pays for all at once. */
+/**
+ * After the first scan, keys are sorted in batches of this size (0.2 us per key), to avoid a long pause in a later
+ * scan.
+ */
 const EAGER_RUN_KEYS = 512
 
 /** Exact up to this many unsorted keys; above, an estimate with an error of a few per cent. */
@@ -24,18 +26,18 @@ export class OverlayKeys {
     this.#eager = eager
   }
 
-  /** Whether anybody asked for the order: the next generation should start eager then. */
+  /** Whether a scan has used the order. If so, the next generation sorts eagerly. */
   get asked(): boolean {
     return this.#asked
   }
 
-  /** Adds a key that the generation did not know. */
+  /** Adds a key that is new to the generation. */
   add(key: DataKey): void {
     this.#fresh.push(key)
     if (this.#eager && this.#fresh.length >= EAGER_RUN_KEYS) this.#settle()
   }
 
-  /** All keys, as sorted runs; a key may be in two of them when it was forgotten and added again. Valid until the next `add`. */
+  /** A key that was removed and added again may be in two runs. Valid until the next `add`. */
   runs(): readonly (readonly DataKey[])[] {
     this.#asked = true
     this.#eager = true

@@ -1,7 +1,4 @@
-/**
- * One page of a scan: a slice of the overlay, captured synchronously, merged with an engine iterator opened in the same turn. It is the only
- * place that knows how overlay and engine combine in order. The data store calls it.
- */
+/** Produces a scan page by merging a slice of the overlay with an engine iterator that was opened in the same turn. */
 import { assert, EMPTY_BYTES } from '../base/index.ts'
 import { USER_KEYS_END } from './data-keys.ts'
 import type { DataKey, KeyRange, ScanOptions, ScanPage } from './data-store.ts'
@@ -17,7 +14,7 @@ export interface OverlaySlice {
   readonly values: readonly (Uint8Array | null)[]
 }
 
-/** What a page can need of a slice in ascending order: see `captureOverlay`. */
+/** Extracts the entries needed for one page from an ascending slice; see `captureOverlay`. */
 export function partOfSlice(slice: OverlaySlice, options: ScanOptions): OverlaySlice {
   const { start, end = USER_KEYS_END, reverse, itemsMax } = options
   const from = lowerBound(slice.keys, start)
@@ -45,8 +42,8 @@ interface RunCursor {
 }
 
 /**
- * Copies what a page over the range can need: at most `itemsMax` + 1 live values (fewer when they exceed `bytesMax`) and the deletes
- * between them. Nothing behind that can be on the page, because the live values alone fill it and decide `more`.
+ * Copies at most `itemsMax` + 1 live values, limited by `bytesMax`, and the tombstones between them. These alone fill
+ * the page and determine `more`, so later entries are irrelevant.
  */
 export function captureOverlay(overlay: Overlay, options: ScanOptions): OverlaySlice {
   const keys: DataKey[] = []
@@ -60,10 +57,10 @@ export function captureOverlay(overlay: Overlay, options: ScanOptions): OverlayS
     if (cursor === undefined) break
     const key = cursor.run[cursor.position] as DataKey
     cursor.position += options.reverse ? -1 : 1
-    // Cursors of the newer generation come first, so the first to offer a key has its current value; later offers are older.
+    // Cursors of the newer generation come first, so the first occurrence of a key is current.
     if (key === last) continue
     const value = cursor.generation.get(key)
-    // The generation forgot this key: an older one may still know it.
+    // The key was removed from this generation, but may be in an older one.
     if (value === undefined) continue
     last = key
     keys.push(key)
@@ -105,10 +102,10 @@ function nextCursor(cursors: readonly RunCursor[], reverse: boolean): RunCursor 
   return best
 }
 
-/** What a scan lets the engine read ahead for one page. */
+/** The engine's read-ahead per page. */
 const PAGE_BYTES_MAX = 1024 * 1024
 
-/** One page of the slice, which is in scan order, and of what `iterate` opens over the same range: at once, in this very turn. */
+/** Merges the slice, which must be in scan order, with the engine. Calls `iterate` synchronously. */
 export function scanMerged(
   slice: OverlaySlice,
   options: ScanOptions,
@@ -126,7 +123,7 @@ async function mergePage(slice: OverlaySlice, iterator: EngineIterator, options:
   let position = 0
   try {
     for (;;) {
-      // One more than fits tells whether there is more; what the overlay hides is read in the next round.
+      // One extra entry determines `more`. Entries hidden by the overlay require another iteration.
       const entries = await iterator.next(page.room + 1)
       if (entries.length === 0) break
       for (const entry of entries) {
@@ -146,7 +143,9 @@ async function mergePage(slice: OverlaySlice, iterator: EngineIterator, options:
   }
 }
 
-/** Adds the overlay's entries before the engine's one, then that one unless the overlay hides it. Answers the new overlay position. */
+/**
+ * Adds the preceding overlay entries, then the engine's entry unless it is hidden. Returns the new overlay position.
+ */
 function mergeEntry(
   slice: OverlaySlice,
   from: number,
@@ -186,7 +185,7 @@ class PageBuilder {
     return this.#options.itemsMax - this.#items.length
   }
 
-  /** Whether an item was offered that no longer fits: the page is complete and there is more. */
+  /** True once an item did not fit. */
   get full(): boolean {
     return this.#full
   }
@@ -207,7 +206,7 @@ class PageBuilder {
   #kept(value: Uint8Array): Uint8Array {
     const { keysOnly, headBytes } = this.#options
     if (keysOnly) return EMPTY_BYTES
-    // A copy: a part would keep the whole.
+    // Copy, because a view would retain the whole value.
     return headBytes === undefined || value.length <= headBytes ? value : new Uint8Array(value.subarray(0, headBytes))
   }
 

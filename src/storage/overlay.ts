@@ -1,9 +1,9 @@
 /**
- * The overlay: what was applied and is not yet durable. Two generations, the active one that takes writes and the frozen one that a flush is
- * writing. It does no I/O and decides no flush; the data store drives it. What was flushed last stays readable for a while, because keys that were written are read and written again: the engine need not be asked then.
+ * The overlay of applied but unflushed writes. The active generation takes writes, and the frozen one is being flushed.
+ * Recently flushed generations are kept as a read cache.
  *
- * Invariant: a frozen generation holds, for each group, exactly the writes up to the state record frozen with it. Writes that no state record covers
- * yet are therefore taken out at the moment of freezing and stay active: a log of what they replaced makes that exact.
+ * Invariant: for each group, a frozen generation holds exactly the writes covered by its state record. Freezing uses an
+ * undo log to move uncovered writes to the new active generation.
  */
 import { assert, isStagedRow, shorten } from '../base/index.ts'
 import { belongsTo, reachesSideRows } from './data-keys.ts'
@@ -12,35 +12,37 @@ import { LazyRows } from './lazy-rows.ts'
 import type { GroupId } from './log-store.ts'
 import { OverlayGeneration } from './overlay-generation.ts'
 
-/** Values of a buffer up to this size are kept as they are: what they pin is small. */
+/** A view of a buffer up to this size is retained without copying. */
 const PINNED_BYTES_SMALL = 16 * 1024
-/** A value that is less than this part of its buffer is copied. */
+/** A value is copied if its buffer is more than this many times larger. */
 const PINNED_RATIO = 4
-/** So much of what is flushed is kept for readers, and no more generations, since each is looked at for every key that memory does not know. */
+/** Limits on cached generations. Every miss searches all of them. */
 const FLUSHED_BYTES_MAX = 32 * 1024 * 1024
 const FLUSHED_MAX = 6
-/** Memory that lives long costs a process time. It is worth that where since the last flush somebody asked for one key in so many that were written. */
+/**
+ * Long-lived memory costs GC time, so a flushed generation is kept only with at least one read per this many writes.
+ */
 const READ_OF_WRITTEN = 4
 
 export class Overlay {
   #active = new OverlayGeneration(false)
   #frozen: OverlayGeneration | undefined
-  /** Newest first. Invariant: the engine has the same, but for what newer generations say. */
+  /** Newest first. Invariant: they match the engine, except where a newer generation overrides them. */
   #flushed: OverlayGeneration[] = []
-  /** How often somebody asked for a key since the last flush. */
+  /** Lookups since the last flush. */
   #asked = 0
-  /** Something was dropped since it was frozen, so that the engine will not have it for long. */
+  /** A range was dropped after freezing, so the frozen generation must not be cached. */
   #isFrozenStale = false
-  /** The writes no state record covers, oldest first: who, which key, and what the active generation knew before. */
+  /** The undo log of uncovered writes, oldest first: group, key and previous entry. */
   #uncoveredGroups: GroupId[] = []
   #uncoveredKeys: DataKey[] = []
   #uncoveredPrevious: (Uint8Array | null | undefined)[] = []
-  /** Writes of the active generation that it does not have yet. */
+  /** Writes of the active generation that are not materialised yet. */
   readonly #lazy = new LazyRows()
 
   readonly #engineLacks: (row: DataKey) => boolean
 
-  /** `engineLacks`: whether it is certain that the engine does not have this side row. */
+  /** `engineLacks` returns true only if the engine certainly lacks a metadata row. */
   constructor(engineLacks: (row: DataKey) => boolean) {
     this.#engineLacks = engineLacks
   }
@@ -63,13 +65,13 @@ export class Overlay {
     return this.#frozen
   }
 
-  /** For reading `range`. Newest first: a key known to the first hides what the second knows. */
+  /** The generations for reading `range`, newest first. */
   generations(range: KeyRange): readonly OverlayGeneration[] {
     if (reachesSideRows(range)) this.#writeLazyRows()
     return this.#frozen === undefined ? [this.#active] : [this.#active, this.#frozen]
   }
 
-  /** What the engine does not have yet: the value, null for a delete; undefined when there is nothing. */
+  /** Returns the unflushed value, null for a tombstone, or undefined. */
   pending(key: DataKey): Uint8Array | null | undefined {
     this.#asked++
     if (isStagedRow(key)) this.#writeLazyRows()
@@ -77,7 +79,7 @@ export class Overlay {
     return value === undefined && this.#frozen !== undefined ? this.#frozen.get(key) : value
   }
 
-  /** What the engine has of a key of which nothing is pending; undefined when only the engine can know. */
+  /** Returns a recently flushed entry, or undefined. Valid only if nothing is pending for the key. */
   flushed(key: DataKey): Uint8Array | null | undefined {
     for (const generation of this.#flushed) {
       const value = generation.get(key)
@@ -101,11 +103,11 @@ export class Overlay {
   }
 
   deleteLazily(group: GroupId, put: LazyPut): void {
-    // Not by `delete`: that would build all other lazy rows, whose deletes would then do the same, without end.
+    // Avoid `delete`, which would materialise all other lazy rows, whose deletes would then do the same.
     if (!this.#lazy.delete(group, put)) this.#write(group, put.row.name, null)
   }
 
-  /** Leaves the active generation and the uncovered writes as plain puts and deletes would have. */
+  /** Materialises the lazy rows as ordinary puts and deletes. */
   #writeLazyRows(): void {
     if (this.#lazy.isEmpty) return
     for (const { group, row, isPutCovered, isDeleted } of this.#lazy.takeAll()) {
@@ -130,8 +132,8 @@ export class Overlay {
   }
 
   /**
-   * A staged row that was deleted before any flush took it needs no tombstone. Only when the delete is covered: until then a flush would write the row as it was,
-   * and the tombstone must follow.
+   * Drops the tombstones of write intents that were never flushed. The delete must be covered first, because until then
+   * a flush could still write the intent.
    */
   #forgetFinished(group: GroupId): void {
     const keys = this.#uncoveredKeys
@@ -143,7 +145,7 @@ export class Overlay {
     }
   }
 
-  /** Starts a new active generation and hands out the old one, without uncovered writes, to be flushed. Until `thaw` it stays readable. */
+  /** Starts a new active generation and returns the covered writes for flushing. They stay readable. */
   freeze(): OverlayGeneration {
     assert(this.#frozen === undefined, 'one generation is flushed at a time')
     this.#writeLazyRows()
@@ -154,7 +156,7 @@ export class Overlay {
     for (let i = keys.length - 1; i >= 0; i--) {
       const key = keys[i] as DataKey
       const value = frozen.get(key)
-      // Newest first, so the first time a key is met is its current value; its older uncovered writes only matter for going back.
+      // Undo from newest to oldest. The first occurrence of a key has its current value.
       if (value !== undefined && active.get(key) === undefined) active.write(key, value)
       frozen.restore(key, this.#uncoveredPrevious[i])
       this.#uncoveredPrevious[i] = undefined
@@ -164,7 +166,7 @@ export class Overlay {
     return frozen
   }
 
-  /** The frozen generation is durable in the engine: from now on it is only there to be read. Returns whether its records are worth keeping for readers. */
+  /** Marks the frozen generation as durable. Returns whether it is worth caching. */
   thaw(): boolean {
     const frozen = this.#frozen
     this.#frozen = undefined
@@ -184,12 +186,12 @@ export class Overlay {
   }
 
   /**
-   * Drops active writes in the range and what lies beside its keys, the group's active state record, and every uncovered write of the group. What a running
-   * flush holds stays with it: wait for that flush before relying on the engine.
+   * Drops the active writes in the range, including metadata rows, and the group's state record and uncovered writes. A
+   * running flush is unaffected, so wait for it before changing the engine.
    */
   drop(group: GroupId, range: KeyRange): void {
     this.#writeLazyRows()
-    // The caller that drops something is about to replace or delete it in the engine.
+    // The caller is about to change the range in the engine, which invalidates cached generations.
     this.#flushed = []
     this.#isFrozenStale = true
     const active = this.#active

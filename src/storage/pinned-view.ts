@@ -1,6 +1,6 @@
 /**
- * Records as they were at one moment: the engine's own snapshot, and what the overlay had then, both taken in one turn. It stays what it is whatever happens to the range since: writes, a
- * replica that leaves, another one that comes. The data store makes it; what it costs is space, because the engine keeps what a view may still show.
+ * A point-in-time view: an engine snapshot and a copy of the overlay, taken in the same turn. Later writes and replica
+ * moves do not affect it. The engine retains old versions until it is closed.
  */
 import { type DataKey, DataStoreError, type PinnedData, type ScanOptions, type ScanPage } from './data-store.ts'
 import type { EngineSnapshot } from './kv-store.ts'
@@ -10,14 +10,14 @@ import { type OverlaySlice, partOfSlice, scanMerged } from './overlay-scan.ts'
 
 export class PinnedView implements PinnedData {
   readonly #snapshot: EngineSnapshot
-  /** Everything that memory alone had, ascending. */
+  /** The unflushed writes, in ascending order. */
   readonly #slice: OverlaySlice
   readonly #closed: () => void
-  /** Ends when the reader before has read: one engine has but one cursor for each snapshot. */
+  /** Serialises reads, because the RocksDB adapter has one cursor per snapshot. */
   #turn: Promise<unknown> = Promise.resolve()
   #closing: Promise<void> | undefined
 
-  /** `closed` is called once, when nothing is held any more. */
+  /** `closed` is called once, after the snapshot is released. */
   constructor(snapshot: EngineSnapshot, slice: OverlaySlice, closed: () => void) {
     this.#snapshot = snapshot
     this.#slice = slice
@@ -50,7 +50,7 @@ export class PinnedView implements PinnedData {
     return this.#closing
   }
 
-  /** The value, null for a delete; undefined when only the engine knows. */
+  /** Returns the overlay's value, null for a tombstone, or undefined. */
   #newer(key: DataKey): Uint8Array | null | undefined {
     const { keys, values } = this.#slice
     const position = lowerBound(keys, key)
@@ -60,7 +60,7 @@ export class PinnedView implements PinnedData {
   #inTurn<T>(read: () => Promise<T>): Promise<T> {
     if (this.#closing !== undefined) return Promise.reject(new DataStoreError('CLOSED', 'the view is closed'))
     const reading = this.#turn.then(read)
-    // The next reader does not care how this one ended.
+    // A failed read must not affect the next.
     this.#turn = reading.catch(() => {})
     return reading
   }

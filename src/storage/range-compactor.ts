@@ -1,8 +1,7 @@
 /**
- * Has the engine give back what deleted and overwritten records still take on disk, where that is most of a range. LevelDB does so by itself only when
- * something is written there, and until then its figure of a shard is that of what the shard once had: too large to be merged, or split because of what
- * nobody can read. One range at a time: each holds one of the threads on which Node writes files until it ends, and the log needs those (`UV_THREADPOOL_SIZE`). The
- * data store owns one and says what its survey has found.
+ * Compacts ranges that are mostly garbage. LevelDB reclaims space only where writes continue, so an emptied shard would
+ * otherwise look too large to merge, or would even be split. Compactions run one at a time, because each occupies a
+ * libuv thread that the log also needs (`UV_THREADPOOL_SIZE`).
  */
 import type { DataKey } from './data-store.ts'
 import type { KvStore } from './kv-store.ts'
@@ -10,18 +9,21 @@ import { engineRange } from './layout.ts'
 import type { Walked } from './size-survey.ts'
 
 /**
- * So much may stay: no more than what the records take, and this. Two shards that are small enough to be merged (20 MiB each) then stay below what a shard is split at (96 MiB),
- * whichever of the two figures it is judged by.
+ * Garbage may equal the live data plus this. Two mergeable shards (20 MiB each) then stay within the split size (96
+ * MiB) by either measure.
  */
 const GARBAGE_BYTES_MAX = 8 * 1024 * 1024
-/** A walk that has met so much goes on although nothing changes. */
+/** With this much excess garbage, a size scan continues even in an unchanged range. */
 const SUSPICIOUS_BYTES = 1024 * 1024
-/** Ranges that nobody asks about any more are forgotten, the oldest first. */
+/** The oldest ranges are evicted beyond this count. */
 const RANGES_MAX = 20_000
 
 export class RangeCompactor {
   readonly #kv: KvStore
-  /** What the engine had there after the last time, by the first key: something may hold on to what is deleted, such as a snapshot on its way. */
+  /**
+   * By start key, the size after the last compaction. A Raft snapshot in progress, for example, may have retained
+   * garbage.
+   */
   readonly #left = new Map<DataKey, number>()
   /** The open snapshots, numbered in ascending order. */
   readonly #snapshots = new Set<number>()
@@ -34,7 +36,7 @@ export class RangeCompactor {
     this.#kv = kv
   }
 
-  /** Whether there is so much garbage in the part of a range that was looked at that the rest is worth a look. */
+  /** Whether the scanned part has enough garbage to justify scanning the rest. */
   isSuspicious({ bytes, engineBytes }: Walked): boolean {
     return engineBytes > 2 * bytes + SUSPICIOUS_BYTES
   }

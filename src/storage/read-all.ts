@@ -1,4 +1,4 @@
-/** Reads the few records that the data store keeps for itself, at opening. */
+/** Reads a small range completely. Used for the data store's own records at open. */
 import type { EngineEntry, EngineRange, KvStore } from './kv-store.ts'
 
 const PAGE_ITEMS = 1000

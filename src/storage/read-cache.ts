@@ -1,23 +1,22 @@
 /**
- * Records that were read from the engine, kept so that the next read of them needs no trip through the thread pool. The data store owns one and looks here when
- * no write of a key is pending.
+ * Caches records read from the engine, to avoid the thread pool. It is consulted only for keys without a pending write.
  *
- * Invariant: a cached record is what the engine has, unless the overlay hides it. A slow read must not break that:
- *  1. a read of `k` begins, and finds the old record;
- *  2. `k` is written and flushed, so the overlay forgets it;
- *  3. the read returns. Its `version` is out of date, and nothing is cached.
+ * Invariant: a cached record matches the engine unless the overlay hides it. A version counter prevents this race:
+ * 1. A read of `k` starts and finds the old record.
+ * 2. `k` is written and flushed, and leaves the overlay.
+ * 3. The read returns. Its `version` is outdated, so the result is not cached.
  */
 import { KeyMap } from '../base/index.ts'
 import type { DataKey } from './data-store.ts'
 
 const BYTES_MAX = 16 * 1024 * 1024
-/** A few large values must not take the room of thousands of small ones. */
+/** Prevents a few large values from displacing thousands of small ones. */
 const RECORD_BYTES_MAX = 64 * 1024
-/** What the objects of an entry weigh besides its bytes. */
+/** The memory overhead per entry. */
 const ENTRY_OVERHEAD_BYTES = 320
 /**
- * A full cache takes nothing until it has turned away so many times its size, and then starts again. Evicting for each miss would make every record of a data set
- * that does not fit survive into V8's old generation, which costs more than the few hits save.
+ * A full cache rejects new records until they total this multiple of its size, and is then cleared. Evicting on every
+ * miss would promote a large data set to V8's old generation, which costs more than the hits save.
  */
 const MISSED_FACTOR = 8
 
@@ -32,7 +31,7 @@ export class ReadCache {
     this.#bytesMax = bytesMax
   }
 
-  /** Changes whenever the engine has changed. Readers take it before they ask the engine. */
+  /** Changes with every engine write. Readers capture it before reading. */
   get version(): number {
     return this.#version
   }
@@ -41,7 +40,7 @@ export class ReadCache {
     return this.#records.get(key)
   }
 
-  /** `key` is a user's: one byte a character. */
+  /** `key` must be a user key, in Latin-1. */
   offer(version: number, key: DataKey, record: Uint8Array): void {
     if (version !== this.#version || record.length > RECORD_BYTES_MAX) return
     const bytes = weigh(key, record)
@@ -49,15 +48,15 @@ export class ReadCache {
       this.#missedBytes += bytes
       if (this.#missedBytes > MISSED_FACTOR * this.#bytesMax) this.clear()
     } else if (this.#records.get(key) === undefined) {
-      // A copy: a key that is a slice of a request would keep all of that in memory.
+      // Copy the key, because a sliced string retains its whole request.
       this.#records.set(Buffer.from(key, 'latin1').toString('latin1'), record)
       this.#bytes += bytes
     }
   }
 
   /**
-   * These records were written to the engine (null: deleted). With `keep`, a cached key stays cached, with its new record: otherwise a client that reads a key and
-   * writes it, again and again, would wait for the engine each time. That costs a copy, which is wasted where few keys are read.
+   * Applies flushed writes; null is a deletion. With `keep`, cached keys are updated instead of evicted, which helps
+   * read-modify-write loops at the cost of a copy.
    */
   update({ keys, values }: KeyMap<Uint8Array | null>, keep: boolean): void {
     this.#version++
@@ -89,7 +88,7 @@ export class ReadCache {
   }
 }
 
-/** A copy in memory of its own: a slice of a shared buffer would keep all of that alive, uncounted. */
+/** Copies into an unpooled buffer, because a slice would retain uncounted memory. */
 function unshared(record: Uint8Array): Uint8Array {
   const copy = Buffer.allocUnsafeSlow(record.length)
   copy.set(record)

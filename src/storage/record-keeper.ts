@@ -1,6 +1,6 @@
 /**
- * Looks after an engine whose files we do not know: reads all records through it, slowly, and compares their checksums. Damage that makes a key unfindable does not show this way. For the memory
- * engine, whose disk the simulator damages, and for RocksDB, which verifies its own files as it reads them.
+ * A scrubber that reads all records through the engine and verifies their checksums. It cannot detect corruption that
+ * hides a key. It serves the memory engine and RocksDB, which verifies its own files.
  */
 import type { Clock, Timer } from '../base/index.ts'
 import { DataStoreError, type ScrubStats } from './data-store.ts'
@@ -11,13 +11,13 @@ import { DATA_RANGE, userPart } from './layout.ts'
 
 const PAGE_ITEMS = 256
 const PAGE_BYTES = 64 * 1024
-/** Between two looks whether there is something to do. */
+/** The polling interval when idle. */
 const IDLE_MS = 1_000
 
 export class RecordKeeper implements EngineKeeper {
   readonly #kv: () => KvStore
   readonly #clock: Clock
-  /** What was found and told, and may still be there. */
+  /** Corrupt keys that have already been reported. */
   readonly #told = new Set<EngineKey>()
   #next: EngineKey = DATA_RANGE.start
   #restUntilMs = 0
@@ -28,7 +28,7 @@ export class RecordKeeper implements EngineKeeper {
   #bytes = 0
   #findings = 0
 
-  /** `kv`: the engine as its adapter gives it, once it is open. */
+  /** `kv` returns the raw adapter once it is open. */
   constructor(kv: () => KvStore, clock: Clock) {
     this.#kv = kv
     this.#clock = clock
@@ -38,7 +38,7 @@ export class RecordKeeper implements EngineKeeper {
     return { bytes: this.#bytes, findings: this.#findings, tables: 0, unseen: 0 }
   }
 
-  /** The engine itself knows whether it can open. */
+  /** The engine performs its own checks at open. */
   async prepare(): Promise<void> {}
 
   start(hooks: KeeperHooks): void {
@@ -49,7 +49,7 @@ export class RecordKeeper implements EngineKeeper {
     this.#bytesPerSecond = bytesPerSecond
   }
 
-  /** Its damage does not keep the engine from anything. */
+  /** A corrupt record does not block these engines. */
   examine(): void {}
 
   async stop(): Promise<void> {
@@ -71,7 +71,8 @@ export class RecordKeeper implements EngineKeeper {
       (bytes) => this.#after((1000 * bytes) / Math.max(1, this.#bytesPerSecond), hooks),
       (error: unknown) => {
         if (!(error instanceof DataStoreError)) throw error
-        // What the engine itself cannot read concerns nobody here: a read that needs it hears the same. Otherwise the disk has failed, which the next write finds out.
+        // Corruption that the engine detects also fails any read that needs the data. Other errors mean a failed disk,
+        // which the next write detects.
         if (error.code === 'DAMAGED') {
           this.#findings++
           hooks.found(error.message)

@@ -1,7 +1,6 @@
 /**
- * What happens between opening an engine and serving from it: the format is checked, interrupted installs and deletions are finished, state records are
- * loaded, staging files without a purpose are removed. A group of which something is damaged or missing is named, and costs nobody else anything.
- * Called by `open-data-store.ts` only.
+ * Recovers an opened engine: checks the format, completes interrupted installations and deletions, loads state records
+ * and removes unused staging files. A group with corrupt or missing data is reported without affecting others.
  */
 import { Chain, isWhole, type Links } from './chain.ts'
 import { type DamagedGroup, DataStoreError } from './data-store.ts'
@@ -24,7 +23,7 @@ import type { SealedKvStore } from './sealed-kv-store.ts'
 import { destroyRange, installRange, type Pause, type Staging } from './snapshot/index.ts'
 
 export interface Recovered {
-  /** The engine, which from here on gives back only what was written. */
+  /** The engine, with checksum verification. */
   readonly kv: SealedKvStore
   readonly states: ReadonlyMap<GroupId, Uint8Array>
   readonly chains: ReadonlyMap<GroupId, Chain>
@@ -42,7 +41,8 @@ export async function recover(raw: KvStore, staging: Staging, pause: Pause): Pro
   const filesInUse = new Set<string>()
   for (const entry of await readAll(raw, DESTROY_RANGE)) {
     const group = groupOfKey(entry[0])
-    // Where the key is damaged, the chain of the group that it was for says that it is in pieces. One that is not has lost the write that took this note away.
+    // The group's batch sequence shows whether an operation is in progress, even if this marker's key is corrupt. If
+    // none is, the write that removed the marker was lost.
     if (group === undefined || links.get(group)?.isInPieces !== true) continue
     const record = kv.contentOf(entry)
     if (record === undefined) {
@@ -67,14 +67,14 @@ export async function recover(raw: KvStore, staging: Staging, pause: Pause): Pro
       await installRange(kv, staging, group, chainOf(chains, group), marker, pause)
       finished.add(group)
     } catch (error) {
-      // A damaged staging file costs this replica its data, which its peers have; anything else concerns the whole store.
+      // A corrupt staging file affects only this replica. Other errors affect the store.
       if (!(error instanceof DataStoreError) || error.code !== 'SNAPSHOT_DAMAGED') throw error
       damaged.set(group, error.message)
       filesInUse.add(marker.file)
     }
   }
   const states = new Map<GroupId, Uint8Array>()
-  // What such a group had before the install is half overwritten.
+  // The earlier data of these groups is partly overwritten.
   const inPieces = new Set(damaged.keys())
   for (const entry of await readAll(raw, STATE_RANGE)) {
     const group = groupOfKey(entry[0])
@@ -107,7 +107,7 @@ function chainOf(chains: Map<GroupId, Chain>, group: GroupId): Chain {
   return chain
 }
 
-/** What the chain of a group and its state record say of what is not there. */
+/** Detects missing data from a group's batch sequence and state record. */
 function whyBroken(links: Links | undefined, hasState: boolean): string | undefined {
   if (links === undefined || !isWhole(links))
     return 'a write that was durable is missing from the data, and later ones are there'
@@ -117,20 +117,20 @@ function whyBroken(links: Links | undefined, hasState: boolean): string | undefi
 
 async function readLinks(raw: KvStore, kv: SealedKvStore): Promise<Map<GroupId, Links>> {
   const links = new Map<GroupId, Links>()
-  // In the order of the keys: by group, and by number in each.
+  // Keys are ordered by group, then by sequence number.
   for (const entry of await readAll(raw, LINK_RANGE)) {
     const link = linkOfKey(entry[0])
     if (link === undefined) continue
     const content = kv.contentOf(entry)
     const numbers = links.get(link.group)?.numbers ?? []
-    // A damaged link is as good as none.
+    // A corrupt marker counts as missing.
     if (content === undefined) links.set(link.group, { numbers, isInPieces: false })
     else links.set(link.group, { numbers: [...numbers, link.number], isInPieces: content.length > 0 })
   }
   return links
 }
 
-/** Answers the number after the largest that a staging file has. */
+/** Returns the next unused staging file number. */
 async function removeLeftovers(staging: Staging, inUse: ReadonlySet<string>): Promise<number> {
   let largest = 0
   for (const name of await staging.list()) {

@@ -1,7 +1,6 @@
 /**
- * An engine whose every value has an envelope: the `KvStore` that the data store, recovery and snapshot workers are given, around the one of an adapter. What comes
- * out is what went in, under the same key, or the call rejects with DAMAGED. It stands between them and the engine so that no way out of the engine
- * can forget the check.
+ * Wraps a `KvStore` to add a checksum over each key and value. A read returns what was written under that key, or
+ * rejects with DAMAGED. All engine access goes through it, so no read path can skip verification.
  */
 import { DataStoreError } from './data-store.ts'
 import { ENVELOPE_BYTES, seal, unseal } from './envelope.ts'
@@ -16,7 +15,7 @@ import type {
   KvStore,
 } from './kv-store.ts'
 
-/** Larger values get a buffer of their own for the moment of writing. */
+/** Larger values use a temporary buffer. */
 const SCRATCH_BYTES = 64 * 1024
 
 export class SealedKvStore implements KvStore {
@@ -25,7 +24,7 @@ export class SealedKvStore implements KvStore {
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   readonly getSync: KvStore['getSync']
 
-  /** `mayBeOld`: the engine has values of format 1, which have no envelope. */
+  /** `mayBeOld` permits values of format 1, which have no checksum. */
   constructor(kv: KvStore, mayBeOld: boolean) {
     this.#kv = kv
     this.#mayBeOld = mayBeOld
@@ -92,7 +91,10 @@ export class SealedKvStore implements KvStore {
     }
   }
 
-  /** What is in an envelope that was read around this store; undefined when it is damaged. For opening, which goes on without what is. */
+  /**
+   * Verifies an entry read from the raw engine; undefined if it is corrupt. Recovery uses it to continue past
+   * corruption.
+   */
   contentOf([key, sealed]: EngineEntry): Uint8Array | undefined {
     return unseal(key, sealed, this.#mayBeOld)
   }
@@ -110,12 +112,12 @@ export class SealedKvStore implements KvStore {
   }
 }
 
-/** Puts the envelopes around what goes into a batch of the engine. */
+/** Adds checksums to the values of a batch. */
 export class SealedBatch implements EngineBatch {
   readonly #batch: EngineBatch
   readonly #scratch: Buffer
 
-  /** `scratch`: where a value meets its envelope; the engine copies it from there. */
+  /** Values are encoded in `scratch`, which the engine copies. */
   constructor(batch: EngineBatch, scratch: Buffer) {
     this.#batch = batch
     this.#scratch = scratch
@@ -140,7 +142,7 @@ export class SealedBatch implements EngineBatch {
   }
 }
 
-/** Says nothing of the key: what users write is nobody's business. */
+/** Omits the key, which is user data. */
 function damagedRecord(bytes: number): DataStoreError {
   return new DataStoreError('DAMAGED', `a stored record of ${bytes} bytes fails its checksum`)
 }

@@ -1,17 +1,17 @@
 /**
- * Which side rows the engine certainly does not have. Machines ask for rows whose names somebody has just drawn: what became of a transaction, or of a write that may be repeated. Nearly always there is
- * none, and without this every replica would ask the engine to hear so. A Bloom filter: it takes some rows for present that are not, and never one for absent that is there.
+ * A Bloom filter over the engine's metadata rows. State machines look up transaction and deduplication records for new
+ * ids, which almost never exist, and the filter avoids those engine reads.
  *
- * The data store owns one. It is filled from the engine when somebody asks for the first time, and from then on with what is flushed. Code that writes side rows in another way says so: then it begins anew.
+ * It is built on first use and updated by flushes. Any other writer of metadata rows must call `forget`.
  */
 import { fnv1a, isSideRow } from '../base/index.ts'
 import type { DataKey } from './data-store.ts'
 import type { EngineIterator, EngineKey, EngineRange, IterateOptions } from './kv-store.ts'
 
-/** A megabyte: with a million rows, about one in forty absent ones is looked for in vain. */
+/** One MiB, for a false-positive rate of about 2.5% at a million rows. */
 const BITS_LOG2 = 23
 const HASHES = 4
-/** Deleted rows stay in the filter. After so many it is filled again, or after twice as many as there were. */
+/** Deleted rows stay in the filter, so it is rebuilt after this many additions or twice its initial count. */
 const ADDED_MAX = 1_000_000
 /** About a millisecond for each page. */
 const PAGE_ITEMS = 1_000
@@ -24,24 +24,24 @@ interface Engine {
 export class SideRowFilter {
   readonly #engine: Engine
   readonly #range: EngineRange
-  /** Undefined while nobody has asked. */
+  /** Undefined until first use. */
   #bits: Uint32Array | undefined
   #isComplete = false
   #added = 0
   #addedMax = ADDED_MAX
 
-  /** `range`: where all side rows lie. */
+  /** `range` covers all metadata rows. */
   constructor(engine: Engine, range: EngineRange) {
     this.#engine = engine
     this.#range = range
   }
 
-  /** False: nobody is filling it. */
+  /** Whether building has started. */
   get isBegun(): boolean {
     return this.#bits !== undefined
   }
 
-  /** `row`: under its own key or the engine's. */
+  /** True if the row is certainly absent. Accepts a data key or an engine key. */
   lacks(row: DataKey | EngineKey): boolean {
     const bits = this.#bits
     if (bits === undefined || !this.#isComplete) return false
@@ -53,7 +53,7 @@ export class SideRowFilter {
     return false
   }
 
-  /** The engine gets this row with a batch that is not written yet. */
+  /** Must be called before the row is written to the engine. */
   add(row: DataKey | EngineKey): void {
     const bits = this.#bits
     if (bits === undefined) return
@@ -65,20 +65,23 @@ export class SideRowFilter {
     if (++this.#added > this.#addedMax) this.forget()
   }
 
-  /** Nothing is known any more. */
+  /** Discards the filter. */
   forget(): void {
     this.#bits = undefined
     this.#isComplete = false
   }
 
-  /** `pending`: what is being written at this moment, and may be in the engine a moment too late. Rejects where the engine cannot be read; then it knows nothing, and is not filled again. */
+  /**
+   * Builds the filter. `pending` lists rows of a running flush, which the scan could miss. After a read error, it
+   * rejects and stays disabled.
+   */
   async fill(pending: Iterable<DataKey>): Promise<void> {
     const bits = new Uint32Array(2 ** (BITS_LOG2 - 5))
     this.#bits = bits
     this.#added = 0
     this.#addedMax = Number.POSITIVE_INFINITY
     for (const row of pending) if (isSideRow(row)) this.add(row)
-    // As of this moment: whatever is flushed later is added by the flush.
+    // Later flushes add their own rows.
     const rows = this.#engine.iterate(this.#range, { reverse: false, keysOnly: true, pageBytes: PAGE_BYTES })
     try {
       while (this.#bits === bits) {
@@ -96,7 +99,7 @@ export class SideRowFilter {
   }
 }
 
-/** Of what both kinds of keys have in common: all but the first code unit. Odd, so that as a step it leads to other bits. */
+/** Skips the first character, in which the two key forms differ. The hash is odd, because it is also the probe step. */
 function hashOf(row: DataKey | EngineKey): number {
   const hash = fnv1a(row, undefined, 1) | 0
   return mixed(hash) | 1

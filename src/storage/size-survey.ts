@@ -1,20 +1,20 @@
 /**
- * Counts the records of ranges in the engine, a part at each look: LevelDB's own figure knows nothing of what its write buffer holds, which is all of
- * a small database. Counts what the engine has, not what the overlay will bring; and says what deleted and overwritten records still take there, which the
- * engine's figure has in it. The data store owns one; a store's upkeep asks it every few seconds.
+ * Incrementally counts the records of ranges in the engine, every few seconds. LevelDB's own estimate omits the
+ * memtable, which may be all of a small database, and includes garbage. Comparing the two also reveals that garbage.
+ * The overlay is not counted.
  */
 import type { DataKey, KeyRange } from './data-store.ts'
 import type { EngineRange, KvStore } from './kv-store.ts'
 import { dataKeyOf, engineRange } from './layout.ts'
 
-/** Read in one go, and in one look: small steps, because everybody's requests are served beside it. */
+/** Limits per read and per call, small enough not to delay requests. */
 const STEP_ITEMS = 256
 const LOOK_BYTES_MAX = 1024 * 1024
-/** A range with more than this on disk is left to the engine's figure: what the write buffers add (16 MiB each) matters less. */
+/** Larger ranges use the engine's estimate, where the memtables (16 MiB each) matter less. */
 const COUNTED_BYTES_MAX = 64 * 1024 * 1024
-/** It is walked all the same, slowly, for what is of no use in it. */
+/** They are still scanned slowly, to detect garbage. */
 const LARGE_LOOK_BYTES_MAX = 64 * 1024
-/** Ranges that nobody asks for any more are forgotten, the oldest first. */
+/** The least recently used ranges are evicted beyond this count. */
 const RANGES_MAX = 20_000
 
 export interface Count {
@@ -22,28 +22,27 @@ export interface Count {
   readonly keys: number
 }
 
-/** What is known after a look. */
 export interface Survey {
-  /** Of the last count of the whole range; before there is one, of what was counted so far. */
+  /** The last complete count, or the partial count before the first completes. */
   readonly count: Count
   readonly isWhole: boolean
-  /** What the caller gave when that count began. */
+  /** The caller's version when that count started. */
   readonly asOf: number | undefined
-  /** Too large to go by what was counted. */
+  /** The engine's estimate should be used instead. */
   readonly isLarge: boolean
   readonly walked: Walked
 }
 
-/** The part of a range that a walk has seen so far. */
+/** The part of a range scanned so far. */
 export interface Walked {
   readonly range: KeyRange
-  /** What its records take. */
+  /** The size of its live records. */
   readonly bytes: number
-  /** What the engine has there on disk. */
+  /** Its size on disk. */
   readonly engineBytes: number
 }
 
-/** One walk through a range. Invariant: everything below `next` has been counted since `asOf`. */
+/** One pass over a range. Invariant: all keys below `next` have been counted since `asOf`. */
 interface Pass {
   readonly end: DataKey | undefined
   next: DataKey
@@ -62,7 +61,8 @@ export class SizeSurvey {
   }
 
   /**
-   * Counts on, by at most `itemsMax` records. `asOf` is remembered for the walk that begins with this look, if one does. One look at a range at a time.
+   * Counts up to `itemsMax` more records. `asOf` applies if this call starts a pass. Calls for one range must not
+   * overlap.
    */
   async look(range: KeyRange, itemsMax: number, asOf: number | undefined): Promise<Survey> {
     const isLarge = (await this.#kv.approximateBytes(engineRange(range))) > COUNTED_BYTES_MAX
@@ -77,7 +77,7 @@ export class SizeSurvey {
     const walked = { range: part, bytes: pass.bytes, engineBytes }
     const { last } = pass
     if (last === undefined) return { count: pass, isWhole: false, asOf: undefined, isLarge, walked }
-    // A range that has grown shows it before it has been walked through again.
+    // Report growth before the pass completes.
     const count = { bytes: Math.max(last.bytes, pass.bytes), keys: Math.max(last.keys, pass.keys) }
     return { count, isWhole: true, asOf: last.asOf, isLarge, walked }
   }
@@ -87,7 +87,7 @@ export class SizeSurvey {
     const isUsable = known !== undefined && known.end === range.end
     const pass = isUsable ? known : begin(range, asOf)
     if (pass.next === range.start) pass.asOf = asOf
-    // The end of the map's order is for those asked for last.
+    // Reinsert to maintain LRU order.
     this.#passes.delete(range.start)
     this.#passes.set(range.start, pass)
     if (this.#passes.size > RANGES_MAX) {

@@ -1,8 +1,9 @@
 /**
- * A short text that is written again and again and must survive everything: two files take turns, each with a checksum, so that a write that was torn, or a file
- * that was damaged, leaves the text before it. They are written in place, which works on a full disk, too. Beside the log and the data; knows nothing of what it keeps.
+ * A small, frequently rewritten durable record. Writes alternate between two checksummed files, so a torn or corrupt
+ * one leaves the previous value. Files are overwritten in place, which also works on a full disk.
  *
- * A file begins with a line `<order> <crc32 of the order and the text> <bytes of the text>`, then comes the text; what follows is left over from longer ones.
+ * A file has the line `<order> <crc32 of order and text> <text length>`, then the text. Any remaining bytes are
+ * ignored.
  */
 import { Buffer } from 'node:buffer'
 import fs from 'node:fs'
@@ -12,14 +13,16 @@ import { engineError } from './engine-error.ts'
 import { syncDirectory } from './files/index.ts'
 
 export interface SmallRecord {
-  /** The newest whole text; undefined where there is none. */
+  /** The newest valid text, if any. */
   read(): string | undefined
-  /** Durable when it resolves. One at a time. Rejects with DataStoreError DISK_FULL or IO_ERROR; then the text before stays. */
+  /**
+   * Durable on resolution; calls must not overlap. On DataStoreError DISK_FULL or IO_ERROR, the previous text remains.
+   */
   write(text: string): Promise<void>
 }
 
 const FIRST_LINE = /^(\d{1,15}) ([0-9a-f]{8}) (\d{1,9})$/
-/** Room that a new file gets at once. */
+/** The space preallocated for a new file. */
 const ROOM_BYTES = 4096
 
 interface Slot {

@@ -1,24 +1,25 @@
 /**
- * The bytes of LevelDB's table files. Pure; `table-check.ts` reads files with it, `table-mending.ts` writes. Numbers are little endian.
+ * The format of LevelDB's table files. Numbers are little-endian.
  *
- * A file is a row of blocks and ends with a footer of 48 bytes: the places of the block of meta data and of the index, four varints, then zeros, and the magic number in the last eight
- * bytes. A place is offset and length of a block, without the five bytes that follow each: its type (0: as it is) and the masked CRC-32C of both.
+ * A file is a sequence of blocks and a 48-byte footer: the handles of the metaindex and index blocks (four varints),
+ * zero padding, and an 8-byte magic number. A handle (`BlockPlace`) is a block's offset and length. It excludes the
+ * 5-byte trailer: the compression type (0 for none) and the masked CRC-32C of the block and type.
  *
- * | block      | entries                                                                                                     |
- * |------------|-------------------------------------------------------------------------------------------------------------|
- * | data       | key and value, ascending; keys end with eight bytes that are LevelDB's own: sequence number, 0 for a deletion |
- * | index      | for each data block a key that none in it exceeds, and all behind it do; its place                              |
- * | meta data  | `filter.NAME` and the place of the filter block, which has another form                                      |
+ * | block     | entries                                                                                      |
+ * |-----------|----------------------------------------------------------------------------------------------|
+ * | data      | sorted keys and values; each key ends with 8 bytes of type (0: deletion) and sequence number |
+ * | index     | per data block, a separator key that is at least its last key, and its handle                |
+ * | metaindex | `filter.NAME` and the handle of the filter block, which has its own format                   |
  *
- * An entry is the length of what its key has in common with the one before, of the rest, and of the value, as varints; then that rest, and the value. The entries end where a list of places
- * to begin reading at begins, four bytes each, and their number in the last four bytes. So a block of zeros is one without entries.
+ * An entry has three varints (shared key length, unshared key length, value length), the unshared key bytes and the
+ * value. A block ends with its 4-byte restart offsets and their count, so a block of zeros has no entries.
  */
 import { crc32c, masked } from './crc32c.ts'
 import { VarintReader } from './varint-reader.ts'
 
 export const FOOTER_BYTES = 48
 export const TRAILER_BYTES = 5
-/** Behind each key: its type, then its sequence number. */
+/** The suffix of an internal key: its type and sequence number. */
 export const INTERNAL_BYTES = 8
 const MAGIC = Buffer.from('57fb808b247547db', 'hex')
 
@@ -33,7 +34,7 @@ export interface Footer {
   readonly index: BlockPlace
 }
 
-/** Undefined when these are not the last bytes of a table, or name places that the file does not have. */
+/** Undefined if the footer is invalid or points outside the file. */
 export function decodeFooter(bytes: Uint8Array, fileBytes: number): Footer | undefined {
   if (bytes.length !== FOOTER_BYTES || !MAGIC.equals(bytes.subarray(FOOTER_BYTES - MAGIC.length))) return undefined
   const reader = new VarintReader(bytes.subarray(0, FOOTER_BYTES - MAGIC.length))
@@ -54,7 +55,7 @@ export function encodeFooter({ meta, index }: Footer): Buffer {
   return bytes
 }
 
-/** Undefined for a place that the file does not have. */
+/** Undefined if the handle points outside the file. */
 export function decodePlace(value: Uint8Array, fileBytes: number): BlockPlace | undefined {
   return readPlace(new VarintReader(value), fileBytes)
 }
@@ -65,12 +66,12 @@ function readPlace(reader: VarintReader, fileBytes: number): BlockPlace | undefi
   return isInside ? place : undefined
 }
 
-/** Whether a block, with its trailer from `at` on, is what LevelDB wrote. */
+/** Verifies the checksum of the block at `at`. */
 export function isSound(bytes: Buffer, at: number, { bytes: length }: BlockPlace): boolean {
   return bytes.readUInt32LE(at + length + 1) === masked(crc32c(bytes, at, at + length + 1))
 }
 
-/** A block of this length, and its trailer. */
+/** Returns the content followed by its trailer. */
 export function sealBlock(content: Uint8Array): Buffer {
   const bytes = Buffer.alloc(content.length + TRAILER_BYTES)
   bytes.set(content)
@@ -78,14 +79,14 @@ export function sealBlock(content: Uint8Array): Buffer {
   return bytes
 }
 
-/** An entry's key is the first `keyBytes` of `key`, until the next entry. */
+/** The entry's key is the first `keyBytes` of `key`, which is valid only during the call. */
 export type VisitEntry = (key: Buffer, keyBytes: number, value: Uint8Array) => void
 
-/** Calls `visit` with each entry of a block. False when the block makes no sense. */
+/** Visits each entry. Returns false if the block is malformed. */
 export function visitEntries(block: Buffer, visit: VisitEntry): boolean {
   if (block.length < 4) return false
   const restarts = block.readUInt32LE(block.length - 4)
-  // LevelDB looks no further either, whatever else there is.
+  // LevelDB also treats a block without restart points as empty.
   if (restarts === 0) return true
   const end = block.length - 4 - 4 * restarts
   if (end < 0) return false

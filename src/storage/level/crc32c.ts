@@ -1,8 +1,8 @@
-/** The checksum of LevelDB's files: CRC-32C, which Node has no function for (zlib's is another one), and the mask that LevelDB stores it under. Pure. */
+/** CRC-32C with LevelDB's mask. Node's zlib provides only CRC-32, which has a different polynomial. */
 const POLYNOMIAL = 0x82f63b78
 const MASK = 0xa282ead8
 
-/** What a byte does to the checksum, by how many bytes of its word come after it. Four at a time measured three times as fast as one by one. */
+/** Slicing-by-4 tables, measured at three times the speed of a bytewise loop. */
 const LAST = new Int32Array(256)
 const THIRD = new Int32Array(256)
 const SECOND = new Int32Array(256)
@@ -24,7 +24,7 @@ for (const [table, next] of [
   }
 }
 
-/** Of `bytes[from, to)`; `before` is the checksum of what comes before, if anything does. */
+/** The CRC of `bytes[from, to)`, continuing from `before`. */
 export function crc32c(bytes: Uint8Array, from = 0, to: number = bytes.length, before = 0): number {
   let crc = ~before
   let at = from
@@ -44,7 +44,7 @@ export function crc32c(bytes: Uint8Array, from = 0, to: number = bytes.length, b
   return ~crc >>> 0
 }
 
-/** As LevelDB stores it: a checksum over bytes that hold checksums is a weak one. */
+/** LevelDB masks stored CRCs, because a CRC over data that embeds CRCs is weak. */
 export function masked(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + MASK) >>> 0
 }

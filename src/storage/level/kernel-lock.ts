@@ -1,11 +1,11 @@
 /**
- * A lock on a directory that the kernel keeps: it ends with its process, however that ends, and it holds between containers that share a volume, whatever
- * their host names and process ids are. Node itself offers none; LevelDB takes one (`fcntl` on its file `LOCK`, a share mode on Windows) for as long as a
- * database is open. So a database with nothing in it is opened. Knows nothing of data directories; called by `directory-lock.ts`.
+ * A kernel-level directory lock. It is released when its process exits, and works across containers that share a
+ * volume. Node has no file locks, so this opens an empty LevelDB database, which locks its `LOCK` file (`fcntl`, or a
+ * share mode on Windows).
  *
- * What must be known of `fcntl`: a process loses its lock when it closes *any* descriptor of that file. So nobody in this process may open `LOCK`, and LevelDB
- * itself must not open it a second time, which it does where a database is opened twice without `multithreading`. With it, the second opening shares
- * the first one, and the caller has to find out in another way that it is not alone in its process.
+ * A process loses an `fcntl` lock when it closes *any* descriptor of the file. Nothing else in the process may open
+ * `LOCK`, and LevelDB would do so on a second open without `multithreading`. With that option, a second open shares the
+ * first, so the caller must detect duplicates within its own process.
  */
 import fs from 'node:fs'
 import path from 'node:path'
@@ -15,7 +15,7 @@ import { engineError } from '../engine-error.ts'
 /** Nothing is ever written. */
 const SMALL = { cacheSize: 4096, writeBufferSize: 65_536, maxOpenFiles: 16, compression: false } as const
 const LOCK_FILE = 'LOCK'
-/** What a file system that has no locks answers, such as some network shares. */
+/** The errors of file systems without lock support, such as some network shares. */
 const HAS_NO_LOCKS = /no locks available|not supported|not implemented/i
 
 export class KernelLock {
@@ -26,15 +26,15 @@ export class KernelLock {
   }
 
   /**
-   * Takes the lock of `directory`, which holds nothing else and is created where it is missing; undefined when another process has it. Rejects with DISK_FULL,
-   * IO_ERROR, or what the file system says.
+   * Locks a dedicated directory, creating it if necessary. Returns undefined if another process holds the lock. Rejects
+   * with DISK_FULL, IO_ERROR or a file system error.
    */
   static async take(directory: string): Promise<KernelLock | undefined> {
     try {
       return new KernelLock(await openShared(directory))
     } catch (error) {
       if (isLocked(error)) return undefined
-      // LevelDB locks before it reads. So nobody has this database open, and as there is nothing in it, a damaged one is made anew.
+      // LevelDB locks before it reads, so no other process has this database open. It holds no data, so recreate it.
       for (const name of fs.readdirSync(directory)) if (name !== LOCK_FILE) fs.rmSync(path.join(directory, name))
     }
     try {
@@ -45,14 +45,17 @@ export class KernelLock {
     }
   }
 
-  /** Whether another process has a database of LevelDB or RocksDB open in `directory`. All that it changes there is the name of a `LOG`. */
+  /**
+   * Whether another process has a LevelDB or RocksDB database open in `directory`. The only side effect is rotating its
+   * `LOG`.
+   */
   static async isTaken(directory: string): Promise<boolean> {
     if (!fs.existsSync(path.join(directory, LOCK_FILE))) return false
     const level = new ClassicLevel(directory, { ...SMALL, createIfMissing: false, errorIfExists: true })
     try {
       await level.open()
     } catch (error) {
-      // It fails in any case: for the lock, or because there is a database, or none.
+      // With these options, opening always fails. Only the reason matters.
       return isLocked(reasonOf(error))
     }
     await level.close()
@@ -74,7 +77,7 @@ async function openShared(directory: string): Promise<ClassicLevel> {
   }
 }
 
-/** Opening wraps what the engine says. */
+/** Unwraps the engine's error from an open failure. */
 function reasonOf(error: unknown): unknown {
   return error instanceof Error && error.cause !== undefined ? error.cause : error
 }

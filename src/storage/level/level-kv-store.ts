@@ -1,10 +1,9 @@
 /**
- * The `KvStore` port on LevelDB through classic-level. The database is opened with `multithreading`, so that a worker of this process can
- * open the same directory and gets the same native handle. It chooses no keys and retries nothing.
+ * The `KvStore` adapter for LevelDB. It uses `multithreading`, so that worker threads share the native handle.
  *
- * Keys travel as text and values as Buffers (see `layout.ts`). Batches are filled through the hooks that abstract-level defines for its
- * implementations (`_put`, `_del`, `_write`): the public methods build and validate an options object per record, which measured 4.3 us
- * against 0.3 us per put, and nothing here needs what they do. The conformance suite runs on exactly this path.
+ * Keys are passed as strings and values as Buffers. Batches use abstract-level's implementation hooks (`_put`, `_del`,
+ * `_write`), because the public methods build and validate options per record: 4.3 us instead of 0.3 us per put. The
+ * conformance suite covers this path.
  */
 
 import type { AbstractSnapshot } from 'abstract-level'
@@ -23,11 +22,11 @@ import type {
   KvStore,
 } from '../kv-store.ts'
 
-/** LevelDB's tables of 2 MiB would be thousands of files for one store. */
+/** The default of 2 MiB would create thousands of files per store. */
 const TABLE_BYTES = 8 * 1024 * 1024
 /**
- * How many tables LevelDB keeps open: all of 40 GB. Its default would do for 8 GB, and reads from a table that has to be opened first take ten times as long (measured: 400 us against 33 us).
- * What is kept is the index, about 100 KB a table; LevelDB bounds its file descriptors by itself, by a fifth of what the process may have.
+ * Keeps the tables of 40 GB open; the default covers 8 GB. A read from an unopened table takes 400 us instead of 33 us.
+ * Each open table holds about 100 KB of index. LevelDB limits its own file descriptors to a fifth of the process limit.
  */
 const OPEN_TABLES_MAX = 5_000
 
@@ -37,11 +36,11 @@ export interface LevelOptions {
   readonly directory: string
   /** LevelDB's cache of uncompressed blocks. */
   readonly cacheBytes: number
-  /** What LevelDB collects in memory before it writes a table; twice this may be held. Larger means fewer compactions. */
+  /** The memtable size; up to two may exist. Larger values reduce compactions. */
   readonly writeBufferBytes: number
 }
 
-/** The layout has no key here. */
+/** A range that never contains keys. */
 const NO_KEYS = { start: '\x00', end: '\x00\x00' }
 
 export class LevelKvStore implements KvStore {
@@ -65,13 +64,13 @@ export class LevelKvStore implements KvStore {
       writeBufferSize: options.writeBufferBytes,
       maxFileSize: TABLE_BYTES,
       maxOpenFiles: OPEN_TABLES_MAX,
-      // Uncompressed tables cost disk but no CPU, and make the engine's size estimates estimates of the data; snapshots are compressed on their own.
+      // Uncompressed tables save CPU and make size estimates reflect the data. Snapshots are compressed separately.
       compression: false,
     })
     try {
       await level.open()
     } catch (error) {
-      // Opening is where a lock, a damaged or an unreadable directory shows; the engine wraps the reason once more.
+      // Lock, corruption and I/O errors arrive wrapped in an open error.
       throw engineError(error instanceof Error && error.cause !== undefined ? error.cause : error, 'open the database')
     }
     return new LevelKvStore(level)
@@ -99,7 +98,9 @@ export class LevelKvStore implements KvStore {
     return new LevelBatch(native, (used) => this.#reuse(used))
   }
 
-  /** A native batch keeps its buffer when cleared; growing a new one to megabytes again would hold the loop for milliseconds. */
+  /**
+   * Reuses a cleared batch, which keeps its buffer. Growing a new one to megabytes blocks the loop for milliseconds.
+   */
   async #reuse(batch: BatchHooks): Promise<void> {
     if (this.#spare !== undefined) {
       await batch.close()
@@ -125,7 +126,7 @@ export class LevelKvStore implements KvStore {
     }
   }
 
-  /** Before it compacts anything LevelDB writes what it has in memory into a table, whatever the range; and in this one there is nothing to compact. */
+  /** Flushes the memtable. LevelDB does that before any compaction, even of an empty range. */
   async settle(): Promise<void> {
     try {
       await this.#level.compactRange(NO_KEYS.start, NO_KEYS.end)
@@ -145,7 +146,7 @@ class LevelIterator implements EngineIterator {
 
   constructor(level: Level, range: EngineRange, options: IterateOptions, snapshot: AbstractSnapshot | undefined) {
     this.#beyond = options.reverse ? '\x00' : range.end
-    // Without an explicit snapshot the native iterator takes its own in this very call.
+    // Without an explicit snapshot, the iterator takes one synchronously.
     this.#iterator = level.iterator<string, Uint8Array>({
       gte: range.start,
       lt: range.end,
@@ -164,7 +165,7 @@ class LevelIterator implements EngineIterator {
     }
   }
 
-  /** LevelDB passes over blocks that it cannot read, and says so only at the end of the range; so that is where this goes. */
+  /** Seeks to the end, because LevelDB skips unreadable blocks and reports them only there. */
   async verify(): Promise<void> {
     this.#iterator.seek(this.#beyond)
     await this.next(1)

@@ -1,10 +1,10 @@
 /**
- * What LevelDB's MANIFEST says: which table files there are, how long each is, and which keys it has. LevelDB writes a new one when it opens, and adds an edit for
- * each table that comes or goes; who wants to know what has changed reads on. It only reads, also while the engine runs.
+ * Incrementally reads the live tables, with their sizes and key ranges, from LevelDB's MANIFEST, even while the engine
+ * runs. LevelDB starts a new MANIFEST at each open and appends a version edit for each change.
  *
- * An edit is a row of fields, each with its number in front, all as varints: 1 name of the order of keys; 2 log, 9 log before it, 3 next file, 4 last sequence; 5 level and key where
- * compaction goes on; 6 level and number of a file that went; 7 level, number, length, first and last key of one that came. Texts have their length in front, and keys end with eight
- * bytes that are LevelDB's own.
+ * An edit is a sequence of varint-tagged fields: 1 comparator name; 2 log number; 9 previous log number; 3 next file
+ * number; 4 last sequence; 5 compaction pointer (level, key); 6 deleted file (level, number); 7 new file (level,
+ * number, size, first key, last key). Strings are length-prefixed, and keys have an 8-byte internal suffix.
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
@@ -17,25 +17,25 @@ import { VarintReader } from './varint-reader.ts'
 export interface LiveTable {
   readonly number: number
   readonly bytes: number
-  /** As it lies in the file. */
+  /** The stored bytes of the key. */
   readonly firstKey: Uint8Array
   readonly lastKey: Uint8Array
 }
 
-/** Read in one go: a thousand edits, about. */
+/** The read size, about a thousand edits. */
 const STEP_BYTES = 256 * 1024
 
 export class Manifest {
   readonly #path: string
   readonly #tables = new Map<number, LiveTable>()
-  /** Everything before this was read. */
+  /** The offset read so far. */
   #end = 0
 
   private constructor(file: string) {
     this.#path = file
   }
 
-  /** Of the engine in this directory. Rejects with DAMAGED when it cannot be found by the file CURRENT; `readOn` then reads it. */
+  /** Locates the MANIFEST through CURRENT, without reading it. Rejects with DAMAGED. */
   static async find(directory: string): Promise<Manifest> {
     const current = await fs.readFile(path.join(directory, 'CURRENT'), 'latin1').catch((error: unknown) => {
       throw damaged('the file CURRENT cannot be read', error)
@@ -44,7 +44,7 @@ export class Manifest {
     return new Manifest(path.join(directory, current.trimEnd()))
   }
 
-  /** The table files as of now, by their numbers. Rejects with DAMAGED. */
+  /** Reads new edits and returns the live tables by number. Rejects with DAMAGED. */
   async readOn(): Promise<ReadonlyMap<number, LiveTable>> {
     const name = path.basename(this.#path)
     const file = await fs.open(this.#path, 'r').catch((error: unknown) => {
@@ -62,7 +62,7 @@ export class Manifest {
         for (const record of records) {
           if (!this.#apply(new VarintReader(record))) throw damaged(`the file ${name} has an edit that makes no sense`)
         }
-        // An edit that is longer than what was read of it.
+        // The next edit is larger than the read size.
         if (end === this.#end) stepBytes *= 2
         this.#end = end
         if (isLast) return this.#tables
@@ -72,7 +72,7 @@ export class Manifest {
     }
   }
 
-  /** False for an edit that cannot be understood. */
+  /** Returns false for a malformed edit. */
   #apply(edit: VarintReader): boolean {
     const came: LiveTable[] = []
     while (!edit.isAtEnd) {
@@ -102,7 +102,7 @@ export class Manifest {
           return false
       }
     }
-    // A table that only moves to another level goes and comes in one edit.
+    // Add after deleting: a table that changes level is deleted and added in one edit.
     for (const table of came) this.#tables.set(table.number, table)
     return !edit.isBroken
   }

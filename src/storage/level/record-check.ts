@@ -1,6 +1,7 @@
 /**
- * Looks at the records in the blocks of a table whose checksums are right. They may hold damage all the same: a compaction takes over what it reads, and puts a new checksum under
- * it. It only raises suspicions, because a record that was overwritten or deleted later lies in a table for long. One object per table; pure.
+ * Verifies the records in one table's blocks. A valid block can hold corrupt records, because compaction copies data
+ * unverified and computes new block checksums. Findings are only suspects, because the record may have been overwritten
+ * or deleted since.
  */
 import { unseal } from '../envelope.ts'
 import type { EngineKey, EngineRange } from '../kv-store.ts'
@@ -10,7 +11,7 @@ import { INTERNAL_BYTES, visitEntries } from './block.ts'
 const DELETION = 0
 
 export class RecordCheck {
-  /** What may be damaged; as few as will do, because one is enough to end a replica. */
+  /** The suspect keys. Few are needed, because one is enough to quarantine a replica. */
   readonly suspects: EngineRange[] = []
   readonly #mayBeOld: boolean
   #last: EngineKey = ''
@@ -19,23 +20,23 @@ export class RecordCheck {
     this.#mayBeOld = mayBeOld
   }
 
-  /** False when the block cannot be used: LevelDB would not find what is in it. */
+  /** Returns false if LevelDB could not search the block correctly. */
   readonly visit = (block: Buffer): boolean => {
     let isUsable = true
     const makesSense = visitEntries(block, (key, keyBytes, value) => {
       const textBytes = keyBytes - INTERNAL_BYTES
-      // What is no text becomes a character beyond all that keys have, so that the next key is out of order.
+      // Invalid UTF-8 decodes to a character above all key characters, which fails the order check.
       const text = key.toString('utf8', 0, Math.max(0, textBytes))
       if (textBytes < 0 || text < this.#last) isUsable = false
       this.#last = text
       if (key[textBytes] === DELETION) {
-        // One with a value was none when it was written.
+        // A deletion with a value is a corrupted put.
         if (value.length > 0) isUsable = false
         return
       }
       if (text === FORMAT_KEY) return
       if (unseal(text, value, this.#mayBeOld) !== undefined) return
-      // Older versions of one record come one after the other.
+      // Versions of one key are adjacent.
       if (this.suspects.at(-1)?.start !== text) this.suspects.push({ start: text, end: `${text}\0` })
     })
     return makesSense && isUsable

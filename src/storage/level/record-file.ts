@@ -1,13 +1,13 @@
 /**
- * Reads the records of LevelDB's log format, in which its MANIFEST is written: blocks of 32 KiB, in which records and parts of records follow one another. LevelDB takes a length that
- * reaches beyond the end of the file for a write that a crash interrupted, and forgets all that follows; this reader tells whether it was one. Pure.
+ * Reads LevelDB's log format, which the MANIFEST uses: record fragments in blocks of 32 KiB. LevelDB treats a length
+ * past the end of the file as a torn write and ignores the rest. This reader distinguishes that from a corrupt length.
  *
- * | offset | size | meaning                                                       |
- * |--------|------|---------------------------------------------------------------|
- * | 0      | 4    | masked CRC-32C of the type and the payload, little endian     |
- * | 4      | 2    | length n of the payload                                       |
- * | 6      | 1    | type: 1 whole record, 2 first part, 3 middle part, 4 last part |
- * | 7      | n    | payload                                                       |
+ * | offset | size | meaning                                                    |
+ * |--------|------|------------------------------------------------------------|
+ * | 0      | 4    | masked CRC-32C of the type and payload, little-endian      |
+ * | 4      | 2    | payload length n                                           |
+ * | 6      | 1    | type: 1 full, 2 first, 3 middle, 4 last                    |
+ * | 7      | n    | payload                                                    |
  */
 import { crc32c, masked } from './crc32c.ts'
 
@@ -19,13 +19,13 @@ const LAST = 4
 
 export interface Records {
   readonly records: readonly Uint8Array[]
-  /** The place after the last whole record: where to go on when the file has grown. */
+  /** The offset after the last complete record. */
   readonly end: number
-  /** Undefined when everything is sound, or ends in the middle of a write. */
+  /** Undefined if the data is valid or ends in a torn write. */
   readonly damage: string | undefined
 }
 
-/** `bytes`: the file from `start` on, where a record begins. `toEnd`: up to its end, so that what is cut short there was never written whole. */
+/** `bytes` starts at the record boundary `start`. `toEnd` means that it extends to the end of the file. */
 export function readRecords(bytes: Buffer, start: number, toEnd: boolean): Records {
   const records: Uint8Array[] = []
   let parts: Uint8Array[] = []
@@ -64,7 +64,7 @@ export function readRecords(bytes: Buffer, start: number, toEnd: boolean): Recor
   return { records, end, damage: undefined }
 }
 
-/** Whether the record at `at` was written whole after all: then some length fits its checksum. */
+/** Whether any other length matches the record's checksum, which proves that its length field is corrupt. */
 function hasAnotherLength(bytes: Buffer, at: number): boolean {
   const expected = bytes.readUInt32LE(at)
   const end = Math.min(bytes.length, at + BLOCK_BYTES)

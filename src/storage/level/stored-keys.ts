@@ -1,16 +1,16 @@
 /**
- * From the bytes of keys in LevelDB's files back to engine keys, which were written as text (see `layout.ts`). LevelDB cuts keys short where it only needs a bound, so that bytes at the end
- * may be no text; then a range comes out a little too large. Pure.
+ * Decodes the UTF-8 keys in LevelDB's files to engine keys. Separator keys may be truncated within a character, in
+ * which case the resulting range is slightly too large.
  */
 import type { EngineKey, EngineRange } from '../kv-store.ts'
 
-/** All keys after `after` (all, if that is undefined) and up to `upTo`. */
+/** A range that covers (after, upTo]. An undefined `after` is unbounded. */
 export function rangeBetween(after: Uint8Array | undefined, upTo: Uint8Array): EngineRange {
   const { text, isWhole } = decode(upTo)
   return { start: after === undefined ? '' : decode(after).text, end: isWhole ? `${text}\0` : afterAll(text) }
 }
 
-/** The first key that does not begin with `prefix`, nor comes before such keys. */
+/** The lowest key above all keys with `prefix`. */
 function afterAll(prefix: EngineKey): EngineKey {
   for (let length = prefix.length; length > 0; length--) {
     const last = prefix.charCodeAt(length - 1)
@@ -20,7 +20,7 @@ function afterAll(prefix: EngineKey): EngineKey {
   return '\u0100'
 }
 
-/** As much of the bytes as is text with one unit per byte of the original key. */
+/** Decodes the longest valid prefix. */
 function decode(bytes: Uint8Array): { readonly text: EngineKey; readonly isWhole: boolean } {
   let text = ''
   for (let at = 0; at < bytes.length; at++) {

@@ -1,6 +1,6 @@
 /**
- * Reads a table file of LevelDB with ordinary reads, at whatever pace the caller gives, and says which parts of it are not what LevelDB wrote. LevelDB itself does not compare its
- * checksums, and answers "absent" for a key that it cannot find in a damaged block. It changes nothing, and may run beside the engine, whose tables never change.
+ * Verifies the checksums of a LevelDB table with paced file reads. LevelDB does not verify them as configured, and
+ * reports a key in a corrupt block as absent. Tables are immutable, so this can run beside the engine.
  */
 import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
@@ -19,11 +19,11 @@ import {
 import type { LiveTable } from './manifest.ts'
 
 export type Flaw =
-  /** No part of the file can be relied on. */
+  /** The whole table is unusable. */
   | { readonly kind: 'table'; readonly reason: string }
-  /** It lets keys look absent that are there. */
+  /** A corrupt filter can hide existing keys. */
   | { readonly kind: 'filter'; readonly place: BlockPlace }
-  /** Its keys come after `after`, if that is given, and up to `upTo`. */
+  /** A corrupt data block with keys in (after, upTo]. */
   | {
       readonly kind: 'block'
       readonly place: BlockPlace
@@ -31,19 +31,19 @@ export type Flaw =
       readonly upTo: Uint8Array
     }
 
-/** Called before each read with the bytes that it takes; resolves when it may go on. */
+/** Called with the size of each read, which waits for the result. */
 export type Pace = (bytes: number) => Promise<void>
-/** Sees each data block whose checksum is right, in order; false when it cannot be used all the same. */
+/** Called in order for each data block with a valid checksum. Returns false if it is still unusable. */
 export type VisitBlock = (block: Buffer) => boolean
 
 export interface LookOptions {
   readonly pace: Pace
   readonly visit?: VisitBlock | undefined
-  /** Blocks that have only keys from this one on are passed over. */
+  /** Skips blocks that start at or after this key. */
   readonly before?: Uint8Array | undefined
 }
 
-/** What is read in one go: more would hold the loop for longer than half a millisecond. */
+/** The read size. Verifying more would block the loop for over half a millisecond. */
 const STEP_BYTES = 32 * 1024
 
 interface IndexEntry {
@@ -51,7 +51,7 @@ interface IndexEntry {
   readonly upTo: Uint8Array
 }
 
-/** Undefined when the file is gone: the engine has removed it, or it was lost. */
+/** Undefined if the file does not exist, whether compacted away or lost. */
 export async function checkTable(
   path: string,
   table: LiveTable,
@@ -70,7 +70,7 @@ export async function checkTable(
     return await new TableCheck(file, size, options).run()
   } catch (error) {
     const failure = engineError(error, 'read a table')
-    // The disk cannot give back a part of it. Which one does not matter: the engine may meet it at any time.
+    // An unreadable sector makes the table unusable, because the engine may hit it at any time.
     if (failure.code === 'DAMAGED') return [unusable(failure.message)]
     throw failure
   } finally {
@@ -113,7 +113,7 @@ class TableCheck {
     const makesSense = visitEntries(block, (key, keyBytes, value) => {
       const place = decodePlace(value, this.#fileBytes)
       const upTo = Uint8Array.from(key.subarray(0, Math.max(0, keyBytes - INTERNAL_BYTES)))
-      // Where a damaged key has got into the order, nobody finds what comes after it.
+      // A corrupt key that breaks the order hides the keys after it.
       if (place === undefined || Buffer.compare(entries.at(-1)?.upTo ?? EMPTY_BYTES, upTo) > 0) isWhole = false
       else entries.push({ place, upTo })
     })
@@ -136,7 +136,7 @@ class TableCheck {
     }
   }
 
-  /** Neighbours are read together. */
+  /** Reads adjacent blocks together. */
   async #checkData(index: readonly IndexEntry[]): Promise<void> {
     const { visit, before } = this.#options
     for (let first = 0; first < index.length; ) {
@@ -162,7 +162,7 @@ class TableCheck {
     }
   }
 
-  /** Undefined when it is not what LevelDB wrote. */
+  /** Undefined on a checksum mismatch. */
   async #readBlock(place: BlockPlace): Promise<Buffer | undefined> {
     const bytes = await this.#read(place.offset, place.bytes + TRAILER_BYTES)
     return isSound(bytes, 0, place) ? bytes.subarray(0, place.bytes) : undefined
@@ -172,7 +172,7 @@ class TableCheck {
     await this.#options.pace(length)
     const bytes = Buffer.allocUnsafeSlow(length)
     const { bytesRead } = await this.#file.read(bytes, 0, length, offset)
-    // The rest is what was cut off since, and reads as damage.
+    // Pad a file that was truncated meanwhile, so that it fails its checksum.
     return bytesRead === length ? bytes : bytes.fill(0, bytesRead)
   }
 }

@@ -1,9 +1,11 @@
 /**
- * Looks after LevelDB's files. Before the engine opens it sees whether all of them are there and as long as they should be, because LevelDB would begin an empty database, or end the process,
- * where they are not; while the engine runs it walks through the tables, slowly, those first that nobody has looked at. What is damaged is replaced by parts without entries, once everybody who
- * had keys there has ended: then the engine goes on, and the replicas come back from their peers. It never reads through the engine, which would answer "absent" for what it cannot find.
+ * The LevelDB scrubber. Before the engine opens, it checks that all tables exist with the right size; otherwise LevelDB
+ * could start empty or crash. It then verifies tables in the background, unchecked ones first. It reads the files
+ * directly, because the engine reports unreadable keys as absent. Once all affected replicas have stopped, corrupt
+ * blocks are replaced with empty ones, and the replicas are rebuilt from peers.
  *
- * The data store's own records are too much to lose: older ones may lie behind them, and would pass for the newest. An engine that has lost some does not open again.
+ * Blocks with the data store's own records cannot be excised, because older versions could resurface. An engine with
+ * such corruption is not opened again.
  */
 import { type FSWatcher, promises as fs, statSync, truncateSync, watch } from 'node:fs'
 import path from 'node:path'
@@ -27,28 +29,30 @@ export interface TableKeeperOptions {
   readonly clock: Clock
 }
 
-/** The first look at a table reads its records too, which costs about so many times as much as their checksums. */
+/** The relative cost of a table's first check, which also verifies its records. */
 const RECORDS_WEIGHT = 4
-/** How late a pause ends tells how busy the loop is: the next one is longer by so many times that. */
+/** Timer lateness indicates load. The next pause is extended by this multiple of it. */
 const LATENESS_FACTOR = 16
-/** As late as that is every timer. */
+/** Normal timer lateness. */
 const TIMER_MS = 1
 const LATENESS_NEWEST = 1 / 4
-/** Between two looks for tables that are due. */
+/** The polling interval when no table is due. */
 const IDLE_MS = 1_000
-/** Once everything was looked at, a new table waits until it is that old: while much is written most are merged into others within seconds. */
+/**
+ * After the first pass, a new table is checked only at this age. Under heavy writes, most are compacted within seconds.
+ */
 const YOUNG_MS = 10 * 60_000
-/** A table with more damage than this is given up whole. */
+/** A table with more flaws is discarded entirely. */
 const FLAWS_MAX = 32
 const FIRST_USER_KEY = Buffer.from(DATA_RANGE.start)
 
 export class TableKeeper implements EngineKeeper {
   readonly #options: TableKeeperOptions
   readonly #work = new Set<Promise<unknown>>()
-  /** When each table was first met, and when it was looked at last. */
+  /** When each table was first listed and last checked. */
   readonly #met = new Map<number, number>()
   readonly #seen = new Map<number, number>()
-  /** What somebody has met damage in, and the tables of that. */
+  /** Ranges in which a read found corruption, and their tables. */
   #examined: EngineRange[] = []
   readonly #urgent = new Set<number>()
   #manifest: Manifest | undefined
@@ -76,7 +80,7 @@ export class TableKeeper implements EngineKeeper {
   async prepare(): Promise<void> {
     this.#forgetTables()
     if (await hasEngine(this.#options.directory)) await this.#mendBeforeOpening()
-    // The engine writes a new list of its files when it opens.
+    // Opening writes a new MANIFEST.
     this.#forgetTables()
   }
 
@@ -84,7 +88,7 @@ export class TableKeeper implements EngineKeeper {
     this.#watch()
     const walk = this.#walk(hooks).catch((error: unknown) => {
       if (!isDamage(error)) throw error
-      // The list of files: the running engine does not need it, and the next opening cannot do without.
+      // The running engine does not need the MANIFEST, but the next open does.
       this.#findings++
       hooks.found(
         `${error.message}: the data engine will not open again, and what is here will have to come from other stores`,
@@ -129,7 +133,7 @@ export class TableKeeper implements EngineKeeper {
     notes.distrust(false)
   }
 
-  /** Only what opening relies on, unless somebody has met damage. */
+  /** Checks only what opening depends on, unless corruption has been reported. */
   async #lookBeforeOpening(table: LiveTable, isThorough: boolean): Promise<readonly Flaw[]> {
     const file = this.#fileOf(table)
     const size = await fs.stat(file).then(
@@ -146,13 +150,13 @@ export class TableKeeper implements EngineKeeper {
     const before = isThorough ? undefined : FIRST_USER_KEY
     const flaws = await checkTable(file, table, { pace, visit: records.visit, before })
     const suspect = records.suspects.find(hasOwnKeys)
-    // A compaction may have put a damaged key in order: then it is another group's record that is gone.
+    // Compaction may have re-sorted a corrupt key, so the lost record could belong to any group.
     if (suspect !== undefined)
       throw new DataStoreError('DAMAGED', `a record of the data store in ${nameOf(table)} fails its checksum`)
     return limited(flaws ?? [whole('is missing')])
   }
 
-  /** One after the other, because each reads on where the one before has ended. */
+  /** Serialises the incremental reads of the MANIFEST. */
   async #readTables(): Promise<ReadonlyMap<number, LiveTable>> {
     const reading = this.#reading.then(async () => {
       this.#manifest ??= await Manifest.find(this.#options.directory)
@@ -164,7 +168,7 @@ export class TableKeeper implements EngineKeeper {
   }
 
   async #walk(hooks: KeeperHooks): Promise<void> {
-    // Not always from the same end, so that a store which is restarted often gets through as well.
+    // Start at a varying table, so that frequent restarts do not starve any.
     let turn = Math.floor(this.#options.clock.wallMs())
     while (!this.#stopped) {
       const tables = [...(await this.#readTables()).values()]
@@ -176,7 +180,7 @@ export class TableKeeper implements EngineKeeper {
       }
       await this.#look(table, hooks).catch((error: unknown) => {
         if (!(error instanceof DataStoreError) || error.code === 'DAMAGED' || this.#stopped) throw error
-        // Too many open files, perhaps: it is still due.
+        // A transient error, such as too many open files. The table stays due.
         return this.#rest(IDLE_MS)
       })
     }
@@ -196,7 +200,7 @@ export class TableKeeper implements EngineKeeper {
     this.#examined = []
   }
 
-  /** One that somebody has met damage in, or that nobody has looked at, or else the one that was looked at first, if it is time. */
+  /** Picks an urgent table, then an unchecked one, then the least recently checked if it is due. */
   #due(tables: readonly LiveTable[], turn: number, hooks: KeeperHooks): LiveTable | undefined {
     const urgent = tables.find(({ number }) => this.#urgent.has(number))
     if (urgent !== undefined || this.#bytesPerSecond === 0) return urgent
@@ -219,7 +223,7 @@ export class TableKeeper implements EngineKeeper {
     const weight = records === undefined ? 1 : RECORDS_WEIGHT
     const pace: Pace = (bytes) => this.#pace(bytes, isUrgent ? 0 : weight)
     const flaws = await checkTable(this.#fileOf(table), table, { pace, visit: records?.visit })
-    // The engine removes tables that it does not need any more, after it has said so.
+    // The engine deletes an obsolete table after recording that in the MANIFEST.
     if (flaws === undefined && !(await this.#readTables()).has(table.number)) return
     this.#seen.set(table.number, this.#options.clock.nowMs())
     this.#urgent.delete(table.number)
@@ -227,7 +231,7 @@ export class TableKeeper implements EngineKeeper {
     for (const keys of records?.suspects ?? []) await this.#suspect(keys, table, hooks)
   }
 
-  /** Its block is sound, so that there is nothing to mend: a compaction has taken it over as it was. */
+  /** Confirms a corrupt record in a valid block. There is no block to excise. */
   async #suspect(keys: EngineRange, table: LiveTable, hooks: KeeperHooks): Promise<void> {
     const range = userPart(keys)
     if (range === undefined || !(await hooks.isDamaged(keys))) return
@@ -257,7 +261,10 @@ export class TableKeeper implements EngineKeeper {
       await mendTable(this.#fileOf(table), table, [flaw])
   }
 
-  /** A mapped file that becomes shorter ends the process when the engine reads behind its end. However that came about, the file gets its length back at once. */
+  /**
+   * Immediately restores the length of a truncated table, because reading a memory-mapped file past its end kills the
+   * process.
+   */
   #watch(): void {
     try {
       this.#watcher = watch(this.#options.directory, { persistent: false }, (_, name) => {
@@ -271,14 +278,14 @@ export class TableKeeper implements EngineKeeper {
       })
       this.#watcher.on('error', () => this.#watcher?.close())
     } catch {
-      // Where nothing can be watched, the walk finds it.
+      // Without file watching, the background pass detects it.
     }
   }
 
   async #pace(bytes: number, weight: number): Promise<void> {
     this.#bytes += bytes
     const { clock } = this.#options
-    // Nor is a table in the way of one that somebody has met damage in.
+    // Do not pause while urgent work is waiting.
     if (weight > 0 && this.#urgent.size === 0 && this.#examined.length === 0) {
       const pauseMs = (1000 * weight * bytes) / Math.max(1, this.#bytesPerSecond) + LATENESS_FACTOR * this.#lateMs
       const dueMs = clock.nowMs() + pauseMs + TIMER_MS
@@ -304,7 +311,7 @@ export class TableKeeper implements EngineKeeper {
   #track(work: Promise<unknown>): void {
     const tracked = work
       .catch((error: unknown) => {
-        // The store is closing, or its disk has failed, which the next write finds out; everything else is a bug.
+        // The store is closing, or the disk has failed, which the next write detects. Other errors are bugs.
         if (!(error instanceof DataStoreError)) throw error
       })
       .finally(() => this.#work.delete(tracked))
@@ -316,7 +323,7 @@ export class TableKeeper implements EngineKeeper {
   }
 }
 
-/** Whether there is anything to open. LevelDB that died while it made its first files has left no data. */
+/** Whether the directory has a database. A crash during its creation leaves none. */
 export async function hasEngine(directory: string): Promise<boolean> {
   const names = await fs.readdir(directory).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return []
@@ -343,7 +350,7 @@ function wrongSize(bytes: number, table: LiveTable): string {
 
 interface Finding {
   readonly reason: string
-  /** The data store's own records are concerned, and cannot be mended. */
+  /** The flaw affects the data store's own records and cannot be excised. */
   readonly isOwn: boolean
   readonly loss: Loss | undefined
 }
@@ -357,7 +364,7 @@ function describe(table: LiveTable, flaw: Flaw): Finding {
   const what = { block: 'has a part that fails its checksum', filter: 'has a damaged filter', table: '' }[flaw.kind]
   const reason = `the file ${name} ${flaw.kind === 'table' ? flaw.reason : what}`
   const range = userPart(keys)
-  // Without its filter a table is slower and nothing else, but until it was found keys may have looked absent. Nobody looks for the data store's own by their keys.
+  // A corrupt filter may have hidden user keys. The data store's own records are read by scans, which ignore filters.
   const isOwn = hasOwnKeys(keys) && flaw.kind !== 'filter'
   return { reason, isOwn, loss: range === undefined ? undefined : { range, reason } }
 }

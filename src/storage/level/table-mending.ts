@@ -1,7 +1,7 @@
 /**
- * Puts parts without entries in the place of damaged parts of a table file, of the same length, so that the engine can go on with the rest, also while it runs: it would stop writing for good when
- * it meets them in a compaction, or take damaged keys over into new tables, where nobody could tell any more. What the parts held is lost; the caller has seen to it that a replica that needs it
- * knows. LevelDB reads blocks anew for each use where it maps the file, so that it takes these at once.
+ * Replaces corrupt blocks of a table with empty ones of the same length. Otherwise a compaction would fail permanently,
+ * or copy the corruption under a valid checksum. The data is lost, so the caller must first quarantine the affected
+ * replicas. LevelDB rereads memory-mapped blocks on each use, so the change takes effect while it runs.
  */
 import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
@@ -9,11 +9,11 @@ import { encodeFooter, FOOTER_BYTES, sealBlock } from './block.ts'
 import type { LiveTable } from './manifest.ts'
 import type { Flaw } from './table-check.ts'
 
-/** The least that a block can have: the number of places to begin at, which is zero. */
+/** The smallest block: a restart count of zero. */
 const EMPTY_BLOCK = Buffer.alloc(4)
 const STEP_BYTES = 64 * 1024
 
-/** Durable when it resolves. A file that is gone comes back, without entries. */
+/** Durable on return. A missing file is recreated as an empty table. */
 export async function mendTable(path: string, table: LiveTable, flaws: readonly Flaw[]): Promise<void> {
   const file = await fs.open(path, fs.constants.O_RDWR | fs.constants.O_CREAT)
   try {
@@ -29,8 +29,8 @@ export async function mendTable(path: string, table: LiveTable, flaws: readonly 
 }
 
 /**
- * The length stays what the engine expects. An index without entries at the beginning, the end that names it, and zeros between them: an engine that has the file open has its old index there,
- * and finds it empty.
+ * Writes an empty index, zeros and a footer, at the original length. An engine with the file open finds zeros at its
+ * old index, which also reads as empty.
  */
 async function emptyTable(file: FileHandle, { bytes }: LiveTable): Promise<void> {
   await file.truncate(bytes)
@@ -43,8 +43,8 @@ async function emptyTable(file: FileHandle, { bytes }: LiveTable): Promise<void>
 }
 
 /**
- * A filter that holds back no key. LevelDB keeps a list of places in this block from before, which may be anywhere in it: whatever it reads there is beyond the block, and no two
- * places in a row are the same, which would mean a filter without keys.
+ * A filter block that matches every key. LevelDB may have cached any position for the offset array. Every word is
+ * therefore out of range, and adjacent words differ, because equal offsets mean an empty filter.
  */
 function openFilter(bytes: number): Buffer {
   const content = Buffer.alloc(bytes, 0x80)

@@ -1,4 +1,4 @@
-/** Reads numbers and texts as LevelDB writes them. Whatever does not fit makes it broken, and all it reads from then on is nothing. Pure. */
+/** Reads LevelDB's varints and length-prefixed strings. After malformed input, all reads return empty values. */
 export class VarintReader {
   readonly #bytes: Uint8Array
   #at = 0
@@ -8,7 +8,6 @@ export class VarintReader {
     this.#bytes = bytes
   }
 
-  /** Whether something did not fit. */
   get isBroken(): boolean {
     return this.#isBroken
   }
@@ -30,7 +29,7 @@ export class VarintReader {
     return 0
   }
 
-  /** A part of the input. */
+  /** Returns a view of the next bytes. */
   take(length: number): Uint8Array {
     const from = this.#at
     if (this.#isBroken || from + length > this.#bytes.length) {
@@ -41,7 +40,7 @@ export class VarintReader {
     return this.#bytes.subarray(from, this.#at)
   }
 
-  /** With its length in front. */
+  /** Reads a length-prefixed string. */
   text(): Uint8Array {
     return this.take(this.number())
   }

@@ -11,8 +11,7 @@ import {
 } from '../log-store.ts'
 
 /**
- * A log store without files, for `engine: memory`: everything is gone when the process is. It keeps the manners of a real
- * one (`sync` reports later, one at a time), so that nothing above it can tell them apart by anything but speed.
+ * A volatile log store for `engine: memory`. Like the durable one, it completes `sync` asynchronously, one at a time.
  */
 interface Start {
   readonly index: number
@@ -143,7 +142,7 @@ export class MemoryLog implements LogStore {
   #syncing = false
   #syncs = 0
 
-  /** `soon` delivers the reports of `sync`, later than the call: `Clock.soon`. */
+  /** `soon` schedules the completion of `sync`. */
   constructor(soon: (run: () => void) => void) {
     this.#soon = soon
   }

@@ -1,17 +1,17 @@
 /**
- * A disk for the memory engine: what survives a crash, apart from the store that uses it. It is not a file system for the segment log, and holds no
- * timers: a simulator decides through `MemoryDiskOptions` when a write becomes durable and when it fails.
+ * The durable state of the memory engine, which survives simulated crashes. `MemoryDiskOptions` controls when writes
+ * complete or fail.
  */
 import type { DataStoreError } from '../data-store.ts'
 import type { EngineEntry, EngineKey, EngineRange } from '../kv-store.ts'
 import { SortedTable, type TableChanges } from './sorted-table.ts'
 
 export interface MemoryDiskOptions {
-  /** Runs `commit` when the write is to become durable; at once where absent. Must keep the order of writes. */
+  /** Schedules `commit`, which makes a write durable. It must preserve order. By default, writes commit immediately. */
   readonly schedule?: (commit: () => void) => void
-  /** Asked before each durable write; an answer makes that write, and with it the store, fail. */
+  /** Called before each write. A returned error fails it. */
   readonly fault?: () => DataStoreError | undefined
-  /** So many of the last writes can still be lost, as from the middle of LevelDB's write-ahead file; none where absent. */
+  /** How many recent writes can be lost, as from a corrupt LevelDB write-ahead log. Defaults to 0. */
   readonly losableWrites?: number
 }
 
@@ -28,9 +28,9 @@ export class MemoryDisk {
   /** Oldest first. */
   readonly #recent: { readonly before: SortedTable; readonly changes: TableChanges }[] = []
   readonly files = new Map<string, MemoryFile>()
-  /** What is to be remembered of damage; durable at once. */
+  /** The corruption record, which is durable immediately. */
   notes: string | undefined
-  /** Ranges that `loseRange` has emptied, until an engine has noted them. */
+  /** Ranges removed by `loseRange` that no engine has recorded yet. */
   readonly holes: EngineRange[] = []
   #isUnreadable = false
 
@@ -46,17 +46,16 @@ export class MemoryDisk {
     return this.#table === SortedTable.EMPTY && !this.#isUnreadable
   }
 
-  /** Whether no engine can open what is here. */
   get isUnreadable(): boolean {
     return this.#isUnreadable
   }
 
-  /** What an engine needs to open at all is damaged. To be called between two processes. */
+  /** Makes the engine fail to open. Call it between processes. */
   loseAll(): void {
     this.#isUnreadable = true
   }
 
-  /** A file with these records is gone, which shows when the engine opens. To be called between two processes. */
+  /** Simulates a missing table, which is detected at open. Call it between processes. */
   loseRange(range: EngineRange): void {
     const keys = [...this.#table.entries(range, false)].map(([key]) => key)
     this.#table = this.#table.with(new Map(keys.map((key) => [key, null])))
@@ -64,7 +63,7 @@ export class MemoryDisk {
     this.holes.push(range)
   }
 
-  /** An empty disk takes the place of this one, except for files beside the engine. */
+  /** Empties the engine, keeping the other files. */
   putAside(): void {
     this.#isUnreadable = false
     this.holes.length = 0
@@ -72,12 +71,12 @@ export class MemoryDisk {
     this.#recent.length = 0
   }
 
-  /** Counts crashes: a process that opened the disk before one must not write to it any more. */
+  /** Fences writes from a process that opened the disk before a crash. */
   get crashes(): number {
     return this.#crashes
   }
 
-  /** Atomic and durable when the promise resolves. A write that a crash overtakes is lost and its promise never settles. */
+  /** Atomic, and durable on resolution. After a crash, a pending write is lost and never settles. */
   write(changes: TableChanges, crashesSeen: number): Promise<void> {
     return this.#durably(crashesSeen, () => {
       this.#recent.push({ before: this.#table, changes })
@@ -86,14 +85,14 @@ export class MemoryDisk {
     })
   }
 
-  /** What is stored by now cannot be lost any more. */
+  /** Makes all completed writes immune to `loseWrites`. */
   settle(crashesSeen: number): Promise<void> {
     return this.#durably(crashesSeen, () => {
       this.#recent.length = 0
     })
   }
 
-  /** What another process would find now, as a disk of its own. */
+  /** Returns an independent copy of the current state. */
   copy(options: MemoryDiskOptions): MemoryDisk {
     const copy = new MemoryDisk(options)
     copy.#table = this.#table
@@ -102,12 +101,11 @@ export class MemoryDisk {
     return copy
   }
 
-  /** What can be damaged: everything that is stored. */
   entries(): EngineEntry[] {
     return [...this.#table.entries({ start: '', end: '\uffff' }, false)]
   }
 
-  /** Other bytes lie under the key from now on, and nobody is told; null takes them away. */
+  /** Silently replaces a stored value, or removes it if `bytes` is null. */
   corrupt(key: EngineKey, bytes: Uint8Array | null): void {
     this.#table = this.#table.with(new Map([[key, bytes]]))
     this.#recent.length = 0
@@ -118,7 +116,7 @@ export class MemoryDisk {
     return this.#recent.length
   }
 
-  /** Some of the last writes are gone, `first` counting from the oldest that can be; the later ones stand. To be called between two processes. */
+  /** Undoes `count` recent writes from index `first` (oldest first), keeping later ones. Call it between processes. */
   loseWrites(first: number, count: number): void {
     const lost = this.#recent[first]
     if (lost === undefined) return
@@ -134,7 +132,7 @@ export class MemoryDisk {
     })
   }
 
-  /** The power goes: writes under way and unsynced bytes are lost. Open a new store on the disk afterwards. */
+  /** Simulates power loss: pending writes and unsynced bytes are lost. */
   crash(): void {
     this.#crashes++
     for (const [name, file] of this.files) {
@@ -143,7 +141,7 @@ export class MemoryDisk {
     }
   }
 
-  /** The process is gone, the machine goes on: writes under way are lost, what the page cache has stays. */
+  /** Simulates a process crash: pending writes are lost, but the page cache survives. */
   kill(): void {
     this.#crashes++
   }

@@ -57,7 +57,7 @@ export class MemoryKvStore implements KvStore {
     return bytes
   }
 
-  /** Nothing is left of what is deleted here. */
+  /** Deletes leave no garbage in this engine. */
   async compact(): Promise<void> {}
 
   settle(): Promise<void> {

@@ -1,4 +1,4 @@
-/** The `Staging` port on a `MemoryDisk`: half-received snapshots that survive, or lose their unsynced tail in, a simulated crash. */
+/** The `Staging` port on a `MemoryDisk`. A simulated crash loses the unsynced tail of each file. */
 import { assert } from '../../base/index.ts'
 import { DataStoreError } from '../data-store.ts'
 import type { Staging, StagingReader, StagingWriter } from '../snapshot/staging.ts'

@@ -1,6 +1,6 @@
 /**
- * The `KvStore` port on RocksDB through the npm package `rocksdb` (abstract-leveldown style callbacks, optional peer). One thread at a time can open
- * the directory, so snapshots run inline on this engine. It has no explicit snapshots: an iterator over everything stands in for one.
+ * The `KvStore` adapter for the optional `rocksdb` package. Only one thread can open the directory, so Raft snapshots
+ * run inline. The package has no explicit snapshots, so unbounded iterators stand in for them.
  */
 
 import { assert } from '../../base/index.ts'
@@ -67,7 +67,7 @@ class RocksKvStore implements KvStore {
     const batch: RocksBatch = this.#database.batch()
     return {
       put: (key, value) => {
-        // The binding takes Buffers only, and would write the text of any other array.
+        // The binding accepts only Buffers, and would stringify any other array.
         batch.put(key, Buffer.from(value.buffer, value.byteOffset, value.length))
       },
       delete: (key) => {
@@ -88,7 +88,7 @@ class RocksKvStore implements KvStore {
     return called<void>('compact a range', (done) => this.#database.compactRange(range.start, range.end, done))
   }
 
-  /** It writes out what it has in memory if that has keys of the range, and every flush has written links. */
+  /** RocksDB flushes its memtable if it overlaps the compacted range, and every batch writes sequence markers. */
   settle(): Promise<void> {
     return this.compact(LINK_RANGE)
   }
@@ -117,7 +117,7 @@ class RocksCursor implements EngineIterator {
     let bytes = 0
     while (!this.#ended && page.length < itemsMax && bytes <= this.#pageBytes) {
       const entry = await nextEntry(this.#iterator)
-      // A snapshot's iterator has no bounds of its own, and backwards it begins at the one that is left out.
+      // A snapshot's iterator is unbounded, and a reverse seek may land on the exclusive end.
       if (this.#reverse && entry !== undefined && entry[0] >= this.#range.end) continue
       if (entry === undefined || entry[0] >= this.#range.end || entry[0] < this.#range.start) {
         this.#ended = true
@@ -129,7 +129,7 @@ class RocksCursor implements EngineIterator {
     return page
   }
 
-  /** RocksDB verifies what it reads, and an iterator of it ends where it cannot. */
+  /** RocksDB verifies checksums itself, and its iterators fail on corruption. */
   async verify(): Promise<void> {}
 
   close(): Promise<void> {
@@ -138,7 +138,10 @@ class RocksCursor implements EngineIterator {
 }
 
 class RocksSnapshot implements EngineSnapshot {
-  /** An iterator keeps its direction. A write between the making of the two does not change what either shows of what was there. */
+  /**
+   * An iterator's direction is fixed, so there are two. A write between their creation does not change the view of
+   * existing data.
+   */
   readonly #forward: RocksIterator
   readonly #backward: RocksIterator
   #lent = false

@@ -1,6 +1,6 @@
 /**
- * Finds, probes and describes the optional npm package `rocksdb`. The package aborts the whole process where it does not fit the Node version, which no
- * `try` can catch; so a child process opens, writes, iterates and closes a throw-away database with it first.
+ * Loads the optional `rocksdb` package. It aborts the process on an incompatible Node version, so a child process first
+ * probes it with a temporary database.
  */
 import { spawn } from 'node:child_process'
 import { promises as fs } from 'node:fs'
@@ -57,7 +57,7 @@ database.open({}, (error) => {
 })
 `
 
-/** Rejects with ENGINE_UNAVAILABLE and a cure when the package is missing or does not survive its probe. */
+/** Rejects with ENGINE_UNAVAILABLE and a hint if the package is missing or fails the probe. */
 export async function loadRocks(moduleDirectory: string | undefined): Promise<RocksFactory> {
   const base = moduleDirectory === undefined ? import.meta.url : pathToFileURL(`${path.resolve(moduleDirectory)}/`)
   const require = createRequire(base)

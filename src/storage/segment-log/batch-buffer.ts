@@ -13,12 +13,11 @@ import {
 } from './records.ts'
 
 /**
- * One batch being filled: a growing buffer that is used again and again, into which records are encoded where they will
- * stand on disk. It knows no groups' logs and does no I/O; the segment log owns two of them, one being filled while the
- * other is written.
+ * A reusable buffer in which a batch is encoded in its on-disk form. The log has two: one fills while the other is
+ * written.
  */
 const BYTES_MIN = 256 * 1024
-/** A batch that grew beyond this is not kept: one burst must not hold its memory for ever. */
+/** A larger buffer is released after use, so that a burst does not retain memory. */
 const BYTES_KEPT_MAX = 8 * 1024 * 1024
 /** Keeps every offset and length within what Node writes and reads in one call. */
 const BATCH_BYTES_MAX = 1024 * 1024 * 1024

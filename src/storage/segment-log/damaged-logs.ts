@@ -2,11 +2,11 @@ import type { DamagedLog, GroupId } from '../log-store.ts'
 import type { SuspectedLog } from './replay.ts'
 
 /**
- * The logs that cannot be trusted, until somebody destroys them, and what must stay on disk for their sake. It touches no file; the segment log asks it.
+ * Tracks corrupt logs until they are destroyed, and pins the segments that prove the corruption.
  *
- * Nobody knows what a damaged log still needs, so it pins no segment by live bytes. But the segments that tell of the damage, and all that hold records of such a
- * log, must stay: without its older records the next recovery could find what is left of it whole, with entries gone from its end that were acknowledged, and
- * with votes forgotten. Segments leave in order of age only, so those before the first such segment may go, and no other.
+ * A corrupt log has no reliable live-byte count. The segments with the corruption and with its records must stay, or
+ * the next recovery could accept the remainder as a complete log, without acknowledged entries or votes. Segments are
+ * deleted oldest first, so only those before the first pinned one may go.
  */
 export class DamagedLogs {
   readonly #logs = new Map<GroupId, SuspectedLog>()
@@ -24,8 +24,8 @@ export class DamagedLogs {
   }
 
   /**
-   * A log in use turned out to be damaged. `oldest`, the oldest segment, and all behind it stay: whatever broke off at the damage may have let go in memory of
-   * what the disk still needs.
+   * Records corruption found at run time. It pins all segments from `oldest`, because the failed operation may have
+   * released bytes that are still needed.
    */
   add(log: DamagedLog, oldest: number): void {
     if (!this.#logs.has(log.group)) this.#logs.set(log.group, { ...log, evidenceFrom: oldest })
@@ -35,7 +35,7 @@ export class DamagedLogs {
     this.#logs.delete(group)
   }
 
-  /** The first segment that must stay; infinite where there is no damage. */
+  /** The first pinned segment; Infinity if there is no corruption. */
   get evidenceFrom(): number {
     let from = Number.POSITIVE_INFINITY
     for (const { evidenceFrom } of this.#logs.values()) from = Math.min(from, evidenceFrom)

@@ -1,27 +1,21 @@
 /**
- * Bounds the memory of recently appended entries, which all groups share, so that replication and applying never read
- * files. It holds no entries itself: each group keeps the newest of its own, and is told here which to drop. The oldest
- * appended go first. Entries that are not durable yet cannot be read back from a file, so they stay whatever the bound.
+ * FIFO accounting for the recent entries of all groups, which replication and apply read from memory. Each group holds
+ * its own entries and is told when to evict them. Entries that are not durable cannot be reread, so they are never
+ * evicted. Entries are not copied, so their data should not be small views of large buffers.
  *
- * Entries are kept as they were handed in. Their data should not be small slices of large, otherwise dead buffers.
- *
- * There is a bound on their number, too, and it is the one that small entries meet: an entry is half a dozen objects, and those that outlive two
- * collections of young objects are copied twice and then cost marking until the old ones are collected. A leader sends an entry in the turn in which it
- * comes, and applies it a moment later; who asks for an older one was away, and reads it from a file.
+ * The entry count is bounded too. Each entry is about six objects, which become costly once promoted to V8's old
+ * generation. Entries are normally sent and applied immediately; only a lagging follower needs older ones, from disk.
  */
 export interface CachedLog {
-  /** Grows whenever indexes are used anew, for other entries. */
+  /** Incremented whenever indexes are reused for different entries. */
   readonly cacheEpoch: number
-  /**
-   * Drops the cached entries up to and including `index`, as far as they are those that were added in `epoch`: newer
-   * ones under the same indexes may not be durable yet.
-   */
+  /** Evicts the entries through `index` that were added in `epoch`. Their replacements may not be durable yet. */
   evict(index: number, epoch: number): void
 }
 
-/** What an entry costs besides its data: the objects that hold it. */
+/** The memory overhead per entry. */
 const ENTRY_OVERHEAD_BYTES = 160
-/** Of all groups together: what a busy store appends in a tenth of a second. With four times as many all memory is collected twice as often. */
+/** The total for all groups. Four times as many doubled the rate of full garbage collections. */
 export const CACHED_ENTRIES_MAX = 256
 
 interface Chunk {
@@ -58,12 +52,12 @@ export class EntryCache {
     this.#entries += entries
   }
 
-  /** What was added so far is being written now. */
+  /** Marks all added entries as being written. */
   writing(): void {
     this.#writing = this.#chunks.length
   }
 
-  /** What was being written is durable: from now on it may be dropped. */
+  /** Marks those entries as durable and evictable. */
   written(): void {
     this.#durable = this.#writing
     while (this.#isFull && this.#head < this.#durable) {

@@ -1,17 +1,16 @@
 import type { Segment, Segments } from './segments.ts'
 
 /**
- * Decides whether copying live records out of the oldest segment pays. Facts in, decision out; the segment log does the
- * copying.
+ * Decides when to copy live records out of the oldest segment.
  *
- * Segments leave in order of age only, so one live record pins everything behind it. The rule: as long as the full segments
- * hold more dead bytes than live ones, and more than a segment of them, the oldest is emptied. So the log takes at most about twice
- * the live bytes plus two segments, and on average a byte is copied at most once per byte that dies. The segment to spare is
- * what spares the work in most stores: where all groups are busy, what is live in the oldest segment dies by itself in a moment.
+ * Segments are deleted oldest first, so one live record pins all later segments. The oldest is rewritten while the dead
+ * bytes in full segments exceed both the live bytes and one segment. The log is thus at most about twice its live size
+ * plus two segments, and on average at most one byte is copied per dead byte. The spare segment usually avoids copying,
+ * because busy groups soon compact their old records.
  */
-/** Bounds how long one call keeps the loop: some ten milliseconds of copying, at worst. */
+/** Limits one call to about ten milliseconds. */
 const BYTES_PER_CALL = 1024 * 1024
-/** What reading and writing a record costs at least, in bytes of that budget: a busy log consists of small ones. */
+/** The minimum cost charged per record, because most are small. */
 export const MOVE_BYTES_MIN = 4096
 
 export interface CollectionPlan {
@@ -19,7 +18,7 @@ export interface CollectionPlan {
   readonly bytesMax: number
 }
 
-/** `end`: segments from here on may hold bytes that are still being written, so they cannot be read. */
+/** Segments from `end` onwards may have writes in flight and cannot be read. */
 export function planCollection(segments: Segments, end: number, segmentBytes: number): CollectionPlan | undefined {
   let bytes = 0
   let liveBytes = 0

@@ -54,7 +54,7 @@ const BATCH_MAGIC = 0x4843_5442
 const FOOTER_MAGIC = 0x544f_4f46
 const TWO_TO_32 = 2 ** 32
 
-/** The first bytes of a batch on disk, for finding the next batch behind damage. */
+/** The batch magic, for resynchronising after corruption. */
 export const BATCH_MAGIC_BYTES: Uint8Array = Uint8Array.of(0x42, 0x54, 0x43, 0x48)
 
 export interface SegmentHeader {
@@ -80,7 +80,7 @@ export function putUint64(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, Math.floor(value / TWO_TO_32), true)
 }
 
-/** The number at `at`; not a safe integer when the bytes are not ours, so callers check. */
+/** The result may not be a safe integer for corrupt input, so callers must check. */
 export function getUint64(view: DataView, at: number): number {
   return joinWords(view.getUint32(at + 4, true), view.getUint32(at, true))
 }

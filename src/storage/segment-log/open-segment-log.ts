@@ -5,7 +5,7 @@ import { type LogStore, LogStoreError } from '../log-store.ts'
 import { type Recovered, recover } from './recover.ts'
 import { SegmentLog } from './segment-log.ts'
 
-/** The one way to get a segment log: checks the options, recovers what is on disk. Called by the code that composes a store. */
+/** Validates the options and recovers a segment log. */
 export interface SegmentLogOptions {
   /** The directory of the store; the log takes the subdirectory `log`. Only one open log may use it. */
   readonly files: FileSystem
@@ -13,7 +13,7 @@ export interface SegmentLogOptions {
   readonly segmentBytes: number
   /** Memory for recently appended entries of all groups together. Default 32 MiB. */
   readonly cacheBytes?: number
-  /** Where a new log gets its id from. */
+  /** Generates the id of a new log. */
   readonly random: Random
   readonly logger: Logger
 }
@@ -23,8 +23,8 @@ const SEGMENT_BYTES_MAX = 1024 * 1024 * 1024
 const CACHE_BYTES_DEFAULT = 32 * 1024 * 1024
 
 /**
- * Opens the log, creating it where there is none, and returns once it is recovered (synchronously: nothing else runs in a
- * store before its log is there). Throws LogStoreError: UNSUPPORTED_VERSION, IO_ERROR, DISK_FULL. Damage is no error here: see `damaged()`.
+ * Opens or creates the log and recovers it synchronously. Throws LogStoreError UNSUPPORTED_VERSION, IO_ERROR or
+ * DISK_FULL. Corruption is reported by `damaged()` instead.
  */
 export function openSegmentLog(options: SegmentLogOptions): LogStore {
   const { segmentBytes, cacheBytes = CACHE_BYTES_DEFAULT, files, random, logger } = options
@@ -43,7 +43,7 @@ export function openSegmentLog(options: SegmentLogOptions): LogStore {
   return new SegmentLog(recovered, { segmentBytes, cacheBytes }, logger)
 }
 
-/** Errors of the file system carry a code and a system call; anything else is a bug and stays one. */
+/** Distinguishes file system errors from bugs. */
 function isFileError(error: unknown): error is NodeJS.ErrnoException {
   return error instanceof Error && 'code' in error && 'syscall' in error
 }

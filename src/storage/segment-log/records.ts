@@ -200,7 +200,7 @@ function getHardState(view: DataView, at: number): HardState | undefined {
   return { term, votedFor, commitIndex }
 }
 
-/** Where the first entry's length stands, behind the header and the hard state if there is one. */
+/** The offset of the first entry, after the header and any hard state. */
 function firstEntryOffset(view: DataView, at: number): number {
   return at + RUN_HEADER_BYTES + (view.getUint8(at + 17) & FLAG_HARD_STATE ? HARD_STATE_BYTES : 0)
 }
@@ -218,7 +218,7 @@ function decodeRun(view: DataView, at: number, end: number, type: RunType, group
     hardState = getHardState(view, cursor - HARD_STATE_BYTES)
     if (hardState === undefined) return undefined
   }
-  // Each turn moves at least four bytes towards `end`, so a wrong count cannot make this long.
+  // Each iteration consumes at least four bytes, which bounds the loop even for a corrupt count.
   let dataBytes = 0
   for (let i = 0; i < count; i++) {
     if (cursor + ENTRY_HEADER_BYTES > end) return undefined
@@ -243,7 +243,7 @@ function decodeState(view: DataView, at: number, end: number, type: StateType, g
   return { type, group, replica, start: { index, term }, hardState }
 }
 
-/** What the record of `length` bytes at `at` says; undefined when it passes its checksum and still makes no sense. */
+/** Decodes a record with a valid checksum; undefined if it is malformed. */
 export function decodeRecord(view: DataView, at: number, length: number): LogRecord | undefined {
   const end = at + length
   const group = getUint64(view, at + 8)

@@ -16,33 +16,35 @@ import { type ScannedBatch, SegmentScanner } from './scan.ts'
 import { LOG_DIRECTORY, Segments, segmentPath } from './segments.ts'
 
 /**
- * Opens what an earlier process left: reads every segment, replays it, cuts the traces of an interrupted write, removes what
- * was about to be removed, and makes durable what it accepts, because followers acknowledge what they find here. Changes no file before everything was read and understood.
+ * Log recovery: replays all segments, truncates a torn tail, completes pending deletions, and makes the accepted data
+ * durable, because followers will acknowledge it. No file changes until everything has been read.
  *
- * That bytes can be read does not prove that the disk has them. After a write that failed Linux keeps them in the page cache and calls them clean: a later fsync writes nothing, and
- * succeeds. The process that knew of the failure may have died before it could say so. So whatever nothing proves to be on the disk is written again:
+ * Readable bytes are not necessarily on disk. After a failed write, Linux marks the pages clean, so a later fsync
+ * succeeds without writing them. The process may have died before reporting that. Data that is not proven durable is
+ * therefore rewritten:
  *
- * 1. A write begins after the one before it was reported durable, so only the last one is in doubt. An empty batch, which closing the log and idleness leave at its end, proves the
- *    one before it, and holds nothing that the log would miss; it is cut off.
- * 2. Otherwise the newest segment is replaced by a copy, from the very bytes that were replayed, because a clean page may be dropped at any time and then reads as what the disk has. To write
- *    over the old bytes is not enough: ext4 goes on to count blocks as never written whose first write failed, and they read as zeros once the page cache has forgotten them.
- * 3. A crash leaves the old file or the new one. Nobody has acknowledged anything on the ground of either.
+ * 1. Each write starts after the previous one is durable, so only the last is in doubt. An empty final batch, written
+ *    on close or when idle, proves its predecessor and is simply truncated.
+ * 2. Otherwise, the newest segment is replaced with a copy of the replayed bytes, because a clean page can be evicted
+ *    at any time. Overwriting in place is not enough: ext4 keeps extents whose first write failed marked as unwritten,
+ *    and they later read as zeros.
+ * 3. A crash leaves the old file or the new one. Nothing has been acknowledged from either.
  */
 export interface Recovered {
   readonly logId: number
   readonly segments: Segments
   /** Whether the newest segment may take more batches. */
   readonly appendable: boolean
-  /** Whether the newest batch holds records, which no batch behind it proves to be durable. */
+  /** Whether the newest batch has records and no later batch proves it durable. */
   readonly newestBatchCounts: boolean
   readonly nextBatch: number
   readonly logs: readonly RecoveredLog[]
   readonly damaged: readonly SuspectedLog[]
 }
 
-/** More segments than any disk holds; a stray file with a high number must not send recovery on an endless search. */
+/** Bounds the search for missing segments if a stray file has a high number. */
 const SEGMENT_SPAN_MAX = 1_000_000
-/** The copy of the newest segment, until it takes its place. What a crash leaves of it counts for nothing. */
+/** The temporary name of the copy. A leftover from a crash is ignored. */
 const COPY_NAME = 'copy'
 const COPY_PATH = `${LOG_DIRECTORY}/${COPY_NAME}`
 
@@ -55,7 +57,7 @@ interface SegmentFile {
 
 /** How the newest segment ends. */
 interface Tail {
-  /** Where its good bytes end: an interrupted write starts here, or nothing. */
+  /** The end of its valid data. */
   readonly end: number
   readonly interrupted: boolean
   readonly damaged: boolean
@@ -77,7 +79,7 @@ export function recover(files: FileSystem, random: Random, logger: Logger): Reco
     return { logId, segments, appendable: false, newestBatchCounts: false, nextBatch: 1, logs: [], damaged: [] }
   }
 
-  // A segment that was begun proves that the one before it is durable to its end.
+  // The existence of a later segment proves that this one is durable.
   const newestBytes = readSegment(files, newest, newest.bytes)
   const tail = findTail(newest, newestBytes, logId, unborn !== undefined)
   const oldest = oldestNeeded(files, found, logId, tail)
@@ -128,7 +130,7 @@ function removeSegment(files: FileSystem, file: SegmentFile): void {
   files.remove(file.path)
 }
 
-/** Durable when it returns: older segments may be removed because the newest batch says so. */
+/** Durable on return, which is required before older segments are deleted. */
 function replaceSegment(files: FileSystem, segment: SegmentFile, bytes: Uint8Array): void {
   files.create(COPY_PATH, bytes)
   files.rename(COPY_PATH, segment.path)
@@ -157,7 +159,7 @@ function readHeaders(files: FileSystem): SegmentFile[] {
   return found.sort((a, b) => a.sequence - b.sequence)
 }
 
-/** The newest segment, if a crash interrupted its very first write, so that not even its header is there. */
+/** Returns the newest segment if its first write was torn, leaving no valid header. */
 function unbornSegment(files: FileSystem, found: readonly SegmentFile[]): SegmentFile | undefined {
   const newest = found.at(-1)
   if (newest === undefined) return undefined
@@ -177,7 +179,7 @@ function findTail(newest: SegmentFile, bytes: Buffer, logId: number, knownDurabl
   const scanner = new SegmentScanner(bytes, logId, SEGMENT_HEADER_BYTES, 0)
   const headless = newest.header?.logId !== logId
   let newestBatch: ScannedBatch | undefined
-  /** The batch right before that one, where it is whole. */
+  /** The preceding batch, if intact. */
   let wholeBefore: ScannedBatch | undefined
   let wholeBatch: ScannedBatch | undefined
   let damaged = headless
@@ -196,12 +198,12 @@ function findTail(newest: SegmentFile, bytes: Buffer, logId: number, knownDurabl
     wholeBefore = wholeBatch
     wholeBatch = item.kind === 'batch' && !broken ? item : undefined
     if (item.kind === 'batch') newestBatch = item
-    // Behind a gap at the very end there is no telling where the next batch should start.
+    // After a trailing gap, the offset for the next batch is unknown.
     damaged = headless || item.kind === 'gap'
   }
 }
 
-/** Whether nothing would be missing without the batch: no record, and no word that older segments may go. */
+/** Whether the batch can be dropped: it has no records and releases no segment. */
 function isMereProof(batch: ScannedBatch | undefined, before: ScannedBatch): boolean {
   return batch?.records.length === 0 && batch.stamp.oldestSegment === before.stamp.oldestSegment
 }
@@ -249,7 +251,7 @@ class BatchOrder {
 }
 
 function replaySegment(file: SegmentFile, bytes: Buffer, logId: number, replay: Replay, batches: BatchOrder): void {
-  // A damaged header loses nothing by itself: the batches behind it say whose they are, and a missing one is noticed.
+  // A corrupt header alone loses nothing: batch checksums identify the log, and sequence numbers reveal gaps.
   if (file.header !== undefined && file.header.logId !== logId) {
     replay.suspectAll(file.sequence, file.path, 0, 'the segment belongs to another log')
     return

@@ -4,12 +4,11 @@ import type { LogRecord, LogStart } from './records.ts'
 import { RunIndex } from './run-index.ts'
 
 /**
- * Rebuilds the groups' logs from the records of all segments, in the order in which they were written. It is given decoded
- * records and places of damage; it reads no files and cuts nothing.
+ * Rebuilds each group's log from decoded records, in write order.
  *
- * The oldest segments are gone, so a group's first records here may build on what was deleted. That is sound as long as a
- * later record makes up for it: a state or restart record for the beginning, moved records for the entries. What is still
- * missing at the end is damage.
+ * A group's first surviving records may depend on deleted segments. That is valid if later records replace them: a
+ * state or restart record for the log's start, and moved records for its entries. Anything still missing at the end is
+ * corruption.
  */
 export interface Place {
   readonly segment: number
@@ -24,32 +23,32 @@ export interface RecoveredLog {
   start: LogStart
   hardState: HardState
   readonly runs: RunIndex
-  /** Where the newest state or restart record stands; 0 when none was seen. */
+  /** The segment of the newest state or restart record; 0 if none. */
   anchorSegment: number
-  /** Where the newest record with the hard state stands. */
+  /** The segment of the newest hard state. */
   hardStateSegment: number
 }
 
 const NO_HARD_STATE: HardState = { term: 0, votedFor: 0, commitIndex: 0 }
 const ignoreDead = (): void => {}
 
-/** A damaged log, and the oldest segment without which the next recovery could take it for a whole one. */
+/** A corrupt log, with the oldest segment that the next recovery needs to detect the corruption again. */
 export interface SuspectedLog extends DamagedLog {
   readonly evidenceFrom: number
 }
 
 export class Replay {
   readonly #logs = new Map<GroupId, RecoveredLog>()
-  /** Where the first record of each of those stands. */
+  /** The segment of each group's first record. */
   readonly #firstSegments = new Map<GroupId, number>()
-  /** The first damage of each group that nothing later made harmless. */
+  /** Each group's first corruption that no later record has superseded. */
   readonly #suspicions = new Map<GroupId, SuspectedLog>()
 
   apply(record: LogRecord, place: Place): void {
     switch (record.type) {
       case 'entries': {
         const log = this.#log(record.group, place)
-        // The size of what is left of a cut run is found out at the end, where its bytes are read again.
+        // The size of a truncated run is recomputed after replay.
         if (log.runs.cutFrom(record.first, ignoreDead)) log.runs.setDataBytes(log.runs.length - 1, Number.NaN)
         log.runs.push(
           record.first,
@@ -93,20 +92,20 @@ export class Replay {
     }
   }
 
-  /** A record of `group` could not be read. Only a new beginning of the group makes that harmless. */
+  /** Records an unreadable record of `group`. Only a restart of its log clears that. */
   suspect(group: GroupId, segment: number, file: string, offset: number, reason: string): void {
     if (this.#suspicions.has(group)) return
-    // That batches are missing shows only behind the ones before them, which may be in the segment before.
+    // Detecting missing batches requires their predecessors, which may be in the previous segment.
     this.#suspicions.set(group, { group, file, offset, reason, evidenceFrom: segment - 1 })
   }
 
-  /** Bytes that could have belonged to anybody could not be read, so every group known by now may have lost something. */
+  /** Records corruption that cannot be attributed, which may affect every group seen so far. */
   suspectAll(segment: number, file: string, offset: number, reason: string): void {
     for (const group of this.#logs.keys()) this.suspect(group, segment, file, offset, reason)
     this.suspect(UNKNOWN_GROUP, segment, file, offset, reason)
   }
 
-  /** What the records add up to. `file` is named for logs in which something is missing without a trace. */
+  /** Returns the recovered and the corrupt logs. `file` is reported for losses without a known location. */
   finish(file: string): { readonly logs: readonly RecoveredLog[]; readonly damaged: readonly SuspectedLog[] } {
     for (const log of this.#logs.values()) {
       const reason = whatIsMissing(log)

@@ -1,9 +1,8 @@
 import { assert, unboxed } from '../../base/index.ts'
 
 /**
- * Where a group's entries stand on disk: one row per run (the consecutive entries of one record), ascending by index, in
- * one flat array of numbers, so that ten thousand groups cost little. It knows no files; its writer keeps the
- * count of live bytes through `onDead`.
+ * Maps a group's log indexes to disk locations. Each row describes a run, the consecutive entries of one record. Rows
+ * are in one flat array, to keep ten thousand groups cheap.
  */
 export interface Run {
   readonly first: number
@@ -12,11 +11,11 @@ export interface Run {
   readonly segment: number
   readonly offset: number
   readonly recordBytes: number
-  /** Bytes of the entries' data. Meaningless for a run that was cut, until `setDataBytes`. */
+  /** The size of the entries' data. After a truncation, it is invalid until `setDataBytes`. */
   readonly dataBytes: number
 }
 
-/** Told of each run that left the index as a whole. */
+/** Called for each fully removed run, to update live-byte counts. */
 export type OnDead = (segment: number, recordBytes: number, dataBytes: number) => void
 
 const FIRST = 0
@@ -31,7 +30,7 @@ const ROWS_MIN = 4
 
 export class RunIndex {
   #rows = new Float64Array(ROWS_MIN * STRIDE)
-  /** Rows in use: [#head, #tail). Rows leave at both ends, so the front is given back only when room is needed. */
+  /** The rows in use are [#head, #tail). Space at the front is reclaimed lazily. */
   #head = 0
   #tail = 0
 
@@ -61,10 +60,10 @@ export class RunIndex {
     return unboxed(this.#rows[this.#row(i) + SEGMENT] as number)
   }
 
-  /** The position of the run that holds `index`, or of the first run behind it; `length` when there is none. */
+  /** The position of the run that contains or follows `index`; `length` if none. */
   find(index: number): number {
     const rows = this.#rows
-    // Nearly every question is about the newest run.
+    // Most lookups are for the newest run.
     const newest = this.#tail - 1
     if (newest >= this.#head && index >= (rows[newest * STRIDE + FIRST] as number)) {
       return index <= (rows[newest * STRIDE + LAST] as number) ? newest - this.#head : this.length
@@ -101,7 +100,7 @@ export class RunIndex {
     this.#tail++
   }
 
-  /** Forgets the entries from `index` on. Returns whether the last run left was shortened. */
+  /** Removes entries from `index` onwards. Returns whether the last remaining run was shortened. */
   cutFrom(index: number, onDead: OnDead): boolean {
     while (this.#tail > this.#head && (this.#rows[(this.#tail - 1) * STRIDE + FIRST] as number) >= index) {
       this.#tail--
@@ -114,7 +113,7 @@ export class RunIndex {
     return true
   }
 
-  /** Forgets the entries up to and including `index`. Returns whether the first run left was shortened. */
+  /** Removes entries through `index`. Returns whether the first remaining run was shortened. */
   cutThrough(index: number, onDead: OnDead): boolean {
     while (this.#tail > this.#head && (this.#rows[this.#head * STRIDE + LAST] as number) <= index) {
       this.#head++
@@ -135,7 +134,7 @@ export class RunIndex {
     this.#rows[this.#row(i) + DATA_BYTES] = dataBytes
   }
 
-  /** The same entries now stand elsewhere. */
+  /** Updates the location of a moved run. */
   relocate(i: number, segment: number, offset: number, recordBytes: number): void {
     const at = this.#row(i)
     this.#rows[at + SEGMENT] = segment
@@ -144,8 +143,8 @@ export class RunIndex {
   }
 
   /**
-   * Puts `run` in, over whatever holds its entries now. Used by recovery only, once for each run that was ever moved: nearly always the very run is
-   * there, or a gap where it was, so nothing but its own place is looked at.
+   * Inserts `run`, replacing any overlap. Recovery calls it for every moved run, so it inspects only the overlapping
+   * rows.
    */
   overlay(run: Run): void {
     const from = this.find(run.first)
@@ -163,7 +162,7 @@ export class RunIndex {
     for (const [i, piece] of pieces.entries()) this.#write(this.#head + from + i, piece)
   }
 
-  /** Rows [from, to) become `count` rows, whose contents are still to be written. */
+  /** Replaces rows [from, to) with `count` uninitialised rows. */
   #resize(from: number, to: number, count: number): void {
     const growth = count - (to - from)
     if (growth === 0) return

@@ -13,28 +13,23 @@ import {
 import { intactRecordBytes } from './records.ts'
 
 /**
- * Reads the batches of one segment's bytes and says what is damaged, and whether a damaged tail can be the trace of a write
- * that a crash interrupted. Pure; it decides nothing about groups (`replay.ts`) or files (`recover.ts`). Any bytes give a
- * typed result in time linear in their number.
+ * Parses a segment into batches and gaps, in linear time for any input, and distinguishes torn writes from corruption.
  *
- * Torn or damaged? A batch is written only after the batch before it was reported durable. So:
+ * A batch is written only after its predecessor is durable. Therefore:
  *
- * 1. Damage followed by any valid batch, in the same or a later segment, hit bytes that were durable: never cut.
- * 2. The last batch may have been interrupted, and then nobody was told that it is durable: cutting it is right. But a bit
- *    that flipped in it later must not be cut. The two differ in their traces. Files only grow, so an interrupted write
- *    leaves each sector of its batch written, or zero, or behind the file's end. A batch that is complete in length, ends
- *    with its end mark, fails a checksum, and has no zero sector under the failing record was therefore once written
- *    whole: that is damage.
- * 3. What stays undecidable: damage to the last batch that looks like missing sectors (the file was cut short, or a sector
- *    reads as zeros). It is taken for an interrupted write. To keep that window small, closing the log and an idle
- *    `collectGarbage` append an empty batch, behind which rule 1 holds.
+ * 1. Invalid data followed by a valid batch, in any segment, was durable. It is corruption and is never truncated.
+ * 2. A torn last batch was never acknowledged and is truncated. Files only grow, so a torn write leaves each sector
+ *    written, zero, or past the end of the file. A full-length batch with its end mark, a checksum failure and no zero
+ *    sector under the failing record was written completely, so it is corrupt.
+ * 3. Corruption of the last batch that resembles missing sectors is indistinguishable from a torn write, and is treated
+ *    as one. To narrow that window, close and an idle `collectGarbage` append an empty batch, so that rule 1 applies.
  */
 const SECTOR_BYTES = 512
 
 export interface RecordSpan {
   readonly offset: number
   readonly length: number
-  /** From the directory where there is one; undefined when nothing says whose bytes these are. */
+  /** From the batch directory; undefined if the record cannot be attributed. */
   readonly group: number | undefined
   readonly intact: boolean
 }
@@ -48,7 +43,7 @@ export interface ScannedBatch {
   readonly records: readonly RecordSpan[]
 }
 
-/** Bytes in which no batch can be made out. `short`: a valid header, but the file ends before the batch does. */
+/** Bytes without a recognisable batch. `short` means a valid header in a truncated file. */
 export interface ScannedGap {
   readonly kind: 'gap'
   readonly offset: number
@@ -63,7 +58,7 @@ export class SegmentScanner {
   readonly #view: DataView
   readonly #logId: number
   #offset: number
-  /** Batches with a lower or equal sequence are not taken for real when searching behind damage. */
+  /** Resynchronisation accepts only batches with a higher sequence number. */
   #sequence: number
   /** Everything from here on is zero. */
   readonly #contentEnd: number
@@ -146,7 +141,7 @@ export class SegmentScanner {
     })
   }
 
-  /** A batch whose header is broken, but whose records lead to a footer that agrees with them: nothing of it is lost. */
+  /** Recovers a batch with a corrupt header, if its records lead to a matching footer. */
   #headlessBatch(offset: number): ScannedBatch | undefined {
     const records: RecordSpan[] = []
     let at = offset + BATCH_HEADER_BYTES
@@ -163,7 +158,7 @@ export class SegmentScanner {
     return { kind: 'batch', offset, end: offset + footer.stamp.batchBytes, stamp: footer.stamp, records }
   }
 
-  /** Where the next batch header behind damage stands, or the end of the bytes. */
+  /** The offset of the next valid batch header, or the end of the data. */
   #nextBatch(from: number): number {
     const bytes = this.#bytes as Buffer
     for (let at = bytes.indexOf(BATCH_MAGIC_BYTES, from); at >= 0; at = bytes.indexOf(BATCH_MAGIC_BYTES, at + 1)) {

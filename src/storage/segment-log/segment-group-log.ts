@@ -16,8 +16,8 @@ import type { RecoveredLog } from './replay.ts'
 import type { RunIndex } from './run-index.ts'
 
 /**
- * The log of one group within the segment log: what is stored, where it stands, and the newest entries in memory. Changes
- * become records through `LogHost` and count at once; the segment log makes them durable. Only the store's loop calls it.
+ * One group's log within the segment log: its bounds, run index and cached entries. Changes are visible immediately and
+ * are written through `LogHost`.
  */
 
 /** What a group's log needs of the segment log. */
@@ -43,7 +43,7 @@ export interface LogHost {
   relocateWhenDurable(move: PendingMove): void
 }
 
-/** Entries that were copied to the head of the log, to be found there once the copy is durable. */
+/** A run that was copied to the head of the log. The index switches to the copy once it is durable. */
 export interface PendingMove {
   readonly log: SegmentGroupLog
   readonly first: number
@@ -54,7 +54,7 @@ export interface PendingMove {
   readonly recordBytes: number
 }
 
-/** Bounds what one read has to fetch and check to get at one entry. */
+/** Bounds the data that must be read and verified to fetch one entry. */
 const RUN_DATA_BYTES_MAX = 256 * 1024
 
 export class SegmentGroupLog implements GroupLog, CachedLog {
@@ -68,11 +68,11 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
   #hardState: HardState
   #anchorSegment: number
   #hardStateSegment: number
-  /** The newest entries: #cached[#cachedHead] to the end are the last ones of the log, without a gap. */
+  /** The cached suffix of the log, starting at `#cachedHead`. */
   readonly #cached: (Entry | undefined)[] = []
   #cachedHead = 0
   #cacheEpoch = 0
-  /** The lowest index that was used anew while the cache still counts entries of earlier epochs. */
+  /** The lowest index reused while the cache still accounts for earlier epochs. */
   #reusedFrom = Number.POSITIVE_INFINITY
   #detached = false
   #describeSnapshot: () => SnapshotMeta | undefined = () => undefined
@@ -207,7 +207,7 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
     this.#writeState('restart')
   }
 
-  /** Gives up everything on disk; the object is of no use afterwards. */
+  /** Releases all its records. The object must not be used afterwards. */
   detach(): void {
     this.#forgetEntries()
     this.#releaseState()
@@ -216,13 +216,13 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
 
   evict(index: number, epoch: number): void {
     if (epoch === this.#cacheEpoch) {
-      // First in, first out: nothing of an earlier epoch is left.
+      // Eviction is FIFO, so no earlier epoch remains.
       this.#reusedFrom = Number.POSITIVE_INFINITY
       this.#dropCached(index)
     } else this.#dropCached(Math.min(index, this.#reusedFrom - 1))
   }
 
-  /** Copies what stands in `segment` to the head of the log; returns what that cost, in bytes. Throws LogStoreError. */
+  /** Copies live records from `segment` to the head of the log, and returns the cost in bytes. Throws LogStoreError. */
   moveOutOf(segment: number, bytesMax: number): number {
     let cost = 0
     if (this.#anchorSegment === segment || this.#hardStateSegment === segment) {
@@ -235,7 +235,7 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
     return cost
   }
 
-  /** The copy of `move` is durable: read it from there from now on, unless the entries are gone by now. */
+  /** Points the index at a durable copy, unless the entries have been removed. */
   relocate(move: PendingMove): void {
     if (this.#detached) return
     const i = this.#runs.find(move.first)
@@ -247,7 +247,7 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
     this.#host.retain(move.toSegment, move.recordBytes, this.group)
   }
 
-  /** Writes one record, of entries of one term and bounded in size; returns where the next one begins. */
+  /** Writes one size-limited record of entries with the same term. Returns the position of the next entry. */
   #appendRun(entries: readonly Entry[], from: number, hardState: HardState | undefined): number {
     const first = entries[from] as Entry
     let dataBytes = first.data.length
@@ -337,7 +337,7 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
     return i === this.#runs.length ? 0 : this.#runs.at(i).dataBytes
   }
 
-  /** Run `i` was shortened: counts again what is left of the `before` bytes it had. */
+  /** Recomputes the size of run `i` after a truncation. */
   #remeasure(i: number, before: number): void {
     const dataBytes = this.#measure(i)
     this.#runs.setDataBytes(i, dataBytes)
@@ -359,7 +359,7 @@ export class SegmentGroupLog implements GroupLog, CachedLog {
         if (entry.index >= run.first && entry.index <= run.last) dataBytes += entry.data.length
       }
     } catch (error) {
-      // A count is not worth failing for: a replica that needs these entries reads them, and learns of the damage then.
+      // Ignore the error here. It is reported if the replica reads these entries.
       if (!(error instanceof LogStoreError)) throw error
     }
     return dataBytes

@@ -21,17 +21,15 @@ import { type LogHost, type PendingMove, SegmentGroupLog } from './segment-group
 import type { Segment, Segments } from './segments.ts'
 
 /**
- * The shared log on disk: one batch, one write and one fdatasync per `sync` for all groups. Opened by `openSegmentLog`.
- * It neither interprets entries nor starts timers. The layout is in `layout.ts` and `records.ts`, recovery in `recover.ts`,
- * what to rewrite in `garbage.ts`.
+ * The shared log on disk. Each `sync` writes one batch for all groups, with one write and one fdatasync. A batch is
+ * recovered entirely or not at all. It never spans segments, so the last batch may extend past `segmentBytes`.
  *
- * A batch is written as a whole into one segment and recovered as a whole or not at all; a segment is full once it has
- * reached `segmentBytes`, so the last batch may reach beyond it.
+ * Deleting the oldest segment is crash-safe at each step:
+ * 1. Its live records are rewritten at the head.
+ * 2. A later batch header names the next segment as the oldest needed.
+ * 3. Once that batch is durable, the file is removed.
  *
- * Removing a segment, crash-safe at every step: (1) whatever is live in the oldest segment is written again at the head;
- * (2) once nothing in it is live, a later batch is stamped with the next segment as the oldest needed; (3) when that batch
- * is durable, the file is removed. Recovery ignores, and removes, files older than the newest stamp says, and misses any
- * younger one that is not there.
+ * Recovery deletes files older than the newest header requires, and reports newer ones that are missing.
  */
 export interface SegmentLogSettings {
   readonly segmentBytes: number
@@ -40,7 +38,7 @@ export interface SegmentLogSettings {
 
 interface DoomedSegment {
   readonly segment: Segment
-  /** The first batch whose stamp no longer needs the segment. */
+  /** The first batch whose header releases the segment. */
   readonly batch: number
 }
 
@@ -65,9 +63,9 @@ export class SegmentLog implements LogStore, LogHost {
   /** The newest segment whose file exists. */
   #newestFile: number
   #nextBatch: number
-  /** A batch is due even without records, for the sake of its stamp or of its mere existence. */
+  /** Write a batch even if it is empty, to release segments or to prove its predecessor durable. */
   #stampDue = false
-  /** The newest batch holds records, so it is not known durable by a batch behind it. */
+  /** The newest batch has records, and no later batch proves it durable. */
   #newestBatchCounts = false
   #batchAtLastCollection = 0
   #hasMoreGarbage = false
@@ -161,7 +159,7 @@ export class SegmentLog implements LogStore, LogHost {
   }
 
   collectGarbage(): void {
-    // While copies are on their way, what they replace still counts as live.
+    // The originals count as live until their copies are durable.
     if (this.#life !== 'open' || this.#error !== undefined) return
     if (this.#moves.length > 0 || this.#movesWriting.length > 0) return
     const end = this.#damaged.evidenceFrom
@@ -177,7 +175,7 @@ export class SegmentLog implements LogStore, LogHost {
     return this.#closed
   }
 
-  // What follows, up to the private part, is LogHost: for the groups' logs only.
+  // LogHost methods, for group logs only
 
   get segment(): number {
     return this.#segment
@@ -211,10 +209,9 @@ export class SegmentLog implements LogStore, LogHost {
     let entries: Entry[] | undefined
     try {
       entries = decodeRunEntries(this.#segments.readAhead(segment, offset, recordBytes), this.#logId, group)
-      // Before it is called damaged it is read by itself, and anew.
+      // Reread without read-ahead before declaring it corrupt.
       entries ??= decodeRunEntries(this.#segments.read(segment, offset, recordBytes), this.#logId, group)
     } catch (error) {
-      // Reading failed in the file system; the caller gets it with a code it knows.
       throw diskError(`reading the log of group ${group}`, error as NodeJS.ErrnoException)
     }
     if (entries !== undefined) return entries
@@ -244,7 +241,7 @@ export class SegmentLog implements LogStore, LogHost {
     if (this.#life !== 'open') throw closedError()
   }
 
-  /** Decides where the filling batch will stand, so that records know their place before it is written. */
+  /** Assigns the current batch its segment and offset, so that records can be indexed before the write. */
   #place(): void {
     if (this.#segment !== 0) return
     const newest = this.#segments.newest
@@ -285,7 +282,7 @@ export class SegmentLog implements LogStore, LogHost {
       this.#newestFile = segment.sequence
       file.appendAndSync(isNew ? [this.#header(segment.sequence), bytes] : [bytes], this.#onWritten)
     } catch (error) {
-      // The file could not be created or opened: the same end as a failed write.
+      // Treat a failed open like a failed write.
       queueMicrotask(() => this.#onWritten(error as NodeJS.ErrnoException))
     }
   }
@@ -297,7 +294,7 @@ export class SegmentLog implements LogStore, LogHost {
   readonly #onWritten = (cause: NodeJS.ErrnoException | undefined): void => {
     this.#writing.clear()
     if (cause !== undefined) {
-      // Never tried again: after a failed fdatasync nobody knows what the kernel still holds.
+      // Never retry: the page cache state is unknown after a failed fdatasync.
       this.#error = diskError('writing the log', cause)
       this.#logger.log('error', this.#error.message, { code: this.#error.code })
     } else {
@@ -317,7 +314,7 @@ export class SegmentLog implements LogStore, LogHost {
     this.#whenIdle?.()
   }
 
-  /** Copies live records out of the oldest segments before `end`, as far as that pays. */
+  /** Copies live records out of the oldest segments before `end`, if worthwhile. */
   #rewrite(end: number): void {
     const newest = this.#segments.newest
     const plan = planCollection(
@@ -358,7 +355,7 @@ export class SegmentLog implements LogStore, LogHost {
       try {
         this.#segments.removeFile(segment)
       } catch (error) {
-        // A file that stays costs disk and nothing else; the next start removes it.
+        // A leftover file only wastes space until the next start.
         this.#logger.log('warn', 'could not remove a segment of the log', { file: segment.path, error: String(error) })
       }
     }
@@ -372,7 +369,7 @@ export class SegmentLog implements LogStore, LogHost {
     if (this.#error === undefined && (this.dirty || this.#newestBatchCounts)) {
       this.#stampDue = true
       await this.#syncToClose()
-      // A batch with records does not prove itself; the empty one behind it does.
+      // Append an empty batch to prove the last one durable.
       if (this.#error === undefined && this.#newestBatchCounts) {
         this.#stampDue = true
         await this.#syncToClose()

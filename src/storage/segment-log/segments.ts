@@ -3,8 +3,8 @@ import type { File, FileSystem } from '../file-system.ts'
 import { SEGMENT_HEADER_BYTES, segmentFileName } from './layout.ts'
 
 /**
- * The segment files of one log: their names, sizes, open handles, and how many bytes in each are still needed. It does not
- * know what the bytes mean. Invariant: sequences are consecutive; only the newest segment grows.
+ * The segment files of a log, with their sizes, handles and live-byte counts. Invariant: sequence numbers are
+ * consecutive, and only the newest segment grows.
  */
 export const LOG_DIRECTORY = 'log'
 
@@ -15,7 +15,7 @@ export function segmentPath(sequence: number): string {
 export interface Segment {
   readonly sequence: number
   readonly path: string
-  /** Bytes on disk once the batches handed out so far are written. */
+  /** The size including pending writes. */
   bytes: number
   /** Bytes of records that some group still needs. */
   liveBytes: number
@@ -66,7 +66,7 @@ export class Segments {
     return segment
   }
 
-  /** Takes up the next segment. Its file is created by the first `appendHandle`. */
+  /** Adds the next segment. The first `appendHandle` creates its file. */
   add(bytes: number = SEGMENT_HEADER_BYTES): Segment {
     const sequence = ++this.#newest
     const segment = { sequence, path: segmentPath(sequence), bytes, liveBytes: 0, groups: new Set<number>() }
@@ -74,7 +74,7 @@ export class Segments {
     return segment
   }
 
-  /** Says that `bytes` more of the segment are needed, by `group`. */
+  /** Adds `bytes` of `group` to the segment's live count. */
   retain(sequence: number, bytes: number, group: number): void {
     const segment = this.get(sequence)
     segment.liveBytes += bytes
@@ -90,7 +90,7 @@ export class Segments {
   /** The handle for appending to the newest segment; creates the file, and makes its name durable, where needed. */
   appendHandle(sequence: number, exists: boolean): File {
     if (this.#appending?.sequence === sequence) return this.#appending.file
-    // A handle that was opened for reading cannot write, and the full segment has no more use for room.
+    // Close any read-only handle, and the full segment's handle with its preallocated space.
     this.#close(sequence)
     if (this.#appending !== undefined) this.#close(this.#appending.sequence)
     const file = this.#files.open(segmentPath(sequence), 'append')
@@ -106,8 +106,8 @@ export class Segments {
   }
 
   /**
-   * The same for one who reads on from there: a busy log consists of small records, and a system call for each would hold the loop long. What a file has is
-   * final, and what is read ahead never reaches beyond.
+   * Like `read`, with read-ahead to avoid a system call per small record. The buffer never goes stale, because it
+   * covers only written data, which is immutable.
    */
   readAhead(sequence: number, offset: number, length: number): Uint8Array {
     let ahead = this.#ahead
@@ -130,7 +130,7 @@ export class Segments {
     return file
   }
 
-  /** Forgets the oldest segment; its file is removed by the segment log once that is durable. */
+  /** Removes the oldest segment from the list. The log deletes its file once that is durable. */
   dropOldest(): Segment {
     const segment = this.get(this.#oldest)
     assert(segment.liveBytes === 0, `segment ${segment.sequence} still has ${segment.liveBytes} live bytes`)

@@ -35,7 +35,7 @@ import type { GroupId } from '../log-store.ts'
 const SNAPSHOT_FORMAT_VERSION = 1
 export const CHUNK_HEAD_BYTES = 20
 export const RECORD_HEAD_BYTES = 8
-/** So that a block that does not compress still fits a chunk. */
+/** Ensures that an incompressible block fits in a chunk. */
 export const BLOCK_BYTES_MAX = LIMITS.snapshotChunkBytesMax - CHUNK_HEAD_BYTES
 
 export type ChunkKind = 'header' | 'state' | 'records' | 'trailer' | 'side'
@@ -67,7 +67,7 @@ export interface SnapshotTrailer {
   readonly recordBytes: number
 }
 
-/** The chunk with its own ArrayBuffer, so that it can be transferred between threads. Compresses unless `plain`, or where it does not pay. */
+/** Returns a chunk with its own transferable ArrayBuffer. It is compressed if that helps, unless `plain`. */
 export function encodeChunk(kind: ChunkKind, sequence: number, raw: Uint8Array, plain: boolean): Uint8Array {
   assert(raw.length <= BLOCK_BYTES_MAX, `a block of ${raw.length} bytes fits a chunk`)
   const packed = plain || raw.length === 0 ? raw : compress(raw)
@@ -85,7 +85,7 @@ export function encodeChunk(kind: ChunkKind, sequence: number, raw: Uint8Array, 
   return chunk
 }
 
-/** How long the chunk is that starts with these bytes; undefined when they cannot be a chunk. */
+/** Reads a chunk's length from its header; undefined if invalid. */
 export function chunkLength(head: Uint8Array): number | undefined {
   if (head.length < CHUNK_HEAD_BYTES) return undefined
   const length = buffer(head).readUInt32BE(4)
@@ -132,7 +132,7 @@ export function encodeHeader(header: SnapshotHeader): Uint8Array {
   return bytes
 }
 
-/** Throws UNSUPPORTED_VERSION for what another version wrote. */
+/** Throws UNSUPPORTED_VERSION for an unknown format. */
 export function decodeHeader(payload: Uint8Array): SnapshotHeader {
   const bytes = buffer(payload)
   if (bytes.length < 10 || bytes.toString('latin1', 0, 8) !== MAGIC) throw damaged('this is not a snapshot')

@@ -1,6 +1,6 @@
 /**
- * An export that reads and compresses on this thread, a small block per `next`. For engines that workers cannot open, and
- * for the simulator, where threads would make runs unrepeatable.
+ * Exports a snapshot on the main thread, one small block per `next`. Used for engines that workers cannot open, and in
+ * the deterministic simulator.
  */
 import { DataStoreError, type KeyRange, type SnapshotExport } from '../data-store.ts'
 import type { KvStore } from '../kv-store.ts'
@@ -16,7 +16,7 @@ export class InlineExport implements SnapshotExport {
   readonly #onEnd: () => void
   #cancelled = false
   #ended: Promise<void> | undefined
-  /** Calls run one after the other, so that `cancel` never closes under a running read. */
+  /** Serialises calls, so that `cancel` never closes the snapshot during a read. */
   #tail: Promise<unknown>
 
   constructor(kv: KvStore, group: GroupId, range: KeyRange, ready: Promise<void>, onEnd: () => void) {
@@ -26,7 +26,7 @@ export class InlineExport implements SnapshotExport {
       return RangeExporter.open(kv, { group, range, blockBytes: INLINE_BLOCK_BYTES })
     })
     this.state = this.#exporter.then((exporter) => exporter.state)
-    // A caller may learn of a failure from `next` alone; an unobserved `state` must not end the process.
+    // The caller may observe only `next`, so prevent an unhandled rejection.
     this.state.catch(() => {})
     this.#tail = this.#exporter.catch(() => {
       this.#onEnd()
@@ -41,7 +41,7 @@ export class InlineExport implements SnapshotExport {
       if (chunk === undefined) await this.#close(exporter)
       return chunk
     })
-    // The caller has the rejection; the order of calls does not depend on it.
+    // The caller handles the rejection.
     this.#tail = result.catch(() => {})
     return result
   }
@@ -51,7 +51,7 @@ export class InlineExport implements SnapshotExport {
     this.end().catch(() => {})
   }
 
-  /** Cancels, and waits until nothing of the export is left. */
+  /** Cancels the export and waits for its cleanup. */
   async end(): Promise<void> {
     this.#cancelled = true
     await this.#tail

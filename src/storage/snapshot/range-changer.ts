@@ -1,11 +1,11 @@
 /**
- * The long changes of the engine: deleting a range, and replacing a range by a staged snapshot. Both are cut into synced batches and may be cut off
- * anywhere: a durable marker, written before the first batch and removed with the last, makes the next open do them again from the
- * start. They run in a worker next to LevelDB, inline on the other engines and at opening.
+ * Deletes a range, or replaces it with a staged snapshot, in synced batches. It runs in a worker for LevelDB, and
+ * inline for other engines and during recovery.
  *
- * A crash, step by step: before the marker, nothing happened. After it, the range is in pieces and the group's old state record still there, but nobody
- * sees either, because opening finishes the change before it serves. After the last batch, the marker is gone and so is the
- * reason to look at the staging file, which is removed then or at the next open. Every batch adds to the group's chain, so that one which is missing later shows.
+ * A durable marker is written before the first batch and removed with the last. If a crash leaves it, the next open
+ * repeats the operation before serving, so partial data and the old state record are never visible. The staging file is
+ * deleted after the last batch or at the next open. Each batch adds a sequence marker, so that a lost batch is
+ * detected.
  */
 import { EMPTY_BYTES } from '../../base/index.ts'
 import type { Chain } from '../chain.ts'
@@ -19,21 +19,21 @@ import { RecordParser } from './record-parser.ts'
 import { readChunk, type Staging } from './staging.ts'
 import { SnapshotVerifier } from './verifier.ts'
 
-/** Per batch: small enough that no other writer waits long behind it and no loop is held long, large enough that syncs do not count. */
+/** Small enough not to delay other writers, and large enough to amortise syncs. */
 const BATCH_OPS_MAX = 1024
 const BATCH_BYTES_MAX = 1024 * 1024
 const DELETE_PAGE_BYTES = 256 * 1024
 
-/** Lets the loop of this thread turn. */
+/** Yields to the event loop. */
 export type Pause = () => Promise<void>
 
 export interface Destruction {
   readonly range: KeyRange
-  /** A tombstone stands in the place of the state record. */
+  /** The state record has been replaced with a tombstone, which must be kept. */
   readonly keepsState: boolean
 }
 
-/** Deletes all user data in the range and what lies beside it, then the destroy marker of the group. */
+/** Deletes the range's records and metadata rows, then the group's destroy marker. */
 export async function destroyRange(
   kv: KvStore,
   group: GroupId,
@@ -83,7 +83,7 @@ export async function installRange(
       throw damaged(`the staging file ends after ${records} records`)
     }
   } catch (error) {
-    // Whatever failed, the batch under construction must not outlive the attempt.
+    // Release the unfinished batch.
     await writer.discard()
     throw error
   } finally {
@@ -101,7 +101,7 @@ async function deleteRange(kv: KvStore, range: KeyRange, chain: Chain, pause: Pa
   if (range.end !== undefined && range.end <= range.start) return
   await deleteRows(kv, engineRange(range), () => true, chain, pause)
   await deleteRows(kv, engineRange(sideRowsOf(range)), () => true, chain, pause)
-  // They lie in the order of time, so those of all shards have to be looked at.
+  // The expiry index is ordered by time, so all of it must be scanned.
   const isOfRange = (row: EngineKey): boolean => belongsTo(dataKeyOf(row), range)
   await deleteRows(kv, engineRange(ALL_DUE_ROWS), isOfRange, chain, pause)
 }
@@ -146,7 +146,7 @@ class BatchWriter {
     this.#pause = pause
   }
 
-  /** Answers whether the batch is large enough to be flushed. A record's due row goes with it, so that no crash parts them. */
+  /** Returns whether the batch is full. A record's expiry index entry is written atomically with it. */
   put(key: DataKey, value: Uint8Array): boolean {
     this.#batch ??= this.#kv.batch()
     this.#batch.put(engineKey(key), value)

@@ -1,7 +1,4 @@
-/**
- * Reads one group's state record and range from one engine snapshot and cuts them into chunks, on demand. It runs in a worker next to LevelDB, or inline on
- * the other engines; it neither counts credits nor talks to threads.
- */
+/** Reads a group's state record and range from one engine snapshot, and encodes chunks on demand. */
 import { assert } from '../../base/index.ts'
 import { sideRowsOf } from '../data-keys.ts'
 import { DataStoreError, type KeyRange } from '../data-store.ts'
@@ -64,7 +61,7 @@ export class RangeExporter {
       exporter.#iterator = snapshot.iterate(engineRange(source.range), FORWARD)
       return exporter
     } catch (error) {
-      // Whatever failed, the snapshot must not outlive the attempt.
+      // Release the engine snapshot on failure.
       await snapshot.close()
       throw error
     }
@@ -124,7 +121,7 @@ export class RangeExporter {
     return chunk
   }
 
-  /** Undefined when nothing is left of what is being read. */
+  /** Undefined at the end of the current section. */
   async #nextBlock(kind: 'records' | 'side'): Promise<Uint8Array | undefined> {
     const bytes = await this.#fillBlock()
     if (bytes === 0) return undefined
@@ -132,7 +129,7 @@ export class RangeExporter {
     return this.#emit(kind, this.#block.subarray(0, bytes), false)
   }
 
-  /** Fills the block with records, the last of which may be cut. Answers the bytes in it, 0 at the end. */
+  /** Fills the block, splitting the last record if necessary. Returns its size, or 0 at the end. */
   async #fillBlock(): Promise<number> {
     let used = this.#copyRest(0)
     while (used < this.#block.length) {
@@ -153,7 +150,7 @@ export class RangeExporter {
   }
 
   #copyRecord(entry: EngineEntry, used: number): number {
-    // The chunk's kind stands for the first byte.
+    // The chunk kind implies the key's first byte.
     const key = entry[0].slice(1)
     const value = entry[1]
     const bytes = RECORD_HEAD_BYTES + key.length + value.length

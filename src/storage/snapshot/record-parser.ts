@@ -1,4 +1,4 @@
-/** Cuts the payloads of record chunks, in order, back into records. A record may span any number of payloads. Pure. */
+/** Parses records from a sequence of chunk payloads. A record may span any number of them. */
 import { LIMITS } from '../../base/index.ts'
 import type { DataKey } from '../data-store.ts'
 import { damaged, RECORD_HEAD_BYTES } from './format.ts'
@@ -9,7 +9,7 @@ export interface SnapshotRecord {
   readonly value: Uint8Array
 }
 
-/** Keys and values are limited far below this at the door; more can only be damage, and must not become an allocation. */
+/** Far above the key and value limits. A larger length is corruption and must not cause an allocation. */
 const RECORD_BYTES_MAX = LIMITS.messageBytesMax * 4
 
 export class RecordParser {

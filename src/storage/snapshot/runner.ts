@@ -1,7 +1,6 @@
 /**
- * The port for long work on the engine, apart from the main loop: exporting, installing and deleting ranges. Adapters: `InlineRunner` on this
- * thread, for engines that only one thread can open, and `WorkerRunner` on Piscina workers for LevelDB. The data store is the caller and
- * writes the markers first.
+ * The port for exporting, installing and deleting ranges. `WorkerRunner` uses Piscina workers for LevelDB, and
+ * `InlineRunner` serves single-threaded engines. The caller writes the recovery markers first.
  */
 import { Chain } from '../chain.ts'
 import type { KeyRange, SnapshotExport } from '../data-store.ts'
@@ -13,13 +12,13 @@ import { type Destruction, destroyRange, installRange, type Pause } from './rang
 import type { Staging } from './staging.ts'
 
 export interface SnapshotRunner {
-  /** Starts once `ready` resolves; fails as it fails. */
+  /** Starts once `ready` resolves, and fails if it rejects. */
   startExport(group: GroupId, range: KeyRange, ready: Promise<void>): SnapshotExport
-  /** `links`: what the engine has of the group's chain. Answers what it has afterwards. */
+  /** Takes the group's stored batch sequence numbers and returns the new ones. */
   install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<readonly number[]>
-  /** The same. */
+  /** Likewise. */
   destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<readonly number[]>
-  /** Cancels exports and waits for everything under way. */
+  /** Cancels exports and waits for running work. */
   close(): Promise<void>
 }
 

@@ -16,7 +16,7 @@ export class SnapshotReceiver {
   #writer: StagingWriter | undefined
   #status: 'receiving' | 'finished' | 'released' | 'ended' = 'receiving'
   #failure: unknown
-  /** Calls run one after the other, whatever the caller awaits. */
+  /** Serialises calls. */
   #tail: Promise<unknown> = Promise.resolve()
 
   constructor(staging: Staging, file: string, group: GroupId) {
