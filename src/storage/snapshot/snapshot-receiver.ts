@@ -72,7 +72,7 @@ export class SnapshotReceiver {
       return await run()
     })
     this.#tail = result.catch((error: unknown) => {
-      // The caller has the rejection; here it only makes every later call fail the same way.
+      // Record the failure, so that every later call fails too.
       this.#failure = error
     })
     return result

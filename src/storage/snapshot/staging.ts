@@ -1,7 +1,4 @@
-/**
- * The port for files that hold a snapshot between its arrival and its installation, and the adapter on the real file system: one flat directory. It
- * does not look into the bytes.
- */
+/** The port for staging received snapshots until they are installed, and its adapter for a flat directory. */
 
 import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
@@ -33,10 +30,7 @@ export interface Staging {
   remove(name: string): Promise<void>
 }
 
-/**
- * All who share the disk wait for what is written back at once: 256 MiB at the end held up every log write of the machine for a fifth of a second, so they
- * go in pieces.
- */
+/** Sync incrementally. Writing back 256 MiB at once stalled all log writes on the machine for 200 ms. */
 const SYNC_EVERY_BYTES = 1024 * 1024
 
 export class FileStaging implements Staging {
@@ -79,7 +73,7 @@ export class FileStaging implements Staging {
   open(name: string): Promise<StagingReader> {
     return translated('open a received snapshot', async () => {
       const file = await fs.open(this.#path(name), 'r').catch((error: NodeJS.ErrnoException) => {
-        // A marker that names a file which is not there is damage of one group, not trouble with the disk.
+        // A missing staging file is data loss in one group, not a disk failure.
         throw error.code === 'ENOENT' ? damaged(`its staging file ${name} is gone`) : error
       })
       const { size } = await file.stat()

@@ -1,6 +1,6 @@
 /**
- * Checks a snapshot as its chunks come in: each chunk by itself, their order, and the whole at the trailer. Used when chunks arrive and again
- * when a staging file is installed. It stores nothing but the state record.
+ * Verifies a snapshot's chunks, their order and the trailer, both on receipt and at installation. It retains only the
+ * state record.
  */
 import { assert } from '../../base/index.ts'
 import type { GroupId } from '../log-store.ts'
@@ -29,12 +29,12 @@ export class SnapshotVerifier {
     return this.#phase === 'trailer'
   }
 
-  /** The number of records and side rows that the trailer promises; known when complete. */
+  /** The number of records and metadata rows declared in the trailer. */
   get records(): number {
     return this.#records
   }
 
-  /** Throws SNAPSHOT_DAMAGED or UNSUPPORTED_VERSION; the snapshot is lost then. */
+  /** Throws SNAPSHOT_DAMAGED or UNSUPPORTED_VERSION, after which the snapshot is unusable. */
   accept(bytes: Uint8Array): Chunk {
     const chunk = decodeChunk(bytes)
     if (chunk.sequence !== this.#sequence) {

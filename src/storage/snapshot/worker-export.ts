@@ -16,7 +16,7 @@ interface Waiter<T> {
 
 export class WorkerExport implements SnapshotExport {
   readonly state: Promise<Uint8Array>
-  /** Resolves, and never rejects, when nothing of the export is left in the worker. */
+  /** Resolves when the worker has released the export. Never rejects. */
   readonly ended: Promise<void>
   #stateWaiter: Waiter<Uint8Array> | undefined
   #chunkWaiter: Waiter<Uint8Array | undefined> | undefined
@@ -29,7 +29,7 @@ export class WorkerExport implements SnapshotExport {
     this.state = new Promise((resolve, reject) => {
       this.#stateWaiter = { resolve, reject }
     })
-    // A caller may learn of a failure from `next` alone; an unobserved `state` must not end the process.
+    // The caller may observe only `next`, so prevent an unhandled rejection.
     this.state.catch(() => {})
     this.ended = this.#run(group, range, ready, run)
   }
@@ -66,12 +66,12 @@ export class WorkerExport implements SnapshotExport {
           if (message.kind === 'end') resolve()
         })
       })
-      // The task itself ends around then; alone it says nothing, unless the worker died and will never send its last message.
+      // Wait for the port's final message. The task matters only if the worker dies before sending it.
       const task = run({ group, range, port: port2 })
       await Promise.race([ended, task.then(() => ended)])
       await task
     } catch (error) {
-      // A failed flush or a dead worker belongs to the caller of `next`.
+      // Report a failed flush or a dead worker through `next`.
       this.#fail(engineError(error, 'export a snapshot'))
     } finally {
       this.#port?.close()
@@ -107,7 +107,7 @@ export class WorkerExport implements SnapshotExport {
       this.#fail(new DataStoreError(outcome.code, outcome.message))
       return
     }
-    // Only `cancel` makes a worker stop early, and that has failed this export before.
+    // A worker stops early only after `cancel`, which has already failed this export.
     assert(complete, 'an export that nobody cancelled is complete')
     this.#complete = true
     this.#chunkWaiter?.resolve(undefined)

@@ -1,20 +1,17 @@
-/**
- * The Piscina pool of one data store: threads that start with the first task and end when idle. The only file that imports Piscina; it knows nothing of
- * what the tasks do.
- */
+/** A data store's Piscina pool. Threads start on demand and exit when idle. */
 import { fileURLToPath } from 'node:url'
 import { Piscina } from 'piscina'
 
-/** More threads than this only take the processor from the foreground. */
+/** More threads would compete with request processing. */
 const THREADS_MAX = 2
-/** An export waits most of the time for its reader; waiting ones must not keep others from the thread. */
+/** An export mostly waits for its reader, so tasks share a thread. */
 const TASKS_PER_THREAD_MAX = 16
-/** Moves come in rows, and a thread that starts anew holds each of them up by half a second. */
+/** Moves come in bursts, and starting a thread takes half a second. */
 const IDLE_MS_MAX = 30_000
 
 export class WorkerPool {
   readonly #pool: Piscina
-  /** Rejects when a thread dies outside any task, as one does that cannot start; Piscina would leave its queue waiting then. */
+  /** Rejects if a thread dies outside a task, such as at start-up. Piscina would otherwise leave tasks queued. */
   readonly #whenBroken: Promise<never>
   #broken = false
 
@@ -28,7 +25,7 @@ export class WorkerPool {
       maxThreads: THREADS_MAX,
       concurrentTasksPerWorker: TASKS_PER_THREAD_MAX,
       idleTimeout: IDLE_MS_MAX,
-      // Idle threads must keep their loops turning, so that ports close.
+      // Idle threads must keep running their event loops, so that ports close.
       atomics: 'disabled',
     })
     this.#whenBroken = new Promise((_, reject) => {
@@ -37,7 +34,7 @@ export class WorkerPool {
         reject(error)
       })
     })
-    // The caller of a task sees it; without a task nobody needs to.
+    // Only running tasks need to observe it.
     this.#whenBroken.catch(() => {})
   }
 
@@ -52,15 +49,14 @@ export class WorkerPool {
     return await Promise.race([running, this.#whenBroken])
   }
 
-  /** Ends the threads. To be called when no task runs. */
+  /** Stops the threads. No task may be running. */
   async close(): Promise<void> {
     await this.#pool.destroy()
   }
 }
 
 /**
- * What lets a thread run TypeScript sources. Where Node strips types itself, or hands the loader of the main thread down to its threads, nothing is
- * needed, and the thread inherits the arguments of the process; Node 20 does neither. Compiled packages never come here.
+ * Registers tsx in workers on Node 20, which neither strips types nor inherits loaders. Compiled builds do not need it.
  */
 function sourceLoader(): { execArgv?: string[] } {
   if (Number(process.versions.node.split('.')[0]) >= 22) return {}

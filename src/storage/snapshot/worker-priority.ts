@@ -1,6 +1,6 @@
 /**
- * Lets the thread that calls it stand back: threads that serve requests, in this process or in others of the machine, come first, and a snapshot takes what
- * is left. Linux keeps a nice value per thread; elsewhere, and without /proc, the thread competes like any other. Called by the worker's entry file.
+ * Lowers the calling thread's CPU priority, so that snapshots yield to requests. It relies on Linux's per-thread nice
+ * values and /proc, and does nothing elsewhere.
  */
 import { readlinkSync } from 'node:fs'
 import { constants, setPriority } from 'node:os'
@@ -9,10 +9,10 @@ import path from 'node:path'
 export function standBack(): void {
   if (process.platform !== 'linux') return
   try {
-    // The link ends in the number of this very thread, which Linux takes where others take a process.
+    // Linux accepts a thread id in place of a process id.
     const thread = Number(path.basename(readlinkSync('/proc/thread-self')))
     setPriority(thread, constants.priority.PRIORITY_BELOW_NORMAL)
   } catch {
-    // Without /proc, or where the system forbids it, the snapshot is only less polite.
+    // Continue at normal priority.
   }
 }

@@ -1,6 +1,6 @@
 /**
- * What the main thread and a snapshot worker say to each other: tasks, answers, and the messages on an export's port. Errors travel as values, because
- * copying an Error between threads loses its class and code.
+ * The messages between the main thread and snapshot workers. Errors are passed as values, because cloning an Error
+ * loses its class and code.
  */
 import { DataStoreError, type DataStoreErrorCode, type KeyRange } from '../data-store.ts'
 import { engineError } from '../engine-error.ts'
@@ -9,10 +9,9 @@ import type { LevelOptions } from '../level/index.ts'
 import type { GroupId } from '../log-store.ts'
 import type { Destruction } from './range-changer.ts'
 
-/** The engine that a worker is to open, and what it holds. */
 export interface WorkerDatabase {
   readonly level: LevelOptions
-  /** It has values without an envelope. */
+  /** The engine may have format 1 values, without checksums. */
   readonly mayBeOld: boolean
 }
 
@@ -38,7 +37,7 @@ export interface DestroyTask {
   readonly destruction: Destruction
 }
 
-/** How a task ended. `links`: of the chain of the group that it changed; none of an export. */
+/** `links` are the group's new batch sequence numbers; empty for an export. */
 export type TaskOutcome =
   | { readonly ok: true; readonly links: readonly number[] }
   | { readonly ok: false; readonly code: DataStoreErrorCode; readonly message: string }
@@ -46,12 +45,12 @@ export type TaskOutcome =
 export type ToMain =
   | { readonly kind: 'state'; readonly state: Uint8Array }
   | { readonly kind: 'chunk'; readonly chunk: Uint8Array }
-  /** The last message: nothing of the export is left in the worker. Complete when everything was sent, false when it was cancelled. */
+  /** The final message, after cleanup. `complete` is false after a cancellation. */
   | { readonly kind: 'end'; readonly complete: boolean; readonly outcome: TaskOutcome }
 
 export type ToWorker = { readonly kind: 'credit' } | { readonly kind: 'cancel' }
 
-/** Chunks a worker may send before the first is taken: one under way, one being taken, the others to hide the latency. */
+/** The initial credit, large enough to hide the latency between threads. */
 export const READ_AHEAD_CHUNKS = 8
 
 export function failed(error: unknown, doing: string): TaskOutcome {

@@ -72,14 +72,14 @@ export class WorkerRunner implements SnapshotRunner {
     try {
       return await this.#pool.run(name, task, transferList)
     } catch (error) {
-      // Tasks answer their failures; a rejection means that the worker itself died.
+      // Tasks return their failures as values, so a rejection means that the worker died.
       throw engineError(error, 'run a snapshot worker')
     }
   }
 
   #track<T>(task: Promise<T>): Promise<T> {
     this.#tasks.add(task)
-    // The caller of the task handles its rejection; here it only stops being waited for.
+    // The caller handles the rejection.
     task.catch(() => {}).finally(() => this.#tasks.delete(task))
     return task
   }

@@ -26,10 +26,10 @@ import {
 
 standBack()
 
-/** The longest rest between two batches, in milliseconds. */
+/** The longest pause between batches. */
 const REST_MS_MAX = 50
 
-/** After each batch a rest as long as it took: the disk and the processors are also those of requests, here and in other stores of the machine. */
+/** Pauses for as long as each batch took, to leave disk and CPU capacity for requests. */
 function restful(): Pause {
   let sinceMs = performance.now()
   return async () => {
@@ -44,13 +44,13 @@ export async function exportRange(task: ExportTask): Promise<TaskOutcome> {
     complete = await sendChunks(task, kv)
     return []
   })
-  // The port and the task's own answer are two channels without an order, so the port says itself when it is through.
+  // The port and the task result are not ordered, so the port has its own final message.
   send(task, { kind: 'end', complete, outcome }, [])
   task.port.close()
   return outcome
 }
 
-/** Answers whether the reader took everything. */
+/** Returns whether all chunks were sent. */
 async function sendChunks(task: ExportTask, kv: KvStore): Promise<boolean> {
   const credits = new Credits(task)
   const exporter = await RangeExporter.open(kv, { ...task, blockBytes: LIMITS.snapshotChunkBytes })
@@ -86,7 +86,7 @@ export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome> {
   })
 }
 
-/** `run` answers the links that it has left behind. */
+/** `run` returns the group's new batch sequence numbers. */
 async function attempt(
   doing: string,
   { level, mayBeOld }: WorkerDatabase,
@@ -100,7 +100,6 @@ async function attempt(
       await kv.close()
     }
   } catch (error) {
-    // Whatever failed is the main thread's business, which gets it as a value.
     return failed(error, doing)
   }
 }
@@ -109,7 +108,7 @@ function send(task: ExportTask, message: ToMain, transfer: readonly ArrayBuffer[
   task.port.postMessage(message, transfer)
 }
 
-/** Counts how many chunks may still be sent; a reader that waits makes the export wait. */
+/** Credit-based backpressure from the reader. */
 class Credits {
   #credits = READ_AHEAD_CHUNKS
   #cancelled = false

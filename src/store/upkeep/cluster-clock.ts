@@ -2,19 +2,21 @@ import { CLOCK_RATE_RATIO_MAX, type Clock, type ClusterTime, SuspendAwareClock }
 import type { StoreTime } from '../../protocol/index.ts'
 
 /**
- * The cluster's time as one store knows it, from the placement driver's word in the last answer to a heartbeat: two bounds that move apart until the next one, because its own clock and the
- * driver's may run unequally. It was said after the heartbeat left and before the answer came, so each bound counts from the other end.
+ * A store's bounds on cluster time, from the last heartbeat response. The driver read its clock between the request and
+ * the response, so the lower bound counts from the response and the upper bound from the request. They widen with the
+ * maximum clock drift.
  *
- * A machine that slept saw no time pass. That leaves the lower bound too low, which is right for judging what is over. The upper one has to count the sleep (`SuspendAwareClock`); but a wall clock that
- * was set forward looks the same, and what begins by it would last for as long as that was. So after a long sleep nothing begins until the driver has said the time again.
+ * A suspension leaves the lower bound too low, which is safe for expiry. The upper bound must include it, but a forward
+ * jump of the wall clock looks the same and would extend new TTLs. After a long suspension, the upper bound is
+ * therefore unavailable until the next response.
  */
 
-/** A clock that jumps, or a driver that is no more, spoils what is judged by the lower bound for so long at most. */
+/** Limits how long a clock jump or a deposed driver can affect the lower bound. */
 export const FRESH_MS = 3_000
-/** A store that needs the time asks again before that. */
+/** A store that uses cluster time refreshes it within this period. */
 const USED_MS = 10_000
 
-/** What begins may last longer by so much because the wall clock was set. */
+/** The most that a wall-clock jump can extend a TTL. */
 const SLEPT_MS_MAX = 5_000
 
 interface Word {
@@ -24,7 +26,7 @@ interface Word {
   readonly heardMs: number
   /** On the monotonic clock. */
   readonly heardAtMs: number
-  /** How long the machine has slept in all. */
+  /** The total suspension time. */
   readonly sleptMs: number
 }
 

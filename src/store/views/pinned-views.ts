@@ -20,17 +20,17 @@ import { areTired, isUnchanged, type Mark, markOf, SharedRest, showsAllWrites } 
 
 /** Above that the overlay is flushed first: a view holds in memory what only memory had. */
 const MEMORY_BYTES_ENOUGH = 1024 * 1024
-/** Who has taken a view asks for its release as soon as all others have answered. */
+/** The router sends the release as soon as all stores have pinned their views. */
 const UNRELEASED_MS_MAX = 5_000
 /** A transaction takes a few milliseconds. */
 const DRAIN_MS = 100
-/** Between two snapshots transactions get their turn for so long: some ten milliseconds are enough for one. */
+/** The gap left for transactions between two snapshots. One takes about ten milliseconds. */
 const TURN_MS = 50
-/** Since one could not begin: so all stores give them their turn at the same time, wherever the last one was refused. */
+/** Gaps are left for this long after a transaction was rejected, so that the gaps of all stores coincide. */
 const TURNS_AFTER_MS = 1_000
-/** Their values are in memory before anybody knows how large they are. */
+/** Bounds memory, because value sizes are unknown before reading. */
 const KEYS_AT_ONCE = 64
-/** For readers who come too late. */
+/** The number of release reasons kept for late readers. */
 const REASONS_KEPT = 32
 
 interface View {
@@ -40,9 +40,9 @@ interface View {
   readonly revision: number
   readonly marks: readonly Mark[]
   readonly takenMs: number
-  /** The cluster's time then, as late as it may have been: what is left of lifetimes counts from here. */
+  /** The upper bound of cluster time at the pin, from which remaining TTLs are computed. */
   readonly clusterMs: number
-  /** Undefined once the shards have gone on. */
+  /** The write barrier; undefined once lifted. */
   rest: SharedRest | undefined
   isSound: boolean
   usedMs: number
@@ -55,19 +55,19 @@ interface ViewsOptions {
   readonly random: Random
   readonly data: DataStore
   readonly diskState: () => DiskState
-  /** Makes durable what is applied. */
+  /** Flushes the overlay. */
   readonly flush: () => Promise<unknown>
 }
 
 export class PinnedViews {
   readonly #options: ViewsOptions
   readonly #views = new Map<number, View>()
-  /** Of shards that are not pinned yet, and of those that let no new transactions in until they are. */
+  /** The barriers of pending pins and drains. */
   readonly #rests = new Set<SharedRest>()
   readonly #reasons = new Map<number, string>()
-  /** When shards last went on. */
+  /** When a barrier was last lifted. */
   #restedMs = 0
-  /** When a transaction last could not begin for their sake. */
+  /** When a barrier last rejected a transaction. */
   #refusedMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
@@ -79,7 +79,7 @@ export class PinnedViews {
     return this.#views.size
   }
 
-  /** Answers when nothing keeps these shards from coming to rest soon. */
+  /** Responds once these shards can reach a write barrier quickly. */
   drain(call: Call, replicas: readonly Replica[]): void {
     const { data, flush } = this.#options
     const waitForTransactions = (): void => {
@@ -96,7 +96,7 @@ export class PinnedViews {
         call,
         notReady(replicas[0]?.group ?? 0, `what is applied could not be made durable: ${String(error)}`),
       )
-      // The disk failed, which ends the store; everything else is a bug, and ends the process.
+      // A disk failure stops the store anyway. Other errors are bugs.
       if (!(error instanceof DataStoreError)) throw error
     })
   }
@@ -105,7 +105,7 @@ export class PinnedViews {
     const { clock } = this.#options
     const begin = (): void => {
       if (this.#isClosed) answerError(call, notReady(replicas[0]?.group ?? 0, 'the store is being stopped'))
-      // New ones have to wait for some time more: until the shards rest, most likely.
+      // Keep blocking new transactions briefly, normally until the pin arrives.
       else this.#rest(call, replicas, DRAIN_MS, true, () => call.answer({ kind: 'done' }))
     }
     const nowMs = clock.nowMs()
@@ -114,7 +114,7 @@ export class PinnedViews {
     else begin()
   }
 
-  /** Each replica leads a shard that serves. */
+  /** Each replica must lead a serving shard. */
   pin(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
     const pinning = [...this.#rests].filter((rest) => !rest.isDraining).length
     if (this.#views.size + pinning >= LIMITS.pinnedViewsMax + (request.isBackup ? LIMITS.backupViewsReserved : 0)) {
@@ -138,8 +138,8 @@ export class PinnedViews {
   }
 
   /**
-   * This store leads all of the range, so whatever it shows at any moment is one: nobody has to rest, and nobody else has to be waited for. Only that it leads must be true afterwards, for then nobody else has
-   * taken a write before.
+   * Pins without a barrier, because this store leads the whole range. Leadership is confirmed afterwards, which proves
+   * that no other leader had accepted writes.
    */
   #pinAtOnce(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
     const unready = replicas.find((replica) => !showsAllWrites(replica))
@@ -154,7 +154,7 @@ export class PinnedViews {
     })
   }
 
-  /** The call is answered by `settled`, or when time is over. */
+  /** Sets a barrier. Either `settled` or the timeout responds to the call. */
   #rest(
     call: Call,
     replicas: readonly Replica[],
@@ -186,7 +186,7 @@ export class PinnedViews {
     this.#rests.add(rest)
   }
 
-  /** What they were for has come. Another snapshot that relied on one may have to wait for a transaction, and no more. */
+  /** Ends completed drains. A concurrent snapshot that relied on one at worst waits for a transaction. */
   #endDrains(): void {
     for (const rest of this.#rests) {
       if (!rest.isDraining || !rest.isSettled) continue
@@ -203,7 +203,7 @@ export class PinnedViews {
     const { clock, time, random, data } = this.#options
     const nowMs = clock.nowMs()
     const view: View = {
-      // Also of those that this store had before it was started again: a reader must not take one for the other.
+      // Random, so that ids are not reused after a restart.
       id: random.below(2 ** 22) * 2 ** 31 + random.below(2 ** 31),
       data: data.pin({ start, end }),
       spans: spansOf(replicas, start, end),
@@ -238,7 +238,7 @@ export class PinnedViews {
     else this.#read(call, view, request)
   }
 
-  /** Judged before the shards go on: two snapshots at once must not end each other's rest unseen. */
+  /** Validates before lifting the barrier, so that interference between concurrent snapshots is detected. */
   #release(call: Call, view: View): void {
     const { marks } = view
     const changed = marks.find((mark) => !isUnchanged(mark))
@@ -259,7 +259,7 @@ export class PinnedViews {
     answerError(call, notReady(group, `shard ${group} has changed while it was pinned`))
   }
 
-  /** The view is sound if this store still leads all of its shards; otherwise `done` hears of one that it does not. */
+  /** Confirms leadership of all the view's shards, and passes any lost one to `done`. */
   #prove(view: View, deadlineMs: number, done: (deposed: Mark | undefined) => void): void {
     let waiting = view.marks.length
     for (const mark of view.marks) {
@@ -273,7 +273,7 @@ export class PinnedViews {
     }
   }
 
-  /** Whether this store still leads the shard, in the term of the pin, at a moment after this call: a read that is asked for now finds out. */
+  /** Confirms with a linearizable read that this store still leads in the pin's term. */
   #confirm({ replica, term }: Mark, deadlineMs: number, done: (isConfirmed: boolean) => void): void {
     const { clock, store } = this.#options
     const nowMs = clock.nowMs()
@@ -292,7 +292,7 @@ export class PinnedViews {
       (error: unknown) => {
         if (!(error instanceof DataStoreError)) throw error
         const { store, data } = this.#options
-        // Whose records they are now, the data store finds out.
+        // The data store determines which replicas own these records now.
         if (error.code === 'DAMAGED') for (const span of view.spans) data.examine(span)
         this.#giveUp(view, error.message)
         answerError(call, snapshotLost(store.id, error.message))
@@ -316,14 +316,14 @@ export class PinnedViews {
   #giveUp(view: View, why: string): void {
     if (!this.#views.delete(view.id)) return
     view.rest?.end()
-    // A failure concerns the next read or write, and the data store tells them.
+    // The data store reports a failure on the next read or write.
     view.data.close().catch(() => {})
     this.#reasons.set(view.id, why)
     const [oldest] = this.#reasons.keys()
     if (this.#reasons.size > REASONS_KEPT && oldest !== undefined) this.#reasons.delete(oldest)
   }
 
-  /** The store stops; the data store closes what is still open. */
+  /** Releases all barriers and views at shutdown. */
   close(): void {
     this.#isClosed = true
     for (const rest of this.#rests) rest.end()
@@ -335,7 +335,7 @@ function pinnedReply({ id, revision, spans }: View): Reply {
   return { kind: 'pinned', view: id, revision, spans }
 }
 
-/** What the shards have in common with the range, neighbours joined. */
+/** The intersection of the shards with the range, with adjacent spans merged. */
 function spansOf(replicas: readonly Replica[], start: DataKey, end: DataKey | undefined): KeySpan[] {
   const spans: KeySpan[] = []
   const shards = replicas.map(({ shard }) => shard).sort((one, other) => (one.start < other.start ? -1 : 1))
@@ -349,7 +349,7 @@ function spansOf(replicas: readonly Replica[], start: DataKey, end: DataKey | un
   return spans
 }
 
-/** Those that there were, in the order of the keys, as many as one answer carries. */
+/** The existing records in key order, up to the response size limit. */
 async function itemsOf(view: View, keys: readonly DataKey[]): Promise<Reply> {
   const items: Item[] = []
   let bytes = 0

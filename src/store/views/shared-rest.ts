@@ -3,8 +3,8 @@ import type { Replica } from '../replica/replica.ts'
 import { type BarrierHolder, hasOpenTransactions, WriteBarrier } from '../replica/write-barrier.ts'
 
 /**
- * Has some shards that this store leads rest together, and calls `settled` in the turn in which all of them have come to rest: everything that their leader had proposed is applied, and no transaction is
- * under way. The rest ends with `end`, and by itself after a while, whatever became of it.
+ * A write barrier over several local leaders. It calls `settled` in the turn in which all have applied their proposals
+ * and have no open transaction. It is lifted by `end` or by a timeout.
  */
 
 export interface RestOptions {
@@ -12,16 +12,16 @@ export interface RestOptions {
   readonly clock: Clock
   readonly wake: (replica: Replica) => void
   readonly restMs: number
-  /** Only new transactions have to wait, and only their end is waited for. */
+  /** Blocks and waits for transactions only. */
   readonly isDraining: boolean
   readonly settled: () => void
-  /** The shards go on. `hasRefused`: transactions could not begin meanwhile. */
+  /** Called when the barrier is lifted. `hasRefused` means that it rejected a transaction. */
   readonly ended: (hasRefused: boolean) => void
-  /** Time is over. `unsettled`: who has not come to rest; undefined where all had. */
+  /** Called on timeout, with a replica that did not settle, if any. */
   readonly over: (unsettled: Replica | undefined) => void
 }
 
-/** Who comes later waits for the next rest: writes must not wait for one snapshot after the other. */
+/** An older barrier cannot be joined, so that consecutive snapshots do not starve writes. */
 const JOINED_MS_MAX = LIMITS.restMsMax / 10
 
 export class SharedRest implements BarrierHolder {
@@ -59,7 +59,7 @@ export class SharedRest implements BarrierHolder {
     if (looked === undefined || !this.#isAtRest(looked)) return
     this.#unsettled.delete(group)
     if (this.#unsettled.size > 0) return
-    // One that came to rest first may have been given something to do since, by something that does not wait: an operator, an election.
+    // Recheck all replicas, because operators and elections bypass the barrier.
     for (const replica of this.#options.replicas)
       if (!this.#isAtRest(replica)) this.#unsettled.set(replica.group, replica)
     if (this.#unsettled.size > 0) return
@@ -88,30 +88,30 @@ export class SharedRest implements BarrierHolder {
 }
 
 /**
- * Whether everything is applied here that anybody can have seen, and no half of a transaction is: so far as this store leads, which it has to find out. What is committed counts as seen: while this store's own disk is
- * slow, followers apply it first, and answer reads.
+ * Whether this replica has applied every observable write and no partial transaction, assuming that it still leads.
+ * Committed entries count as observable, because followers may apply and serve them first.
  */
 export function showsAllWrites(replica: Replica): boolean {
   const { raft, isLeader, installing, merging, appliedIndex, appliedTerm, machine } = replica
   const isLeading = isLeader && raft.isLeader && !installing && merging === undefined
-  // What an earlier leader has answered stands before the first entry of this one's term.
+  // Writes acknowledged by earlier leaders precede the first entry of this term.
   const isCurrent = appliedTerm === raft.term && appliedIndex >= raft.commitIndex
   return isLeading && isCurrent && !hasOpenTransactions(machine)
 }
 
-/** Whether nothing is on its way either. */
+/** Additionally requires that no proposal is in flight. */
 function isApplied(replica: Replica): boolean {
   const { raft, appliedIndex, barrier: rest, writes } = replica
   const hasBegun = rest === undefined || rest.hasBegun || !writes.hasQueued
   return hasBegun && appliedIndex === raft.lastIndex && showsAllWrites(replica)
 }
 
-/** Whether one of them has rested for others for so long that its writes have to go first. */
+/** Whether any replica's barrier is too old to join. */
 export function areTired(replicas: readonly Replica[], nowMs: number): boolean {
   return replicas.some(({ barrier: rest }) => nowMs - (rest?.beganMs ?? nowMs) > JOINED_MS_MAX)
 }
 
-/** Where a shard was when it was pinned. */
+/** A shard's log position at the pin. */
 export interface Mark {
   readonly replica: Replica
   readonly term: number
@@ -122,7 +122,7 @@ export function markOf(replica: Replica): Mark {
   return { replica, term: replica.raft.term, index: replica.raft.lastIndex }
 }
 
-/** Whether nothing was written there since, as far as this store knows: that it still leads is another question. */
+/** Whether the local log is unchanged since the pin. Leadership must be confirmed separately. */
 export function isUnchanged({ replica, term, index }: Mark): boolean {
   const { raft, isRetired, isLeader } = replica
   return !isRetired && isLeader && raft.term === term && raft.lastIndex === index
