@@ -12,8 +12,8 @@ import {
   withServersAndData,
 } from '../systems/index.ts'
 import { KEY_LAYOUT, KEY_PREFIX, runComparison } from './comparison.ts'
-import { medianRows, type Ratio, ratios, type Sample } from './judge.ts'
 import { machineFacts } from './machine.ts'
+import { medianRows, type Ratio, ratios, type Sample } from './ratios.ts'
 import { describeMachine, medianTable, ratioTable } from './table.ts'
 import { isWanted, RATIO_RULES, WORKLOADS, type Workload } from './workloads.ts'
 

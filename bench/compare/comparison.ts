@@ -10,7 +10,7 @@ import type { KeyDistribution, KeyLayout } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { createDataSet, type DataSet, type Measurement, measure, measureTransactions, preload } from '../run/index.ts'
 import type { Access, RunningSystem, System } from '../systems/index.ts'
-import type { Sample } from './judge.ts'
+import type { Sample } from './ratios.ts'
 import type { Workload } from './workloads.ts'
 
 export interface ComparisonOptions {

@@ -1,7 +1,7 @@
 /** `bench compare`: measures Flotilla against other systems on one machine. */
 export { type CompareOptions, compareCommand, type Judged } from './compare-command.ts'
 export { type ComparisonOptions, rotated, runComparison } from './comparison.ts'
-export { median, medianRows, ratios, type Sample } from './judge.ts'
+export { median, medianRows, ratios, type Sample } from './ratios.ts'
 export { ratioTable } from './table.ts'
 export {
   type Bound,

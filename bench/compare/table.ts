@@ -1,6 +1,7 @@
 /** The comparison as text: machine, medians, ratios with pass or fail. Pure. */
-import type { MedianRow, Ratio } from './judge.ts'
+
 import type { MachineFacts } from './machine.ts'
+import type { MedianRow, Ratio } from './ratios.ts'
 import type { Bound, Metric, Workload } from './workloads.ts'
 
 export function describeMachine(machine: MachineFacts, versions: readonly string[], command: string): string[] {

@@ -1,3 +1,3 @@
 /** `bench overload`: measures a cluster at a multiple of its peak load. */
-export { type OverloadFigures, verdicts } from './judge.ts'
+export { type OverloadFigures, verdicts } from './bounds.ts'
 export { type OverloadOptions, overloadCommand } from './overload-command.ts'

@@ -6,7 +6,7 @@ import type { Clock, Timer } from '../../src/base/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { createDataSet, type DataSet, type LoadShape, type Measurement, measure, violationsText } from '../run/index.ts'
 import { FlotillaSystem, type RunningSystem, residentBytes, withServersAndData } from '../systems/index.ts'
-import { verdicts } from './judge.ts'
+import { verdicts } from './bounds.ts'
 
 export interface OverloadOptions {
   /** The offered load as a multiple of the peak. */

@@ -3,7 +3,7 @@ import type { Clock } from '../../src/base/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { createDataSet, measure } from '../run/index.ts'
 import type { FlotillaSystem, RunningFlotilla } from '../systems/index.ts'
-import type { FailoverFigures } from './judge.ts'
+import type { FailoverFigures } from './goals.ts'
 import { leadersStay, pause, valuesOf } from './watching.ts'
 
 export interface FailoverOptions {

@@ -10,7 +10,7 @@ import {
   residentBytes,
   ServerMeter,
 } from '../systems/index.ts'
-import type { IdleFigures } from './judge.ts'
+import type { IdleFigures } from './goals.ts'
 import { leadersStay, pause, sumOf } from './watching.ts'
 
 /** Allows JIT compilation and garbage collection to finish after start-up. */

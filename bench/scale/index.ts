@@ -8,7 +8,7 @@ export {
   idleVerdicts,
   MANY_SHARDS_RULES,
   SLOW_DISK_RULES,
-} from './judge.ts'
+} from './goals.ts'
 export {
   GOAL_PARTS,
   measureScale,

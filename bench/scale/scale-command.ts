@@ -6,7 +6,6 @@ import { type Judged, type RatioRule, ratios, ratioTable, runComparison, WORKLOA
 import { OperatingError } from '../operating-error.ts'
 import { type ChildProcesses, FlotillaSystem, type System, withServersAndData } from '../systems/index.ts'
 import { measureFailover } from './failover.ts'
-import { measureIdle } from './idle.ts'
 import {
   endingVerdicts,
   failoverVerdicts,
@@ -14,8 +13,9 @@ import {
   MANY_SHARDS_RULES,
   SLOW_DISK_RULES,
   type Verdict,
-} from './judge.ts'
-import { measureEndings } from './lifetimes.ts'
+} from './goals.ts'
+import { measureIdle } from './idle.ts'
+import { measureEndings } from './mass-expiry.ts'
 
 /** What `compare --all-goals` adds to a comparison. */
 export const GOAL_PARTS = ['many-shards', 'slow-disk', 'idle', 'failover'] as const

@@ -1,6 +1,5 @@
 /** Durable storage: the shared Raft log, applied data and files. Ports are in this folder, and adapters below it. */
 
-export { acquireDataDirectory, type DataDirectory, type DirectoryOwner } from './data-directory.ts'
 export { dueRowsFrom, readDueRowKey, sideRowsOf } from './data-keys.ts'
 export {
   DAMAGED_BEFORE,
@@ -21,6 +20,7 @@ export {
   type SnapshotExport,
   type SnapshotImport,
 } from './data-store.ts'
+export { acquireDataDirectory, type DataDirectory, type DirectoryOwner } from './directory/data-directory.ts'
 export {
   DISK_LIMITS_DEFAULT,
   type DiskAmount,
@@ -31,12 +31,14 @@ export {
   judgeDisk,
   reserveBytes,
   UNKNOWN_DISK,
-} from './disk-space.ts'
-export { SCRUB_BYTES_PER_SECOND_DEFAULT } from './engine-keeper.ts'
+} from './directory/disk-space.ts'
+export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
+export { FileRecord, type SmallRecord } from './directory/small-record.ts'
+export { MemoryDisk, type MemoryDiskOptions } from './engines/memory/index.ts'
 // The shared log.
 export type { File, FileSystem } from './file-system.ts'
 export { type FaultyOperation, MemoryFiles, type MemoryFilesOptions, makeDirectory, NodeFiles } from './files/index.ts'
-export { type FormatMark, MemoryFormatMark } from './format-mark.ts'
+export { SCRUB_BYTES_PER_SECOND_DEFAULT } from './integrity/scrubber.ts'
 export {
   type DamagedLog,
   type GroupId,
@@ -47,8 +49,6 @@ export {
   type LogStoreStats,
   UNKNOWN_GROUP,
 } from './log-store.ts'
-export { MemoryDisk, type MemoryDiskOptions } from './memory/index.ts'
 export { MemoryLog } from './memory-log/index.ts'
 export { type DataEngine, type DataStoreOptions, openDataStore } from './open-data-store.ts'
 export { openSegmentLog, type SegmentLogOptions } from './segment-log/index.ts'
-export { FileRecord, type SmallRecord } from './small-record.ts'

@@ -5,20 +5,20 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { type Clock, present } from '../base/index.ts'
-import { DamageNotes } from './damage-notes.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
-import { EngineFiles } from './engine-files.ts'
-import { type EngineKeeper, SCRUB_BYTES_PER_SECOND_DEFAULT } from './engine-keeper.ts'
+import { EngineFiles } from './engines/engine-files.ts'
+import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber } from './engines/level/index.ts'
+import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './engines/memory/index.ts'
+import { openRocksKvStore } from './engines/rocks/index.ts'
+import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
+import { DamageNotes } from './integrity/damage-notes.ts'
+import { RecordScrubber } from './integrity/record-scrubber.ts'
+import { SCRUB_BYTES_PER_SECOND_DEFAULT, type Scrubber } from './integrity/scrubber.ts'
 import type { KvStore } from './kv-store.ts'
 import { hasOwnKeys, userPart } from './layout.ts'
-import { hasEngine, LevelKvStore, type LevelOptions, TableKeeper } from './level/index.ts'
 import { UNKNOWN_GROUP } from './log-store.ts'
-import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './memory/index.ts'
-import { OverlayDataStore } from './overlay-data-store.ts'
-import { RecordKeeper } from './record-keeper.ts'
+import { OverlayDataStore } from './overlay/overlay-data-store.ts'
 import { type Recovered, recover } from './recovery.ts'
-import { openRocksKvStore } from './rocks/index.ts'
-import type { SealedKvStore } from './sealed-kv-store.ts'
 import {
   FileStaging,
   InlineRunner,
@@ -60,7 +60,7 @@ const WRITE_BUFFER_BYTES_DEFAULT = 16 * 1024 * 1024
 /** The location of an engine. */
 interface Place {
   readonly notes: DamageNotes
-  readonly keeper: EngineKeeper
+  readonly keeper: Scrubber
   readonly staging: Staging
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
@@ -68,7 +68,7 @@ interface Place {
   readonly open: () => Promise<KvStore>
   /** Plans moving the engine's files to a quarantine directory. Nothing is deleted. */
   readonly planAside: () => Promise<{ readonly where: string; readonly move: () => Promise<void> }>
-  readonly runnerOn: (kv: SealedKvStore) => SnapshotRunner
+  readonly runnerOn: (kv: ChecksummedKvStore) => SnapshotRunner
 }
 
 /**
@@ -142,11 +142,11 @@ function placeOf(engine: DataEngine, clock: Clock, pause: Pause): Place {
       }
       const files = new EngineFiles(engine.directory, database.directory)
       const { notes } = files
-      const runnerOn = ({ mayBeOld }: SealedKvStore): SnapshotRunner =>
+      const runnerOn = ({ mayBeOld }: ChecksummedKvStore): SnapshotRunner =>
         new WorkerRunner({ level: database, mayBeOld }, files.snapshots)
       return {
         notes,
-        keeper: new TableKeeper({ directory: database.directory, notes, clock }),
+        keeper: new TableScrubber({ directory: database.directory, notes, clock }),
         staging: new FileStaging(files.snapshots),
         isEmpty: async () => !(await hasEngine(database.directory)),
         open: () => files.open(() => LevelKvStore.open(database)),
@@ -201,7 +201,7 @@ function noteHoles({ holes }: MemoryDisk, notes: DamageNotes): void {
 function withRecordKeeper(clock: Clock, open: () => Promise<KvStore>): Pick<Place, 'keeper' | 'open'> {
   let opened: KvStore | undefined
   return {
-    keeper: new RecordKeeper(() => present(opened, 'the engine that was opened'), clock),
+    keeper: new RecordScrubber(() => present(opened, 'the engine that was opened'), clock),
     open: async () => {
       opened = await open()
       return opened

@@ -2,9 +2,12 @@
  * Recovers an opened engine: checks the format, completes interrupted installations and deletions, loads state records
  * and removes unused staging files. A group with corrupt or missing data is reported without affecting others.
  */
-import { Chain, isWhole, type Links } from './chain.ts'
+
 import { type DamagedGroup, DataStoreError } from './data-store.ts'
-import { openFormat } from './engine-format.ts'
+import { openFormat } from './engines/engine-format.ts'
+import { readAll } from './engines/read-all.ts'
+import { Chain, isWhole, type Links } from './integrity/chain.ts'
+import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
 import type { KvStore } from './kv-store.ts'
 import {
   DESTROY_RANGE,
@@ -18,13 +21,11 @@ import {
   stateKey,
 } from './layout.ts'
 import type { GroupId } from './log-store.ts'
-import { readAll } from './read-all.ts'
-import type { SealedKvStore } from './sealed-kv-store.ts'
 import { destroyRange, installRange, type Pause, type Staging } from './snapshot/index.ts'
 
 export interface Recovered {
   /** The engine, with checksum verification. */
-  readonly kv: SealedKvStore
+  readonly kv: ChecksummedKvStore
   readonly states: ReadonlyMap<GroupId, Uint8Array>
   readonly chains: ReadonlyMap<GroupId, Chain>
   readonly damaged: readonly DamagedGroup[]
@@ -115,7 +116,7 @@ function whyBroken(links: Links | undefined, hasState: boolean): string | undefi
   return hasState ? undefined : 'its state record is missing'
 }
 
-async function readLinks(raw: KvStore, kv: SealedKvStore): Promise<Map<GroupId, Links>> {
+async function readLinks(raw: KvStore, kv: ChecksummedKvStore): Promise<Map<GroupId, Links>> {
   const links = new Map<GroupId, Links>()
   // Keys are ordered by group, then by sequence number.
   for (const entry of await readAll(raw, LINK_RANGE)) {

@@ -1,7 +1,7 @@
 /** The decoders of LevelDB's own files, which the search for damage reads beside the engine. See `decoder.ts` for what an item says. */
-import { decodeFooter, decodePlace, encodeFooter, visitEntries } from '../../src/storage/level/block.ts'
-import { crc32c, masked } from '../../src/storage/level/crc32c.ts'
-import { readRecords } from '../../src/storage/level/record-file.ts'
+import { decodeFooter, decodePlace, encodeFooter, visitEntries } from '../../src/storage/engines/level/block.ts'
+import { crc32c, masked } from '../../src/storage/engines/level/crc32c.ts'
+import { readRecords } from '../../src/storage/engines/level/record-file.ts'
 import type { Decoder } from './decoder.ts'
 
 const FILE_BYTES = 100_000
@@ -33,19 +33,19 @@ function bufferOf(bytes: Uint8Array): Buffer {
 export const LEVEL_DECODERS: readonly Decoder[] = [
   {
     name: 'end of a table',
-    covers: ['src/storage/level/block.ts#decodeFooter'],
+    covers: ['src/storage/engines/level/block.ts#decodeFooter'],
     decode: (bytes) => decodeFooter(bytes, FILE_BYTES) !== undefined,
     seeds: [encodeFooter(FOOTER)],
   },
   {
     name: 'place in a table',
-    covers: ['src/storage/level/block.ts#decodePlace'],
+    covers: ['src/storage/engines/level/block.ts#decodePlace'],
     decode: (bytes) => decodePlace(bytes, FILE_BYTES) !== undefined,
     seeds: [Uint8Array.of(0, 8), Uint8Array.of(0x80, 0x01, 5)],
   },
   {
     name: 'block of a table',
-    covers: ['src/storage/level/varint-reader.ts#VarintReader'],
+    covers: ['src/storage/engines/level/varint-reader.ts#VarintReader'],
     decode: (bytes) => {
       let keyBytes = 0
       const makesSense = visitEntries(bufferOf(bytes), (key, length, value) => {
@@ -57,7 +57,7 @@ export const LEVEL_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'records of a MANIFEST',
-    covers: ['src/storage/level/record-file.ts#readRecords'],
+    covers: ['src/storage/engines/level/record-file.ts#readRecords'],
     decode: (bytes) => readRecords(bufferOf(bytes), 0, true).damage === undefined,
     seeds: [records('first', 'second'), records('x'.repeat(300))],
   },

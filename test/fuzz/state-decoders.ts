@@ -37,7 +37,8 @@ import { decodePlacementCommand, encodePlacementCommand } from '../../src/machin
 import type { Entry } from '../../src/raft/index.ts'
 import { readStamps, writeStamps } from '../../src/server/identity/stamps.ts'
 import { dueRowKey, readDueRowKey } from '../../src/storage/data-keys.ts'
-import { parseObject } from '../../src/storage/directory-lock.ts'
+import { parseObject } from '../../src/storage/directory/directory-lock.ts'
+import { parseLockHolder } from '../../src/storage/directory/lock-holder.ts'
 import { DataStoreError, LogStoreError, openSegmentLog } from '../../src/storage/index.ts'
 import {
   decodeEngineRecord,
@@ -49,7 +50,6 @@ import {
   encodeInstallMarker,
   encodeRange,
 } from '../../src/storage/layout.ts'
-import { parseLockHolder } from '../../src/storage/lock-holder.ts'
 import {
   BATCH_HEADER_BYTES,
   decodeBatchHeader,
@@ -481,7 +481,10 @@ export const STATE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'lock holder',
-    covers: ['src/storage/lock-holder.ts#parseLockHolder', 'src/storage/directory-lock.ts#parseObject'],
+    covers: [
+      'src/storage/directory/lock-holder.ts#parseLockHolder',
+      'src/storage/directory/directory-lock.ts#parseObject',
+    ],
     decode: (bytes) => parseLockHolder(parseObject(textOf(bytes))) !== undefined,
     seeds: [{ pid: 3, host: 'h', boot: '', namespace: '', startTicks: '5' }, { released: true }].map((holder) =>
       bytesOf(JSON.stringify(holder)),

@@ -29,7 +29,7 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/console/api/reads.ts#readData': 'asks a gateway, and hands its answer on',
   'src/base/bytes.ts#utf8Decode': 'answers any bytes with text or undefined; all that hold text go through it',
   'src/server/runtime/read-text-file.ts#readTextFile': 'hands what it reads to decodeTextFile',
-  'src/storage/read-all.ts#readAll': 'collects the pages of an engine',
+  'src/storage/engines/read-all.ts#readAll': 'collects the pages of an engine',
   'src/observe/rpc-log/row.ts#readTime': 'one field of a row that readRow has found whole',
   'src/store/replica/stored-record.ts#readRecord': 'insists on what decodeRecord answers',
   'src/testing/check/scans.ts#readsOfPage': 'makes reads of a page, which is no bytes',

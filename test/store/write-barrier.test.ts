@@ -5,7 +5,7 @@ import type { StateMachine, TransactionStep } from '../../src/machine/index.ts'
 import type { Call } from '../../src/store/replica/call.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { type BarrierHolder, hasOpenTransactions, WriteBarrier } from '../../src/store/replica/write-barrier.ts'
-import { showsAllWrites } from '../../src/store/views/shared-rest.ts'
+import { showsAllWrites } from '../../src/store/views/shared-barrier.ts'
 
 const STEPS: readonly (TransactionStep | undefined)[] = [undefined, 'prepare', 'decide', 'finish']
 /** Each command of this machine is one byte, an index into `STEPS`. */

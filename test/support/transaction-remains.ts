@@ -4,7 +4,7 @@ import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { isStagedRow } from '../../src/base/index.ts'
 import { readState } from '../../src/machine/kv/machine-state.ts'
-import { unseal } from '../../src/storage/envelope.ts'
+import { unseal } from '../../src/storage/integrity/envelope.ts'
 import { dataKeyOf, SIDE_RANGE, stateKey } from '../../src/storage/layout.ts'
 import { decodeStateRecord } from '../../src/store/index.ts'
 

@@ -25,7 +25,7 @@ const CODE_RULES: readonly WordRule[] = [
       'src/server/': 'composition roots make the real clock',
       'src/http/timers.ts': 'the clock adapter of the HTTP client, which must run without src/server',
       'src/broker/system-clock.ts': 'a broker started on its own is its own composition root',
-      'src/storage/lock-holder.ts': 'tells a person when this process began; decides nothing',
+      'src/storage/directory/lock-holder.ts': 'tells a person when this process began; decides nothing',
       'src/observe/logger.ts': 'the time of day in front of a line for people',
       'src/storage/snapshot/worker.ts': 'the entry file of a thread is its composition root',
       'src/console/browser-world.ts': 'makes the clock of the page',

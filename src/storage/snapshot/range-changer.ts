@@ -8,9 +8,9 @@
  * detected.
  */
 import { EMPTY_BYTES } from '../../base/index.ts'
-import type { Chain } from '../chain.ts'
 import { ALL_DUE_ROWS, belongsTo, dueOf, dueRowKey, sideRowKey, sideRowsOf } from '../data-keys.ts'
 import type { DataKey, KeyRange } from '../data-store.ts'
+import type { Chain } from '../integrity/chain.ts'
 import type { EngineBatch, EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { dataKeyOf, destroyKey, engineKey, engineRange, type InstallMarker, installKey, stateKey } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'

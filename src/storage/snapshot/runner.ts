@@ -2,8 +2,9 @@
  * The port for exporting, installing and deleting ranges. `WorkerRunner` uses Piscina workers for LevelDB, and
  * `InlineRunner` serves single-threaded engines. The caller writes the recovery markers first.
  */
-import { Chain } from '../chain.ts'
+
 import type { KeyRange, SnapshotExport } from '../data-store.ts'
+import { Chain } from '../integrity/chain.ts'
 import type { KvStore } from '../kv-store.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'

@@ -3,7 +3,7 @@
 import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
-import { engineError } from '../engine-error.ts'
+import { engineError } from '../engines/engine-error.ts'
 import { syncDirectoryAsync } from '../files/index.ts'
 import { CHUNK_HEAD_BYTES, chunkLength, damaged } from './format.ts'
 

@@ -2,7 +2,7 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { assert } from '../../base/index.ts'
 import { DataStoreError, type KeyRange, type SnapshotExport } from '../data-store.ts'
-import { engineError } from '../engine-error.ts'
+import { engineError } from '../engines/engine-error.ts'
 import type { GroupId } from '../log-store.ts'
 import type { ExportTask, TaskOutcome, ToMain, ToWorker } from './worker-protocol.ts'
 

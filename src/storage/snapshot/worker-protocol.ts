@@ -3,9 +3,9 @@
  * loses its class and code.
  */
 import { DataStoreError, type DataStoreErrorCode, type KeyRange } from '../data-store.ts'
-import { engineError } from '../engine-error.ts'
+import { engineError } from '../engines/engine-error.ts'
+import type { LevelOptions } from '../engines/level/index.ts'
 import type { InstallMarker } from '../layout.ts'
-import type { LevelOptions } from '../level/index.ts'
 import type { GroupId } from '../log-store.ts'
 import type { Destruction } from './range-changer.ts'
 

@@ -3,7 +3,7 @@
  * starts no thread before the first task.
  */
 import type { KeyRange, SnapshotExport } from '../data-store.ts'
-import { engineError } from '../engine-error.ts'
+import { engineError } from '../engines/engine-error.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import type { Destruction } from './range-changer.ts'

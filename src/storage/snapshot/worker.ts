@@ -4,14 +4,14 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { LIMITS } from '../../base/index.ts'
-import { Chain } from '../chain.ts'
+import { LevelKvStore } from '../engines/level/index.ts'
+import { Chain } from '../integrity/chain.ts'
+import { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { KvStore } from '../kv-store.ts'
-import { LevelKvStore } from '../level/index.ts'
-import { SealedKvStore } from '../sealed-kv-store.ts'
 import { destroyRange, installRange, type Pause } from './range-changer.ts'
 import { RangeExporter } from './range-exporter.ts'
 import { FileStaging } from './staging.ts'
-import { standBack } from './worker-priority.ts'
+import { lowerThreadPriority } from './worker-priority.ts'
 import {
   type DestroyTask,
   type ExportTask,
@@ -24,7 +24,7 @@ import {
   type WorkerDatabase,
 } from './worker-protocol.ts'
 
-standBack()
+lowerThreadPriority()
 
 /** The longest pause between batches. */
 const REST_MS_MAX = 50
@@ -93,7 +93,7 @@ async function attempt(
   run: (kv: KvStore) => Promise<readonly number[]>,
 ): Promise<TaskOutcome> {
   try {
-    const kv = new SealedKvStore(await LevelKvStore.open(level), mayBeOld)
+    const kv = new ChecksummedKvStore(await LevelKvStore.open(level), mayBeOld)
     try {
       return { ok: true, links: await run(kv) }
     } finally {

@@ -7,7 +7,7 @@ import { notReady, snapshotLost } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
 import type { StoreContext } from '../turn/store-context.ts'
-import { areTired, isUnchanged, type Mark, markOf, SharedRest, showsAllWrites } from './shared-rest.ts'
+import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAllWrites } from './shared-barrier.ts'
 
 /**
  * The views of this store's shards that snapshots are made of (`view-requests.ts` in `src/protocol/` has the steps): takes them, serves them, and gives them up.
@@ -43,7 +43,7 @@ interface View {
   /** The upper bound of cluster time at the pin, from which remaining TTLs are computed. */
   readonly clusterMs: number
   /** The write barrier; undefined once lifted. */
-  rest: SharedRest | undefined
+  rest: SharedBarrier | undefined
   isSound: boolean
   usedMs: number
 }
@@ -63,7 +63,7 @@ export class PinnedViews {
   readonly #options: ViewsOptions
   readonly #views = new Map<number, View>()
   /** The barriers of pending pins and drains. */
-  readonly #rests = new Set<SharedRest>()
+  readonly #rests = new Set<SharedBarrier>()
   readonly #reasons = new Map<number, string>()
   /** When a barrier was last lifted. */
   #restedMs = 0
@@ -126,7 +126,7 @@ export class PinnedViews {
       this.#pinAtOnce(call, replicas, request)
       return
     }
-    if (areTired(replicas, this.#options.clock.nowMs())) {
+    if (isBarrierTooOld(replicas, this.#options.clock.nowMs())) {
       answerError(call, notReady(replicas[0]?.group ?? 0, 'another snapshot is being taken'))
       return
     }
@@ -160,10 +160,10 @@ export class PinnedViews {
     replicas: readonly Replica[],
     restMs: number,
     isDraining: boolean,
-    settled: (rest: SharedRest) => void,
+    settled: (rest: SharedBarrier) => void,
   ): void {
     const { clock, store } = this.#options
-    const rest: SharedRest = new SharedRest({
+    const rest: SharedBarrier = new SharedBarrier({
       replicas,
       clock,
       wake: (replica) => store.loop.wake(replica),
@@ -198,7 +198,7 @@ export class PinnedViews {
   #take(
     replicas: readonly Replica[],
     { start, end }: { readonly start: DataKey; readonly end: DataKey | undefined },
-    rest: SharedRest | undefined,
+    rest: SharedBarrier | undefined,
   ): View {
     const { clock, time, random, data } = this.#options
     const nowMs = clock.nowMs()

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SIDE_ROW_STAGED, sideRowOf } from '../../../src/base/index.ts'
-import { wantsEarlyFlush } from '../../../src/storage/early-flush.ts'
-import { Overlay } from '../../../src/storage/overlay.ts'
+import { wantsEarlyFlush } from '../../../src/storage/overlay/early-flush.ts'
+import { Overlay } from '../../../src/storage/overlay/overlay.ts'
 
 const MiB = 1024 * 1024
 const VALUE = new Uint8Array(64 * 1024)

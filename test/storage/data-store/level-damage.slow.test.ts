@@ -16,6 +16,8 @@ import {
 } from 'node:fs'
 import path from 'node:path'
 import { before, test } from 'node:test'
+import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
+import { Manifest } from '../../../src/storage/engines/level/manifest.ts'
 import {
   type DataStore,
   DataStoreError,
@@ -25,8 +27,6 @@ import {
   UNKNOWN_GROUP,
 } from '../../../src/storage/index.ts'
 import { hasOwnKeys, WHOLE_ENGINE } from '../../../src/storage/layout.ts'
-import { LevelKvStore } from '../../../src/storage/level/index.ts'
-import { Manifest } from '../../../src/storage/level/manifest.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { testClock } from './clock.ts'
 import { bytes, temporaryDirectory, text, withCode } from './support.ts'

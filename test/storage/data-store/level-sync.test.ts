@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
-import { LevelKvStore } from '../../../src/storage/level/index.ts'
+import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { bytes } from './support.ts'
 
 test('LevelDB is asked to sync every batch', async (t) => {

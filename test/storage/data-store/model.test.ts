@@ -8,7 +8,7 @@ import fc from 'fast-check'
 import { SIDE_ROW_STAGED, sideRowOf } from '../../../src/base/index.ts'
 import { belongsTo, sideRowsOf, USER_KEYS_END } from '../../../src/storage/data-keys.ts'
 import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../../../src/storage/index.ts'
-import { OverlayKeys } from '../../../src/storage/overlay-keys.ts'
+import { OverlayKeys } from '../../../src/storage/overlay/overlay-keys.ts'
 import { testClock } from './clock.ts'
 import { bytes, text } from './support.ts'
 

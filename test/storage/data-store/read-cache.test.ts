@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { KeyMap } from '../../../src/base/index.ts'
+import { MemoryDisk, MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
 import type { DataStore } from '../../../src/storage/index.ts'
-import { MemoryDisk, MemoryKvStore } from '../../../src/storage/memory/index.ts'
-import { ReadCache } from '../../../src/storage/read-cache.ts'
+import { ReadCache } from '../../../src/storage/overlay/read-cache.ts'
 import { bytes, openStore, text } from './support.ts'
 
 const EVERYTHING = { start: '', end: undefined }

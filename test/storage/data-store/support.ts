@@ -2,6 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
+import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
+import { MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
+import { loadRocks, openRocksKvStore } from '../../../src/storage/engines/rocks/index.ts'
 import {
   type DataEngine,
   type DataStore,
@@ -10,9 +13,6 @@ import {
   openDataStore,
 } from '../../../src/storage/index.ts'
 import type { KvStore } from '../../../src/storage/kv-store.ts'
-import { LevelKvStore } from '../../../src/storage/level/index.ts'
-import { MemoryKvStore } from '../../../src/storage/memory/index.ts'
-import { loadRocks, openRocksKvStore } from '../../../src/storage/rocks/index.ts'
 import { testClock } from './clock.ts'
 
 export const rocksModuleDirectory = process.env.FLOTILLA_ROCKSDB_DIR

@@ -13,7 +13,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     id: 'forget what a shard has written since it was pinned',
     area: 'snapshots',
-    file: 'src/store/views/shared-rest.ts',
+    file: 'src/store/views/shared-barrier.ts',
     before: 'raft.term === term && raft.lastIndex === index',
     after: 'raft.term === term && raft.lastIndex >= index',
     breaks: 'all shards rest at one moment',
@@ -21,7 +21,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     id: 'take a view that lacks what followers show already',
     area: 'snapshots',
-    file: 'src/store/views/shared-rest.ts',
+    file: 'src/store/views/shared-barrier.ts',
     before: 'appliedTerm === raft.term && appliedIndex >= raft.commitIndex',
     after: 'appliedTerm === raft.term && appliedIndex > 0',
     breaks: 'whoever has seen a write sees it in every later snapshot',
@@ -45,7 +45,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     id: 'leave out of a view what only memory had',
     area: 'snapshots',
-    file: 'src/storage/pinned-view.ts',
+    file: 'src/storage/overlay/pinned-view.ts',
     before: 'return newer === undefined ? value : (newer ?? undefined)',
     after: 'return value ?? newer ?? undefined',
     breaks: 'a view shows the latest write of its moment',

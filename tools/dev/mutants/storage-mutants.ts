@@ -127,7 +127,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'lose the overlay while it is flushed',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: 'const frozen = this.#overlay.freeze()\n',
     after: 'const frozen = this.#overlay.freeze()\n    this.#overlay.thaw()\n',
     breaks: 'applied writes stay visible during a flush',
@@ -135,7 +135,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'keep a cached record that was overwritten',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: '    for (const part of frozen.parts()) this.#readCache.update(part, isRead)\n',
     after: '',
     breaks: 'a read sees the last write',
@@ -143,7 +143,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'keep a cached record of a range that goes',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: '    this.#readCache.clear()\n',
     after: '',
     breaks: 'a snapshot replaces all of its range',
@@ -151,7 +151,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'take a cached record from a range that is going',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: 'isSteady && value',
     after: 'value',
     breaks: 'a snapshot replaces all of its range',
@@ -159,7 +159,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'take a cached record from a read that a flush overtook',
     area: 'data store',
-    file: 'src/storage/read-cache.ts',
+    file: 'src/storage/overlay/read-cache.ts',
     before: 'version !== this.#version || ',
     after: '',
     breaks: 'a read sees the last write',
@@ -167,7 +167,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'call a state durable when it is set',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: '    this.#overlay.setState(group, state)\n    this.#states.set(group, state)',
     after:
       '    this.#overlay.setState(group, state)\n    this.#states.set(group, state)\n    this.#durableStates.set(group, state)',
@@ -176,7 +176,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'flush writes ahead of their state record',
     area: 'data store',
-    file: 'src/storage/overlay.ts',
+    file: 'src/storage/overlay/overlay.ts',
     before: '      frozen.restore(key, this.#uncoveredPrevious[i])\n',
     after: '',
     breaks: 'an entry is not applied twice after a crash',
@@ -184,7 +184,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'forget the tombstone of a staged row that is being flushed',
     area: 'data store',
-    file: 'src/storage/overlay.ts',
+    file: 'src/storage/overlay/overlay.ts',
     before: 'this.#frozen?.get(key) === undefined && ',
     after: '',
     breaks: 'no staged row outlives its transaction',
@@ -192,7 +192,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'forget the tombstone of a staged row that the engine has',
     area: 'data store',
-    file: 'src/storage/overlay.ts',
+    file: 'src/storage/overlay/overlay.ts',
     before: ' && this.#engineLacks(key)',
     after: '',
     breaks: 'no staged row outlives its transaction',
@@ -200,7 +200,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'flush a lock without its lazy row',
     area: 'data store',
-    file: 'src/storage/overlay.ts',
+    file: 'src/storage/overlay/overlay.ts',
     before: '    this.#writeLazyRows()\n    this.#isFrozenStale = false',
     after: '    this.#isFrozenStale = false',
     breaks: 'a prepared part can be finished after a crash',
@@ -208,7 +208,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'forget a lazy row before its delete is covered',
     area: 'data store',
-    file: 'src/storage/lazy-rows.ts',
+    file: 'src/storage/overlay/lazy-rows.ts',
     before: 'if (put.isPutCovered) this.#uncovered.push(put)',
     after: 'if (put.isPutCovered) this.#remove(put)',
     breaks: 'a prepared part can be finished after a crash',
@@ -216,7 +216,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'hide a lazy row from who reads it by name',
     area: 'data store',
-    file: 'src/storage/overlay.ts',
+    file: 'src/storage/overlay/overlay.ts',
     before: '    this.#asked++\n    if (isStagedRow(key)) this.#writeLazyRows()',
     after: '    this.#asked++',
     breaks: 'a prepared part can be finished after a split or a merge',
@@ -224,7 +224,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'flush state records before their data',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: '      const batch = this.#kv.batch()\n      for (const part',
     after:
       '      const early = this.#kv.batch()\n      for (const [group, state] of states) early.put(stateKey(group), state)\n      await early.write()\n      const batch = this.#kv.batch()\n      for (const part',
@@ -233,7 +233,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'look up deleted keys in the engine',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: '      if (value === undefined) {\n        missing.push(key)',
     after: '      if (value === undefined || value === null) {\n        missing.push(key)',
     breaks: 'a deleted key is absent before the flush too',
@@ -241,7 +241,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'scan shows what the overlay hides',
     area: 'data store',
-    file: 'src/storage/overlay-scan.ts',
+    file: 'src/storage/overlay/overlay-scan.ts',
     before: 'if (overlayKey === key || page.full) return position',
     after: 'if (page.full) return position',
     breaks: 'a scan shows each key once, with its newest value',
@@ -249,7 +249,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'install a snapshot without a marker',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: '      batch.put(installKey(group), encodeInstallMarker(marker))\n',
     after: '',
     breaks: 'an interrupted install is finished at the next start',
@@ -265,7 +265,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'do not sync engine writes',
     area: 'data store',
-    file: 'src/storage/level/level-kv-store.ts',
+    file: 'src/storage/engines/level/level-kv-store.ts',
     before: 'await this.#batch._write({ sync: true })',
     after: 'await this.#batch._write({ sync: false })',
     breaks: 'a flush is durable when it says so',
@@ -273,7 +273,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'give back values that fail their checksum',
     area: 'data store',
-    file: 'src/storage/envelope.ts',
+    file: 'src/storage/integrity/envelope.ts',
     before: 'return checksumOf(key, content) === checksum ? content : undefined',
     after: 'return content',
     breaks: 'a value that changed on the disk is never answered',
@@ -281,7 +281,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'take every part of a table for sound',
     area: 'data store',
-    file: 'src/storage/level/block.ts',
+    file: 'src/storage/engines/level/block.ts',
     before: 'return bytes.readUInt32LE(at + length + 1) === masked(crc32c(bytes, at, at + length + 1))',
     after: 'return bytes.length > at + length',
     breaks: 'a damaged part of a table is found before keys in it look absent',
@@ -289,7 +289,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'trust a damaged engine to keep which replicas have ended',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: '    this.#parts.notes.end(group)\n',
     after: '',
     breaks: 'a replica that lost records never answers, also when the disk goes on to lose its last writes',
@@ -297,7 +297,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'mend a table before the opening, and note nothing',
     area: 'data store',
-    file: 'src/storage/level/table-keeper.ts',
+    file: 'src/storage/engines/level/table-scrubber.ts',
     before: 'notes.add(losses.flatMap(({ loss }) => (loss === undefined ? [] : [loss])))',
     after: '',
     breaks: 'whoever had keys in a table that is gone does not serve without them',
@@ -321,7 +321,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'leave the chain of a group as it is at a flush',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: '      this.#chainOf(group).add(batch)\n',
     after: '      if (!this.#chains.has(group)) this.#chainOf(group).add(batch)\n',
     breaks: 'a flush that is missing from the middle is noticed',
@@ -329,7 +329,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'take a chain with a gap for whole',
     area: 'data store',
-    file: 'src/storage/chain.ts',
+    file: 'src/storage/integrity/chain.ts',
     before: 'return numbers.length === 2 && numbers[0] === 0',
     after: 'return numbers.length >= 1',
     breaks: 'a group that lost a write from the middle does not start',
@@ -362,7 +362,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'hand records over before they are beyond losing',
     area: 'data store',
-    file: 'src/storage/overlay-data-store.ts',
+    file: 'src/storage/overlay/overlay-data-store.ts',
     before: 'if (passesOn) await this.#kv.settle()',
     after: '',
     breaks: 'a write that is missing from the data is noticed by whoever has its keys now',
@@ -370,7 +370,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'keep what was deleted on disk',
     area: 'data store',
-    file: 'src/storage/range-compactor.ts',
+    file: 'src/storage/engines/range-compactor.ts',
     before: 'if (this.#isRunning || !this.isDue(walked)) return undefined',
     after: 'if (this.#isRunning || walked.engineBytes >= 0) return undefined',
     breaks: 'a shard from which most was deleted is as small as what is left of it',

@@ -1,0 +1,219 @@
+import fs from 'node:fs'
+import os from 'node:os'
+import path from 'node:path'
+import { FORMAT_FIRST, FORMAT_READ } from '../../base/index.ts'
+import { DataStoreError } from '../data-store.ts'
+import { makeDirectory, replaceFile, replaceFileMeanwhile, syncDirectory } from '../files/index.ts'
+import { LogStoreError } from '../log-store.ts'
+import { DirectoryLock, parseObject } from './directory-lock.ts'
+import type { FormatMark } from './format-mark.ts'
+
+/**
+ * The identity and exclusive lock of a data directory. Acquire it before opening the log and the data store, and
+ * release it after closing both.
+ *
+ *   flotilla.json       { format, storeId, incarnation, cluster? }
+ *
+ * `format` is the newest format that the directory may contain (see `FormatMark`). `cluster` is written when the store
+ * first joins a cluster, and must match at every later start.
+ */
+export interface DataDirectory extends FormatMark {
+  readonly path: string
+  readonly storeId: string
+  /** Chosen when the directory is created. Distinguishes stores that have had the same id. */
+  readonly incarnation: string
+  readonly created: boolean
+  /** Binds the directory to the owner's cluster. Throws like `acquireDataDirectory`. */
+  join(): void
+  /** Releases the lock. Idempotent. */
+  release(): Promise<void>
+}
+
+export interface DirectoryOwner {
+  readonly storeId: string
+  /** Undefined for an embedded store, which may open a directory of any cluster. */
+  readonly clusterId?: string | undefined
+}
+
+interface Identity {
+  readonly format: number
+  readonly storeId: string
+  readonly incarnation: string
+  readonly cluster?: string
+}
+
+const IDENTITY_FILE = 'flotilla.json'
+
+/**
+ * Locks the data directory for `owner`, creating it with `newIncarnation()` if necessary. Throws `LogStoreError` with
+ * STORE_LOCKED, STORE_MISMATCH (another store or cluster, or an unreadable identity), UNSUPPORTED_VERSION, IO_ERROR or
+ * DISK_FULL.
+ */
+export async function acquireDataDirectory(
+  directory: string,
+  owner: DirectoryOwner,
+  newIncarnation: () => string,
+): Promise<DataDirectory> {
+  const root = path.resolve(directory)
+  try {
+    createDirectory(root)
+    // Reject another store's directory before modifying it.
+    checkIdentity(root, owner, readIdentity(root))
+    const lock = await DirectoryLock.take(root)
+    try {
+      const { identity, created } = ensureIdentity(root, owner, newIncarnation)
+      return new HeldDirectory(root, owner, identity, created, lock)
+    } catch (error) {
+      await lock.release()
+      throw error
+    }
+  } catch (error) {
+    if (error instanceof LogStoreError) throw error
+    throw asDirectoryError(root, error)
+  }
+}
+
+class HeldDirectory implements DataDirectory {
+  readonly path: string
+  readonly storeId: string
+  readonly incarnation: string
+  readonly created: boolean
+  readonly #lock: DirectoryLock
+  #identity: Identity
+  readonly #clusterId: string | undefined
+  #released: Promise<void> | undefined
+
+  constructor(root: string, { clusterId }: DirectoryOwner, identity: Identity, created: boolean, lock: DirectoryLock) {
+    this.path = root
+    this.#identity = identity
+    this.#clusterId = clusterId
+    this.storeId = identity.storeId
+    this.incarnation = identity.incarnation
+    this.created = created
+    this.#lock = lock
+  }
+
+  join(): void {
+    const cluster = this.#clusterId
+    if (cluster === undefined || this.#identity.cluster !== undefined) return
+    const joined = { ...this.#identity, cluster }
+    try {
+      replaceFile(this.path, IDENTITY_FILE, identityText(joined))
+    } catch (error) {
+      throw asDirectoryError(this.path, error)
+    }
+    this.#identity = joined
+  }
+
+  get format(): number {
+    return this.#identity.format
+  }
+
+  async raiseFormat(format: number): Promise<void> {
+    if (format <= this.#identity.format) return
+    const raised = { ...this.#identity, format }
+    try {
+      await replaceFileMeanwhile(this.path, IDENTITY_FILE, identityText(raised))
+    } catch (error) {
+      throw asDirectoryError(this.path, error)
+    }
+    this.#identity = raised
+  }
+
+  release(): Promise<void> {
+    this.#released ??= this.#lock.release()
+    return this.#released
+  }
+}
+
+function createDirectory(root: string): void {
+  const first = makeDirectory(root)
+  if (first === undefined) return
+  for (let made = root; made.length >= first.length; made = path.dirname(made)) syncDirectory(path.dirname(made))
+}
+
+function readIdentity(root: string): Identity | undefined {
+  let text: string
+  try {
+    text = fs.readFileSync(path.join(root, IDENTITY_FILE), 'utf8')
+  } catch (error) {
+    // A new directory has no identity file.
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+  const { format, storeId, incarnation, cluster } = parseObject(text) ?? {}
+  if (typeof format === 'number' && format > FORMAT_READ) {
+    throw new LogStoreError(
+      'UNSUPPORTED_VERSION',
+      `${root} has data format ${format}, this program reads formats up to ${FORMAT_READ}: start it with the release that wrote it or a newer one`,
+    )
+  }
+  const isWhole = isFormat(format) && typeof storeId === 'string' && typeof incarnation === 'string'
+  if (!isWhole || (cluster !== undefined && typeof cluster !== 'string')) {
+    throw new LogStoreError(
+      'STORE_MISMATCH',
+      `${root}/${IDENTITY_FILE} is not readable: put this file back as it was, or start with an empty directory under a new store.id`,
+    )
+  }
+  return { format, storeId, incarnation, ...(cluster === undefined ? {} : { cluster }) }
+}
+
+function checkIdentity(root: string, { storeId, clusterId }: DirectoryOwner, identity: Identity | undefined): void {
+  if (identity === undefined) return
+  if (identity.storeId !== storeId) {
+    throw new LogStoreError(
+      'STORE_MISMATCH',
+      `${root} belongs to store ${identity.storeId}, not ${storeId}: give each store its own directory, or set store.id back`,
+    )
+  }
+  const { cluster } = identity
+  if (clusterId === undefined || cluster === undefined || cluster === clusterId) return
+  throw new LogStoreError(
+    'STORE_MISMATCH',
+    `${root} belongs to cluster ${cluster}, and cluster.id is ${clusterId}: set cluster.id back to ${cluster}, or give this store a directory of its own. ` +
+      `To rename the cluster, stop all its stores and change "cluster" in ${IDENTITY_FILE} of each`,
+  )
+}
+
+function ensureIdentity(
+  root: string,
+  owner: DirectoryOwner,
+  newIncarnation: () => string,
+): { readonly identity: Identity; readonly created: boolean } {
+  const found = readIdentity(root)
+  checkIdentity(root, owner, found)
+  if (found !== undefined) return { identity: found, created: false }
+  const identity = { format: FORMAT_FIRST, storeId: owner.storeId, incarnation: newIncarnation() }
+  replaceFile(root, IDENTITY_FILE, identityText(identity))
+  return { identity, created: true }
+}
+
+function identityText(identity: Identity): string {
+  return `${JSON.stringify(identity, undefined, 2)}\n`
+}
+
+function isFormat(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= FORMAT_FIRST
+}
+
+function asDirectoryError(root: string, error: unknown): unknown {
+  if (error instanceof DataStoreError) {
+    return new LogStoreError(error.code === 'DISK_FULL' ? 'DISK_FULL' : 'IO_ERROR', error.message, { cause: error })
+  }
+  const { code } = error as NodeJS.ErrnoException
+  if (code === undefined) return error
+  const full = code === 'ENOSPC' || code === 'EDQUOT'
+  const cure = full ? 'free disk space' : `check that ${userName()} may write there`
+  const message = `cannot use the data directory ${root} (${code}): ${cure}`
+  return new LogStoreError(full ? 'DISK_FULL' : 'IO_ERROR', message, { cause: error })
+}
+
+/** Containers often run under a user id that has no name. */
+function userName(): string {
+  try {
+    return os.userInfo().username
+  } catch {
+    // The user id has no passwd entry.
+    return `user id ${process.getuid?.()}`
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Manages the engine's directory and its neighbours: snapshot staging files, `damage.json`, and corrupt engines that
+ * were set aside. The last are kept until an operator deletes them.
+ */
+import { existsSync, promises as fs, readFileSync, rmSync } from 'node:fs'
+import path from 'node:path'
+import { replaceFile, syncDirectory } from '../files/index.ts'
+import { DamageNotes } from '../integrity/damage-notes.ts'
+import { engineError } from './engine-error.ts'
+
+const NOTES_FILE = 'damage.json'
+
+export class EngineFiles {
+  readonly snapshots: string
+  readonly notes: DamageNotes
+  readonly #root: string
+  readonly #engine: string
+
+  /** `root` is the data directory, and `engine` the engine's directory within it. */
+  constructor(root: string, engine: string) {
+    this.#root = path.resolve(root)
+    this.#engine = engine
+    this.snapshots = path.join(this.#root, 'snapshots')
+    this.notes = new DamageNotes(this.#readNotes(), (text) => this.#writeNotes(text))
+  }
+
+  /**
+   * Creates the directories and syncs their parents. Engines sync their contents, but not their own directory entry.
+   */
+  async open<T>(open: () => Promise<T>): Promise<T> {
+    try {
+      await fs.mkdir(this.snapshots, { recursive: true })
+      const opened = await open()
+      for (const parent of [this.#root, path.dirname(this.#root)]) syncDirectory(parent)
+      return opened
+    } catch (error) {
+      throw engineError(error, 'open the data directory')
+    }
+  }
+
+  async planAside(): Promise<{ readonly where: string; readonly move: () => Promise<void> }> {
+    let number = 1
+    while (existsSync(`${this.#engine}.damaged-${number}`)) number++
+    const where = `${this.#engine}.damaged-${number}`
+    const move = async (): Promise<void> => {
+      try {
+        await fs.rename(this.#engine, where)
+        syncDirectory(this.#root)
+      } catch (error) {
+        throw engineError(error, 'put the damaged files of the data engine aside')
+      }
+    }
+    return { where, move }
+  }
+
+  #readNotes(): string | undefined {
+    try {
+      return readFileSync(path.join(this.#root, NOTES_FILE), 'utf8')
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+      throw engineError(error, 'read the corruption record')
+    }
+  }
+
+  #writeNotes(text: string | undefined): void {
+    try {
+      if (text !== undefined) {
+        replaceFile(this.#root, NOTES_FILE, text)
+        return
+      }
+      rmSync(path.join(this.#root, NOTES_FILE), { force: true })
+      syncDirectory(this.#root)
+    } catch (error) {
+      throw engineError(error, 'write the corruption record')
+    }
+  }
+}

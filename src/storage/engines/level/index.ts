@@ -1,0 +1,4 @@
+/** The LevelDB adapter of the `KvStore` port. The only folder that imports classic-level. */
+export { KernelLock } from './kernel-lock.ts'
+export { LevelKvStore, type LevelOptions } from './level-kv-store.ts'
+export { hasEngine, TableScrubber } from './table-scrubber.ts'

@@ -1,0 +1,260 @@
+/**
+ * The `KvStore` adapter for LevelDB. It uses `multithreading`, so that worker threads share the native handle.
+ *
+ * Keys are passed as strings and values as Buffers. Batches use abstract-level's implementation hooks (`_put`, `_del`,
+ * `_write`), because the public methods build and validate options per record: 4.3 us instead of 0.3 us per put. The
+ * conformance suite covers this path.
+ */
+
+import type { AbstractSnapshot } from 'abstract-level'
+import { ClassicLevel, type Iterator } from 'classic-level'
+import { extended } from '../../../base/index.ts'
+import { DataStoreError } from '../../data-store.ts'
+import type {
+  EngineBatch,
+  EngineEntry,
+  EngineIterator,
+  EngineKey,
+  EngineRange,
+  EngineSnapshot,
+  IterateOptions,
+  KvStore,
+} from '../../kv-store.ts'
+import { engineError } from '../engine-error.ts'
+
+/** The default of 2 MiB would create thousands of files per store. */
+const TABLE_BYTES = 8 * 1024 * 1024
+/**
+ * Keeps the tables of 40 GB open; the default covers 8 GB. A read from an unopened table takes 400 us instead of 33 us.
+ * Each open table holds about 100 KB of index. LevelDB limits its own file descriptors to a fifth of the process limit.
+ */
+const OPEN_TABLES_MAX = 5_000
+
+type Level = ClassicLevel<string, Uint8Array>
+
+export interface LevelOptions {
+  readonly directory: string
+  /** LevelDB's cache of uncompressed blocks. */
+  readonly cacheBytes: number
+  /** The memtable size; up to two may exist. Larger values reduce compactions. */
+  readonly writeBufferBytes: number
+}
+
+/** A range that never contains keys. */
+const NO_KEYS = { start: '\x00', end: '\x00\x00' }
+
+export class LevelKvStore implements KvStore {
+  readonly #level: Level
+  /** An empty batch for the next caller; LevelDB closes it with the database. */
+  #spare: BatchHooks | undefined
+  readonly getSync: (key: EngineKey) => Uint8Array | undefined
+
+  private constructor(level: Level) {
+    this.#level = level
+    this.getSync = (key) => level.getSync(key)
+  }
+
+  /** Creates the directory where needed. Rejects with STORE_LOCKED when another process has it open. */
+  static async open(options: LevelOptions): Promise<LevelKvStore> {
+    const level: Level = new ClassicLevel(options.directory, {
+      keyEncoding: 'utf8',
+      valueEncoding: 'buffer',
+      multithreading: true,
+      cacheSize: options.cacheBytes,
+      writeBufferSize: options.writeBufferBytes,
+      maxFileSize: TABLE_BYTES,
+      maxOpenFiles: OPEN_TABLES_MAX,
+      // Uncompressed tables save CPU and make size estimates reflect the data. Snapshots are compressed separately.
+      compression: false,
+    })
+    try {
+      await level.open()
+    } catch (error) {
+      // Lock, corruption and I/O errors arrive wrapped in an open error.
+      throw engineError(error instanceof Error && error.cause !== undefined ? error.cause : error, 'open the database')
+    }
+    return new LevelKvStore(level)
+  }
+
+  async getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
+    try {
+      return await this.#level.getMany(keys as EngineKey[])
+    } catch (error) {
+      throw engineError(error, 'read')
+    }
+  }
+
+  iterate(range: EngineRange, options: IterateOptions): EngineIterator {
+    return new LevelIterator(this.#level, range, options, undefined)
+  }
+
+  snapshot(): EngineSnapshot {
+    return new LevelSnapshot(this.#level)
+  }
+
+  batch(): EngineBatch {
+    const native = this.#spare ?? openBatch(this.#level)
+    this.#spare = undefined
+    return new LevelBatch(native, (used) => this.#reuse(used))
+  }
+
+  /**
+   * Reuses a cleared batch, which keeps its buffer. Growing a new one to megabytes blocks the loop for milliseconds.
+   */
+  async #reuse(batch: BatchHooks): Promise<void> {
+    if (this.#spare !== undefined) {
+      await batch.close()
+      return
+    }
+    batch._clear()
+    this.#spare = batch
+  }
+
+  async approximateBytes(range: EngineRange): Promise<number> {
+    try {
+      return await this.#level.approximateSize(range.start, range.end)
+    } catch (error) {
+      throw engineError(error, 'estimate a size')
+    }
+  }
+
+  async compact(range: EngineRange): Promise<void> {
+    try {
+      await this.#level.compactRange(range.start, range.end)
+    } catch (error) {
+      throw engineError(error, 'compact a range')
+    }
+  }
+
+  /** Flushes the memtable. LevelDB does that before any compaction, even of an empty range. */
+  async settle(): Promise<void> {
+    try {
+      await this.#level.compactRange(NO_KEYS.start, NO_KEYS.end)
+    } catch (error) {
+      throw engineError(error, 'write a table')
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#level.close()
+  }
+}
+
+class LevelIterator implements EngineIterator {
+  readonly #iterator: Iterator<Level, string, Uint8Array>
+  readonly #beyond: EngineKey
+
+  constructor(level: Level, range: EngineRange, options: IterateOptions, snapshot: AbstractSnapshot | undefined) {
+    this.#beyond = options.reverse ? '\x00' : range.end
+    // Without an explicit snapshot, the iterator takes one synchronously.
+    this.#iterator = level.iterator<string, Uint8Array>({
+      gte: range.start,
+      lt: range.end,
+      reverse: options.reverse,
+      values: !options.keysOnly,
+      highWaterMarkBytes: options.pageBytes,
+      snapshot,
+    })
+  }
+
+  async next(itemsMax: number): Promise<EngineEntry[]> {
+    try {
+      return await this.#iterator.nextv(itemsMax)
+    } catch (error) {
+      throw engineError(error, 'iterate')
+    }
+  }
+
+  /** Seeks to the end, because LevelDB skips unreadable blocks and reports them only there. */
+  async verify(): Promise<void> {
+    this.#iterator.seek(this.#beyond)
+    await this.next(1)
+  }
+
+  async close(): Promise<void> {
+    await this.#iterator.close()
+  }
+}
+
+class LevelSnapshot implements EngineSnapshot {
+  readonly #level: Level
+  readonly #snapshot: AbstractSnapshot
+
+  constructor(level: Level) {
+    this.#level = level
+    this.#snapshot = level.snapshot()
+  }
+
+  async getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
+    try {
+      return await this.#level.getMany(keys as EngineKey[], { snapshot: this.#snapshot })
+    } catch (error) {
+      throw engineError(error, 'read')
+    }
+  }
+
+  iterate(range: EngineRange, options: Omit<IterateOptions, 'keysOnly'>): EngineIterator {
+    return new LevelIterator(this.#level, range, extended(options, { keysOnly: false }), this.#snapshot)
+  }
+
+  async close(): Promise<void> {
+    await this.#snapshot.close()
+  }
+}
+
+/** The hooks of abstract-level's chained batch that its type declarations leave out. */
+interface BatchHooks {
+  _put(key: string, value: Uint8Array): void
+  _del(key: string): void
+  _clear(): void
+  _write(options: { sync: boolean }): Promise<void>
+  close(): Promise<void>
+}
+
+class LevelBatch implements EngineBatch {
+  readonly #batch: BatchHooks
+  readonly #done: (batch: BatchHooks) => Promise<void>
+
+  constructor(batch: BatchHooks, done: (batch: BatchHooks) => Promise<void>) {
+    this.#batch = batch
+    this.#done = done
+  }
+
+  put(key: EngineKey, value: Uint8Array): void {
+    this.#batch._put(key, value)
+  }
+
+  delete(key: EngineKey): void {
+    this.#batch._del(key)
+  }
+
+  async write(): Promise<void> {
+    try {
+      await this.#batch._write({ sync: true })
+    } catch (error) {
+      throw engineError(error, 'write')
+    } finally {
+      await this.#done(this.#batch)
+    }
+  }
+
+  async discard(): Promise<void> {
+    await this.#done(this.#batch)
+  }
+}
+
+function openBatch(level: Level): BatchHooks {
+  const batch: unknown = level.batch()
+  if (!hasHooks(batch)) {
+    throw new DataStoreError('ENGINE_UNAVAILABLE', 'this classic-level lacks the batch hooks; install version 3')
+  }
+  return batch
+}
+
+function hasHooks(batch: unknown): batch is BatchHooks {
+  return (
+    typeof batch === 'object' &&
+    batch !== null &&
+    ['_put', '_del', '_clear', '_write', 'close'].every((hook) => typeof Reflect.get(batch, hook) === 'function')
+  )
+}

@@ -1,0 +1,118 @@
+/**
+ * Incrementally reads the live tables, with their sizes and key ranges, from LevelDB's MANIFEST, even while the engine
+ * runs. LevelDB starts a new MANIFEST at each open and appends a version edit for each change.
+ *
+ * An edit is a sequence of varint-tagged fields: 1 comparator name; 2 log number; 9 previous log number; 3 next file
+ * number; 4 last sequence; 5 compaction pointer (level, key); 6 deleted file (level, number); 7 new file (level,
+ * number, size, first key, last key). Strings are length-prefixed, and keys have an 8-byte internal suffix.
+ */
+import { promises as fs } from 'node:fs'
+import path from 'node:path'
+import { DataStoreError } from '../../data-store.ts'
+import { engineError } from '../engine-error.ts'
+import { INTERNAL_BYTES } from './block.ts'
+import { readRecords } from './record-file.ts'
+import { VarintReader } from './varint-reader.ts'
+
+export interface LiveTable {
+  readonly number: number
+  readonly bytes: number
+  /** The stored bytes of the key. */
+  readonly firstKey: Uint8Array
+  readonly lastKey: Uint8Array
+}
+
+/** The read size, about a thousand edits. */
+const STEP_BYTES = 256 * 1024
+
+export class Manifest {
+  readonly #path: string
+  readonly #tables = new Map<number, LiveTable>()
+  /** The offset read so far. */
+  #end = 0
+
+  private constructor(file: string) {
+    this.#path = file
+  }
+
+  /** Locates the MANIFEST through CURRENT, without reading it. Rejects with DAMAGED. */
+  static async find(directory: string): Promise<Manifest> {
+    const current = await fs.readFile(path.join(directory, 'CURRENT'), 'latin1').catch((error: unknown) => {
+      throw damaged('the file CURRENT cannot be read', error)
+    })
+    if (!/^MANIFEST-[0-9]+\n$/.test(current)) throw damaged('the file CURRENT does not name a MANIFEST')
+    return new Manifest(path.join(directory, current.trimEnd()))
+  }
+
+  /** Reads new edits and returns the live tables by number. Rejects with DAMAGED. */
+  async readOn(): Promise<ReadonlyMap<number, LiveTable>> {
+    const name = path.basename(this.#path)
+    const file = await fs.open(this.#path, 'r').catch((error: unknown) => {
+      throw damaged(`the file ${name} cannot be read`, error)
+    })
+    try {
+      for (let stepBytes = STEP_BYTES; ; ) {
+        const bytes = Buffer.allocUnsafeSlow(stepBytes)
+        const { bytesRead } = await file.read(bytes, 0, stepBytes, this.#end).catch((error: unknown) => {
+          throw engineError(error, `read the file ${name}`)
+        })
+        const isLast = bytesRead < stepBytes
+        const { records, end, damage } = readRecords(bytes.subarray(0, bytesRead), this.#end, isLast)
+        if (damage !== undefined) throw damaged(`in the file ${name} ${damage}`)
+        for (const record of records) {
+          if (!this.#apply(new VarintReader(record))) throw damaged(`the file ${name} has an edit that makes no sense`)
+        }
+        // The next edit is larger than the read size.
+        if (end === this.#end) stepBytes *= 2
+        this.#end = end
+        if (isLast) return this.#tables
+      }
+    } finally {
+      await file.close()
+    }
+  }
+
+  /** Returns false for a malformed edit. */
+  #apply(edit: VarintReader): boolean {
+    const came: LiveTable[] = []
+    while (!edit.isAtEnd) {
+      switch (edit.number()) {
+        case 1:
+          edit.text()
+          break
+        case 2:
+        case 3:
+        case 4:
+        case 9:
+          edit.number()
+          break
+        case 5:
+          edit.number()
+          edit.text()
+          break
+        case 6:
+          edit.number()
+          this.#tables.delete(edit.number())
+          break
+        case 7:
+          edit.number()
+          came.push({ number: edit.number(), bytes: edit.number(), firstKey: userKey(edit), lastKey: userKey(edit) })
+          break
+        default:
+          return false
+      }
+    }
+    // Add after deleting: a table that changes level is deleted and added in one edit.
+    for (const table of came) this.#tables.set(table.number, table)
+    return !edit.isBroken
+  }
+}
+
+function userKey(edit: VarintReader): Uint8Array {
+  const key = edit.text()
+  return key.subarray(0, Math.max(0, key.length - INTERNAL_BYTES))
+}
+
+function damaged(what: string, cause?: unknown): DataStoreError {
+  return new DataStoreError('DAMAGED', what, { cause })
+}

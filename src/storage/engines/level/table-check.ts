@@ -1,0 +1,178 @@
+/**
+ * Verifies the checksums of a LevelDB table with paced file reads. LevelDB does not verify them as configured, and
+ * reports a key in a corrupt block as absent. Tables are immutable, so this can run beside the engine.
+ */
+import { promises as fs } from 'node:fs'
+import type { FileHandle } from 'node:fs/promises'
+import { EMPTY_BYTES } from '../../../base/index.ts'
+import { engineError } from '../engine-error.ts'
+import {
+  type BlockPlace,
+  decodeFooter,
+  decodePlace,
+  FOOTER_BYTES,
+  INTERNAL_BYTES,
+  isSound,
+  TRAILER_BYTES,
+  visitEntries,
+} from './block.ts'
+import type { LiveTable } from './manifest.ts'
+
+export type Flaw =
+  /** The whole table is unusable. */
+  | { readonly kind: 'table'; readonly reason: string }
+  /** A corrupt filter can hide existing keys. */
+  | { readonly kind: 'filter'; readonly place: BlockPlace }
+  /** A corrupt data block with keys in (after, upTo]. */
+  | {
+      readonly kind: 'block'
+      readonly place: BlockPlace
+      readonly after: Uint8Array | undefined
+      readonly upTo: Uint8Array
+    }
+
+/** Called with the size of each read, which waits for the result. */
+export type Pace = (bytes: number) => Promise<void>
+/** Called in order for each data block with a valid checksum. Returns false if it is still unusable. */
+export type VisitBlock = (block: Buffer) => boolean
+
+export interface LookOptions {
+  readonly pace: Pace
+  readonly visit?: VisitBlock | undefined
+  /** Skips blocks that start at or after this key. */
+  readonly before?: Uint8Array | undefined
+}
+
+/** The read size. Verifying more would block the loop for over half a millisecond. */
+const STEP_BYTES = 32 * 1024
+
+interface IndexEntry {
+  readonly place: BlockPlace
+  readonly upTo: Uint8Array
+}
+
+/** Undefined if the file does not exist, whether compacted away or lost. */
+export async function checkTable(
+  path: string,
+  table: LiveTable,
+  options: LookOptions,
+): Promise<readonly Flaw[] | undefined> {
+  let file: FileHandle
+  try {
+    file = await fs.open(path, 'r')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw engineError(error, 'open a table')
+  }
+  try {
+    const { size } = await file.stat()
+    if (size !== table.bytes) return [unusable(`has ${size} bytes instead of ${table.bytes}`)]
+    return await new TableCheck(file, size, options).run()
+  } catch (error) {
+    const failure = engineError(error, 'read a table')
+    // An unreadable sector makes the table unusable, because the engine may hit it at any time.
+    if (failure.code === 'DAMAGED') return [unusable(failure.message)]
+    throw failure
+  } finally {
+    await file.close()
+  }
+}
+
+function unusable(reason: string): Flaw {
+  return { kind: 'table', reason }
+}
+
+class TableCheck {
+  readonly #file: FileHandle
+  readonly #fileBytes: number
+  readonly #options: LookOptions
+  readonly #flaws: Flaw[] = []
+
+  constructor(file: FileHandle, fileBytes: number, options: LookOptions) {
+    this.#file = file
+    this.#fileBytes = fileBytes
+    this.#options = options
+  }
+
+  async run(): Promise<readonly Flaw[]> {
+    const footerAt = Math.max(0, this.#fileBytes - FOOTER_BYTES)
+    const footer = decodeFooter(await this.#read(footerAt, this.#fileBytes - footerAt), this.#fileBytes)
+    if (footer === undefined) return [unusable('has a damaged end')]
+    const index = await this.#readIndex(footer.index)
+    if (index === undefined) return [unusable('has a damaged index')]
+    await this.#checkFilter(footer.meta)
+    await this.#checkData(index)
+    return this.#flaws
+  }
+
+  async #readIndex(place: BlockPlace): Promise<IndexEntry[] | undefined> {
+    const block = await this.#readBlock(place)
+    if (block === undefined) return undefined
+    const entries: IndexEntry[] = []
+    let isWhole = true
+    const makesSense = visitEntries(block, (key, keyBytes, value) => {
+      const place = decodePlace(value, this.#fileBytes)
+      const upTo = Uint8Array.from(key.subarray(0, Math.max(0, keyBytes - INTERNAL_BYTES)))
+      // A corrupt key that breaks the order hides the keys after it.
+      if (place === undefined || Buffer.compare(entries.at(-1)?.upTo ?? EMPTY_BYTES, upTo) > 0) isWhole = false
+      else entries.push({ place, upTo })
+    })
+    return makesSense && isWhole ? entries : undefined
+  }
+
+  async #checkFilter(meta: BlockPlace): Promise<void> {
+    const block = await this.#readBlock(meta)
+    if (block === undefined) {
+      this.#flaws.push({ kind: 'filter', place: meta })
+      return
+    }
+    const places: BlockPlace[] = []
+    visitEntries(block, (_key, _keyBytes, value) => {
+      const place = decodePlace(value, this.#fileBytes)
+      if (place !== undefined) places.push(place)
+    })
+    for (const place of places) {
+      if ((await this.#readBlock(place)) === undefined) this.#flaws.push({ kind: 'filter', place })
+    }
+  }
+
+  /** Reads adjacent blocks together. */
+  async #checkData(index: readonly IndexEntry[]): Promise<void> {
+    const { visit, before } = this.#options
+    for (let first = 0; first < index.length; ) {
+      const previous = index[first - 1]?.upTo
+      if (before !== undefined && previous !== undefined && Buffer.compare(previous, before) >= 0) return
+      const start = (index[first] as IndexEntry).place.offset
+      let end = start
+      let next = first
+      for (let entry = index[next]; entry?.place.offset === end; entry = index[next]) {
+        const entryEnd = end + entry.place.bytes + TRAILER_BYTES
+        if (next > first && entryEnd - start > STEP_BYTES) break
+        end = entryEnd
+        next++
+      }
+      const bytes = await this.#read(start, end - start)
+      for (let i = first; i < next; i++) {
+        const { place, upTo } = index[i] as IndexEntry
+        const at = place.offset - start
+        const isUsable = isSound(bytes, at, place) && visit?.(bytes.subarray(at, at + place.bytes)) !== false
+        if (!isUsable) this.#flaws.push({ kind: 'block', place, after: index[i - 1]?.upTo, upTo })
+      }
+      first = next
+    }
+  }
+
+  /** Undefined on a checksum mismatch. */
+  async #readBlock(place: BlockPlace): Promise<Buffer | undefined> {
+    const bytes = await this.#read(place.offset, place.bytes + TRAILER_BYTES)
+    return isSound(bytes, 0, place) ? bytes.subarray(0, place.bytes) : undefined
+  }
+
+  async #read(offset: number, length: number): Promise<Buffer> {
+    await this.#options.pace(length)
+    const bytes = Buffer.allocUnsafeSlow(length)
+    const { bytesRead } = await this.#file.read(bytes, 0, length, offset)
+    // Pad a file that was truncated meanwhile, so that it fails its checksum.
+    return bytesRead === length ? bytes : bytes.fill(0, bytesRead)
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * Incrementally counts the records of ranges in the engine, every few seconds. LevelDB's own estimate omits the
+ * memtable, which may be all of a small database, and includes garbage. Comparing the two also reveals that garbage.
+ * The overlay is not counted.
+ */
+import type { DataKey, KeyRange } from '../data-store.ts'
+import type { EngineRange, KvStore } from '../kv-store.ts'
+import { dataKeyOf, engineRange } from '../layout.ts'
+
+/** Limits per read and per call, small enough not to delay requests. */
+const STEP_ITEMS = 256
+const LOOK_BYTES_MAX = 1024 * 1024
+/** Larger ranges use the engine's estimate, where the memtables (16 MiB each) matter less. */
+const COUNTED_BYTES_MAX = 64 * 1024 * 1024
+/** They are still scanned slowly, to detect garbage. */
+const LARGE_LOOK_BYTES_MAX = 64 * 1024
+/** The least recently used ranges are evicted beyond this count. */
+const RANGES_MAX = 20_000
+
+export interface Count {
+  readonly bytes: number
+  readonly keys: number
+}
+
+export interface Survey {
+  /** The last complete count, or the partial count before the first completes. */
+  readonly count: Count
+  readonly isWhole: boolean
+  /** The caller's version when that count started. */
+  readonly asOf: number | undefined
+  /** The engine's estimate should be used instead. */
+  readonly isLarge: boolean
+  readonly walked: Walked
+}
+
+/** The part of a range scanned so far. */
+export interface Walked {
+  readonly range: KeyRange
+  /** The size of its live records. */
+  readonly bytes: number
+  /** Its size on disk. */
+  readonly engineBytes: number
+}
+
+/** One pass over a range. Invariant: all keys below `next` have been counted since `asOf`. */
+interface Pass {
+  readonly end: DataKey | undefined
+  next: DataKey
+  bytes: number
+  keys: number
+  asOf: number | undefined
+  last: (Count & { readonly asOf: number | undefined }) | undefined
+}
+
+export class SizeSurvey {
+  readonly #kv: KvStore
+  readonly #passes = new Map<DataKey, Pass>()
+
+  constructor(kv: KvStore) {
+    this.#kv = kv
+  }
+
+  /**
+   * Counts up to `itemsMax` more records. `asOf` applies if this call starts a pass. Calls for one range must not
+   * overlap.
+   */
+  async look(range: KeyRange, itemsMax: number, asOf: number | undefined): Promise<Survey> {
+    const isLarge = (await this.#kv.approximateBytes(engineRange(range))) > COUNTED_BYTES_MAX
+    const pass = this.#passOf(range, asOf)
+    const isThrough = await this.#walk(pass, range, itemsMax, isLarge ? LARGE_LOOK_BYTES_MAX : LOOK_BYTES_MAX)
+    if (isThrough) {
+      pass.last = { bytes: pass.bytes, keys: pass.keys, asOf: pass.asOf }
+      this.#passes.set(range.start, { ...begin(range, asOf), last: pass.last })
+    }
+    const part = { start: range.start, end: isThrough ? range.end : pass.next }
+    const engineBytes = await this.#kv.approximateBytes(engineRange(part))
+    const walked = { range: part, bytes: pass.bytes, engineBytes }
+    const { last } = pass
+    if (last === undefined) return { count: pass, isWhole: false, asOf: undefined, isLarge, walked }
+    // Report growth before the pass completes.
+    const count = { bytes: Math.max(last.bytes, pass.bytes), keys: Math.max(last.keys, pass.keys) }
+    return { count, isWhole: true, asOf: last.asOf, isLarge, walked }
+  }
+
+  #passOf(range: KeyRange, asOf: number | undefined): Pass {
+    const known = this.#passes.get(range.start)
+    const isUsable = known !== undefined && known.end === range.end
+    const pass = isUsable ? known : begin(range, asOf)
+    if (pass.next === range.start) pass.asOf = asOf
+    // Reinsert to maintain LRU order.
+    this.#passes.delete(range.start)
+    this.#passes.set(range.start, pass)
+    if (this.#passes.size > RANGES_MAX) {
+      for (const oldest of this.#passes.keys()) {
+        this.#passes.delete(oldest)
+        break
+      }
+    }
+    return pass
+  }
+
+  /** Whether the end was reached. */
+  async #walk(pass: Pass, range: KeyRange, itemsMax: number, bytesMax: number): Promise<boolean> {
+    const rest: EngineRange = engineRange({ start: pass.next, end: range.end })
+    const iterator = this.#kv.iterate(rest, { reverse: false, keysOnly: false, pageBytes: bytesMax })
+    let items = 0
+    let bytes = 0
+    try {
+      while (items < itemsMax && bytes < bytesMax) {
+        const entries = await iterator.next(Math.min(STEP_ITEMS, itemsMax - items))
+        const last = entries.at(-1)
+        if (last === undefined) return true
+        for (const [key, value] of entries) bytes += key.length + value.length
+        items += entries.length
+        // The key after this one.
+        pass.next = `${dataKeyOf(last[0])}\0`
+      }
+      return false
+    } finally {
+      pass.keys += items
+      pass.bytes += bytes
+      await iterator.close()
+    }
+  }
+}
+
+function begin({ start, end }: KeyRange, asOf: number | undefined): Pass {
+  return { end, next: start, bytes: 0, keys: 0, asOf, last: undefined }
+}

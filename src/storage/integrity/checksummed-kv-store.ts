@@ -1,0 +1,148 @@
+/**
+ * Wraps a `KvStore` to add a checksum over each key and value. A read returns what was written under that key, or
+ * rejects with DAMAGED. All engine access goes through it, so no read path can skip verification.
+ */
+import { DataStoreError } from '../data-store.ts'
+import type {
+  EngineBatch,
+  EngineEntry,
+  EngineIterator,
+  EngineKey,
+  EngineRange,
+  EngineSnapshot,
+  IterateOptions,
+  KvStore,
+} from '../kv-store.ts'
+import { ENVELOPE_BYTES, seal, unseal } from './envelope.ts'
+
+/** Larger values use a temporary buffer. */
+const SCRATCH_BYTES = 64 * 1024
+
+export class ChecksummedKvStore implements KvStore {
+  readonly #kv: KvStore
+  readonly #mayBeOld: boolean
+  readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
+  readonly getSync: KvStore['getSync']
+
+  /** `mayBeOld` permits values of format 1, which have no checksum. */
+  constructor(kv: KvStore, mayBeOld: boolean) {
+    this.#kv = kv
+    this.#mayBeOld = mayBeOld
+    const { getSync } = kv
+    this.getSync = getSync && ((key) => this.#open(key, getSync(key)))
+  }
+
+  async getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
+    return this.#openAll(keys, await this.#kv.getMany(keys))
+  }
+
+  iterate(range: EngineRange, options: IterateOptions): EngineIterator {
+    const iterator = this.#kv.iterate(range, options)
+    return options.keysOnly ? iterator : this.#opened(iterator)
+  }
+
+  snapshot(): EngineSnapshot {
+    const snapshot = this.#kv.snapshot()
+    return {
+      getMany: async (keys) => this.#openAll(keys, await snapshot.getMany(keys)),
+      iterate: (range, options) => this.#opened(snapshot.iterate(range, options)),
+      close: () => snapshot.close(),
+    }
+  }
+
+  batch(): EngineBatch {
+    return new ChecksummedBatch(this.#kv.batch(), this.#scratch)
+  }
+
+  /** Whether there are values without an envelope. */
+  get mayBeOld(): boolean {
+    return this.#mayBeOld
+  }
+
+  approximateBytes(range: EngineRange): Promise<number> {
+    return this.#kv.approximateBytes(range)
+  }
+
+  compact(range: EngineRange): Promise<void> {
+    return this.#kv.compact(range)
+  }
+
+  settle(): Promise<void> {
+    return this.#kv.settle()
+  }
+
+  close(): Promise<void> {
+    return this.#kv.close()
+  }
+
+  #opened(iterator: EngineIterator): EngineIterator {
+    return {
+      next: async (itemsMax) => {
+        const entries = await iterator.next(itemsMax)
+        const opened: EngineEntry[] = new Array(entries.length)
+        for (let i = 0; i < entries.length; i++) {
+          const [key, value] = entries[i] as EngineEntry
+          opened[i] = [key, this.#open(key, value) as Uint8Array]
+        }
+        return opened
+      },
+      verify: () => iterator.verify(),
+      close: () => iterator.close(),
+    }
+  }
+
+  /**
+   * Verifies an entry read from the raw engine; undefined if it is corrupt. Recovery uses it to continue past
+   * corruption.
+   */
+  contentOf([key, sealed]: EngineEntry): Uint8Array | undefined {
+    return unseal(key, sealed, this.#mayBeOld)
+  }
+
+  #openAll(keys: readonly EngineKey[], values: (Uint8Array | undefined)[]): (Uint8Array | undefined)[] {
+    for (let i = 0; i < values.length; i++) values[i] = this.#open(keys[i] as EngineKey, values[i])
+    return values
+  }
+
+  #open(key: EngineKey, sealed: Uint8Array | undefined): Uint8Array | undefined {
+    if (sealed === undefined) return undefined
+    const content = unseal(key, sealed, this.#mayBeOld)
+    if (content === undefined) throw damagedRecord(sealed.length)
+    return content
+  }
+}
+
+/** Adds checksums to the values of a batch. */
+export class ChecksummedBatch implements EngineBatch {
+  readonly #batch: EngineBatch
+  readonly #scratch: Buffer
+
+  /** Values are encoded in `scratch`, which the engine copies. */
+  constructor(batch: EngineBatch, scratch: Buffer) {
+    this.#batch = batch
+    this.#scratch = scratch
+  }
+
+  put(key: EngineKey, value: Uint8Array): void {
+    const bytes = value.length + ENVELOPE_BYTES
+    const target = bytes <= this.#scratch.length ? this.#scratch : Buffer.allocUnsafeSlow(bytes)
+    this.#batch.put(key, target.subarray(0, seal(key, value, target)))
+  }
+
+  delete(key: EngineKey): void {
+    this.#batch.delete(key)
+  }
+
+  write(): Promise<void> {
+    return this.#batch.write()
+  }
+
+  discard(): Promise<void> {
+    return this.#batch.discard()
+  }
+}
+
+/** Omits the key, which is user data. */
+function damagedRecord(bytes: number): DataStoreError {
+  return new DataStoreError('DAMAGED', `a stored record of ${bytes} bytes fails its checksum`)
+}

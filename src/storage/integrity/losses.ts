@@ -1,0 +1,97 @@
+/** Reports corrupt key ranges found by the scrubber, repeating the report until every affected replica has stopped. */
+import type { Clock } from '../../base/index.ts'
+import { DataStoreError, type LossListener } from '../data-store.ts'
+import type { EngineRange } from '../kv-store.ts'
+import type { ChecksummedKvStore } from './checksummed-kv-store.ts'
+import type { DamageNotes } from './damage-notes.ts'
+import type { Loss, Scrubber, ScrubberHooks } from './scrubber.ts'
+
+/** A replica cannot stop while it is being created or installed. */
+const RETRY_MS = 500
+const PAGE_ITEMS = 1000
+const PAGE_BYTES = 64 * 1024
+
+export interface LossesOptions {
+  readonly keeper: Scrubber
+  readonly notes: DamageNotes
+  readonly kv: ChecksummedKvStore
+  readonly clock: Clock
+  readonly flush: () => Promise<void>
+}
+
+export class Losses implements ScrubberHooks {
+  readonly #options: LossesOptions
+  readonly #work = new Set<Promise<void>>()
+  readonly #closing: Promise<void>
+  #close: () => void = () => {}
+  #isClosing = false
+  #listener: LossListener | undefined
+
+  constructor(options: LossesOptions) {
+    this.#options = options
+    this.#closing = new Promise((resolve) => {
+      this.#close = resolve
+    })
+  }
+
+  get mayBeOld(): boolean {
+    return this.#options.kv.mayBeOld
+  }
+
+  /** Synchronously reports the losses recorded by earlier processes. */
+  start(listener: LossListener): void {
+    this.#listener = listener
+    const { notes, keeper } = this.#options
+    for (const loss of notes.losses) {
+      listener.found(loss.reason)
+      const work = this.settle(loss)
+        .then(() => notes.remove(loss))
+        .catch((error: unknown) => {
+          // The store is closing or its disk has failed. The loss stays recorded.
+          if (!(error instanceof DataStoreError)) throw error
+        })
+        .finally(() => this.#work.delete(work))
+      this.#work.add(work)
+    }
+    keeper.start(this)
+  }
+
+  async close(): Promise<void> {
+    this.#isClosing = true
+    this.#close()
+    await Promise.all([...this.#work, this.#options.keeper.stop()])
+  }
+
+  found(reason: string): void {
+    this.#listener?.found(reason)
+  }
+
+  finished(): void {
+    this.#listener?.finished()
+  }
+
+  async settle({ range, reason }: Loss): Promise<void> {
+    while (this.#listener?.lost(range, reason) !== true) {
+      const retry = new Promise<void>((resolve) => {
+        this.#options.clock.after(RETRY_MS, resolve)
+      })
+      await Promise.race([retry, this.#closing])
+      if (this.#isClosing) throw new DataStoreError('CLOSED', 'the data store is closing')
+    }
+    await this.#options.flush()
+  }
+
+  async isDamaged(range: EngineRange): Promise<boolean> {
+    const options = { reverse: false, keysOnly: false, pageBytes: PAGE_BYTES }
+    const iterator = this.#options.kv.iterate(range, options)
+    try {
+      while ((await iterator.next(PAGE_ITEMS)).length > 0);
+      return false
+    } catch (error) {
+      if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED') throw error
+      return true
+    } finally {
+      await iterator.close()
+    }
+  }
+}

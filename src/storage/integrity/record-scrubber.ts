@@ -1,0 +1,117 @@
+/**
+ * A scrubber that reads all records through the engine and verifies their checksums. It cannot detect corruption that
+ * hides a key. It serves the memory engine and RocksDB, which verifies its own files.
+ */
+import type { Clock, Timer } from '../../base/index.ts'
+import { DataStoreError, type ScrubStats } from '../data-store.ts'
+import type { EngineKey, KvStore } from '../kv-store.ts'
+import { DATA_RANGE, userPart } from '../layout.ts'
+import { unseal } from './envelope.ts'
+import { SCRUB_AGAIN_MS, type Scrubber, type ScrubberHooks } from './scrubber.ts'
+
+const PAGE_ITEMS = 256
+const PAGE_BYTES = 64 * 1024
+/** The polling interval when idle. */
+const IDLE_MS = 1_000
+
+export class RecordScrubber implements Scrubber {
+  readonly #kv: () => KvStore
+  readonly #clock: Clock
+  /** Corrupt keys that have already been reported. */
+  readonly #told = new Set<EngineKey>()
+  #next: EngineKey = DATA_RANGE.start
+  #restUntilMs = 0
+  #timer: Timer | undefined
+  #work: Promise<void> = Promise.resolve()
+  #stopped = false
+  #bytesPerSecond = 0
+  #bytes = 0
+  #findings = 0
+
+  /** `kv` returns the raw adapter once it is open. */
+  constructor(kv: () => KvStore, clock: Clock) {
+    this.#kv = kv
+    this.#clock = clock
+  }
+
+  get stats(): ScrubStats {
+    return { bytes: this.#bytes, findings: this.#findings, tables: 0, unseen: 0 }
+  }
+
+  /** The engine performs its own checks at open. */
+  async prepare(): Promise<void> {}
+
+  start(hooks: ScrubberHooks): void {
+    this.#after(IDLE_MS, hooks)
+  }
+
+  setRate(bytesPerSecond: number): void {
+    this.#bytesPerSecond = bytesPerSecond
+  }
+
+  /** A corrupt record does not block these engines. */
+  examine(): void {}
+
+  async stop(): Promise<void> {
+    this.#stopped = true
+    this.#timer?.cancel()
+    await this.#work
+  }
+
+  #after(delayMs: number, hooks: ScrubberHooks): void {
+    if (!this.#stopped) this.#timer = this.#clock.after(delayMs, () => this.#step(hooks))
+  }
+
+  #step(hooks: ScrubberHooks): void {
+    if (this.#bytesPerSecond === 0 || this.#clock.nowMs() < this.#restUntilMs) {
+      this.#after(IDLE_MS, hooks)
+      return
+    }
+    this.#work = this.#look(hooks).then(
+      (bytes) => this.#after((1000 * bytes) / Math.max(1, this.#bytesPerSecond), hooks),
+      (error: unknown) => {
+        if (!(error instanceof DataStoreError)) throw error
+        // Corruption that the engine detects also fails any read that needs the data. Other errors mean a failed disk,
+        // which the next write detects.
+        if (error.code === 'DAMAGED') {
+          this.#findings++
+          hooks.found(error.message)
+        }
+        this.#beginAgainLater()
+        this.#after(IDLE_MS, hooks)
+      },
+    )
+  }
+
+  async #look(hooks: ScrubberHooks): Promise<number> {
+    const range = { start: this.#next, end: DATA_RANGE.end }
+    const iterator = this.#kv().iterate(range, { reverse: false, keysOnly: false, pageBytes: PAGE_BYTES })
+    const entries = await iterator.next(PAGE_ITEMS).finally(() => iterator.close())
+    let bytes = 0
+    for (const [key, value] of entries) {
+      bytes += key.length + value.length
+      if (unseal(key, value, hooks.mayBeOld) !== undefined) this.#told.delete(key)
+      else if (!this.#told.has(key)) {
+        this.#told.add(key)
+        this.#findings++
+        const reason = 'a stored record fails its checksum'
+        hooks.found(reason)
+        const range = userPart({ start: key, end: `${key}\0` })
+        if (range !== undefined) await hooks.settle({ range, reason })
+      }
+    }
+    this.#bytes += bytes
+    const last = entries.at(-1)
+    this.#next = last === undefined ? DATA_RANGE.start : `${last[0]}\0`
+    if (last === undefined) {
+      this.#beginAgainLater()
+      hooks.finished()
+    }
+    return bytes
+  }
+
+  #beginAgainLater(): void {
+    this.#next = DATA_RANGE.start
+    this.#restUntilMs = this.#clock.nowMs() + SCRUB_AGAIN_MS
+  }
+}

@@ -1,4 +1,0 @@
-/** The LevelDB adapter of the `KvStore` port. The only folder that imports classic-level. */
-export { KernelLock } from './kernel-lock.ts'
-export { LevelKvStore, type LevelOptions } from './level-kv-store.ts'
-export { hasEngine, TableKeeper } from './table-keeper.ts'

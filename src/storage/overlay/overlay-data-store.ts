@@ -1,0 +1,532 @@
+/**
+ * The data store: an in-memory overlay of unflushed writes over an ordered engine. It merges reads, flushes on request,
+ * and sequences snapshot installation and range deletion so that they survive crashes.
+ */
+import { assert, type Clock, EMPTY_BYTES, extended, isSideRow, type KeyMap } from '../../base/index.ts'
+import { ALL_DUE_ROWS, dueOf, dueRowKey, USER_KEYS_END } from '../data-keys.ts'
+import {
+  type DamagedGroup,
+  type DataKey,
+  type DataStore,
+  DataStoreError,
+  type GroupState,
+  type KeyRange,
+  type LazyPut,
+  type LazyRow,
+  type LossListener,
+  type PinnedData,
+  type RangeSize,
+  type ScanOptions,
+  type ScanPage,
+  type ScrubStats,
+  type SnapshotExport,
+  type SnapshotImport,
+} from '../data-store.ts'
+import { engineError } from '../engines/engine-error.ts'
+import { RangeCompactor } from '../engines/range-compactor.ts'
+import { SizeSurvey } from '../engines/size-survey.ts'
+import { Chain } from '../integrity/chain.ts'
+import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
+import type { DamageNotes } from '../integrity/damage-notes.ts'
+import { Losses } from '../integrity/losses.ts'
+import type { Scrubber } from '../integrity/scrubber.ts'
+import type { EngineBatch } from '../kv-store.ts'
+import {
+  destroyKey,
+  encodeInstallMarker,
+  encodeRange,
+  engineKey,
+  engineRange,
+  installKey,
+  SIDE_RANGE,
+  stateKey,
+} from '../layout.ts'
+import { type GroupId, UNKNOWN_GROUP } from '../log-store.ts'
+import { type Pause, SnapshotReceiver, type SnapshotRunner, type Staging } from '../snapshot/index.ts'
+import { wantsEarlyFlush } from './early-flush.ts'
+import { Overlay } from './overlay.ts'
+import { estimateOverlay, estimateSize } from './overlay-estimate.ts'
+import { captureOverlay, scanMerged } from './overlay-scan.ts'
+import { PinnedView } from './pinned-view.ts'
+import { ReadCache } from './read-cache.ts'
+import { SideRowFilter } from './side-row-filter.ts'
+
+/** A flush yields after this much work: about half a millisecond for small writes, and one for large ones. */
+const SLICE_OPS_MAX = 1024
+const SLICE_BYTES_MAX = 1024 * 1024
+
+/** The components and the recovered state. */
+export interface OverlayDataStoreParts {
+  /** The engine, with checksum verification. */
+  readonly kv: ChecksummedKvStore
+  readonly keeper: Scrubber
+  readonly notes: DamageNotes
+  readonly staging: Staging
+  readonly runner: SnapshotRunner
+  readonly states: ReadonlyMap<GroupId, Uint8Array>
+  readonly chains: ReadonlyMap<GroupId, Chain>
+  readonly damaged: readonly DamagedGroup[]
+  /** The first unused staging file number. */
+  readonly nextStagingNumber: number
+  readonly overlayBytesMax: number
+  readonly clock: Clock
+  readonly pause: Pause
+  readonly onFatal: (error: DataStoreError) => void
+}
+
+export class OverlayDataStore implements DataStore {
+  readonly #parts: OverlayDataStoreParts
+  readonly #kv: ChecksummedKvStore
+  readonly #overlay = new Overlay((row) => this.#lacks(row))
+  readonly #readCache = new ReadCache()
+  readonly #sideRows: SideRowFilter
+  readonly #survey: SizeSurvey
+  readonly #compactor: RangeCompactor
+  readonly #states: Map<GroupId, GroupState>
+  readonly #durableStates: Map<GroupId, Uint8Array>
+  readonly #chains: Map<GroupId, Chain>
+  readonly #damaged: Map<GroupId, DamagedGroup>
+  /** Groups being installed or destroyed, which must not be accessed. */
+  readonly #busy = new Set<GroupId>()
+  readonly #work = new Set<Promise<unknown>>()
+  readonly #imports = new Set<SnapshotReceiver>()
+  readonly #views = new Set<PinnedView>()
+  #stagingNumber: number
+  #flushing: Promise<void> | undefined
+  #nextFlush: Promise<void> | undefined
+  #failure: DataStoreError | undefined
+  /** The next flush includes records that have changed group. */
+  #passesOn = false
+  /** The earliest expiry time written since `takeEarliestDue`. */
+  #earliestDueMs = Number.POSITIVE_INFINITY
+  readonly #losses: Losses
+
+  constructor(parts: OverlayDataStoreParts) {
+    this.#parts = parts
+    this.#kv = parts.kv
+    this.#sideRows = new SideRowFilter(parts.kv, SIDE_RANGE)
+    this.#survey = new SizeSurvey(parts.kv)
+    this.#compactor = new RangeCompactor(parts.kv)
+    this.#states = new Map(parts.states)
+    this.#durableStates = new Map(parts.states)
+    this.#chains = new Map(parts.chains)
+    this.#damaged = new Map(parts.damaged.map((entry) => [entry.group, entry]))
+    this.#stagingNumber = parts.nextStagingNumber
+    this.#losses = new Losses({ ...parts, flush: () => this.flush() })
+  }
+
+  peek(key: DataKey): Uint8Array | null | undefined {
+    const pending = this.#overlay.pending(key)
+    if (pending !== undefined) return pending
+    if (isSideRow(key) && this.#lacks(key)) return null
+    return this.#readCache.get(key) ?? this.#overlay.flushed(key)
+  }
+
+  /** Whether the Bloom filter proves that the engine lacks this metadata row. */
+  #lacks(row: DataKey): boolean {
+    if (this.#sideRows.isBegun) return this.#sideRows.lacks(row)
+    // Do not build the filter during an installation, which it would see only partly.
+    if (this.#busy.size === 0 && this.#failure === undefined)
+      this.#track(this.#sideRows.fill(this.#overlay.frozen?.keys() ?? []))
+    return false
+  }
+
+  getMany(keys: readonly DataKey[]): Promise<(Uint8Array | undefined)[]> {
+    const values: (Uint8Array | undefined)[] = new Array(keys.length)
+    const missing: DataKey[] = []
+    const positions: number[] = []
+    for (let i = 0; i < keys.length; i++) {
+      const key = keys[i] as DataKey
+      const value = this.peek(key)
+      if (value === undefined) {
+        missing.push(key)
+        positions.push(i)
+      } else {
+        values[i] = value ?? undefined
+      }
+    }
+    if (missing.length === 0) return Promise.resolve(values)
+    return this.#readMissing(values, missing, positions)
+  }
+
+  async #readMissing(
+    values: (Uint8Array | undefined)[],
+    missing: readonly DataKey[],
+    positions: readonly number[],
+  ): Promise<(Uint8Array | undefined)[]> {
+    const { version } = this.#readCache
+    // A range that is being installed or destroyed changes without a flush.
+    const isSteady = this.#busy.size === 0
+    const read = await this.#kv.getMany(missing.map(engineKey))
+    for (let i = 0; i < positions.length; i++) {
+      const key = missing[i] as DataKey
+      const value = read[i]
+      values[positions[i] as number] = value
+      if (isSteady && value !== undefined && key < USER_KEYS_END) this.#readCache.offer(version, key, value)
+    }
+    return values
+  }
+
+  scan(options: ScanOptions): Promise<ScanPage> {
+    // Values are read even for a keys-only scan, because their checksums cover the keys. Expiry index entries are
+    // exempt: readers verify them against the record.
+    const keysOnly = options.keysOnly && options.start >= ALL_DUE_ROWS.start
+    // Capture the overlay and open the iterator synchronously, for a consistent view.
+    return scanMerged(captureOverlay(this.#overlay, options), options, (iterated) =>
+      this.#kv.iterate(engineRange(options), extended(iterated, { keysOnly })),
+    )
+  }
+
+  pin(range: KeyRange): PinnedData {
+    const everything = { ...range, reverse: false, keysOnly: false, itemsMax: Infinity, bytesMax: Infinity }
+    const slice = captureOverlay(this.#overlay, everything)
+    const untrack = this.#compactor.trackSnapshot()
+    const view: PinnedView = new PinnedView(this.#kv.snapshot(), slice, () => {
+      this.#views.delete(view)
+      untrack()
+    })
+    this.#views.add(view)
+    return view
+  }
+
+  put(group: GroupId, key: DataKey, value: Uint8Array): void {
+    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    this.#overlay.put(group, key, value)
+    const dueMs = dueOf(key, value)
+    if (dueMs === undefined) return
+    this.#overlay.put(group, dueRowKey(dueMs, key), EMPTY_BYTES)
+    if (dueMs < this.#earliestDueMs) this.#earliestDueMs = dueMs
+  }
+
+  forgetDue(group: GroupId, key: DataKey, dueMs: number): void {
+    this.delete(group, dueRowKey(dueMs, key))
+  }
+
+  takeEarliestDue(): number {
+    const earliest = this.#earliestDueMs
+    this.#earliestDueMs = Number.POSITIVE_INFINITY
+    return earliest
+  }
+
+  delete(group: GroupId, key: DataKey): void {
+    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    this.#overlay.delete(group, key)
+  }
+
+  putLazily(group: GroupId, row: LazyRow): LazyPut {
+    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    return this.#overlay.putLazily(group, row)
+  }
+
+  deleteLazily(group: GroupId, put: LazyPut): void {
+    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    this.#overlay.deleteLazily(group, put)
+  }
+
+  setState(group: GroupId, state: GroupState): void {
+    this.#refuseBusy(group)
+    if (this.#damaged.has(group)) assert(false, `group ${group} is damaged and must be installed or destroyed first`)
+    this.#overlay.setState(group, state)
+    this.#states.set(group, state)
+  }
+
+  setLastState(group: GroupId, state: Uint8Array): void {
+    this.setState(group, state)
+    this.#parts.notes.end(group)
+  }
+
+  passOn(): void {
+    this.#passesOn = true
+  }
+
+  state(group: GroupId): Uint8Array | undefined {
+    const state = this.#states.get(group)
+    return state && encoded(state)
+  }
+
+  durableState(group: GroupId): Uint8Array | undefined {
+    return this.#durableStates.get(group)
+  }
+
+  groups(): Iterable<GroupId> {
+    return this.#states.keys()
+  }
+
+  damaged(): readonly DamagedGroup[] {
+    return [...this.#damaged.values()]
+  }
+
+  watchLosses(listener: LossListener): void {
+    this.#losses.start(listener)
+  }
+
+  examine(range: KeyRange): void {
+    this.#parts.keeper.examine(range)
+  }
+
+  forgetLostEngine(): void {
+    if (this.#damaged.delete(UNKNOWN_GROUP)) this.#parts.notes.forgetLostEngine()
+  }
+
+  get scrub(): ScrubStats {
+    return this.#parts.keeper.stats
+  }
+
+  setScrubRate(bytesPerSecond: number): void {
+    this.#parts.keeper.setRate(bytesPerSecond)
+  }
+
+  get overlayBytes(): number {
+    return this.#overlay.bytes
+  }
+
+  get overFull(): boolean {
+    return this.#overlay.bytes > this.#parts.overlayBytesMax
+  }
+
+  get wantsFlush(): boolean {
+    return this.overFull || wantsEarlyFlush(this.#overlay, this.#parts.overlayBytesMax)
+  }
+
+  flush(): Promise<void> {
+    if (this.#failure !== undefined) return Promise.reject(this.#failure)
+    if (this.#flushing === undefined) {
+      if (!this.#overlay.dirty) return Promise.resolve()
+      this.#flushing = this.#runFlush()
+      return this.#flushing
+    }
+    if (!this.#overlay.dirty) return this.#flushing
+    this.#nextFlush ??= this.#flushing.then(() => {
+      this.#nextFlush = undefined
+      return this.flush()
+    })
+    return this.#nextFlush
+  }
+
+  async #runFlush(): Promise<void> {
+    const frozen = this.#overlay.freeze()
+    const states = [...frozen.states].map(([group, state]) => [group, encoded(state)] as const)
+    const passesOn = this.#passesOn
+    this.#passesOn = false
+    try {
+      this.#parts.notes.keep()
+      if (passesOn) await this.#kv.settle()
+      const batch = this.#kv.batch()
+      for (const part of frozen.parts()) await this.#fill(batch, part)
+      for (const [group, state] of states) {
+        batch.put(stateKey(group), state)
+        this.#chainOf(group).add(batch)
+      }
+      await batch.write()
+    } catch (error) {
+      // A failed flush is fatal and is never retried.
+      throw this.#fail(error, 'flush')
+    }
+    for (const [group, state] of states) {
+      this.#durableStates.set(group, state)
+      // Replace the lazy encoder with its result.
+      if (this.#states.get(group) === frozen.states.get(group)) this.#states.set(group, state)
+    }
+    const isRead = this.#overlay.thaw()
+    for (const part of frozen.parts()) this.#readCache.update(part, isRead)
+    this.#flushing = undefined
+  }
+
+  async #fill(batch: EngineBatch, writes: KeyMap<Uint8Array | null>): Promise<void> {
+    let ops = 0
+    let bytes = 0
+    const { keys, values } = writes
+    for (let i = 0; i < keys.length; i++) {
+      const key = keys[i] as DataKey
+      const value = values[i] as Uint8Array | null
+      if (value !== null) {
+        if (isSideRow(key)) this.#sideRows.add(key)
+        batch.put(engineKey(key), value)
+        bytes += value.length
+      } else if (!isSideRow(key) || !this.#sideRows.lacks(key)) {
+        // Most metadata rows are deleted before they are ever flushed.
+        batch.delete(engineKey(key))
+      }
+      if (++ops < SLICE_OPS_MAX && bytes < SLICE_BYTES_MAX) continue
+      ops = 0
+      bytes = 0
+      await this.#parts.pause()
+    }
+  }
+
+  #chainOf(group: GroupId): Chain {
+    const known = this.#chains.get(group)
+    if (known !== undefined) return known
+    const chain = new Chain(group, [])
+    this.#chains.set(group, chain)
+    return chain
+  }
+
+  approximateSize(range: KeyRange): Promise<{ bytes: number; keys: number }> {
+    return estimateSize(this.#kv, this.#overlay, range)
+  }
+
+  async surveySize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
+    if (range.end !== undefined && range.end <= range.start) return { bytes: 0, keys: 0, isSettled: true }
+    const pending = estimateOverlay(this.#overlay, range)
+    // Unflushed writes could land behind the scan position, so the count is final only without them.
+    const asOf = pending.keys === 0 ? version : undefined
+    const survey = await this.#survey.look(range, itemsMax, asOf)
+    const compaction = this.#compactor.consider(survey.walked)
+    if (compaction !== undefined) this.#track(compaction)
+    if (survey.isWhole && !survey.isLarge) {
+      const { bytes, keys } = survey.count
+      const isSettled = survey.asOf === version && !this.#compactor.isDue(survey.walked)
+      return { bytes: Math.round(bytes + pending.bytes), keys: Math.round(keys + pending.keys), isSettled }
+    }
+    const size = await estimateSize(this.#kv, this.#overlay, range)
+    if (survey.isLarge)
+      return { ...size, isSettled: pending.keys === 0 && !this.#compactor.isSuspicious(survey.walked) }
+    const bytes = Math.max(size.bytes, Math.round(survey.count.bytes + pending.bytes))
+    const keys = Math.max(size.keys, Math.round(survey.count.keys + pending.keys))
+    return { bytes, keys, isSettled: false }
+  }
+
+  exportSnapshot(group: GroupId, range: KeyRange): SnapshotExport {
+    this.#refuseBusy(group)
+    return this.#parts.runner.startExport(group, range, this.flush())
+  }
+
+  importSnapshot(group: GroupId): SnapshotImport {
+    const receiver = new SnapshotReceiver(this.#parts.staging, `snapshot-${this.#stagingNumber++}`, group)
+    this.#imports.add(receiver)
+    return {
+      write: (chunk) => receiver.write(chunk),
+      finish: () => receiver.finish(),
+      install: (range, state) => {
+        this.#imports.delete(receiver)
+        return this.#exclusively(group, () => this.#install(group, range, state, receiver.release()))
+      },
+      cancel: () => {
+        this.#imports.delete(receiver)
+        return receiver.cancel()
+      },
+    }
+  }
+
+  async #install(group: GroupId, range: KeyRange, state: Uint8Array, file: string): Promise<void> {
+    this.#overlay.drop(group, range)
+    this.#sideRows.forget()
+    await this.#flushing
+    const marker = { range, file, state }
+    try {
+      this.#parts.notes.keep()
+      const batch = this.#kv.batch()
+      const chain = this.#chainOf(group)
+      batch.put(installKey(group), encodeInstallMarker(marker))
+      batch.delete(destroyKey(group))
+      chain.add(batch, true)
+      await batch.write()
+      this.#chains.set(group, new Chain(group, await this.#parts.runner.install(group, chain.numbers, marker)))
+      this.#forgetDamage(group)
+    } catch (error) {
+      // The range is inconsistent until the next open completes the operation.
+      throw this.#fail(error, 'install a snapshot')
+    }
+    this.#states.set(group, state)
+    this.#durableStates.set(group, state)
+    await this.#parts.staging.remove(file).catch(() => {
+      // The installation is complete. The next open removes a leftover file.
+    })
+  }
+
+  destroyGroup(group: GroupId, range: KeyRange, tombstone?: Uint8Array): Promise<void> {
+    return this.#exclusively(group, () => this.#destroy(group, range, tombstone))
+  }
+
+  async #destroy(group: GroupId, range: KeyRange, tombstone: Uint8Array | undefined): Promise<void> {
+    this.#overlay.drop(group, range)
+    await this.#flushing
+    try {
+      const batch = this.#kv.batch()
+      batch.put(destroyKey(group), encodeRange(range))
+      if (tombstone === undefined) batch.delete(stateKey(group))
+      else batch.put(stateKey(group), tombstone)
+      batch.delete(installKey(group))
+      const chain = this.#chainOf(group)
+      chain.add(batch, true)
+      await batch.write()
+      const destruction = { range, keepsState: tombstone !== undefined }
+      const links = await this.#parts.runner.destroy(group, chain.numbers, destruction)
+      if (links.length === 0) this.#chains.delete(group)
+      else this.#chains.set(group, new Chain(group, links))
+      this.#forgetDamage(group)
+    } catch (error) {
+      // The range is inconsistent until the next open completes the operation.
+      throw this.#fail(error, 'delete the data of a group')
+    }
+    if (tombstone === undefined) {
+      this.#states.delete(group)
+      this.#durableStates.delete(group)
+    } else {
+      this.#states.set(group, tombstone)
+      this.#durableStates.set(group, tombstone)
+    }
+  }
+
+  #forgetDamage(group: GroupId): void {
+    this.#damaged.delete(group)
+    this.#parts.notes.forget(group)
+  }
+
+  async close(): Promise<void> {
+    try {
+      if (this.#failure === undefined) await this.flush()
+    } finally {
+      this.#sideRows.forget()
+      // A flush that failed must not keep the directory locked.
+      await this.#losses.close()
+      await Promise.allSettled([...this.#imports].map((receiver) => receiver.cancel()))
+      await Promise.allSettled([...this.#views].map((view) => view.close()))
+      await Promise.allSettled(this.#work)
+      await this.#parts.runner.close()
+      await this.#kv.close()
+    }
+  }
+
+  /** Runs a long operation with exclusive access to a group. */
+  #exclusively(group: GroupId, run: () => Promise<void>): Promise<void> {
+    this.#refuseBusy(group)
+    if (this.#failure !== undefined) return Promise.reject(this.#failure)
+    this.#busy.add(group)
+    this.#readCache.clear()
+    const work = run().finally(() => {
+      this.#busy.delete(group)
+      this.#work.delete(work)
+    })
+    this.#work.add(work)
+    return work
+  }
+
+  /** Tracks background work for `close`. Storage errors are ignored here, because the next write reports them. */
+  #track(running: Promise<void>): void {
+    const work = running
+      .catch((error: unknown) => {
+        if (!(error instanceof DataStoreError)) throw error
+      })
+      .finally(() => this.#work.delete(work))
+    this.#work.add(work)
+  }
+
+  #refuseBusy(group: GroupId): void {
+    if (this.#busy.has(group)) assert(false, `group ${group} is being installed or destroyed`)
+  }
+
+  #fail(error: unknown, doing: string): DataStoreError {
+    if (this.#failure !== undefined) return this.#failure
+    this.#failure = engineError(error, doing)
+    // Request a full scrub at the next open.
+    if (this.#failure.code === 'DAMAGED') this.#parts.notes.distrust(true)
+    this.#parts.onFatal(this.#failure)
+    return this.#failure
+  }
+}
+
+function encoded(state: GroupState): Uint8Array {
+  return typeof state === 'function' ? state() : state
+}

@@ -1,0 +1,115 @@
+/**
+ * The writes and state records between two flushes. A null value is a tombstone. Write intents are kept in a separate
+ * unordered map, because most live for milliseconds and would slow down other lookups.
+ */
+import { isStagedRow, KeyMap } from '../../base/index.ts'
+import { belongsTo, reachesSideRows } from '../data-keys.ts'
+import type { DataKey, GroupState, KeyRange } from '../data-store.ts'
+import type { GroupId } from '../log-store.ts'
+import { OverlayKeys } from './overlay-keys.ts'
+
+/** The memory overhead per entry, measured on 64-bit Node 20. */
+const ENTRY_OVERHEAD_BYTES = 180
+/** The assumed size of a state record that is not encoded yet. */
+const DEFERRED_STATE_BYTES = 320
+
+export class OverlayGeneration {
+  readonly states = new Map<GroupId, GroupState>()
+  readonly #entries = new KeyMap<Uint8Array | null>()
+  readonly #staged = new KeyMap<Uint8Array | null>()
+  /** The key order of `#entries`. */
+  readonly order: OverlayKeys
+  #bytes = 0
+  #replacedBytes = 0
+
+  constructor(eagerKeys: boolean) {
+    this.order = new OverlayKeys(eagerKeys)
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** The size of overwritten writes, excluding write intents. */
+  get replacedBytes(): number {
+    return this.#replacedBytes
+  }
+
+  /** The number of keys, including tombstones. */
+  get size(): number {
+    return this.#entries.size + this.#staged.size
+  }
+
+  /** Bytes of keys and values alone, roughly (state records are counted in). */
+  get dataBytes(): number {
+    return this.#bytes - ENTRY_OVERHEAD_BYTES * (this.size + this.states.size)
+  }
+
+  /** Returns the value, null for a tombstone, or undefined if the key is not in this generation. */
+  get(key: DataKey): Uint8Array | null | undefined {
+    return isStagedRow(key) ? this.#staged.get(key) : this.#entries.get(key)
+  }
+
+  /** The underlying maps. The generation must not be written while they are in use. */
+  parts(): readonly KeyMap<Uint8Array | null>[] {
+    return [this.#entries, this.#staged]
+  }
+
+  /** A copy, in no order. */
+  keys(): DataKey[] {
+    return this.#entries.keys.concat(this.#staged.keys)
+  }
+
+  /** Sorted runs that include all keys in the range, and possibly removed keys. Valid until the next write. */
+  runs(range: KeyRange): readonly (readonly DataKey[])[] {
+    return reachesSideRows(range) ? [...this.order.runs(), [...this.#staged.keys].sort()] : this.order.runs()
+  }
+
+  /** Records a write and returns the previous entry, if any. */
+  write(key: DataKey, value: Uint8Array | null): Uint8Array | null | undefined {
+    const isStaged = isStagedRow(key)
+    const previous = (isStaged ? this.#staged : this.#entries).set(key, value)
+    if (previous === undefined && !isStaged) this.order.add(key)
+    const replaced = previous === undefined ? 0 : weighEntry(key, previous)
+    this.#bytes += weighEntry(key, value) - replaced
+    if (!isStaged) this.#replacedBytes += replaced
+    return previous
+  }
+
+  /** Undoes a write, given the result of `write`. */
+  restore(key: DataKey, previous: Uint8Array | null | undefined): void {
+    if (previous === undefined) this.forget(key)
+    else this.write(key, previous)
+  }
+
+  forget(key: DataKey): void {
+    const value = (isStagedRow(key) ? this.#staged : this.#entries).delete(key)
+    if (value === undefined) return
+    this.#bytes -= weighEntry(key, value)
+  }
+
+  forgetRange(range: KeyRange): void {
+    for (const key of this.keys()) if (belongsTo(key, range)) this.forget(key)
+  }
+
+  setState(group: GroupId, state: GroupState): void {
+    const before = this.states.get(group)
+    this.states.set(group, state)
+    this.#bytes += weigh(state) - (before === undefined ? 0 : weigh(before))
+  }
+
+  forgetState(group: GroupId): void {
+    const state = this.states.get(group)
+    if (state === undefined) return
+    this.states.delete(group)
+    this.#bytes -= weigh(state)
+  }
+}
+
+function weighEntry(key: DataKey, value: Uint8Array | null): number {
+  return ENTRY_OVERHEAD_BYTES + key.length + (value === null ? 0 : value.length)
+}
+
+function weigh(state: GroupState): number {
+  return ENTRY_OVERHEAD_BYTES + (typeof state === 'function' ? DEFERRED_STATE_BYTES : state.length)
+}

@@ -1,0 +1,216 @@
+/** Produces a scan page by merging a slice of the overlay with an engine iterator that was opened in the same turn. */
+import { assert, EMPTY_BYTES } from '../../base/index.ts'
+import { USER_KEYS_END } from '../data-keys.ts'
+import type { DataKey, KeyRange, ScanOptions, ScanPage } from '../data-store.ts'
+import type { EngineEntry, EngineIterator } from '../kv-store.ts'
+import { dataKeyOf } from '../layout.ts'
+import type { Overlay } from './overlay.ts'
+import type { OverlayGeneration } from './overlay-generation.ts'
+import { lowerBound } from './overlay-keys.ts'
+
+/** Overlay writes in scan order; a null value is a delete. */
+export interface OverlaySlice {
+  readonly keys: readonly DataKey[]
+  readonly values: readonly (Uint8Array | null)[]
+}
+
+/** Extracts the entries needed for one page from an ascending slice; see `captureOverlay`. */
+export function partOfSlice(slice: OverlaySlice, options: ScanOptions): OverlaySlice {
+  const { start, end = USER_KEYS_END, reverse, itemsMax } = options
+  const from = lowerBound(slice.keys, start)
+  const to = lowerBound(slice.keys, end)
+  const keys: DataKey[] = []
+  const values: (Uint8Array | null)[] = []
+  let live = 0
+  for (let i = 0; i < to - from && live <= itemsMax; i++) {
+    const position = reverse ? to - 1 - i : from + i
+    const value = slice.values[position] as Uint8Array | null
+    keys.push(slice.keys[position] as DataKey)
+    values.push(value)
+    if (value !== null) live++
+  }
+  return { keys, values }
+}
+
+/** A sorted run being walked in one direction between two positions. */
+interface RunCursor {
+  readonly run: readonly DataKey[]
+  readonly generation: OverlayGeneration
+  position: number
+  /** The position after the last one to visit. */
+  readonly stop: number
+}
+
+/**
+ * Copies at most `itemsMax` + 1 live values, limited by `bytesMax`, and the tombstones between them. These alone fill
+ * the page and determine `more`, so later entries are irrelevant.
+ */
+export function captureOverlay(overlay: Overlay, options: ScanOptions): OverlaySlice {
+  const keys: DataKey[] = []
+  const values: (Uint8Array | null)[] = []
+  const cursors = openCursors(overlay.generations(options), options, options.reverse)
+  let live = 0
+  let bytes = 0
+  let last: DataKey | undefined
+  while (live <= options.itemsMax && (bytes <= options.bytesMax || live < 2)) {
+    const cursor = nextCursor(cursors, options.reverse)
+    if (cursor === undefined) break
+    const key = cursor.run[cursor.position] as DataKey
+    cursor.position += options.reverse ? -1 : 1
+    // Cursors of the newer generation come first, so the first occurrence of a key is current.
+    if (key === last) continue
+    const value = cursor.generation.get(key)
+    // The key was removed from this generation, but may be in an older one.
+    if (value === undefined) continue
+    last = key
+    keys.push(key)
+    values.push(value)
+    if (value === null) continue
+    live++
+    bytes += key.length + (options.keysOnly ? 0 : value.length)
+  }
+  return { keys, values }
+}
+
+function openCursors(
+  generations: readonly OverlayGeneration[],
+  { start, end = USER_KEYS_END }: KeyRange,
+  reverse: boolean,
+): RunCursor[] {
+  const cursors: RunCursor[] = []
+  for (const generation of generations) {
+    for (const run of generation.runs({ start, end })) {
+      const from = lowerBound(run, start)
+      const to = lowerBound(run, end)
+      if (from >= to) continue
+      cursors.push({ run, generation, position: reverse ? to - 1 : from, stop: reverse ? from - 1 : to })
+    }
+  }
+  return cursors
+}
+
+function nextCursor(cursors: readonly RunCursor[], reverse: boolean): RunCursor | undefined {
+  let best: RunCursor | undefined
+  let bestKey = ''
+  for (const cursor of cursors) {
+    if (cursor.position === cursor.stop) continue
+    const key = cursor.run[cursor.position] as DataKey
+    if (best !== undefined && !(reverse ? key > bestKey : key < bestKey)) continue
+    best = cursor
+    bestKey = key
+  }
+  return best
+}
+
+/** The engine's read-ahead per page. */
+const PAGE_BYTES_MAX = 1024 * 1024
+
+/** Merges the slice, which must be in scan order, with the engine. Calls `iterate` synchronously. */
+export function scanMerged(
+  slice: OverlaySlice,
+  options: ScanOptions,
+  iterate: (iterated: { readonly reverse: boolean; readonly pageBytes: number }) => EngineIterator,
+): Promise<ScanPage> {
+  assert(options.itemsMax > 0 && options.bytesMax > 0, `a page of ${options.itemsMax} items holds something`)
+  if (options.end !== undefined && options.end <= options.start) return Promise.resolve({ items: [], more: false })
+  const pageBytes = Math.min(options.bytesMax, PAGE_BYTES_MAX)
+  return mergePage(slice, iterate({ reverse: options.reverse, pageBytes }), options)
+}
+
+/** Merges the slice with the iterator (over the same range, in the same direction) to one page. Closes the iterator. */
+async function mergePage(slice: OverlaySlice, iterator: EngineIterator, options: ScanOptions): Promise<ScanPage> {
+  const page = new PageBuilder(options)
+  let position = 0
+  try {
+    for (;;) {
+      // One extra entry determines `more`. Entries hidden by the overlay require another iteration.
+      const entries = await iterator.next(page.room + 1)
+      if (entries.length === 0) break
+      for (const entry of entries) {
+        position = mergeEntry(slice, position, entry, page, options.reverse)
+        if (!page.full) continue
+        await iterator.verify()
+        return page.finish()
+      }
+    }
+    while (position < slice.keys.length && !page.full) {
+      addOverlay(slice, position, page)
+      position++
+    }
+    return page.finish()
+  } finally {
+    await iterator.close()
+  }
+}
+
+/**
+ * Adds the preceding overlay entries, then the engine's entry unless it is hidden. Returns the new overlay position.
+ */
+function mergeEntry(
+  slice: OverlaySlice,
+  from: number,
+  entry: EngineEntry,
+  page: PageBuilder,
+  reverse: boolean,
+): number {
+  const key = dataKeyOf(entry[0])
+  let position = from
+  while (position < slice.keys.length) {
+    const overlayKey = slice.keys[position] as DataKey
+    if (reverse ? overlayKey < key : overlayKey > key) break
+    addOverlay(slice, position, page)
+    position++
+    if (overlayKey === key || page.full) return position
+  }
+  page.add(key, entry[1])
+  return position
+}
+
+function addOverlay(slice: OverlaySlice, position: number, page: PageBuilder): void {
+  const value = slice.values[position]
+  if (value !== null && value !== undefined) page.add(slice.keys[position] as DataKey, value)
+}
+
+class PageBuilder {
+  readonly #options: ScanOptions
+  readonly #items: { key: DataKey; value: Uint8Array }[] = []
+  #bytes = 0
+  #full = false
+
+  constructor(options: ScanOptions) {
+    this.#options = options
+  }
+
+  get room(): number {
+    return this.#options.itemsMax - this.#items.length
+  }
+
+  /** True once an item did not fit. */
+  get full(): boolean {
+    return this.#full
+  }
+
+  add(key: DataKey, value: Uint8Array): void {
+    if (this.#full) return
+    const kept = this.#kept(value)
+    const bytes = this.#bytes + key.length + kept.length
+    // The first item always fits, so that a page makes progress whatever its limits.
+    if (this.#items.length >= this.#options.itemsMax || (this.#items.length > 0 && bytes > this.#options.bytesMax)) {
+      this.#full = true
+      return
+    }
+    this.#bytes = bytes
+    this.#items.push({ key, value: kept })
+  }
+
+  #kept(value: Uint8Array): Uint8Array {
+    const { keysOnly, headBytes } = this.#options
+    if (keysOnly) return EMPTY_BYTES
+    // Copy, because a view would retain the whole value.
+    return headBytes === undefined || value.length <= headBytes ? value : new Uint8Array(value.subarray(0, headBytes))
+  }
+
+  finish(): ScanPage {
+    return { items: this.#items, more: this.#full }
+  }
+}

@@ -1,0 +1,230 @@
+/**
+ * The overlay of applied but unflushed writes. The active generation takes writes, and the frozen one is being flushed.
+ * Recently flushed generations are kept as a read cache.
+ *
+ * Invariant: for each group, a frozen generation holds exactly the writes covered by its state record. Freezing uses an
+ * undo log to move uncovered writes to the new active generation.
+ */
+import { assert, isStagedRow, shorten } from '../../base/index.ts'
+import { belongsTo, reachesSideRows } from '../data-keys.ts'
+import type { DataKey, GroupState, KeyRange, LazyPut, LazyRow } from '../data-store.ts'
+import type { GroupId } from '../log-store.ts'
+import { LazyRows } from './lazy-rows.ts'
+import { OverlayGeneration } from './overlay-generation.ts'
+
+/** A view of a buffer up to this size is retained without copying. */
+const PINNED_BYTES_SMALL = 16 * 1024
+/** A value is copied if its buffer is more than this many times larger. */
+const PINNED_RATIO = 4
+/** Limits on cached generations. Every miss searches all of them. */
+const FLUSHED_BYTES_MAX = 32 * 1024 * 1024
+const FLUSHED_MAX = 6
+/**
+ * Long-lived memory costs GC time, so a flushed generation is kept only with at least one read per this many writes.
+ */
+const READ_OF_WRITTEN = 4
+
+export class Overlay {
+  #active = new OverlayGeneration(false)
+  #frozen: OverlayGeneration | undefined
+  /** Newest first. Invariant: they match the engine, except where a newer generation overrides them. */
+  #flushed: OverlayGeneration[] = []
+  /** Lookups since the last flush. */
+  #asked = 0
+  /** A range was dropped after freezing, so the frozen generation must not be cached. */
+  #isFrozenStale = false
+  /** The undo log of uncovered writes, oldest first: group, key and previous entry. */
+  #uncoveredGroups: GroupId[] = []
+  #uncoveredKeys: DataKey[] = []
+  #uncoveredPrevious: (Uint8Array | null | undefined)[] = []
+  /** Writes of the active generation that are not materialised yet. */
+  readonly #lazy = new LazyRows()
+
+  readonly #engineLacks: (row: DataKey) => boolean
+
+  /** `engineLacks` returns true only if the engine certainly lacks a metadata row. */
+  constructor(engineLacks: (row: DataKey) => boolean) {
+    this.#engineLacks = engineLacks
+  }
+
+  get bytes(): number {
+    return this.#active.bytes + this.#lazy.bytes + (this.#frozen?.bytes ?? 0)
+  }
+
+  /** Written since the last flush began, and replaced by later writes. */
+  get replacedBytes(): number {
+    return this.#active.replacedBytes
+  }
+
+  /** Whether a flush has anything to write: a covered write comes with a state record. */
+  get dirty(): boolean {
+    return this.#active.states.size > 0
+  }
+
+  get frozen(): OverlayGeneration | undefined {
+    return this.#frozen
+  }
+
+  /** The generations for reading `range`, newest first. */
+  generations(range: KeyRange): readonly OverlayGeneration[] {
+    if (reachesSideRows(range)) this.#writeLazyRows()
+    return this.#frozen === undefined ? [this.#active] : [this.#active, this.#frozen]
+  }
+
+  /** Returns the unflushed value, null for a tombstone, or undefined. */
+  pending(key: DataKey): Uint8Array | null | undefined {
+    this.#asked++
+    if (isStagedRow(key)) this.#writeLazyRows()
+    const value = this.#active.get(key)
+    return value === undefined && this.#frozen !== undefined ? this.#frozen.get(key) : value
+  }
+
+  /** Returns a recently flushed entry, or undefined. Valid only if nothing is pending for the key. */
+  flushed(key: DataKey): Uint8Array | null | undefined {
+    for (const generation of this.#flushed) {
+      const value = generation.get(key)
+      if (value !== undefined) return value
+    }
+    return undefined
+  }
+
+  put(group: GroupId, key: DataKey, value: Uint8Array): void {
+    if (isStagedRow(key)) this.#writeLazyRows()
+    this.#write(group, key, ownable(value))
+  }
+
+  delete(group: GroupId, key: DataKey): void {
+    if (isStagedRow(key)) this.#writeLazyRows()
+    this.#write(group, key, null)
+  }
+
+  putLazily(group: GroupId, row: LazyRow): LazyPut {
+    return this.#lazy.put(group, row)
+  }
+
+  deleteLazily(group: GroupId, put: LazyPut): void {
+    // Avoid `delete`, which would materialise all other lazy rows, whose deletes would then do the same.
+    if (!this.#lazy.delete(group, put)) this.#write(group, put.row.name, null)
+  }
+
+  /** Materialises the lazy rows as ordinary puts and deletes. */
+  #writeLazyRows(): void {
+    if (this.#lazy.isEmpty) return
+    for (const { group, row, isPutCovered, isDeleted } of this.#lazy.takeAll()) {
+      if (isPutCovered) this.#active.write(row.name, row.encode())
+      else this.#write(group, row.name, row.encode())
+      if (isDeleted) this.#write(group, row.name, null)
+    }
+  }
+
+  #write(group: GroupId, key: DataKey, value: Uint8Array | null): void {
+    const previous = this.#active.write(key, value)
+    this.#uncoveredGroups.push(group)
+    this.#uncoveredKeys.push(key)
+    this.#uncoveredPrevious.push(previous)
+  }
+
+  setState(group: GroupId, state: GroupState): void {
+    this.#active.setState(group, typeof state === 'function' ? state : ownable(state))
+    this.#lazy.cover(group)
+    this.#forgetFinished(group)
+    this.#keepUncovered((_, owner) => owner !== group)
+  }
+
+  /**
+   * Drops the tombstones of write intents that were never flushed. The delete must be covered first, because until then
+   * a flush could still write the intent.
+   */
+  #forgetFinished(group: GroupId): void {
+    const keys = this.#uncoveredKeys
+    for (let i = 0; i < keys.length; i++) {
+      const key = keys[i] as DataKey
+      if (this.#uncoveredPrevious[i] === undefined || this.#uncoveredGroups[i] !== group || !isStagedRow(key)) continue
+      const hidesNothing = this.#frozen?.get(key) === undefined && this.#engineLacks(key)
+      if (hidesNothing && this.#active.get(key) === null) this.#active.forget(key)
+    }
+  }
+
+  /** Starts a new active generation and returns the covered writes for flushing. They stay readable. */
+  freeze(): OverlayGeneration {
+    assert(this.#frozen === undefined, 'one generation is flushed at a time')
+    this.#writeLazyRows()
+    this.#isFrozenStale = false
+    const frozen = this.#active
+    const active = new OverlayGeneration(frozen.order.asked)
+    const keys = this.#uncoveredKeys
+    for (let i = keys.length - 1; i >= 0; i--) {
+      const key = keys[i] as DataKey
+      const value = frozen.get(key)
+      // Undo from newest to oldest. The first occurrence of a key has its current value.
+      if (value !== undefined && active.get(key) === undefined) active.write(key, value)
+      frozen.restore(key, this.#uncoveredPrevious[i])
+      this.#uncoveredPrevious[i] = undefined
+    }
+    this.#active = active
+    this.#frozen = frozen
+    return frozen
+  }
+
+  /** Marks the frozen generation as durable. Returns whether it is worth caching. */
+  thaw(): boolean {
+    const frozen = this.#frozen
+    this.#frozen = undefined
+    const isWorthIt = this.#asked * READ_OF_WRITTEN >= (frozen?.size ?? 0)
+    this.#asked = 0
+    if (!isWorthIt) this.#flushed = []
+    if (frozen === undefined || this.#isFrozenStale || !isWorthIt) return false
+    const kept: OverlayGeneration[] = []
+    let bytes = 0
+    for (const generation of [frozen, ...this.#flushed]) {
+      bytes += generation.bytes
+      if (bytes > FLUSHED_BYTES_MAX || kept.length === FLUSHED_MAX) break
+      kept.push(generation)
+    }
+    this.#flushed = kept
+    return true
+  }
+
+  /**
+   * Drops the active writes in the range, including metadata rows, and the group's state record and uncovered writes. A
+   * running flush is unaffected, so wait for it before changing the engine.
+   */
+  drop(group: GroupId, range: KeyRange): void {
+    this.#writeLazyRows()
+    // The caller is about to change the range in the engine, which invalidates cached generations.
+    this.#flushed = []
+    this.#isFrozenStale = true
+    const active = this.#active
+    for (let i = this.#uncoveredKeys.length - 1; i >= 0; i--) {
+      if (this.#uncoveredGroups[i] === group)
+        active.restore(this.#uncoveredKeys[i] as DataKey, this.#uncoveredPrevious[i])
+    }
+    active.forgetRange(range)
+    active.forgetState(group)
+    this.#keepUncovered((key, owner) => owner !== group && !belongsTo(key, range))
+  }
+
+  #keepUncovered(keep: (key: DataKey, owner: GroupId) => boolean): void {
+    const groups = this.#uncoveredGroups
+    let kept = 0
+    for (let i = 0; i < groups.length; i++) {
+      const owner = groups[i] as GroupId
+      const key = this.#uncoveredKeys[i] as DataKey
+      if (!keep(key, owner)) continue
+      groups[kept] = owner
+      this.#uncoveredKeys[kept] = key
+      this.#uncoveredPrevious[kept] = this.#uncoveredPrevious[i]
+      kept++
+    }
+    shorten(groups, kept)
+    shorten(this.#uncoveredKeys, kept)
+    shorten(this.#uncoveredPrevious, kept)
+  }
+}
+
+/** The value itself, or a copy when it is a small part of a large buffer that it would otherwise keep alive. */
+function ownable(value: Uint8Array): Uint8Array {
+  const pinned = value.buffer.byteLength
+  if (pinned <= PINNED_BYTES_SMALL || value.length * PINNED_RATIO >= pinned) return value
+  return Buffer.from(value)
+}

@@ -1,0 +1,129 @@
+import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
+import type { Replica } from '../replica/replica.ts'
+import { type BarrierHolder, hasOpenTransactions, WriteBarrier } from '../replica/write-barrier.ts'
+
+/**
+ * A write barrier over several local leaders. It calls `settled` in the turn in which all have applied their proposals
+ * and have no open transaction. It is lifted by `end` or by a timeout.
+ */
+
+export interface RestOptions {
+  readonly replicas: readonly Replica[]
+  readonly clock: Clock
+  readonly wake: (replica: Replica) => void
+  readonly restMs: number
+  /** Blocks and waits for transactions only. */
+  readonly isDraining: boolean
+  readonly settled: () => void
+  /** Called when the barrier is lifted. `hasRefused` means that it rejected a transaction. */
+  readonly ended: (hasRefused: boolean) => void
+  /** Called on timeout, with a replica that did not settle, if any. */
+  readonly over: (unsettled: Replica | undefined) => void
+}
+
+/** An older barrier cannot be joined, so that consecutive snapshots do not starve writes. */
+const JOINED_MS_MAX = LIMITS.restMsMax / 10
+
+export class SharedBarrier implements BarrierHolder {
+  readonly isDraining: boolean
+  readonly #options: RestOptions
+  readonly #unsettled: Map<number, Replica>
+  readonly #timer: Timer
+  #isSettled = false
+  #hasEnded = false
+
+  constructor(options: RestOptions) {
+    const { replicas, clock, wake, restMs } = options
+    this.#options = options
+    this.isDraining = options.isDraining
+    this.#unsettled = new Map(replicas.map((replica) => [replica.group, replica]))
+    this.#timer = clock.after(Math.min(restMs, LIMITS.restMsMax), () => {
+      const [unsettled] = this.#unsettled.values()
+      this.end()
+      options.over(unsettled)
+    })
+    for (const replica of replicas) {
+      replica.barrier ??= new WriteBarrier()
+      replica.barrier.hold(this, clock.nowMs(), replica.writes.hasQueued)
+      wake(replica)
+    }
+  }
+
+  get isSettled(): boolean {
+    return this.#isSettled
+  }
+
+  afterTurn(group: number): void {
+    if (this.#isSettled || this.#hasEnded) return
+    const looked = this.#unsettled.get(group)
+    if (looked === undefined || !this.#isAtRest(looked)) return
+    this.#unsettled.delete(group)
+    if (this.#unsettled.size > 0) return
+    // Recheck all replicas, because operators and elections bypass the barrier.
+    for (const replica of this.#options.replicas)
+      if (!this.#isAtRest(replica)) this.#unsettled.set(replica.group, replica)
+    if (this.#unsettled.size > 0) return
+    this.#isSettled = true
+    this.#options.settled()
+  }
+
+  end(): void {
+    if (this.#hasEnded) return
+    this.#hasEnded = true
+    this.#timer.cancel()
+    let hasRefused = false
+    for (const replica of this.#options.replicas) {
+      const { barrier: rest } = replica
+      hasRefused ||= rest?.hasRefused === true
+      if (rest === undefined || rest.release(this)) continue
+      replica.barrier = undefined
+      this.#options.wake(replica)
+    }
+    this.#options.ended(hasRefused)
+  }
+
+  #isAtRest(replica: Replica): boolean {
+    return this.isDraining ? !hasOpenTransactions(replica.machine) : isApplied(replica)
+  }
+}
+
+/**
+ * Whether this replica has applied every observable write and no partial transaction, assuming that it still leads.
+ * Committed entries count as observable, because followers may apply and serve them first.
+ */
+export function showsAllWrites(replica: Replica): boolean {
+  const { raft, isLeader, installing, merging, appliedIndex, appliedTerm, machine } = replica
+  const isLeading = isLeader && raft.isLeader && !installing && merging === undefined
+  // Writes acknowledged by earlier leaders precede the first entry of this term.
+  const isCurrent = appliedTerm === raft.term && appliedIndex >= raft.commitIndex
+  return isLeading && isCurrent && !hasOpenTransactions(machine)
+}
+
+/** Additionally requires that no proposal is in flight. */
+function isApplied(replica: Replica): boolean {
+  const { raft, appliedIndex, barrier: rest, writes } = replica
+  const hasBegun = rest === undefined || rest.hasBegun || !writes.hasQueued
+  return hasBegun && appliedIndex === raft.lastIndex && showsAllWrites(replica)
+}
+
+/** Whether any replica's barrier is too old to join. */
+export function isBarrierTooOld(replicas: readonly Replica[], nowMs: number): boolean {
+  return replicas.some(({ barrier: rest }) => nowMs - (rest?.beganMs ?? nowMs) > JOINED_MS_MAX)
+}
+
+/** A shard's log position at the pin. */
+export interface Mark {
+  readonly replica: Replica
+  readonly term: number
+  readonly index: number
+}
+
+export function markOf(replica: Replica): Mark {
+  return { replica, term: replica.raft.term, index: replica.raft.lastIndex }
+}
+
+/** Whether the local log is unchanged since the pin. Leadership must be confirmed separately. */
+export function isUnchanged({ replica, term, index }: Mark): boolean {
+  const { raft, isRetired, isLeader } = replica
+  return !isRetired && isLeader && raft.term === term && raft.lastIndex === index
+}
