@@ -1,32 +1,32 @@
 /**
- * Authenticates bearer tokens and says what each may do: a token has a role and, optionally, key prefixes that it is limited to. Only digests of tokens are stored
- * here. Admission looks up the grant of a request; handlers check keys against it.
+ * Authenticates bearer tokens. Each token has a role and optional key prefixes, and only its digest is stored.
+ * Admission looks up a request's grant, and handlers check keys against it.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, type KeyRange, latin1ToBytes, prefixEnd } from '../base/index.ts'
 import { refusal } from './failures.ts'
 
-/** Each may do what those before it may. */
+/** Each role includes the preceding ones. */
 export type Role = 'read' | 'write' | 'admin'
 
 export interface AccessToken {
-  /** For audit events and refusals; not secret. */
+  /** Appears in audit events and errors. Not secret. */
   readonly name: string
   /** SHA-256 of the token: 32 bytes. No slow hash is needed, because tokens are random and too long to be guessed. */
   readonly digest: Uint8Array
   readonly role: Role
-  /** The keys it may touch; empty stands for all. */
+  /** Empty allows all keys. */
   readonly prefixes: readonly Key[]
 }
 
 const RANK: Readonly<Record<Role, number>> = { read: 0, write: 1, admin: 2 }
 
-/** What one token allows. */
+/** The permissions of one token. */
 export class Grant {
   readonly name: string
   readonly #rank: number
-  /** Sorted, apart from one another; undefined where every key is allowed. */
+  /** Sorted and disjoint. Undefined if all keys are allowed. */
   readonly #ranges: readonly KeyRange[] | undefined
 
   constructor(token: AccessToken) {
@@ -52,7 +52,10 @@ export class Grant {
     if (!this.covers(key)) throw outOfScope('the token does not cover this key')
   }
 
-  /** Throws PERMISSION_DENIED unless every key of `[start, end)` is covered; `end` undefined means that there is no upper bound. */
+  /**
+   * Throws PERMISSION_DENIED unless every key of `[start, end)` is covered; `end` undefined means that there is no
+   * upper bound.
+   */
   requireRange(start: Key, end: Key | undefined): void {
     if (!this.coversRange(start, end)) throw outOfScope('the token does not cover this range of keys')
   }
@@ -73,7 +76,7 @@ function isBelow(key: Key, end: Key | undefined): boolean {
   return end === undefined || key < end
 }
 
-/** Prefixes that touch become one range, so that a range over both is covered. */
+/** Merges adjacent prefixes, so that a range spanning both is covered. */
 function mergedRanges(prefixes: readonly Key[]): KeyRange[] {
   const merged: KeyRange[] = []
   for (const range of prefixes.map(rangeOfPrefix).sort((a, b) => (a.start < b.start ? -1 : 1))) {
@@ -94,7 +97,7 @@ function higherEnd(a: Key | undefined, b: Key | undefined): Key | undefined {
   return a > b ? a : b
 }
 
-/** The tokens of one moment. Replaced as a whole, never changed. */
+/** An immutable set of tokens. */
 export class TokenSet {
   readonly #entries: readonly { readonly digest: Uint8Array; readonly grant: Grant }[]
 
@@ -102,13 +105,13 @@ export class TokenSet {
     this.#entries = tokens.map((token) => ({ digest: token.digest, grant: new Grant(token) }))
   }
 
-  /** The grant that an Authorization header carries; undefined when it carries none that is known. */
+  /** Returns undefined if the Authorization header has no known token. */
   grantOf(authorization: string | undefined): Grant | undefined {
     const token = /^Bearer +([^ ]+)$/i.exec(authorization ?? '')?.[1]
     if (token === undefined) return undefined
     const offered = createHash('sha256').update(token, 'latin1').digest()
     let found: Grant | undefined
-    // All of them, always: neither the time of one comparison nor their number says which token was close.
+    // Always compare against every token, so that timing reveals nothing.
     for (const { digest, grant } of this.#entries) if (timingSafeEqual(digest, offered)) found = grant
     return found
   }

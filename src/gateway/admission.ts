@@ -1,6 +1,6 @@
 /**
- * Decides whether a request may proceed before its handler runs: checks the HTTP headers, the token, the origin and the current load. Throws a FlotillaError when
- * it may not.
+ * Decides whether a request may proceed before its handler runs: checks the HTTP headers, the token, the origin and the
+ * current load. Throws a FlotillaError when it may not.
  */
 import { type AccessToken, type Role, TokenSet } from './access.ts'
 import type { Exchange } from './exchange.ts'
@@ -38,12 +38,12 @@ export class Admission {
     this.#refusals = new RefusalAudit(services.clock, services.events)
   }
 
-  /** For requests that are admitted from now on. */
+  /** Applies to subsequent requests. */
   setTokens(tokens: readonly AccessToken[]): void {
     this.#tokens = tokens.length === 0 ? undefined : new TokenSet(tokens)
   }
 
-  /** Before routing; `fault` is what is wrong with the head. Returns true when the exchange is answered already (a preflight). */
+  /** Runs before routing. `fault` describes a malformed head. Returns true if it has responded to a preflight. */
   greet(exchange: Exchange, fault: string | undefined): boolean {
     if (fault !== undefined) throw invalidArgument(fault)
     const isPreflight = this.#origins !== undefined && this.#answerOrigin(exchange, this.#origins)
@@ -51,9 +51,9 @@ export class Admission {
     return isPreflight
   }
 
-  /** Before a handler. False when the request is refused and will be told so. */
+  /** Runs before the handler. Returns false if a rejection has been scheduled. */
   admit(exchange: Exchange, route: RouteDefinition): boolean {
-    // First, because it must be cheap when there is much of it.
+    // Shed load first, to keep rejections cheap.
     if (route.tag === 'data') {
       if (!this.#limiter.enter()) {
         this.#held.hold(exchange, refusal('OVERLOADED', 'too many requests are in progress', OVERLOAD_CURE))
@@ -65,7 +65,7 @@ export class Admission {
     try {
       this.#identify(exchange, route)
     } catch (error) {
-      // Refused as it is; it is only told of.
+      // Audit the rejection without altering it.
       this.#refusals.note(exchange, route, error)
       throw error
     }
@@ -93,13 +93,13 @@ export class Admission {
       exchange.header('WWW-Authenticate', 'Bearer error="insufficient_scope"')
       throw refusal('PERMISSION_DENIED', `the token does not have the role ${role}`)
     }
-    // A route that forgot to look at keys must not be a way around the prefixes.
+    // Fail closed if a route does not declare that it checks keys.
     if (grant.isScoped && route.tag === 'data' && route.checksKeys !== true) {
       throw refusal('PERMISSION_DENIED', 'this route is not available to tokens that are restricted to key prefixes')
     }
   }
 
-  /** Tells, when it is answered, who did what. */
+  /** Emits an audit event once the response is sent. */
   #audit(exchange: Exchange, route: RouteDefinition): void {
     const { path } = exchange.target.kind === 'path' ? exchange.target : { path: route.path }
     const token = exchange.grant?.name
@@ -118,7 +118,7 @@ export class Admission {
       })
   }
 
-  /** Browsers send a POST of text from any page without asking first; one from a page we did not allow must not write. */
+  /** CSRF protection: browsers send text POSTs from any origin without a preflight. */
   #refuseForeignPage(exchange: Exchange): void {
     if (exchange.requestHeaders['sec-fetch-site'] !== 'cross-site') return
     const origin = exchange.requestHeaders.origin
@@ -150,14 +150,14 @@ function isAllowed(origin: string, origins: readonly string[]): boolean {
   return origins.includes('*') || origins.includes(origin)
 }
 
-/** What a caller needs to be let in; the handler may ask for more. */
+/** The minimum role. The handler may require a higher one. */
 function roleFor(route: RouteDefinition): Role {
   if (route.role !== undefined) return route.role
   if (route.tag === 'operating') return 'admin'
   return route.method === 'GET' || route.method === 'HEAD' ? 'read' : 'write'
 }
 
-/** What changes the cluster or shows its inside. Looking at its state is not worth an entry in the history. */
+/** Whether the route changes the cluster or exposes internals. Status reads are not audited. */
 function isAdministration(route: RouteDefinition): boolean {
   return route.tag === 'operating' && (route.method !== 'GET' || route.access === 'local')
 }

@@ -1,6 +1,7 @@
 /**
- * Registers the routes with Hono. Handlers respond through their exchange, so the Response that Hono passes around is only a marker. Requests for single keys bypass
- * Hono: a router must not interpret their path, which may hold any bytes, and they are the hot path. So do those for a path without parameters, which need no search.
+ * Registers the routes with Hono. Handlers respond through their exchange, so the Response that Hono passes around is
+ * only a marker. Requests for single keys bypass Hono: a router must not interpret their path, which may hold any
+ * bytes, and they are the hot path. So do those for a path without parameters, which need no search.
  */
 import { Hono } from 'hono'
 import type { Exchange } from './exchange.ts'
@@ -12,7 +13,7 @@ interface GatewayEnvironment {
   readonly Bindings: { readonly exchange: Exchange }
 }
 
-/** Tells Hono that the answer is on its way already. */
+/** Signals to Hono that the handler has responded. */
 const ANSWERED = new Response(null)
 
 /** Paths of single keys as the route table names them. */
@@ -22,11 +23,11 @@ export class GatewayApp {
   readonly #app: Hono<GatewayEnvironment>
   readonly #keyRoutes: ReadonlyMap<string, RouteDefinition>
   readonly #keyMethods: string
-  /** Those without parameters, by path and method. */
+  /** Routes without parameters, by path and method. */
   readonly #plainRoutes = new Map<string, Map<string, RouteDefinition>>()
   readonly #admit: (exchange: Exchange, route: RouteDefinition) => boolean
 
-  /** `admit` is asked before each handler; it throws to refuse, and answers false where it has seen to the refusal itself. */
+  /** `admit` runs before each handler. To reject a request it throws, or returns false if it responds itself. */
   constructor(routes: readonly RouteDefinition[], admit: (exchange: Exchange, route: RouteDefinition) => boolean) {
     this.#admit = admit
     this.#app = new Hono<GatewayEnvironment>({ getPath: (request) => request.url })
@@ -47,7 +48,7 @@ export class GatewayApp {
     })
   }
 
-  /** Runs the route of an exchange. Failures reach the exchange; a rejection or exception is one that could not. */
+  /** Dispatches an exchange. Throws or rejects only with errors that were not passed to the exchange. */
   run(exchange: Exchange): Promise<unknown> | unknown {
     const { target } = exchange
     if (target.kind === 'key') {
@@ -96,7 +97,7 @@ function honoPath(path: string): string {
   return path.replace(/\{(\w+)\}/g, ':$1')
 }
 
-/** HEAD goes wherever GET goes. */
+/** GET implies HEAD. */
 function allowedMethods(routes: readonly RouteDefinition[]): string {
   const methods = new Set<Method>(routes.map((route) => route.method))
   if (methods.has('GET')) methods.add('HEAD')

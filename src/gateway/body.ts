@@ -1,6 +1,6 @@
 /**
- * Gathers a request body from Node's stream. Most bodies arrive in one chunk and are handed on without a copy; others grow in one buffer,
- * because a sender may cut a body into millions of chunks, and a list of those would outweigh it a hundredfold. Called by exchanges.
+ * Collects a request body. A single chunk is passed on without copying. Multiple chunks go into one growing buffer,
+ * because a list of millions of tiny chunks would use far more memory than the body.
  */
 import type { IncomingMessage } from 'node:http'
 import { EMPTY_BYTES } from '../base/index.ts'
@@ -10,13 +10,13 @@ export const NO_BODY = Buffer.from(EMPTY_BYTES)
 const GROWTH_BYTES_MIN = 16 * 1024
 
 export interface BodySink {
-  /** More arrived; false when no more is wanted, and then nothing further is gathered. */
+  /** Accounts for received bytes. Returning false stops collection. */
   takeBytes(bytes: number): boolean
-  /** Everything is here. */
+  /** Called with the complete body. */
   endBody(body: Buffer): void
 }
 
-/** `declaredBytes` is undefined for a chunked body, which ends where its framing says. */
+/** `declaredBytes` is undefined for a chunked body. */
 export function collectBody(incoming: IncomingMessage, declaredBytes: number | undefined, sink: BodySink): void {
   let body: Buffer = NO_BODY
   let buffer: Buffer | undefined
@@ -32,7 +32,7 @@ export function collectBody(incoming: IncomingMessage, declaredBytes: number | u
   if (declaredBytes === undefined) incoming.on('end', () => sink.endBody(body))
 }
 
-/** A buffer that begins with `used` bytes of `buffer` and goes on with `chunk`: the same one while there is room. */
+/** Appends `chunk` after the first `used` bytes of `buffer`, reallocating if necessary. */
 function appended(buffer: Buffer, used: number, chunk: Buffer): Buffer {
   const needed = used + chunk.length
   // A buffer of exactly the used size may be a received chunk, which belongs to Node.

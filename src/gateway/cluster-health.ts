@@ -1,24 +1,24 @@
 /**
- * How the cluster is, in a sentence that names who and what is missing, and what to do about it. `/admin/status`, `/health`, the console and the command line
- * show the same words, and the alert rules say the same advice. Pure.
+ * Summarises cluster health and recommends an action. Shared by `/admin/status`, `/health`, the console, the CLI and
+ * the alert rules.
  */
 
 import { PLACEMENT_SHARD, type Replica, type Shard, type ShardMap, type StoreId } from '../../shard-map/index.ts'
 import type { FeedDocument, StatusDocument } from './documents/index.ts'
 
-/** A store that should be there. */
+/** A store that is expected to be running. */
 interface StoreAnswer {
   readonly id: StoreId
-  /** Whether it answered when it was asked for this. */
+  /** Whether it responded to this query. */
   readonly answers: boolean
 }
 
 interface ClusterHealth {
   readonly ok: boolean
   readonly health: string
-  /** What to do about it; null when all is well. */
+  /** The recommended action, or null if healthy. */
   readonly next: string | null
-  /** Stores that should be there and do not answer. */
+  /** Expected stores that are unreachable. */
   readonly missing: readonly StoreId[]
   readonly underReplicated: readonly number[]
 }
@@ -26,10 +26,10 @@ interface ClusterHealth {
 const HEALTHY = 'healthy: every store answers and every shard has a leader'
 const FEED_LAG_SECONDS_MAX = 60
 const NAMED_MAX = 8
-/** For those who have shards without a quorum, and cannot have the stores back. */
+/** Advice for permanent quorum loss. */
 const LOST_FOR_GOOD = 'If they are lost for good, docs/operations/recovery.md leads on: `flotilla recover plan`.'
 
-/** `leaderless`: ids of shards, the placement driver's own among them. */
+/** `leaderless` holds shard ids, and may include the placement driver's. */
 export function judgeCluster(
   map: ShardMap,
   stores: readonly StoreAnswer[],
@@ -81,7 +81,7 @@ interface Troubles {
   readonly missing: readonly StoreId[]
   readonly present: ReadonlySet<StoreId>
   readonly leaderless: readonly number[]
-  /** Shards that are served and lack a replica. */
+  /** Available but under-replicated shards. */
   readonly short: readonly number[]
 }
 
@@ -108,12 +108,12 @@ function adviceFor(map: ShardMap, { missing, present, leaderless, short }: Troub
   return 'Reads and writes go on. Look again in a few seconds; if it lasts, see whether the stores that hold shard 1 reach each other.'
 }
 
-/** What people who are missing a store are told everywhere; `stores` is one name or several. */
+/** The shared advice for one or more unreachable stores. */
 export function startAgain(stores: string): string {
   return `Start ${stores} again, with the data that was there; the end of its log says why a store stopped.`
 }
 
-/** How many of the missing stores are enough for this shard to have a majority, whichever they are. */
+/** How many of the missing stores, chosen arbitrarily, guarantee this shard a majority. */
 function storesEnough({ replicas }: Shard, missing: readonly StoreId[], present: ReadonlySet<StoreId>): number {
   const voters = replicas.filter(isVoter)
   const needed = Math.floor(voters.length / 2) + 1 - voters.filter(({ store }) => present.has(store)).length
@@ -126,7 +126,7 @@ export function allShards(map: ShardMap): readonly Shard[] {
   return map.placement === undefined ? map.shards : [map.placement, ...map.shards]
 }
 
-/** Shards with fewer voters on stores that answer than the best replicated shard has voters: what is wanted is not written in the map. */
+/** Shards with fewer reachable voters than the largest voter set. The map does not record the replication factor. */
 function underReplicatedShards(map: ShardMap, present: ReadonlySet<StoreId>): number[] {
   const shards = allShards(map)
   const wanted = Math.max(0, ...shards.map(({ replicas }) => replicas.filter(isVoter).length))

@@ -1,6 +1,6 @@
 /**
- * The cluster as JSON: stores, shards and the summary, from what the router describes. What nobody can say now is null, never 0: a shard without a leader has
- * lost no data. Pure.
+ * Builds the JSON documents for stores, shards and status. Unknown values are null rather than 0, so that a leaderless
+ * shard does not look empty.
  */
 import { PLACEMENT_SHARD, type ShardMap, type StoreId, type StoreInfo } from '../../shard-map/index.ts'
 import type { PlacementStatus, ShardDescription, StoreDescription } from '../protocol/index.ts'
@@ -12,7 +12,7 @@ type PlacementView = PlacementStatus['stores'][number]
 
 const NO_LOAD: StoreDocument['load'] = { readsPerSecond: null, writesPerSecond: null }
 
-/** `placement` is what the placement driver heard of the store, `described` what the store itself says; either may be missing. */
+/** `placement` comes from the placement driver and `described` from the store. Either may be missing. */
 export function storeShape(
   info: StoreInfo,
   map: ShardMap,
@@ -41,7 +41,7 @@ export function storeShape(
       notReady,
     }
   }
-  // Nothing is there yet, or any more.
+  // The store holds no data in these states.
   const isEmpty = state === 'registered' || state === 'gone'
   return {
     id,
@@ -62,12 +62,12 @@ export function storeShape(
 }
 
 function lastHeard(placement: PlacementView | undefined): NonNullable<StoreDocument['lastKnown']> | null {
-  // A driver that was elected after the store fell silent has never heard it.
+  // A driver elected after the store went down has no heartbeat from it.
   if (placement === undefined || placement.lastHeartbeatAgoMs === Number.MAX_SAFE_INTEGER) return null
   return { bytes: placement.bytes, ageSeconds: Math.round(placement.lastHeartbeatAgoMs / 1000) }
 }
 
-/** A store that was told to leave is leaving whether it answers or not; of others it matters whether they answer. */
+/** Decommissioning takes precedence over liveness. */
 function stateOf(
   info: StoreInfo,
   placement: PlacementView | undefined,
@@ -75,7 +75,7 @@ function stateOf(
 ): StoreDocument['state'] {
   if (info.state !== 'up') return info.state
   if (described !== undefined) return placement?.liveness ?? 'up'
-  // It was heard a moment ago, and does not answer now.
+  // A recent heartbeat does not count if the store is unreachable now.
   return placement === undefined || placement.liveness === 'up' ? 'suspect' : placement.liveness
 }
 
@@ -109,7 +109,7 @@ function lastKnownOf({ lastKnown }: ShardDescription): NonNullable<ShardDocument
   return { store, term, commitIndex, appliedIndex, bytes: size?.bytes ?? null, keys: size?.keys ?? null, ageSeconds }
 }
 
-/** `operatorsRunning` is undefined where the placement driver did not say. */
+/** `operatorsRunning` is undefined if the placement driver did not respond. */
 export function statusShape(
   version: string,
   map: ShardMap,
@@ -139,7 +139,7 @@ export function statusShape(
   }
 }
 
-/** Others have yet to come, or have left. */
+/** Excludes stores that have not joined yet or have left. */
 function isExpected({ state }: StoreDocument): boolean {
   return state !== 'registered' && state !== 'gone'
 }

@@ -1,6 +1,6 @@
 /**
- * Collects what the operating routes show, through the router. Every query has a time limit, because these routes are needed most when parts of the cluster do not
- * answer: the response then has gaps instead of failing.
+ * Collects what the operating routes show, through the router. Every query has a time limit, because these routes are
+ * needed most when parts of the cluster do not answer: the response then has gaps instead of failing.
  */
 
 import type { Shard, ShardMap, StoreInfo } from '../../shard-map/index.ts'
@@ -13,14 +13,14 @@ import type { StatusDocument, StoreDocument } from './documents/index.ts'
 import type { Exchange } from './exchange.ts'
 import type { GatewayOptions } from './options.ts'
 
-/** A store that does not answer within this is shown as far as others know it. */
+/** After this timeout, a store is described from what other stores know. */
 const PART_TIMEOUT_MS = 2000
-/** The same where the placement driver was waited for in vain: then others are likely to be away, too. */
+/** Used after the placement driver has timed out, since more stores are then likely to be down. */
 const TROUBLE_TIMEOUT_MS = 1000
-/** The same for a store of which the placement driver has heard nothing for seconds. It may have come back this very moment, so it is asked all the same. */
+/** For a store without recent heartbeats. It is still queried, because it may have just returned. */
 const SUSPECT_TIMEOUT_MS = 250
 
-/** An election after a store has died takes longer. */
+/** Shorter than an election after a store failure. */
 const MOMENT_MS = 500
 const LOOKS_MAX = 4
 const LOOK_AGAIN_MS = 100
@@ -42,7 +42,7 @@ export async function viewStore(
   info: StoreInfo,
 ): Promise<StoreDocument> {
   const heard = placement?.stores.find((store) => store.id === info.id)
-  // Nobody is there to ask, and waiting for the time-out would only delay the answer.
+  // Querying these stores would only wait for the timeout.
   const isSilent = info.state === 'gone' || info.state === 'registered' || heard?.liveness === 'down'
   const patienceMs = heard?.liveness === 'suspect' ? SUSPECT_TIMEOUT_MS : patienceOf(placement)
   const description = isSilent
@@ -68,7 +68,7 @@ export async function viewStatus(exchange: Exchange, options: GatewayOptions): P
   return withFeeds(await withNetwork(exchange, status, stores, options), options.feeds?.() ?? [])
 }
 
-/** An orderly hand-over leaves a shard without a leader for some milliseconds. That is no news, so shards that had one a moment ago are looked at again. */
+/** Retries shards that have only just lost their leader, so that a leadership transfer is not reported as an outage. */
 async function describeSettled(
   exchange: Exchange,
   shards: readonly Shard[],
@@ -88,7 +88,7 @@ async function describeSettled(
   return [...found.values()]
 }
 
-/** Of the placement driver's list; undefined where it could not be had. */
+/** Counts running operators. Undefined if the list is unavailable. */
 function runningOf(list: unknown): number | undefined {
   if (list === undefined) return undefined
   const { operators = [] } = list as { readonly operators?: readonly { readonly state: string }[] }
@@ -118,7 +118,7 @@ function partOptions(exchange: Exchange, patienceMs = PART_TIMEOUT_MS): CallOpti
   return { timeoutMs: Math.min(patienceMs, exchange.remainingMs), signal: exchange.signal }
 }
 
-/** Undefined instead of a failure that says that the other side could not be reached in time; anything else is passed on. */
+/** Maps timeouts and unavailability to undefined, and rethrows other errors. */
 async function unlessUnreachable<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer

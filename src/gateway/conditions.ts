@@ -1,10 +1,9 @@
 /**
- * Conditions as HTTP spells them: `If-Match` and `If-None-Match`, with revisions as entity tags (RFC 9110 sections 8.8.3 and 13.1). Only the forms the contract
- * names are taken on writes; a condition that is not understood must never turn into no condition.
- *
- * Proxies that compress alter tags. Some weaken them (nginx: `W/"5"`): `If-Match` compares strongly, so such a tag matches nothing, and a write that has one is
- * refused with the cure; `Exchange.tag` has them leave the tags alone. Others say inside of the tag how the bytes were encoded (Apache httpd and Caddy: `"5-gzip"`,
- * Jetty: `"5--gzip"`). That is a strong tag, of revision 5 and no other, so it is taken for what it names.
+ * Parses `If-Match` and `If-None-Match`, with revisions as ETags (RFC 9110 sections 8.8.3 and 13.1). Writes reject
+ * unsupported forms, so that a condition is never silently dropped. Compressing proxies alter ETags, which
+ * `Exchange.tag` tries to prevent. A weakened tag (nginx: `W/"5"`) cannot satisfy `If-Match`, so the write is rejected
+ * with a hint. An encoding suffix (Apache httpd and Caddy: `"5-gzip"`, Jetty: `"5--gzip"`) still identifies one
+ * revision and is accepted.
  */
 import type { Exchange } from './exchange.ts'
 import { invalidArgument } from './failures.ts'
@@ -16,7 +15,7 @@ const EXISTS: KvCondition = { kind: 'exists' }
 const REVISION_TAG = /^"(0|[1-9][0-9]{0,15})(?:--?(?:gzip|br|zstd|deflate))?"$/
 const WEAK = 'W/'
 
-/** The condition of a write; throws INVALID_ARGUMENT for anything the contract does not name. */
+/** Parses a write condition. Throws INVALID_ARGUMENT for unsupported forms. */
 export function parseConditions(ifMatch: string | undefined, ifNoneMatch: string | undefined): KvCondition {
   if (ifMatch === undefined) {
     if (ifNoneMatch === undefined) return UNCONDITIONAL
@@ -40,8 +39,8 @@ export function parseConditions(ifMatch: string | undefined, ifNoneMatch: string
 }
 
 /**
- * Throws INVALID_ARGUMENT for a write that depends on a date alone. Keys have none, and HTTP would have the header ignored then: the write that it should have
- * prevented would happen. Beside a condition on the revision it says nothing more.
+ * Throws INVALID_ARGUMENT if a date is the only condition of a write. Keys have no modification time, and ignoring the
+ * header, as HTTP prescribes, would make the write unconditional.
  */
 export function refuseDates(exchange: Exchange): void {
   if (exchange.requestHeaders['if-unmodified-since'] === undefined) return
@@ -53,7 +52,7 @@ export function refuseDates(exchange: Exchange): void {
   )
 }
 
-/** Throws INVALID_ARGUMENT when a request carries conditions that `what` cannot keep. */
+/** Throws INVALID_ARGUMENT if the request has conditions, which `what` does not support. */
 export function refuseConditions(exchange: Exchange, what: string): void {
   refuseDates(exchange)
   if (exchange.requestHeaders['if-match'] !== undefined || exchange.requestHeaders['if-none-match'] !== undefined) {
@@ -62,8 +61,8 @@ export function refuseConditions(exchange: Exchange, what: string): void {
 }
 
 /**
- * Whether the list of entity tags of a condition on a read names this revision; `*` names every one. `If-Match` compares strongly, `If-None-Match` weakly: there a
- * weakened tag is as good.
+ * Whether an ETag list matches the revision. `*` matches any. `If-Match` uses strong comparison and `If-None-Match`
+ * weak.
  */
 export function names(list: string, revision: number, comparison: 'strong' | 'weak'): boolean {
   if (list.trim() === '*') return true

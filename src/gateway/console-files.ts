@@ -1,6 +1,6 @@
 /**
- * The files of the console: its compiled modules and what stands beside them, read once and kept. There is no way from a request to a path on the
- * disk: a request names one of the files that were found, or nothing.
+ * Loads the console's modules and static assets into memory. Requests only look up this map and never reach the file
+ * system.
  */
 import { createHash } from 'node:crypto'
 import { readdir, readFile } from 'node:fs/promises'
@@ -15,7 +15,9 @@ export interface ConsoleFile {
   readonly gzipped: Uint8Array
 }
 
-/** Whether this runs from sources or from their build, the modules come from the build and all else from the sources. */
+/**
+ * Whether this runs from sources or from their build, the modules come from the build and all else from the sources.
+ */
 const ROOT = fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? '../..' : '../../..', import.meta.url))
 const MODULES = path.join(ROOT, 'dist', 'src', 'console')
 const STATIC = path.join(ROOT, 'src', 'console', 'static')
@@ -26,10 +28,10 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 }
 
-/** In their order: later ones overrule earlier ones. */
+/** In cascade order. */
 const STYLES = ['base.css', 'controls.css', 'parts.css', 'dialogs.css', 'views.css', 'charts.css', 'narrow.css']
 
-/** By their path below `/console/`; the page itself is under the empty one. Rejects when they are not there, which is when nothing was built. */
+/** Files by path below `/console/`, with the page under the empty path. Rejects if the console has not been built. */
 export async function consoleFiles(): Promise<ReadonlyMap<string, ConsoleFile>> {
   const files = new Map<string, ConsoleFile>()
   for (const folder of [MODULES, STATIC]) {
@@ -49,7 +51,7 @@ function fileOf(contentType: string, bytes: Uint8Array): ConsoleFile {
   return { contentType, etag, bytes, gzipped: gzipSync(bytes, { level: 9 }) }
 }
 
-/** Links are relative, so that a proxy may put the gateway below a path; naming all modules at once spares a round trip for each level of imports. */
+/** Links are relative to support a proxy path prefix. Preloading all modules saves a round trip per import level. */
 function page(names: readonly string[]): string {
   const preloads = names
     .filter((name) => name.endsWith('.js'))

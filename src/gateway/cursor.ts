@@ -1,6 +1,6 @@
 /**
- * Cursors of paged lists: where the next page begins, bound to the query that made them. Opaque to clients, but not secret: what they
- * claim is checked against the query they come back with.
+ * Cursors of paged lists: where the next page begins, bound to the query that made them. Opaque to clients, but not
+ * secret: what they claim is checked against the query they come back with.
  *
  *   offset  size  meaning
  *   0       1     format, 1
@@ -23,7 +23,7 @@ export function encodeCursor(query: string, position: string): string {
   return bytes.toString('base64url')
 }
 
-/** The position; throws INVALID_ARGUMENT when the text is no cursor, or one of another query. */
+/** Returns the position. Throws INVALID_ARGUMENT if the cursor is malformed or belongs to another query. */
 export function decodeCursor(query: string, text: string): string {
   const decoded = base64UrlDecode(text)
   if (decoded === undefined || decoded.length < HEAD_BYTES || decoded.charCodeAt(0) !== FORMAT) {
@@ -38,7 +38,7 @@ export function decodeCursor(query: string, text: string): string {
 
 const CURE = 'Repeat the same query with the cursor from its last response, or omit the cursor.'
 
-/** FNV-1a over both, with a separator that cannot move: the length of the first. */
+/** FNV-1a over both strings. The length of the first makes the boundary unambiguous. */
 function checksum(query: string, position: string): number {
   const text = `${query.length}:${query}${position}`
   return fnv1a(text)

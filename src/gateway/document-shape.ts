@@ -1,20 +1,20 @@
 /**
- * A look at the outline of a document before it is built: how deep it nests and how many parts it has. A few bytes can spell thousands of
- * nested or declared elements; parsers build them first and complain later. Called by `document.ts`.
+ * Bounds the depth and element count of a document before parsing. A few bytes can declare thousands of elements, which
+ * a parser would allocate before failing.
  */
 import { invalidArgument } from './failures.ts'
 
-/** The deepest document the routes know has three levels; some more are the sender's business. */
+/** Well above the depth of any valid request. */
 const DEPTH_MAX = 16
-/** Far above any batch; fits in memory whatever the parts are. */
+/** Far above what any batch needs, yet small enough to fit in memory. */
 const CONTAINERS_MAX = 16_384
-/** A document this small cannot do harm, and is most often what comes. */
+/** Documents up to this size are harmless and skip the check. */
 const HARMLESS_CHARS = 4096
 
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
 
-/** Throws INVALID_ARGUMENT when JSON nests deeper or has more arrays and objects than any request needs. Says nothing of its grammar. */
+/** Throws INVALID_ARGUMENT if the JSON is too deep or has too many containers. Does not check syntax. */
 export function checkJsonShape(text: string): void {
   if (text.length <= HARMLESS_CHARS) return
   let depth = 0
@@ -46,8 +46,8 @@ function endOfString(text: string, start: number): number {
 }
 
 /**
- * Walks MessagePack without building anything. Throws INVALID_ARGUMENT when it is cut off, followed by more, nested too deeply, or claims
- * more elements than there are bytes.
+ * Scans MessagePack without decoding. Throws INVALID_ARGUMENT for truncation, trailing bytes, excessive depth or an
+ * impossible element count.
  */
 export function checkMsgpackShape(bytes: Uint8Array): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -128,7 +128,7 @@ const FIXED_PAYLOAD_BYTES: ReadonlyMap<number, number> = new Map([
   [0xd8, 17],
 ])
 
-/** bin, ext, str, array and map that say their length. */
+/** The length-prefixed types: bin, ext, str, array and map. */
 const LENGTH_BYTES: ReadonlyMap<number, number> = new Map([
   [0xc4, 1],
   [0xc5, 2],

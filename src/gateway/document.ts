@@ -1,7 +1,4 @@
-/**
- * Structured request bodies: JSON, or MessagePack where the content type says so. Refuses what would cost more memory than its bytes
- * promise before building anything from it, and gives fields out one by one, so that what a caller did not ask for is never trusted.
- */
+/** Decodes JSON and MessagePack request bodies with bounded memory, and validates their fields. */
 import { isAscii } from 'node:buffer'
 import { decode, encode } from '@msgpack/msgpack'
 import { bytesToLatin1, utf8Decode } from '../base/index.ts'
@@ -19,7 +16,7 @@ export function documentTypeOf(contentType: string | undefined): DocumentType {
   return contentType?.split(';', 1)[0]?.trim().toLowerCase() === MSGPACK_TYPE ? 'msgpack' : 'json'
 }
 
-/** The type of the answer: the request's, unless Accept prefers the other. */
+/** The response uses the request's type unless Accept prefers the other. */
 export function answerTypeOf(accept: string | undefined, requestType: DocumentType): DocumentType {
   if (accept === undefined) return requestType
   const preferred = preferredType(
@@ -61,14 +58,17 @@ function decodeMsgpack(body: Uint8Array): unknown {
   }
 }
 
-/** A map from a request, whose fields are known by name. Throws INVALID_ARGUMENT for names nobody knows: a misspelt condition must not vanish. */
+/** An object in a request body. Unknown fields throw INVALID_ARGUMENT, so that a misspelt condition is not ignored. */
 export class Fields {
-  /** For names that stand in the code and that no object inherits: V8 finds `all.key` much faster than `get('key')`. */
+  /** Only for literal names that objects do not inherit. `all.key` is much faster than `get('key')`. */
   readonly all: Readonly<Record<string, unknown>>
   readonly #name: string
   readonly #index: number | undefined
 
-  /** `name` begins the sentence of a refusal, with `index` for an item of a list: `ops[3]`. `known`: absent where which fields there may be depends on one of them; then the caller asks `allowOnly`. */
+  /**
+   * `name` and `index` form the path in error messages, such as `ops[3]`. If the allowed fields depend on the content,
+   * omit `known` and call `allowOnly`.
+   */
   constructor(value: unknown, name: string, known?: readonly string[], index?: number) {
     this.#name = name
     this.#index = index
@@ -89,7 +89,7 @@ export class Fields {
     return this.#index === undefined ? this.#name : `${this.#name}[${this.#index}]`
   }
 
-  /** Throws INVALID_ARGUMENT when there are other fields than `known`. `kind`: what has only those, where that depends on a field, for example `a put`. */
+  /** Throws INVALID_ARGUMENT for fields outside `known`. `kind` names the variant in the message, such as `a put`. */
   allowOnly(known: readonly string[], kind?: string): void {
     for (const name in this.all) {
       if (known.includes(name) || !Object.hasOwn(this.all, name)) continue
@@ -122,7 +122,7 @@ export class Fields {
     return this.asBoolean(name, this.get(name))
   }
 
-  /** The same for a field that the caller has taken from `all`. */
+  /** Like `boolean`, for a value already read from `all`. */
   asBoolean(name: string, value: unknown): boolean {
     if (value === undefined) return false
     if (typeof value !== 'boolean') throw this.wrongType(name, 'true or false')

@@ -1,8 +1,8 @@
 /**
- * How a gateway lets its connections go. A client that keeps its connection may send a request at any moment, and a connection that is closed at that moment breaks
- * it; nothing in HTTP/1.1 takes that back. So: nobody new is let in, what comes is served and told that its connection ends, and only when clients have fallen
- * silent the rest is closed. Whatever this process is about to decide from silence, it first reads what has arrived: on a busy machine a timer comes before the
- * bytes that came before it. Called once, by the gateway's `close`.
+ * Graceful shutdown of connections. In HTTP/1.1, closing an idle keep-alive connection races with the client's next
+ * request. The gateway therefore stops listening, responds with `Connection: close`, and closes the remaining
+ * connections only once clients are idle. It reads pending input before concluding that they are, because on a busy
+ * machine a timer can fire before earlier bytes are read.
  */
 import type { Server } from 'node:http'
 import { Server as NetServer } from 'node:net'
@@ -10,11 +10,11 @@ import type { Clock } from '../base/index.ts'
 import type { ExchangeSet } from './exchange-set.ts'
 import type { GatewayLimits } from './options.ts'
 
-/** Clients that connect without end must not keep the gateway open. */
+/** A constant stream of new connections must not block shutdown. */
 const BACKLOG_TURNS_MAX = 200
-/** In a longer turn of the event loop somebody may have connected whom nobody has seen yet. */
+/** After a longer event loop turn, the accept backlog may have refilled. */
 const SHORT_TURN_MS = 1
-/** Between two looks whether the last answers have been carried away. */
+/** The polling interval while responses are being flushed. */
 const FLUSH_MS = 50
 
 export interface Draining {
@@ -23,7 +23,7 @@ export interface Draining {
   readonly connections: Pick<Server, 'closeIdleConnections' | 'closeAllConnections'>
   readonly clock: Clock
   readonly limits: GatewayLimits
-  /** Ends the streams. From then on, every answer must say that its connection ends. */
+  /** Ends streams and adds `Connection: close` to all further responses. */
   readonly sendClientsAway: () => void
 }
 
@@ -31,7 +31,8 @@ export interface Draining {
 export async function drain({ server, set, connections, clock, limits, sendClientsAway }: Draining): Promise<void> {
   await takeBacklog(server, clock)
   const ended = stopListening(server)
-  // Not earlier: a client that is sent away connects again at once, and the system resets a connection that it establishes just before the server stops listening.
+  // Only after listening has stopped: clients reconnect immediately, and the kernel resets connections left in the
+  // backlog.
   sendClientsAway()
   const impatience = clock.after(limits.drainMsMax, () => connections.closeAllConnections())
   await Promise.race([ended, silence(set, clock, limits)])
@@ -39,12 +40,12 @@ export async function drain({ server, set, connections, clock, limits, sendClien
   await Promise.race([ended, carriedAway(set, clock)])
   connections.closeAllConnections()
   await ended
-  // Node's own end of the server, which also stops its timer.
+  // Also stops Node's connection check timer.
   server.close()
   impatience.cancel()
 }
 
-/** Connections that the system has established and this process has not seen yet would be reset when the server stops to listen. */
+/** Accepts the kernel's backlog, which would be reset when listening stops. */
 async function takeBacklog(server: Server, clock: Clock): Promise<void> {
   let arrived = false
   const note = (): void => {
@@ -62,7 +63,7 @@ async function takeBacklog(server: Server, clock: Clock): Promise<void> {
   server.off('connection', note)
 }
 
-/** Takes no more connections and leaves those that are there alone; `close` of an HTTP server would end the idle ones. Resolves when none is left. */
+/** Stops accepting connections without closing idle ones, unlike `http.Server.close`. Resolves when all have closed. */
 function stopListening(server: Server): Promise<void> {
   return new Promise((resolve) => {
     NetServer.prototype.close.call(server, () => resolve())
@@ -70,9 +71,9 @@ function stopListening(server: Server): Promise<void> {
 }
 
 /**
- * Resolves when no request has come for `drainIdleMs` on any connection: a client that sends on one of its connections now and then will come to the others too, and
- * each request takes its connection away, so this ends; after `drainIdleMsMax` at the latest. Only that an answer is still being read can make it later: Node takes a
- * connection for idle as soon as the answer was handed to it, whatever of that has left.
+ * Resolves once no connection has had a request for `drainIdleMs`, or after `drainIdleMsMax`. A pooled client
+ * eventually uses, and thereby closes, each of its connections. Unread responses extend the wait, because Node
+ * considers a connection idle before its response is flushed.
  */
 async function silence(set: ExchangeSet, clock: Clock, limits: GatewayLimits): Promise<void> {
   const endMs = clock.nowMs() + limits.drainIdleMsMax
@@ -86,7 +87,7 @@ async function silence(set: ExchangeSet, clock: Clock, limits: GatewayLimits): P
   }
 }
 
-/** Resolves when every request is answered and its answer has left this process. */
+/** Resolves when all responses have been sent and flushed. */
 async function carriedAway(set: ExchangeSet, clock: Clock): Promise<void> {
   do {
     await set.empty()
@@ -95,12 +96,12 @@ async function carriedAway(set: ExchangeSet, clock: Clock): Promise<void> {
   } while (set.size > 0)
 }
 
-/** Resolves when no answer waits for its reader; those who do not read lose their connection after a while. */
+/** Resolves when no response is unread. Stalled readers are eventually disconnected. */
 async function unreadGone(set: ExchangeSet, clock: Clock): Promise<void> {
   while (set.unread.bytes > 0) await pause(clock, FLUSH_MS)
 }
 
-/** Whatever had arrived when this was called has been read when it resolves. */
+/** Resolves after pending socket input has been read. */
 function nextTurn(clock: Clock): Promise<void> {
   return new Promise((resolve) => clock.soon(resolve))
 }

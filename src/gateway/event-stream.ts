@@ -1,12 +1,12 @@
 /**
- * Server-sent events over an exchange: messages that are pushed in, with a bound on those that a slow reader has yet to take, a sign of life while nothing
- * happens, and an end when the gateway drains. Who reads too slowly is told what it missed.
+ * Server-sent events with a bounded queue and keep-alive comments. A slow reader is told how many messages it missed.
+ * Streams end when the gateway drains.
  */
 import type { Exchange } from './exchange.ts'
 import { RETRY_MS } from './limits.ts'
 
 export interface StreamMessage {
-  /** Where a reader goes on that comes back; undefined for what is only said now. */
+  /** The resume position. Undefined for messages that cannot be replayed. */
   readonly id: string | undefined
   /** The `event:` field. */
   readonly type: string
@@ -18,8 +18,8 @@ const LOOK_MS = 250
 const SIGN_OF_LIFE_MS = 10_000
 
 /**
- * Streams until the client leaves or the gateway drains. `follow` is given `push` and answers how to stop; it is called after `first` was written, with what
- * must not be lost in between pushed before that.
+ * Streams until the client disconnects or the gateway drains. `follow` is called after `first` is written, and returns
+ * an unsubscribe function. The caller must retain messages that arrive in between.
  */
 export async function streamMessages(
   exchange: Exchange,

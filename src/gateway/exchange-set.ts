@@ -1,6 +1,7 @@
 /**
- * The requests in progress of one gateway. A periodic sweep over all of them finds stalled bodies, passed deadlines and clients that disconnected, which saves a
- * timer per request. It also limits the number of requests and their total body bytes.
+ * The requests in progress of one gateway. A periodic sweep over all of them finds stalled bodies, passed deadlines and
+ * clients that disconnected, which saves a timer per request. It also limits the number of requests and their total
+ * body bytes.
  */
 import type { Duplex } from 'node:stream'
 import { type Clock, present, type Timer } from '../base/index.ts'
@@ -12,26 +13,26 @@ import type { GatewayLimits } from './options.ts'
 import { UnreadAnswers } from './unread-answers.ts'
 
 interface Watched {
-  /** As of the last look. */
+  /** As of the last sweep. */
   receivedBytes: number
   changedMs: number
 }
 
-/** A handler that writes a stream notices by itself that its reader has left; this is for those who have nothing to write. */
+/** Active streams detect a disconnect when they write, so only idle ones need the sweep. */
 const SWEEPS_PER_STREAM = 10
 
 export class ExchangeSet {
   readonly #clock: Clock
   readonly #limits: GatewayLimits
   /**
-   * In no order; each knows its place here. Not a `Set`: one that thousands enter and leave in a second makes itself anew all the time, and each of its former
-   * selves keeps alive, until old objects are collected, who was in it then.
+   * Unordered; each exchange stores its index. A `Set` with this much churn rehashes constantly, and its old tables
+   * keep finished exchanges alive until a major GC.
    */
   readonly #open: Exchange[] = []
-  /** Those whose answers have begun and have no known length. Thousands may last for days, and nothing is due of them: they are looked at less often. */
+  /** Streaming responses. Thousands may be open for days without a deadline, so they are swept less often. */
   readonly #streaming: Exchange[] = []
   #sweeps = 0
-  /** Answered, but the client still sends: given some time to finish, so that it can read the answer. */
+  /** Completed requests whose client is still sending. It gets time to finish, so that it can read the response. */
   readonly #unfinished = new Map<Exchange, number>()
   readonly unread: UnreadAnswers
   readonly #bodies = new WeakMap<Exchange, Watched>()
@@ -51,12 +52,12 @@ export class ExchangeSet {
     return this.#open.length + this.#streaming.length
   }
 
-  /** Requests that came since the start. */
+  /** The total number of requests received. */
   get begun(): number {
     return this.#begun
   }
 
-  /** Requests that ended since the start. */
+  /** The total number of requests completed. */
   get answered(): number {
     return this.#answered
   }
@@ -71,7 +72,7 @@ export class ExchangeSet {
     if (this.#timer === undefined) this.#arm()
   }
 
-  /** Its answer has begun, and nobody knows how long it will be. */
+  /** Marks the exchange as streaming. */
   streams(exchange: Exchange): void {
     leave(this.#open, exchange)
     enter(this.#streaming, exchange)
@@ -84,7 +85,7 @@ export class ExchangeSet {
     if (this.size === 0) this.#whenEmpty?.()
   }
 
-  /** The requests of a connection that are not answered yet, oldest first. Looks at all of them: for rare occasions. */
+  /** The pending requests of a connection, oldest first. Scans all requests, so avoid it on hot paths. */
   openOn(socket: Duplex): Exchange[] {
     const isOn = (exchange: Exchange): boolean => exchange.carrier.socket === socket
     const open = [...this.#open.filter(isOn), ...this.#streaming.filter(isOn)]
@@ -124,7 +125,7 @@ export class ExchangeSet {
   }
 
   #sweep(nowMs: number): void {
-    // Some of them end now, and leave.
+    // Iterate over a copy, since the sweep removes entries.
     for (const exchange of [...this.#open]) {
       if (exchange.isAbandoned) this.#sweepAbandoned(exchange, nowMs)
       else if (exchange.phase === 'reading') this.#sweepReading(exchange, nowMs)
@@ -145,7 +146,7 @@ export class ExchangeSet {
     }
   }
 
-  /** A write goes on without its client, and counts until it has ended: leaving must not be a way around the limit. */
+  /** An abandoned write counts until it completes, so that disconnecting cannot bypass the limit. */
   #sweepAbandoned(exchange: Exchange, nowMs: number): void {
     if (exchange.phase !== 'working' || nowMs > exchange.deadlineMs) exchange.abandon()
   }

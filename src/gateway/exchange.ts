@@ -1,7 +1,7 @@
 /**
- * One HTTP request and its response. Reads and writes through its carrier, because creating a Request and a Response object for each operation would cost
- * more than the operation. Handlers see HTTP only through this class. Only the first response is sent: when the deadline has already answered, what the handler
- * sends later is ignored.
+ * One HTTP request and its response. Reads and writes through its carrier, because creating a Request and a Response
+ * object for each operation would cost more than the operation. Handlers see HTTP only through this class. Only the
+ * first response is sent: when the deadline has already answered, what the handler sends later is ignored.
  */
 import { validateHeaderValue } from 'node:http'
 import { AssertionFailure, Cancellation, type CancelSignal, present } from '../base/index.ts'
@@ -24,7 +24,7 @@ import { parseTarget, type Target } from './target.ts'
 
 type BodyTooLargeCode = 'VALUE_TOO_LARGE' | 'BATCH_TOO_LARGE' | 'INVALID_ARGUMENT'
 
-/** What a handler that waits for the body asked for. */
+/** A pending `readBody` call. */
 interface WantedBody {
   readonly bytesMax: number
   readonly tooLargeCode: BodyTooLargeCode
@@ -33,24 +33,24 @@ interface WantedBody {
 }
 
 /**
- * `waiting` for those before it on its connection; then a body is `reading` if one is wanted, then the handler is `working`; an answer is `streaming` if it
- * has no known length, then `done`.
+ * In order: `waiting` behind pipelined requests, `reading` the body, `working` in the handler, `streaming` a response
+ * of unknown length, and `done`.
  */
 export type Phase = 'waiting' | 'reading' | 'working' | 'streaming' | 'done'
 
 const JSON_CONTENT_TYPE = 'application/json'
 const NOT_STORED = 'no-store'
-/** Of requests to shards, to find the slowest; only scans and batches over very many have more. */
+/** The number of shard calls tracked to find the slowest. Only very wide scans and batches exceed it. */
 const CALLS_MAX = 1_000
 
-/** The set that counts the requests in progress, and what they hold. */
+/** Tracks in-flight requests and their memory. */
 interface ExchangeOwner {
   /** False when all bodies together would hold too much memory. */
   reserveBytes(bytes: number): boolean
   releaseBytes(bytes: number): void
-  /** Its answer has begun, and has no known length. */
+  /** Called when a streaming response starts. */
   streams(exchange: Exchange): void
-  /** It is answered. */
+  /** Called when the response is complete. */
   remove(exchange: Exchange): void
 }
 
@@ -61,23 +61,23 @@ export class Exchange implements BodySink, CallWitness {
   readonly method: string
   readonly requestId: string
   readonly startedMs: number
-  /** What the request causes is traced as a part of this. */
+  /** The parent span for work done by this request. */
   readonly span: RequestSpan | undefined
-  /** The template of the route that answers, for metrics. */
+  /** The route template, for metrics. */
   route = 'none'
   pathParameters: Readonly<Record<string, string>> = {}
   phase: Phase = 'working'
-  /** Moment on the clock by which the answer is due. */
+  /** On the monotonic clock. */
   deadlineMs: number
   /** A write was handed to the router: a failure that does not say otherwise leaves its outcome unknown. */
   mayHaveWritten = false
   /** What the caller's token allows; undefined where no token was needed. */
   grant: Grant | undefined
-  /** Counts this one among the data requests in progress. */
+  /** The limiter that admitted this data request. */
   limiter: LoadLimiter | undefined
-  /** Told the status when there is an answer. */
+  /** Called with the response status. */
   whenAnswered: ((status: number) => void) | undefined
-  /** Where it stands among those in progress, and how many began before it: the set's own notes. */
+  /** Index and sequence number, maintained by `ExchangeSet`. */
   place = 0
   number = 0
   /** Body bytes received; tells a slow body from one that stalled. */
@@ -85,7 +85,7 @@ export class Exchange implements BodySink, CallWitness {
   readonly carrier: Carrier
   readonly #owner: ExchangeOwner
   readonly #headers: string[]
-  /** What shards were asked for it; the second and later ones are few and far between. */
+  /** The first shard call. Further calls are rare and stored separately. */
   #call: CallAccount | undefined
   #moreCalls: CallAccount[] | undefined
   #query: Query | undefined
@@ -115,7 +115,7 @@ export class Exchange implements BodySink, CallWitness {
       this.span = beginRequestSpan(services, traceparent, this.#headers)
   }
 
-  /** Takes the caller's own deadline; throws INVALID_ARGUMENT when it is not one. */
+  /** Applies the caller's timeout header. Throws INVALID_ARGUMENT if it is malformed. */
   takeTimeout(): void {
     const timeout = this.carrier.headers['flotilla-timeout-ms']
     if (timeout !== undefined) this.deadlineMs = this.startedMs + parseTimeoutMs(String(timeout))
@@ -129,7 +129,7 @@ export class Exchange implements BodySink, CallWitness {
     return this.carrier.socket.remoteAddress ?? ''
   }
 
-  /** Called by the router, which was given this as the witness of what it does. */
+  /** Called by the router for each shard call. */
   sent(call: CallAccount): void {
     if (this.#call === undefined) this.#call = call
     else if (this.#moreCalls === undefined) this.#moreCalls = [call]
@@ -160,7 +160,7 @@ export class Exchange implements BodySink, CallWitness {
     return Math.max(1, this.deadlineMs - this.services.clock.nowMs())
   }
 
-  /** Aborted when the client leaves or the answer is given: for work of many steps, not for single keys. */
+  /** Aborted on disconnect or completion. For multi-step work, not single-key requests. */
   get signal(): CancelSignal {
     if (this.#cancellation === undefined) {
       const cancellation = new Cancellation()
@@ -176,9 +176,9 @@ export class Exchange implements BodySink, CallWitness {
     return this.carrier.isAbandoned
   }
 
-  // The body.
+  // Request body
 
-  /** The whole body without a promise, where it is here already and within all limits. Otherwise undefined: `readBody` then waits for it, or refuses it. */
+  /** Returns the body synchronously if it is complete and within limits. Otherwise use `readBody`. */
   takeBody(bytesMax: number): Buffer | undefined {
     const { body } = this.carrier
     if (body === undefined || body.length === 0 || body.length > bytesMax) return undefined
@@ -190,8 +190,9 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   /**
-   * The whole body. Throws `tooLargeCode` as soon as it is known to exceed `bytesMax`, without reading the rest; OVERLOADED when all
-   * requests together hold too much; REQUEST_TIMEOUT when it stalls. Not an async function: that would be a second promise per write.
+   * The whole body. Throws `tooLargeCode` as soon as it is known to exceed `bytesMax`, without reading the rest;
+   * OVERLOADED when all requests together hold too much; REQUEST_TIMEOUT when it stalls. Not an async function: that
+   * would be a second promise per write.
    */
   readBody(bytesMax: number, tooLargeCode: BodyTooLargeCode): Promise<Buffer> | Buffer {
     if (!this.#bodyIsComing) return NO_BODY
@@ -232,17 +233,17 @@ export class Exchange implements BodySink, CallWitness {
     this.#wanted?.reject(error)
   }
 
-  // The answer.
+  // Response
 
-  /** Adds a header to the answer, whatever the answer will be. Throws when the value could split the answer. */
+  /** Adds a header to any response, including errors. Throws if the value would allow response splitting. */
   header(name: string, value: string): void {
     validateHeaderValue(name, value)
     this.#headers.push(name, value)
   }
 
   /**
-   * Adds an entity tag. Proxies that compress an answer alter its tag, and a client that sends it back could not write. `no-transform` forbids them to, which some
-   * respect; others, nginx among them, only leave alone what is encoded already, and `identity` is the encoding that changes nothing.
+   * Adds an ETag and prevents proxy compression, which would alter it and break conditional writes. Some proxies
+   * respect `no-transform`. Others, such as nginx, only skip responses that already have an encoding, hence `identity`.
    */
   tag(entityTag: string): void {
     this.#headers.push('ETag', entityTag)
@@ -256,7 +257,7 @@ export class Exchange implements BodySink, CallWitness {
     this.#headers.push('Flotilla-Revision', text)
   }
 
-  /** The headers that tell where the answer of one key came from. */
+  /** Adds headers that identify where a single-key request was served. */
   servedHeaders(served: Served): void {
     addServedHeaders(this.#headers, served)
   }
@@ -283,12 +284,15 @@ export class Exchange implements BodySink, CallWitness {
     this.sendText(status, JSON_CONTENT_TYPE, jsonText(value))
   }
 
-  /** The same for a document that is JSON already. */
+  /** Sends an already serialised document. */
   sendJsonText(status: number, json: string): void {
     this.sendText(status, JSON_CONTENT_TYPE, `${json}\n`)
   }
 
-  /** Ends the request with an error. What is not a FlotillaError is a bug: it is logged, and the client learns only its request id. */
+  /**
+   * Ends the request with an error. What is not a FlotillaError is a bug: it is logged, and the client learns only its
+   * request id.
+   */
   fail(error: unknown): void {
     if (this.phase === 'done') return
     if (error instanceof FlotillaError) {
@@ -298,7 +302,7 @@ export class Exchange implements BodySink, CallWitness {
     this.sendError(this.reportBug(error))
   }
 
-  /** Logs what no code foresaw, and gives what the client may know of it. A failed assertion also stops the process. */
+  /** Logs an unexpected error and returns a value that is safe to send. A failed assertion also stops the process. */
   reportBug(error: unknown): ErrorValue {
     this.services.logger.log('error', 'a request failed unexpectedly', {
       requestId: this.requestId,
@@ -308,7 +312,7 @@ export class Exchange implements BodySink, CallWitness {
     const data = { requestId: this.requestId, route: this.route }
     this.services.events.emit({ type: 'request_failed', data })
     if (error instanceof AssertionFailure) {
-      // Rethrown from a turn of its own, so that the answer still leaves.
+      // Rethrow in a later turn, so that the response is sent first.
       this.services.clock.soon(() => {
         throw error
       })
@@ -317,7 +321,7 @@ export class Exchange implements BodySink, CallWitness {
     return internal(message, this.mayHaveWritten ? 'unknown' : 'none')
   }
 
-  /** Ends the request with an error that is an ordinary answer, such as an absent key. */
+  /** Responds with an expected error, such as a missing key. */
   sendError(error: ErrorValue, extensions?: Readonly<Record<string, unknown>>): void {
     if (this.phase === 'done') return
     const status = ERROR_TABLE[error.code].httpStatus
@@ -329,7 +333,7 @@ export class Exchange implements BodySink, CallWitness {
     this.sendText(status, PROBLEM_CONTENT_TYPE, jsonText(problemOf(error, this.requestId, extensions)))
   }
 
-  /** Begins an answer of unknown length; `write` and `endStream` follow. */
+  /** Starts a streaming response. Continue with `write` and `endStream`. */
   startStream(status: number, contentType: string): void {
     if (this.phase === 'done' || this.phase === 'streaming') return
     this.phase = 'streaming'
@@ -347,9 +351,9 @@ export class Exchange implements BodySink, CallWitness {
     if (!this.writeNow(text)) await this.drained()
   }
 
-  /** False when the client has to take what was written before there is more: `drained` waits for that. Throws CLOSED when the client is gone. */
+  /** Returns false on backpressure; wait for `drained`. Throws CLOSED if the client has disconnected. */
   writeNow(text: string): boolean {
-    // After its end the connection may carry another answer.
+    // Once the stream has ended, the connection may be carrying another response.
     if (this.isAbandoned || this.phase !== 'streaming') throw clientGone()
     return present(this.#stream, 'the stream').write(text)
   }
@@ -368,21 +372,21 @@ export class Exchange implements BodySink, CallWitness {
 
   // Called by the set's sweep.
 
-  /** The head arrived and the body did not, or what came is not a body. Nothing more can be read from the connection. */
+  /** Fails a stalled or malformed body. The connection cannot be reused. */
   failBody(error: FlotillaError): void {
     if (this.phase !== 'reading') return
     this.#closesConnection = true
     this.#refuseBody(error)
   }
 
-  /** Nobody will read the answer. */
+  /** Ends the exchange without a response. */
   abandon(): void {
     if (this.phase === 'done') return
     this.#done(499)
     this.#wanted?.reject(clientGone())
   }
 
-  /** Ends the connection of an exchange that is over but whose body never came to an end. */
+  /** Closes the connection of a completed exchange whose body is still incomplete. */
   destroyIfUnread(): void {
     if (this.hasUnreadBody) this.carrier.socket.destroy()
   }
@@ -395,7 +399,7 @@ export class Exchange implements BodySink, CallWitness {
   #send(status: number, body: ResponseBody | undefined): void {
     if (this.phase === 'done') return
     const { carrier } = this
-    // A client that was not told to continue may or may not send its body, so nobody knows where its next request begins.
+    // Without 100 Continue, the client may or may not send its body, so the next request boundary is unknown.
     const bodyIsUncertain = carrier.expectsContinue && this.receivedBytes === 0 && !carrier.isComplete
     const isLast = this.#closesConnection || bodyIsUncertain || this.services.isDraining()
     this.#done(status)
@@ -410,7 +414,7 @@ export class Exchange implements BodySink, CallWitness {
     if (this.span !== undefined) endRequestSpan(this.services, this.span, this, status)
     const tookMs = this.services.clock.nowMs() - this.startedMs
     const { slow } = this.services
-    // Only what reaches data is limited, and streams are as long as their readers want.
+    // Only non-streaming data requests have a limiter, and only they can count as slow.
     if (tookMs >= slow.afterMs && this.limiter !== undefined)
       slow.take(slowRequestOf(this, status, tookMs, slow.keepsKeys))
     this.limiter?.leave(this.method === 'GET' || this.isHead ? 'read' : 'write', status, tookMs)

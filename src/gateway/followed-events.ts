@@ -1,21 +1,21 @@
 /**
- * The events of all stores as they happen, for one reader. Its own process tells them at once; every other store is asked again and again, and answers when there is something. They are held back for a
- * moment, so that what happened first is told first. A store that comes back tells what it did meanwhile.
+ * Merges live events from all stores for one reader. Local events are pushed and other stores are long-polled. Events
+ * are buffered briefly to sort them by time. A store that reconnects replays what was missed.
  */
 import type { Timer } from '../base/index.ts'
 import type { Exchange } from './exchange.ts'
 import type { EventQuery, EventsPort, EventView } from './history-port.ts'
 import { type MissingStore, storesToAsk } from './whole-cluster.ts'
 
-/** What an answer over the network takes, and a little more. */
+/** Slightly more than the expected network latency. */
 const HOLD_MS = 100
-/** For how long a store may keep a question while nothing happens. */
+/** The long-poll timeout. */
 const WAIT_MS = 8_000
 const ANSWER_MS = 1_000
 const AGAIN_MS = 1_000
-/** Stores that join are noticed within that. */
+/** The interval for discovering new stores. */
 const STORES_EVERY_MS = 10_000
-/** To know again what a store tells twice, because it came back. */
+/** The size of the window for deduplicating replayed events. */
 const SEEN_MAX = 4_000
 
 export interface EventReader {
@@ -31,16 +31,16 @@ export class FollowedEvents {
   readonly #unfollow: () => void
   readonly #asked = new Set<string>()
   readonly #seen = new Set<string>()
-  /** What came since the last look, and what came before it and is told at the next one. */
+  /** Events received in this interval, and those from the previous one, which are emitted next. */
   #fresh: EventView[] = []
   #ripe: EventView[] = []
   #timer: Timer | undefined
   #isOver = false
 
-  /** `only`: the events of one store. */
+  /** `only` restricts the stream to one store. */
   constructor(exchange: Exchange, port: EventsPort, filter: EventQuery, only: string | undefined, reader: EventReader) {
     this.#exchange = exchange
-    // What was before is asked for by itself.
+    // Past events are queried separately.
     const { sinceMs: _since, ...always } = filter
     this.#filter = always
     this.#reader = reader
@@ -50,12 +50,12 @@ export class FollowedEvents {
     this.#tick()
   }
 
-  /** Resolves when every store that answers tells what happens from then on. */
+  /** Resolves once every reachable store is being followed. */
   async begin(): Promise<void> {
     await this.#askNewcomers()
   }
 
-  /** These were told as the past. */
+  /** Marks events as already sent. */
   skip(events: readonly EventView[]): void {
     for (const { id } of events) this.#seen.add(id)
     const isNew = ({ id }: EventView): boolean => !events.some((told) => told.id === id)
@@ -80,15 +80,15 @@ export class FollowedEvents {
     await Promise.all(opened)
   }
 
-  /** Until nobody reads any more. `settled` is called when it is known whether the store answers. */
+  /** Polls until the stream ends. Calls `settled` once the store's reachability is known. */
   async #follow(store: string, settled: () => void): Promise<void> {
     const { router, clock, nextRequestId } = this.#exchange.services
     this.#asked.add(store)
     let feed = nextRequestId()
-    /** It answers the first question at once. */
+    /** The first poll returns immediately. */
     let isNew = true
     let isMissing = false
-    /** When it was heard last, where something may have happened since. */
+    /** The time of last contact, if events may have been missed since. */
     let sinceMs: number | undefined
     let heardMs = clock.wallMs()
     while (!this.#isOver) {
@@ -102,10 +102,10 @@ export class FollowedEvents {
         isMissing = false
         isNew = false
         settled()
-        // What happens meanwhile waits there: a burst is a few answers.
+        // Pausing batches a burst into a few responses.
         await this.#pause(HOLD_MS)
       } catch (error) {
-        // Whatever it is, the others go on, and this one is asked again.
+        // Retry after any error. Other stores are unaffected.
         if (!isMissing && !this.#isOver)
           this.#reader.missing({ store, reason: error instanceof Error ? error.message : String(error) })
         isMissing = true
@@ -139,7 +139,7 @@ export class FollowedEvents {
       const ripe = this.#ripe
       this.#ripe = this.#fresh
       this.#fresh = []
-      // What is about to be told may be younger than what has just come.
+      // Newly received events may be older than those about to be emitted.
       const latestMs = ripe.reduce((latest, { ts }) => Math.max(latest, Date.parse(ts)), 0)
       const late = this.#ripe.filter(({ ts }) => Date.parse(ts) < latestMs)
       if (late.length > 0) this.#ripe = this.#ripe.filter((event) => !late.includes(event))

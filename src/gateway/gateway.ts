@@ -1,5 +1,6 @@
 /**
- * Creates the HTTP server with its routes, access checks and limits, and closes it in order. `startNode` calls `startGateway` once per store process.
+ * Creates the HTTP server with its routes, access checks and limits, and closes it in order. `startNode` calls
+ * `startGateway` once per store process.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -29,16 +30,13 @@ export interface Gateway {
   /** `host:port`, as others reach it. */
   readonly address: string
   readonly inflight: number
-  /** Takes effect for requests that arrive from now on; time-outs of heads keep their first value. */
+  /** Applies to new requests. The header timeout keeps its initial value. */
   setLimits(limits: Partial<GatewayLimits>): void
-  /** Takes effect for requests that arrive from now on; answers that go on, such as streams, go on. */
+  /** Applies to new requests. Open streams continue. */
   setTokens(tokens: readonly AccessToken[]): void
-  /** Certificates for connections that are made from now on; without effect where TLS is off. */
+  /** Applies to new connections. No effect if TLS is off. */
   setTls(tls: GatewayTls): void
-  /**
-   * Takes no new connections, serves what comes on the open ones and tells each of them that it ends, closes those that stay silent, and waits for
-   * requests in progress, at most `drainMsMax` in all; then closes every connection.
-   */
+  /** Drains gracefully for up to `drainMsMax`, then closes all connections. See `drain.ts`. */
   close(): Promise<void>
 }
 
@@ -171,7 +169,7 @@ class RunningGateway implements Gateway {
       const pending = this.#app.run(exchange)
       if (pending instanceof Promise) pending.catch((error: unknown) => exchange.fail(error))
     } catch (error) {
-      // Whatever it is: the exchange tells the client, and the log if it is a bug.
+      // Responds to the client, and logs unexpected errors.
       exchange.fail(error)
     }
   }
@@ -179,7 +177,7 @@ class RunningGateway implements Gateway {
 
 const NOBODY_ASKS: SlowPort = { afterMs: Number.POSITIVE_INFINITY, keepsKeys: false, take() {} }
 
-/** Unique in the cluster with overwhelming likelihood, and cheap: a random beginning, then counted. */
+/** A random prefix and a counter: cheap, and almost certainly unique in the cluster. */
 function requestIds(options: GatewayOptions): () => string {
   const beginning = hexWord(options)
   let count = 0

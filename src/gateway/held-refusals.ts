@@ -1,12 +1,12 @@
 /**
- * Refusals for overload that leave a moment later, all of a moment together. Somebody who is refused often asks again at once, and under overload answering
- * those would cost what serving others needs; a client with a bounded number of connections asks that much less often. Called by admission.
+ * Delays overload rejections briefly and sends them in batches. This throttles clients that retry immediately, whose
+ * retries would otherwise crowd out useful work.
  */
 import type { Clock, Timer } from '../base/index.ts'
 import type { FlotillaError } from '../protocol/index.ts'
 import type { Exchange } from './exchange.ts'
 
-/** Short for somebody who waits for an answer, long for somebody who would ask again at once. */
+/** Barely noticeable, but enough to slow a tight retry loop. */
 const HOLD_MS = 50
 
 export class HeldRefusals {

@@ -1,13 +1,16 @@
-/** What happened, as marks on an axis of time: events of one kind, one store and one step are one mark, so that a thousand elections after a restart are no thousand marks. Pure. */
+/**
+ * Aggregates events into timeline marks by type, store and step, so that a thousand elections after a restart become
+ * one mark.
+ */
 import type { EventView } from './history-port.ts'
 
 export interface HistoryMark {
-  /** Of the first of them. */
+  /** The time of the first event. */
   readonly ts: string
   readonly type: string
   readonly store: string
   readonly count: number
-  /** For people. */
+  /** A human-readable label. */
   readonly text: string
 }
 

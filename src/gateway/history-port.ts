@@ -1,13 +1,11 @@
-/**
- * What the gateway needs of the process's histories, of events and of messages. The composition root plugs it in; the gateway knows nothing of buses and files.
- */
+/** Access to the event history and the RPC log, provided by the composition root. */
 import type { LogLevel } from '../base/index.ts'
 import type { Recalled } from '../protocol/index.ts'
 
-/** What this process remembers, in answer to the same questions as other stores get. Undefined for what it does not know. */
+/** Runs a history query locally, in the same form as for remote stores. Returns undefined if unsupported. */
 export type Recall = (what: Recalled, query: unknown) => Promise<unknown>
 
-/** An event as JSON carries it. */
+/** The JSON form of an event. */
 export interface EventView {
   readonly id: string
   /** ISO 8601. */
@@ -20,7 +18,7 @@ export interface EventView {
   readonly index?: number
   readonly peer?: string
   readonly traceId?: string
-  /** Empty where the type says it all. */
+  /** Empty if the event has no details. */
   readonly data: Readonly<Record<string, unknown>>
 }
 
@@ -36,13 +34,13 @@ export interface EventQuery {
 export interface EventsPort {
   /** Types that a filter may name, beside those that begin with `custom_`. */
   readonly types: readonly string[]
-  /** The newest `limit` events that pass, newest first. */
+  /** Returns up to `limit` matching events, newest first. */
   query(filter: EventQuery, limit: number): Promise<readonly EventView[]>
-  /** Calls `take` with events as they happen, oldest first, until the answer is called. */
+  /** Passes live events to `take`, oldest first. Returns an unsubscribe function. */
   follow(filter: EventQuery, take: (events: readonly EventView[]) => void): () => void
 }
 
-/** A message to another store, and what became of it. */
+/** An RPC to another store and its outcome. */
 export interface CallView {
   readonly id: string
   /** ISO 8601. */
@@ -69,19 +67,19 @@ export interface CallQuery {
   readonly between?: { readonly after: CallPosition; readonly upTo: CallPosition }
 }
 
-/** Where the log ended at some time. Grows, unless the log was begun anew. */
+/** A log position. Monotonic unless the log is recreated. */
 export interface CallPosition {
   readonly calls: number
   readonly heartbeats: number
 }
 
 export interface RpcLogPort {
-  /** False: it is switched off now. */
+  /** False while logging is disabled. */
   readonly isOn?: boolean
   /** Where the log ends now. */
   end(): Promise<CallPosition>
-  /** The newest `limit` calls that pass, newest first. */
+  /** Returns up to `limit` matching calls, newest first. */
   query(filter: CallQuery, limit: number): Promise<readonly CallView[]>
-  /** Figures over all that pass; a document. */
+  /** Aggregate statistics for the matching calls. */
   stats(filter: CallQuery): Promise<object>
 }

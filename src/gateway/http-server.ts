@@ -1,6 +1,5 @@
 /**
- * Node's HTTP server with its edges covered: what is not HTTP, what never finishes, what expects something unknown. Turns each request into a call
- * of `onRequest` and answers everything below that level itself. Knows no routes.
+ * Wraps Node's HTTP server. Handles malformed input, timeouts and `Expect`, and passes valid requests to `onRequest`.
  */
 import {
   createServer,
@@ -26,12 +25,12 @@ import type { Services } from './services.ts'
 
 const HEAD_TIMEOUT = 'ERR_HTTP_REQUEST_TIMEOUT'
 
-/** What Node's parser gives up with. */
+/** An error from Node's HTTP parser. */
 interface ParserError extends NodeJS.ErrnoException {
   readonly rawPacket?: Buffer
 }
 
-/** What a request said of `Expect`. */
+/** The request's `Expect` header. */
 export type Expectation = 'none' | 'continue' | 'unknown'
 
 export type OnRequest = (incoming: IncomingMessage, outgoing: ServerResponse, expectation: Expectation) => void
@@ -44,7 +43,7 @@ export function createHttpServer(
 ): Server {
   const settings: ServerOptions = {
     maxHeaderSize: LIMITS.httpHeadBytesMax,
-    // From the first byte of a head on: a connection between two requests may be idle for longer.
+    // Measured from the first byte of the head, so it does not limit idle time.
     headersTimeout: services.limits.stallMsMax,
     // Bodies have deadlines of their own, per request.
     requestTimeout: 0,
@@ -54,7 +53,8 @@ export function createHttpServer(
     requireHostHeader: false,
   }
   const server = tls === undefined ? createServer(settings) : createTls(settings, tls, services.limits.stallMsMax)
-  // Node drops headers beyond the count silently, which could drop a condition. The size of the head bounds them anyway.
+  // Node drops headers beyond the count silently, which could drop a condition. The size of the head bounds them
+  // anyway.
   server.maxHeadersCount = 0
   server.maxConnections = services.limits.connectionsMax
   server.on('request', (incoming, outgoing) => onRequest(incoming, outgoing, 'none'))
@@ -88,14 +88,17 @@ function createTls(settings: ServerOptions, tls: GatewayTls, stallMsMax: number)
   return server
 }
 
-/** For connections from now on. Whether certificates are asked for stays as it was. Throws when Node cannot use them. */
+/**
+ * Applies to new connections, and does not change whether client certificates are required. Throws if the certificates
+ * are invalid.
+ */
 export function exchangeCertificates(server: Server, tls: GatewayTls): void {
   if (server instanceof TlsServer) server.setSecureContext({ ...tls, minVersion: 'TLSv1.2' })
 }
 
 /**
- * The parser gave up on a connection. Requests it had taken before are still answered, in their order, and then the bytes that were no
- * request; only then does the connection close.
+ * Handles a parse error. Earlier requests get their responses in order, followed by the error, before the connection
+ * closes.
  */
 function onClientError(services: Services, set: ExchangeSet, error: ParserError, socket: Duplex): void {
   if (error.code === 'ECONNRESET' || !socket.writable) {
@@ -126,7 +129,10 @@ function failureOf(error: ParserError): FlotillaError {
   }
 }
 
-/** Programs such as curl send what was typed, and the parser takes nothing beyond ASCII in a query. `packet` is what came last on the connection. */
+/**
+ * Explains an invalid URL. Tools such as curl send non-ASCII queries unescaped, which the parser rejects. `packet` is
+ * the last chunk received.
+ */
 function addressMistake(packet: Buffer | undefined): string {
   const typed = /[\x80-\xff]+/.exec(packet?.toString('latin1').split('\n', 1)[0] ?? '')?.[0]
   if (typed === undefined) return 'the URL contains invalid characters; write them as %XX'
@@ -136,7 +142,7 @@ function addressMistake(packet: Buffer | undefined): string {
   return `the URL must be ASCII: write ${code}${isText ? ` for ${first}` : ''}`
 }
 
-/** Answers where there is no request to answer, and closes. */
+/** Writes an error directly to the socket and closes it. */
 function answerRaw(services: Services, socket: Duplex, error: FlotillaError, extraHeaders = ''): void {
   if (!socket.writable) return
   const requestId = services.nextRequestId()
@@ -150,7 +156,7 @@ function answerRaw(services: Services, socket: Duplex, error: FlotillaError, ext
   lingeringClose(services, socket)
 }
 
-/** Reads on for a moment: closing with unread bytes resets the connection, and the client might never see the answer. */
+/** Keeps reading briefly: closing with unread bytes resets the connection, which can discard the response. */
 function lingeringClose(services: Services, socket: Duplex): void {
   socket.on('error', () => socket.destroy())
   // Where Node's parser listens, it must not be fed while it is paused.

@@ -1,11 +1,11 @@
-/** `Idempotency-Key`: the name under which a write may be sent again. */
+/** Parses the `Idempotency-Key` header. */
 import { LIMITS } from '../base/index.ts'
 import type { Exchange } from './exchange.ts'
 import { invalidArgument } from './failures.ts'
 
 const PRINTABLE = /^[\x20-\x7e]+$/
 
-/** Opaque: quotes belong to it. Throws INVALID_ARGUMENT for what cannot be one: a key that is not understood must never turn into none. */
+/** The key is opaque, including any quotes. An invalid key throws INVALID_ARGUMENT rather than being ignored. */
 export function idempotencyKeyOf(exchange: Exchange): string | undefined {
   const key = exchange.requestHeaders['idempotency-key']
   if (key === undefined) return undefined

@@ -1,4 +1,7 @@
-/** The HTTP interface of a store, and the only folder that knows HTTP. It calls the router and knows nothing of Raft groups, logs or brokers. */
+/**
+ * The HTTP interface of a store, and the only folder that knows HTTP. It calls the router and knows nothing of Raft
+ * groups, logs or brokers.
+ */
 export type { AccessToken, Role } from './access.ts'
 export type { DebugPort } from './debug-port.ts'
 export { describeApi } from './describe-api.ts'

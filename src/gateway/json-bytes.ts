@@ -1,6 +1,4 @@
-/**
- * Bytes in JSON: UTF-8 text where they are that, base64 where they are not, and the name of the encoding beside them.
- */
+/** Encodes bytes for JSON as UTF-8 text if valid, or else as base64, with a field that names the encoding. */
 import { isUtf8 } from 'node:buffer'
 import type { Key } from '../../shard-map/index.ts'
 import { latin1ToBytes } from '../base/index.ts'
@@ -19,14 +17,14 @@ export interface JsonKey {
   readonly keyEncoding?: 'base64'
 }
 
-/** What is undefined does not appear in JSON. All have the same fields, so that all have one shape. */
+/** All fields are always set, to keep one V8 object shape. JSON omits the undefined ones. */
 export interface JsonItem {
   readonly key: string
   readonly keyEncoding: JsonKey['keyEncoding'] | undefined
   readonly value: string | undefined
   readonly encoding: JsonValue['encoding'] | undefined
   readonly revision: number
-  /** Seconds; undefined for keys that stay. */
+  /** The remaining TTL in seconds, if any. */
   readonly expiresIn: number | undefined
 }
 
@@ -61,7 +59,7 @@ export function jsonLifetime(seconds: number | undefined): { readonly expiresIn?
   return seconds === undefined ? NO_LIFETIME : { expiresIn: seconds }
 }
 
-/** Then it is the same in UTF-8 and latin-1, and so its own key. */
+/** ASCII text is identical in UTF-8 and latin-1, so it needs no conversion. */
 export function isAscii(text: string): boolean {
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return false
   return true

@@ -1,4 +1,4 @@
-/** JSON as people read it, too: `curl` prints an answer as it came, and without the end of a line the next prompt stands behind it. */
+/** Serialises JSON with a trailing newline, so that the shell prompt starts on its own line after `curl`. */
 export function jsonText(value: unknown): string {
   return `${JSON.stringify(value)}\n`
 }

@@ -11,35 +11,37 @@ export const GATEWAY_LIMITS: GatewayLimits = {
   valueBytesMax: LIMITS.valueBytesMax,
   /** A few kilobytes each while idle; the process needs as many file descriptors. */
   connectionsMax: 20_000,
-  /** Each keeps a connection: as many are left for everybody else. */
+  /** Half of the connection limit, since each watch holds a connection. */
   watchesMax: 10_000,
   /** Ten of the largest batches, or hundreds of the largest values. */
   bodyBytesInflightMax: 256 * MiB,
-  /** As much again for answers that nobody has read yet. */
+  /** The same budget for unread responses. */
   unreadBytesMax: 256 * MiB,
-  /** A little less than the 10 s after which every request must have been answered, so that the answer arrives before them. */
+  /** Slightly below the 10 s request deadline, so that the response arrives within it. */
   requestTimeoutMs: LIMITS.requestTimeoutMsDefault - 500,
   stallMsMax: LIMITS.httpStallMsMax,
   streamStallMsMax: 60_000,
   drainMsMax: 10_000,
-  /** Longer than busy clients pause between two requests, and a small part of the 30 s that an orderly stop may take. */
+  /**
+   * Longer than busy clients pause between two requests, and a small part of the 30 s that an orderly stop may take.
+   */
   drainIdleMs: 1_000,
   /** Clients that pause for longer than this between two requests will have to try again. */
   drainIdleMsMax: 5_000,
 }
 
-/** JSON may spell a byte with six characters, and each operation of a batch has some names around its bytes. */
+/** JSON may escape a byte as six characters, and each operation adds field names. */
 export const JSON_BYTES_PER_BYTE = 6
 const BATCH_OVERHEAD_BYTES = LIMITS.batchOpsMax * 256
 export const BATCH_BODY_BYTES_MAX = LIMITS.batchBytesMax * JSON_BYTES_PER_BYTE + BATCH_OVERHEAD_BYTES
 /** Bodies of the operating routes are a few names and numbers. */
 export const ADMIN_BODY_BYTES_MAX = 64 * 1024
 
-/** Between two looks at requests in progress; deadlines are kept to this precision where the router does not keep them. */
+/** The precision of deadlines that the router does not enforce. */
 export const SWEEP_INTERVAL_MS = 100
-/** What the router may be late before the gateway answers in its stead. */
+/** How late the router may be before the gateway sends a timeout itself. */
 export const DEADLINE_GRACE_MS = 200
-/** A reader of events whose connection was lost waits this long before it comes back. */
+/** The reconnect delay for event stream clients. */
 export const RETRY_MS = 1_000
-/** `?wait=` may ask for this much. */
+/** The maximum for `?wait=`. */
 export const WAIT_MS_MAX = 10 * 60_000

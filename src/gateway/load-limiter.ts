@@ -1,38 +1,37 @@
 /**
- * How many data requests may be in progress, found from how long they take: when even the fastest of a moment waited too long, there is a queue that does
- * nobody good, and fewer are let in; when they are fast, more are. The signal is CoDel's (Nichols and Jacobson, "Controlling Queue Delay", 2012: the minimum
- * over an interval, which a burst does not raise and a standing queue does); the means is a limit instead of a drop rate, so that who is refused is refused
- * at once. Reads and writes are judged apart, since reads that a store answers alone say nothing about a queue of writes. Arithmetic over a clock: no timers,
- * no requests. Called by admission.
+ * An adaptive concurrency limit for data requests. It uses the CoDel signal (Nichols and Jacobson, "Controlling Queue
+ * Delay", 2012): the minimum latency per interval, which a standing queue raises but a burst does not. It adjusts a
+ * limit rather than a drop rate, so that requests are rejected on arrival. Reads and writes are measured separately,
+ * because fast local reads would hide a write queue.
  */
 import { assert, type Clock } from '../base/index.ts'
 
 export interface LoadLimits {
-  /** The most, and where it begins. */
+  /** The initial and maximum limit. */
   readonly inflightMax: number
-  /** As many are always let in: so few do not make a queue, and a slow disk must not lock everybody out. */
+  /** The minimum limit, so that a slow disk cannot lock out all clients. */
   readonly inflightMin: number
-  /** What the fastest requests of an interval may take. */
+  /** The target for the minimum latency per interval. */
   readonly queueDelayMs: number
 }
 
 export type LoadKind = 'read' | 'write'
 
-/** No such key, a condition that does not hold, too late: these were served. */
+/** Error statuses of requests that still went through the queue. */
 const QUEUED_FAILURES: readonly number[] = [404, 412, 504]
 /** Long enough to see some requests end, short enough to react before a second has passed. */
 const INTERVAL_MS = 100
-/** Fewer say nothing about the others. */
+/** Fewer samples are not representative. */
 const SAMPLES_MIN = 5
-/** One step down never takes more than half, one up adds a tenth and a few. */
+/** A decrease at most halves the limit. An increase adds 10% plus a constant. */
 const DECREASE_MIN = 0.5
 const INCREASE = 1.1
 const INCREASE_MIN = 8
-/** What ends within a quarter of a second may always be in progress: a cluster that is only slow is not refused what it will have done soon. */
+/** The limit always covers this much throughput, so that a merely slow cluster does not shed load. */
 const WORTH_SECONDS = 0.25
-/** What the last interval counts for in the rate, against those before it. */
+/** The weight of the latest interval in the moving average. */
 const RATE_WEIGHT = 0.3
-/** After as many intervals without a look nothing is known any more, and the limit is the whole again. */
+/** The limiter resets after this many idle intervals. */
 const FORGOTTEN_INTERVALS = 10
 
 export class LoadLimiter {
@@ -44,7 +43,7 @@ export class LoadLimiter {
   #inflight = 0
   #refused = 0
   #intervalStartMs: number
-  /** How many end in a second; undefined while nothing is known. */
+  /** Completions per second, if known. */
   #rate: number | undefined
 
   /** `limits` may change while this runs. */
@@ -55,7 +54,7 @@ export class LoadLimiter {
     this.#intervalStartMs = clock.nowMs()
   }
 
-  /** As many may be in progress now. */
+  /** The current concurrency limit. */
   get limit(): number {
     return Math.floor(this.#limit)
   }
@@ -64,12 +63,12 @@ export class LoadLimiter {
     return this.#inflight
   }
 
-  /** Since the start. */
+  /** The total number of rejections. */
   get refused(): number {
     return this.#refused
   }
 
-  /** True when one more may begin, which then must `leave`. */
+  /** Returns true if the request is admitted. The caller must then call `leave`. */
   enter(): boolean {
     this.#look(this.#clock.nowMs())
     if (this.#inflight >= this.limit) {
@@ -80,16 +79,16 @@ export class LoadLimiter {
     return true
   }
 
-  /** One has ended with this HTTP status, `tookMs` after it began. */
+  /** Releases a slot and records the latency. */
   leave(kind: LoadKind, status: number, tookMs: number): void {
     this.withdraw()
-    // What is refused for itself never waited in the queue.
+    // Rejected requests never queued, so their latency is ignored.
     if (status >= 400 && !QUEUED_FAILURES.includes(status)) return
     this.#ended[kind]++
     if (tookMs < this.#fastestMs[kind]) this.#fastestMs[kind] = tookMs
   }
 
-  /** One goes on without counting: a stream is paced by its reader, and may last for days. */
+  /** Releases a slot without a sample. For streams, which are paced by their reader. */
   withdraw(): void {
     assert(this.#inflight > 0, 'more requests were released than admitted')
     this.#inflight--
@@ -106,7 +105,7 @@ export class LoadLimiter {
     } else {
       this.#noteRate(((this.#ended.read + this.#ended.write) / elapsedMs) * 1000)
       const delayMs = Math.max(this.#delayMs('read'), this.#delayMs('write'))
-      // Nothing ended: nothing is known. What waits is bounded by the limit as it is.
+      // Without samples, the limit stays unchanged.
       if (delayMs > queueDelayMs) this.#limit *= Math.max(DECREASE_MIN, queueDelayMs / delayMs)
       else if (delayMs > 0) this.#limit = Math.max(this.#limit * INCREASE, this.#limit + INCREASE_MIN)
     }
@@ -118,13 +117,13 @@ export class LoadLimiter {
     }
   }
 
-  /** Where nothing ended, the store may only have been held up for a moment: that says nothing of its rate. */
+  /** Ignores intervals without completions, which may be only a brief stall. */
   #noteRate(perSecond: number): void {
     if (perSecond === 0) return
     this.#rate = this.#rate === undefined ? perSecond : this.#rate + (perSecond - this.#rate) * RATE_WEIGHT
   }
 
-  /** What the fastest took, never 0; 0 when too few have ended to tell. */
+  /** The minimum latency, which is positive, or 0 if there are too few samples. */
   #delayMs(kind: LoadKind): number {
     return this.#ended[kind] < SAMPLES_MIN ? 0 : Math.max(this.#fastestMs[kind], Number.MIN_VALUE)
   }

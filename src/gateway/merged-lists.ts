@@ -1,6 +1,4 @@
-/**
- * Lists of what several stores remember, each newest first, as one. Every store's own order stays as it is: its clock may have been set, and what it did it did in that order. Pure.
- */
+/** Merges newest-first lists from several stores. Preserves each store's order, even if its clock jumped. */
 interface Dated {
   /** ISO 8601. */
   readonly ts: string

@@ -1,4 +1,4 @@
-/** A request that Node's HTTP server has read, and its response. The gateway makes one for each such request. */
+/** The carrier for a request parsed by Node's HTTP server. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
@@ -74,7 +74,7 @@ export class NodeCarrier implements Carrier {
 
 class NodeStream implements ResponseStream {
   readonly #outgoing: ServerResponse
-  /** The stream is cut into chunks here and not by Node, which would hand four pieces of each to the socket. */
+  /** Chunked encoding is done here, because Node makes four socket writes per chunk. */
   readonly #cutsChunks: boolean
   #hasHeadLeft = false
 
@@ -88,13 +88,16 @@ class NodeStream implements ResponseStream {
     return this.#outgoing.statusCode
   }
 
-  /** Node's response does much for each write that only its first one needs. Without a socket it waits for answers before it. */
+  /**
+   * Bypasses the per-write overhead of Node's response where possible. A response without a socket is still queued
+   * behind earlier ones.
+   */
   get #sink(): Writable {
     return (this.#hasHeadLeft ? this.#outgoing.socket : null) ?? this.#outgoing
   }
 
   write(text: string): boolean {
-    // An empty chunk would be the end.
+    // An empty chunk would terminate the stream.
     const chunk = this.#cutsChunks && text !== '' ? `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n` : text
     const sink = this.#sink
     this.#hasHeadLeft = true

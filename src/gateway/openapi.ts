@@ -35,7 +35,7 @@ export function openApiDocument(routes: readonly RouteDefinition[], version: str
   }
 }
 
-/** Collects named schemas, so that each stands once in the document and is referred to everywhere else. */
+/** Collects named schemas, so that each is defined once and referenced elsewhere. */
 class SchemaCollection {
   readonly schemas: Record<string, Json> = {}
 
@@ -52,7 +52,7 @@ class SchemaCollection {
     for (const [name, definition] of Object.entries($defs)) this.schemas[name] = cleaned(definition)
     const name = schema.meta()?.id
     if (name === undefined) return cleaned(json)
-    // What is said of a named schema stands among the definitions where it is referred to, and otherwise here.
+    // A named schema is in `$defs` if it is referenced, and otherwise inline.
     const own = name in $defs ? (this.schemas[name] as Json) : cleaned(json)
     if (!byReference) return own
     this.schemas[name] = own
@@ -60,7 +60,7 @@ class SchemaCollection {
   }
 }
 
-/** References point into the document's components, and `id` is no word of OpenAPI. */
+/** Rewrites references to `components` and drops `id`, which is not an OpenAPI keyword. */
 function cleaned(json: Json): Json {
   return JSON.parse(JSON.stringify(json).replaceAll('"#/$defs/', '"#/components/schemas/'), (key, value: unknown) =>
     key === 'id' && typeof value === 'string' ? undefined : value,

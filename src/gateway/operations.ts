@@ -1,5 +1,6 @@
 /**
- * Operations in documents, and what became of them: shared by batches and transactions. Everything is understood before anything is done, so one malformed operation refuses all.
+ * Parses operations and formats results for batches and transactions. One malformed operation rejects the whole request
+ * before anything runs.
  */
 import type { Key } from '../../shard-map/index.ts'
 import { LIMITS, unreachable } from '../base/index.ts'
@@ -19,7 +20,7 @@ const FIELDS_OF = {
 } as const
 const ALL_FIELDS: readonly string[] = FIELDS_OF.put
 
-/** A list of them; `name` is that of the field. */
+/** Parses the list of operations in the field `name`. */
 export function operationsField(fields: Fields, name: string, valueBytesMax: number): readonly KvOperation[] {
   const ops = fields.get(name)
   if (!Array.isArray(ops)) throw fields.wrongType(name, 'a list of operations')
@@ -42,7 +43,7 @@ export function isWrite({ kind }: KvOperation): boolean {
   return kind !== 'get'
 }
 
-/** All or nothing: one operation that is not allowed refuses all. */
+/** One forbidden operation rejects the whole request. */
 export function authorizeOperations(grant: Grant, name: string, operations: readonly KvOperation[]): void {
   for (const [index, operation] of operations.entries()) {
     if (operation.kind !== 'get' && !grant.includes('write')) {
@@ -98,7 +99,7 @@ function parseCondition(fields: Fields): KvCondition {
   if (typeof revision !== 'number' || !Number.isSafeInteger(revision) || revision < 0) {
     throw fields.refuse('ifRevision', 'a revision (a whole number below 2^53)')
   }
-  // That of a key which does not exist, as in other stores: programs send what they have read, or 0.
+  // Revision 0 means that the key is absent, as in etcd.
   return revision === 0 ? { kind: 'absent' } : { kind: 'revision', revision }
 }
 

@@ -1,6 +1,4 @@
-/**
- * What a gateway is made of: the ports it stands on and the limits it keeps. Its owner, a composition root, fills them in.
- */
+/** The gateway's dependencies and limits, supplied by the composition root. */
 
 import type { Clock, EventSink, Logger, Random, Tracer } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
@@ -19,7 +17,7 @@ export interface Readiness {
   readonly causes?: readonly { readonly code: string; readonly message: string; readonly shard?: number }[]
 }
 
-/** Told once per finished request. `route` is the template, not the path, so that it can be a label. */
+/** Called once per completed request. `route` is the template, so it is safe as a label. */
 export interface GatewayMetrics {
   observe(route: string, method: string, status: number, seconds: number): void
 }
@@ -35,9 +33,9 @@ export interface GatewayLimits {
   readonly valueBytesMax: number
   /** Data requests in progress; one more is refused with OVERLOADED. */
   readonly inflightMax: number
-  /** As many data requests are let in however long they take. */
+  /** The lower bound of the adaptive concurrency limit. */
   readonly inflightMin: number
-  /** Where even the fastest data requests take longer than this, fewer are let in at a time. */
+  /** The concurrency limit drops when even the fastest data requests take longer than this. */
   readonly queueDelayMs: number
   /** Open connections; one more is closed at once. Fixed when the gateway starts. */
   readonly connectionsMax: number
@@ -45,30 +43,30 @@ export interface GatewayLimits {
   readonly watchesMax: number
   /** Request bodies held in memory by all requests together. */
   readonly bodyBytesInflightMax: number
-  /** Bytes of whole answers that wait for their readers, of all connections together; beyond it the slowest are closed. */
+  /** Total bytes of unread responses, above which the slowest connections are closed. */
   readonly unreadBytesMax: number
   readonly requestTimeoutMs: number
-  /** How long a head or a body, or the reading of an answer, may make no progress. */
+  /** How long sending a request or reading a response may stall. */
   readonly stallMsMax: number
-  /** How long a connection is kept that carries no request; longer than whatever stands before the gateway keeps it. */
+  /** The idle connection timeout. Must exceed that of any proxy in front of the gateway. */
   readonly keepAliveMs: number
   /** How long a stream waits for a client that does not read. */
   readonly streamStallMsMax: number
   /** How long `close` waits for requests in progress. */
   readonly drainMsMax: number
-  /** How long no request may have come on any connection before `close` ends those that carry none. */
+  /** How long all connections must be idle before `close` ends them. */
   readonly drainIdleMs: number
-  /** After this it ends them although requests still come on others. */
+  /** After this time, idle connections are closed even if others are active. */
   readonly drainIdleMsMax: number
 }
 
 export interface GatewayOptions {
-  /** Loopback unless the owner decides otherwise. */
+  /** Loopback by default. */
   readonly listen: { readonly host?: string; readonly port: number }
   readonly router: Router
-  /** Who answers: the store of this process, or the name of a gateway without one. */
+  /** The id of the local store, or the name of a standalone gateway. */
   readonly storeId: string
-  /** Whether a store runs in this process; where none does, the routes about it say so. Absent: one does. */
+  /** False for a standalone gateway. Defaults to true. */
   readonly hasStore?: boolean
   readonly version: string
   /** The commit of the build. */
@@ -86,13 +84,13 @@ export interface GatewayOptions {
   readonly metricsPage?: MetricsPage
   /** Absent: nothing is traced. */
   readonly tracer?: Tracer
-  /** What happens in the gateway is told here. */
+  /** Receives the gateway's events. */
   readonly events?: EventSink
   /** What `GET /events` shows. */
   readonly history?: EventsPort
-  /** Gets the data requests that took long; absent: nobody wants them. */
+  /** Records slow data requests, if set. */
   readonly slow?: SlowPort
-  /** What this process remembers, for the routes that show the same of the whole cluster. */
+  /** The local history, for routes that merge those of all stores. */
   readonly recall?: Recall
   /** What `GET /rpc-log` shows. */
   readonly rpcLog?: RpcLogPort
@@ -102,11 +100,11 @@ export interface GatewayOptions {
   readonly settings?: SettingsPort
   /** More members of `GET /stats`. */
   readonly stats?: () => Readonly<Record<string, unknown>>
-  /** Who may come in; without any, everything is open. */
+  /** Without tokens, requests are not authenticated. */
   readonly tokens?: readonly AccessToken[]
   /** Origins whose pages may call this gateway; `*` is all of them. */
   readonly cors?: { readonly origins: readonly string[] }
-  /** Absent: requests come unencrypted. */
+  /** If absent, the gateway serves plain HTTP. */
   readonly tls?: GatewayTls
 }
 
@@ -114,6 +112,6 @@ export interface GatewayOptions {
 export interface GatewayTls {
   readonly key: string
   readonly cert: string
-  /** With these authorities, only clients that show a certificate one of them signed come in. */
+  /** If set, clients must present a certificate signed by one of these CAs. */
   readonly ca?: string
 }

@@ -1,6 +1,6 @@
 /**
- * Bytes in URLs: percent-encoding and base64url, to and from keys. Decoding is strict, because a guess here would read or write
- * another key than the one that was meant. '+' is a plus. Knows nothing of requests; called by the target, query and key renderers.
+ * Converts keys to and from percent-encoding and base64url. Decoding is strict, because a guess could address the wrong
+ * key. '+' is a literal plus.
  */
 import type { Key } from '../../shard-map/index.ts'
 
@@ -14,8 +14,8 @@ function hexDigit(code: number): number {
 }
 
 /**
- * The bytes that `text` spells, as a key; undefined when an escape is malformed. `text` is what the HTTP parser hands out: one code unit
- * per received byte, so bytes that should have been escaped and were not stand for themselves.
+ * Returns undefined for a malformed escape. `text` has one code unit per received byte, and unescaped bytes are taken
+ * literally.
  */
 export function percentDecode(text: string): Key | undefined {
   let percent = text.indexOf('%')
@@ -33,7 +33,10 @@ export function percentDecode(text: string): Key | undefined {
   return decoded + text.slice(copiedTo)
 }
 
-/** Escapes everything but the unreserved characters of RFC 3986, so that the text survives in a path, a query and a JSON string alike. */
+/**
+ * Escapes everything but the unreserved characters of RFC 3986, so that the text survives in a path, a query and a JSON
+ * string alike.
+ */
 export function percentEncode(key: Key): string {
   return key.replace(/[^A-Za-z0-9._~-]/g, escapeByte)
 }
@@ -42,10 +45,7 @@ function escapeByte(character: string): string {
   return `%${character.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`
 }
 
-/**
- * The bytes that base64url `text` spells, as a key; undefined when it is malformed. Padding may be there or not; bits that belong to no
- * byte must be zero, so that one key has one spelling.
- */
+/** Returns undefined if malformed. Padding is optional. Unused bits must be zero, so that the encoding is canonical. */
 export function base64UrlDecode(text: string): Key | undefined {
   if (!/^[A-Za-z0-9_-]*={0,2}$/.test(text)) return undefined
   const unpadded = text.replace(/=+$/, '')

@@ -1,8 +1,6 @@
 /**
- * Requests that a client sends on one connection without waiting for the answers before them. Only requests that change nothing may run beside one another
- * (RFC 9112 section 9.3.2): a write runs when everything before it is answered, and whatever comes after a write when that is answered, so that two writes
- * of one key end as they were sent, and a read sees the write before it. Called by the gateway for every request; a request that waits for nobody costs
- * next to nothing.
+ * Orders pipelined requests. Only safe methods run concurrently (RFC 9112 section 9.3.2). A write waits for all earlier
+ * requests and blocks later ones, so writes apply in order and reads see earlier writes.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -14,9 +12,9 @@ const SAFE_METHODS: readonly string[] = ['GET', 'HEAD', 'OPTIONS']
 
 export class Pipelines {
   readonly #limits: Pick<GatewayLimits, 'inflightMax'>
-  /** The last request of a connection that could change something and was run; it may have been answered since. */
+  /** The last write started on each connection. It may have completed. */
   readonly #lastWrite = new WeakMap<Socket, Exchange>()
-  /** How many of those that wait on a connection could change something. */
+  /** The number of queued writes per connection. */
   readonly #waitingWrites = new WeakMap<Socket, number>()
   #waiting = 0
 
@@ -26,13 +24,13 @@ export class Pipelines {
   }
 
   /**
-   * Calls `run` now, or when it is the request's turn; never, when the request has been answered or abandoned before. Refuses it when too many wait, on all
-   * connections together.
+   * Calls `run` when it is the request's turn, unless the request has ended by then. Rejects it if too many are queued
+   * across all connections.
    */
   enter(exchange: Exchange, incoming: IncomingMessage, outgoing: ServerResponse, run: () => void): void {
     const { socket } = incoming
     const isSafe = SAFE_METHODS.includes(exchange.method)
-    // Node gives an answer its connection when all answers before it have left.
+    // Node assigns the socket to a response once all earlier responses are sent.
     if (outgoing.socket !== null || (isSafe && !this.#followsWrite(socket))) {
       if (!isSafe) this.#lastWrite.set(socket, exchange)
       run()

@@ -1,6 +1,6 @@
 /**
- * Guards against an ambiguous `+` in the key bounds of a query. The API reads it as a literal plus, and existing callers
- * rely on that, but form encoders such as `URLSearchParams` produce it for a space.
+ * Guards against an ambiguous `+` in the key bounds of a query. The API reads it as a literal plus, and existing
+ * callers rely on that, but form encoders such as `URLSearchParams` produce it for a space.
  */
 import type { Key } from '../../shard-map/index.ts'
 import type { Exchange } from './exchange.ts'

@@ -1,11 +1,9 @@
-/**
- * Errors as `application/problem+json` (RFC 9457). Gives values their form; who sends them decides headers.
- */
+/** Formats errors as `application/problem+json` (RFC 9457). */
 import { ERROR_TABLE, type ErrorValue } from '../protocol/index.ts'
 
 export const PROBLEM_CONTENT_TYPE = 'application/problem+json'
 
-/** A client that is refused for the moment waits this long; leaders are elected and queues drain well within it. */
+/** Long enough for an election to finish or a queue to drain. */
 export const RETRY_AFTER_SECONDS = 1
 
 export interface Problem {
@@ -51,7 +49,7 @@ export function problemOf(
   }
 }
 
-/** Whether the status promises that waiting helps, so that the answer names how long. */
+/** Whether responses with this status carry Retry-After. */
 export function hasRetryAfter(status: number): boolean {
   return status === 429 || status === 503
 }

@@ -1,8 +1,7 @@
 /**
- * Refuses query parameters that a route does not know. Most servers ignore them, and what they ignore may be all that mattered: `?dryrun=true` would do the thing,
- * `?prefx=a` list everything, `?consistancy=stale` or what another version knows mean nothing, each answered with success. What that costs is that nobody can
- * append a number against caches, which no answer of these routes is for (`no-store`). Routes that only read and take no parameter at all have nothing to
- * be confused with: there probes, scrapers and browsers may append what they like. Asked by the gateway's routing, after the caller was let in.
+ * Rejects unknown query parameters, after admission. Ignoring a typo is dangerous: `?dryrun=true` would apply the
+ * change, and `?prefx=a` would list everything. Cache-busting parameters are unnecessary, since responses are
+ * `no-store`. Read-only routes without parameters accept any query, for probes, scrapers and browsers.
  */
 import type { Exchange } from './exchange.ts'
 import { invalidArgument } from './failures.ts'

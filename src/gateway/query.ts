@@ -1,6 +1,6 @@
 /**
- * Query parameters: percent-encoded bytes, '+' a plus, each name at most once. Typed readers refuse what they do not understand. Names that a
- * route does not know are refused before (`query-names.ts`).
+ * Parses query parameters as percent-encoded bytes. '+' is literal, and a name may appear only once. Unknown names are
+ * rejected in `query-names.ts`.
  */
 
 import type { Key } from '../../shard-map/index.ts'
@@ -75,7 +75,7 @@ export class Query {
     return count
   }
 
-  /** Seconds after which a key is to go; undefined for one that stays. */
+  /** The TTL in seconds, if any. */
   ttl(): number | undefined {
     return this.count('ttl', LIMITS.ttlSecondsMax)
   }
@@ -91,7 +91,7 @@ export class Query {
     return milliseconds
   }
 
-  /** A moment in the past as milliseconds since 1970: ISO 8601 with a time zone, or how long ago. */
+  /** Parses an ISO 8601 time with a zone, or a duration before now, into Unix milliseconds. */
   moment(name: string, nowMs: number, agoMsMax: number): number | undefined {
     const value = this.#parameters.get(name)
     if (value === undefined) return undefined

@@ -1,16 +1,16 @@
 /**
- * Tells of attempts on the operating routes that were refused for want of a token or a role. An attacker who tries many must not fill the history: a few are told
- * one by one, then one now and then with the number of those that were not.
+ * Audits authentication and authorisation failures on admin routes. Events are rate-limited and carry a suppressed
+ * count, so that an attacker cannot flood the history.
  */
 import type { Clock, EventSink } from '../base/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { Exchange } from './exchange.ts'
 import type { RouteDefinition } from './route-definition.ts'
 
-/** Told at once after a quiet time; every further one has to wait for its share. */
+/** The burst size of the rate limit. */
 const BURST = 10
 const INTERVAL_MS = 1_000
-/** No route is longer; whatever else somebody sends shall not fill the history. */
+/** Longer than any real route. Bounds the size of an event. */
 export const AUDIT_PATH_CHARS_MAX = 256
 
 export class RefusalAudit {

@@ -1,13 +1,10 @@
-/**
- * The request headers every route shares: request id, deadline, trace context, and what kind of answer the caller wants. Pure
- * functions of header values.
- */
+/** Parses the request headers common to all routes. */
 import { LIMITS } from '../base/index.ts'
 import { invalidArgument } from './failures.ts'
 
 const SANE_REQUEST_ID = /^[A-Za-z0-9._-]{1,128}$/
 
-/** Whether a caller's own request id can be echoed: it goes into headers and logs, so only harmless characters. */
+/** Whether a caller's request id is safe to echo in headers and logs. */
 export function isSaneRequestId(value: string): boolean {
   return SANE_REQUEST_ID.test(value)
 }
@@ -29,8 +26,8 @@ export function parseRevisions(value: string | undefined): boolean {
 }
 
 /**
- * Which of `offers` an Accept header likes best (RFC 9110 section 12.5.1); the first one when it likes several equally or none at all,
- * because an answer of another type helps more than a refusal.
+ * Picks the offer that Accept prefers (RFC 9110 section 12.5.1). Falls back to the first on a tie or no match, which is
+ * more useful than a 406.
  */
 export function preferredType(accept: string | undefined, offers: readonly [string, ...string[]]): string {
   if (accept === undefined || accept === '*/*') return offers[0]

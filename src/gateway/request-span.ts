@@ -1,6 +1,6 @@
 /**
- * The trace of one HTTP request: takes the caller's `traceparent`, says ours, and tells the span `request` when there is an answer. A valid `traceparent` is answered
- * with one of the same trace whether or not anybody here traces.
+ * Emits the `request` span and propagates `traceparent`. A valid incoming trace is continued in the response even if
+ * tracing is off.
  */
 import { parseTraceParent, type SpanRecord, type TraceContext } from '../base/index.ts'
 import type { Services } from './services.ts'
@@ -13,7 +13,7 @@ export interface RequestSpan {
   readonly parentSpanId: string | undefined
 }
 
-/** Adds to the answer's headers. Undefined: this request is not traced. */
+/** Adds the response header. Returns undefined if the request is not traced. */
 export function beginRequestSpan(
   { tracer, nextSpanId }: Services,
   header: string | string[] | undefined,
@@ -30,7 +30,7 @@ export function beginRequestSpan(
   return undefined
 }
 
-/** Names follow OpenTelemetry's conventions for HTTP; keys are the users' and not told. */
+/** Attributes follow OpenTelemetry's HTTP conventions. User keys are omitted. */
 export function endRequestSpan(
   { tracer, clock }: Services,
   { context, parentSpanId }: RequestSpan,

@@ -1,6 +1,7 @@
 /**
- * The results of a batch or a transaction as JSON: the same text as `JSON.stringify` makes of what `resultOf` returns. Puts and gets are written directly, because
- * `JSON.stringify` looks at every character of a value, and base64 has none to escape.
+ * The results of a batch or a transaction as JSON: the same text as `JSON.stringify` makes of what `resultOf` returns.
+ * Puts and gets are written directly, because `JSON.stringify` looks at every character of a value, and base64 has none
+ * to escape.
  */
 import { jsonValue } from './json-bytes.ts'
 import { resultOf } from './operations.ts'

@@ -1,6 +1,4 @@
-/**
- * What a route is: data from which routing, method checks, admission and the OpenAPI description are all made, so that they cannot disagree.
- */
+/** The definition of a route: the single source for routing, method checks, admission and OpenAPI. */
 import type { z } from 'zod'
 import type { Role } from './access.ts'
 import type { Exchange } from './exchange.ts'
@@ -35,14 +33,19 @@ export interface RouteDefinition {
   /** As in OpenAPI: `/admin/shards/{shard}`. */
   readonly path: string
   readonly handler: Handler
-  /** `open` routes need no token; `local` ones, where no tokens are configured, only take loopback; all others need a token where tokens are configured. */
+  /**
+   * `open` routes need no token; `local` ones, where no tokens are configured, only take loopback; all others need a
+   * token where tokens are configured.
+   */
   readonly access: 'open' | 'token' | 'local'
   readonly tag: 'data' | 'operating'
-  /** Of the token. Absent: `admin` for operating, for data `read` or `write` as the method says. */
+  /** The required role. Defaults to `admin` for admin routes, and to `read` or `write` by method for data routes. */
   readonly role?: Role
-  /** The level at which its use is told: `info`, where this is absent. Tools ask some routes once for every replica. */
+  /** The audit event level, `info` by default. Use `debug` for routes that tools call once per replica. */
   readonly auditLevel?: 'debug'
-  /** Of data routes: the handler asks the grant about every key it touches. Without this, tokens with prefixes are refused. */
+  /**
+   * Declares that a data handler checks every key against the grant. Without it, prefix-restricted tokens are rejected.
+   */
   readonly checksKeys?: true
   readonly operationId: string
   readonly summary: string

@@ -55,7 +55,7 @@ export function clusterRoutes(options: GatewayOptions): RouteDefinition[] {
   ]
 }
 
-/** Nodes are another word for stores, and people try the short path first. */
+/** Also mounted under aliases: "nodes", and a short path. */
 function storeRoutes(path: string): RouteDefinition[] {
   const suffix = path.split('/').map(capitalized).join('')
   return [

@@ -86,7 +86,7 @@ const preconditionFailed: ResponseDefinition = {
 }
 const keyTooLarge: ResponseDefinition = { status: 413, description: 'The key or the value is too large' }
 
-/** The same five for both spellings of a key. */
+/** The same five routes for both key encodings. */
 export function keyRoutes(): RouteDefinition[] {
   return [
     ...keyRoutesAt(
@@ -242,7 +242,7 @@ export function transactionRoutes(): RouteDefinition[] {
       handler: runTransaction,
       access: 'token',
       tag: 'data',
-      // The handler asks for more where it writes.
+      // The handler requires `write` if the request writes.
       role: 'read',
       checksKeys: true,
       operationId: 'runTransaction',
@@ -370,7 +370,7 @@ export function rangeRoutes(): RouteDefinition[] {
       handler: runBatch,
       access: 'token',
       tag: 'data',
-      // The handler asks for more where it writes.
+      // The handler requires `write` if the request writes.
       role: 'read',
       checksKeys: true,
       operationId: 'runBatch',

@@ -1,6 +1,4 @@
-/**
- * The routes that change the cluster: operators on shards and stores, and what the placement driver goes by.
- */
+/** Routes that change the cluster: shard and store operators, and scheduler controls. */
 import { z } from 'zod'
 import type { HandRequest } from '../../shard-map/index.ts'
 import * as schemas from './documents/schemas.ts'
@@ -153,7 +151,7 @@ function shardChange(kind: HandRequest['kind'], operationId: string, summary: st
   })
 }
 
-/** Nodes are another word for stores. */
+/** Also mounted under the alias "nodes". */
 function storeChanges(path: string): RouteDefinition[] {
   const suffix = path === '/admin/stores' ? 'Store' : 'Node'
   const change = (name: string, what: 'drain' | 'decommission' | 'recommission', summary: string): RouteDefinition =>

@@ -1,6 +1,4 @@
-/**
- * The routes of what was: events and, beside them, the messages between stores.
- */
+/** History routes: events, the RPC log, slow requests and metrics. */
 import { z } from 'zod'
 import * as schemas from './documents/schemas.ts'
 import type { GatewayOptions } from './options.ts'
@@ -23,7 +21,7 @@ const COMMON_PARAMETERS: readonly ParameterDefinition[] = [
   { in: 'query', name: 'format', description: 'json by default', schema: z.enum(HISTORY_FORMATS) },
 ]
 
-/** No event is a heartbeat; `/events` takes it all the same, so that one query serves both histories. */
+/** `/events` accepts and ignores this, so that one query works for both histories. */
 const heartbeats: ParameterDefinition = {
   in: 'query',
   name: 'heartbeats',
@@ -104,7 +102,7 @@ export function historyRoutes(options: GatewayOptions): RouteDefinition[] {
   ]
 }
 
-/** What stores keep to say later why something was as it was. */
+/** Routes for retained diagnostics. */
 function keptRoutes(options: GatewayOptions): RouteDefinition[] {
   return [
     {

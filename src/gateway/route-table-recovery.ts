@@ -1,4 +1,4 @@
-/** The routes for the day on which most replicas of a shard are lost for good. They need neither a shard map nor a placement driver. */
+/** Routes for recovery from permanent quorum loss. They work without a shard map or placement driver. */
 import * as schemas from './documents/schemas.ts'
 import type { RouteDefinition } from './route-definition.ts'
 import { dryRunParameter, json, operating } from './route-table-cluster.ts'

@@ -1,6 +1,4 @@
-/**
- * Every route of the gateway. A route that is not here does not exist; what is said of it here is what `/openapi.json` says.
- */
+/** The complete route table, from which `/openapi.json` is generated. */
 import type { ExchangeSet } from './exchange-set.ts'
 import { jsonText } from './json-text.ts'
 import type { LoadLimiter } from './load-limiter.ts'
@@ -43,7 +41,7 @@ export function routeTable(options: GatewayOptions, set: ExchangeSet, limiter: L
   return routes
 }
 
-/** The text is made once, for the first who asks: it takes longer than anything else that a gateway does when it starts. It lists itself too. */
+/** The document is built lazily, because it would dominate startup time. It includes this route. */
 function documentRoute(text: () => string): RouteDefinition {
   const handler: Handler = (exchange) => exchange.sendText(200, 'application/json', text())
   return {

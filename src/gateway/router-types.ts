@@ -1,6 +1,4 @@
-/**
- * The names by which the gateway knows what it hands to the router. The gateway sees machines only through the router's own signature.
- */
+/** Type aliases derived from the router's signatures, so that the gateway need not import the state machines. */
 import type { BatchItemAnswer, Router } from '../router/index.ts'
 
 export type KvCondition = Parameters<Router['put']>[2]

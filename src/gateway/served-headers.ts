@@ -1,4 +1,4 @@
-/** What the answer of one key says about where it came from, as pairs of header names and values. */
+/** Response headers that identify where a single-key request was served. */
 import type { Served } from '../router/index.ts'
 
 export function addServedHeaders(headers: string[], { shard, epoch, leader, routeMs, raftMs, applyMs }: Served): void {
@@ -13,7 +13,7 @@ export function addServedHeaders(headers: string[], { shard, epoch, leader, rout
   if (leader !== undefined) headers.push('Flotilla-Leader', printable(leader))
 }
 
-/** Store ids come from configuration; whatever is in one, it cannot begin a header of its own. */
+/** Prevents header injection through a configured store id. */
 export function printable(text: string): string {
   return /^[\x21-\x7e]*$/.test(text) ? text : text.replace(/[^\x21-\x7e]/g, '?')
 }
@@ -21,7 +21,7 @@ export function printable(text: string): string {
 /** `.007` for 7; nothing for 0. */
 const THOUSANDTHS = Array.from({ length: 1000 }, (_, part) => String(part / 1000).slice(1))
 
-/** To the microsecond. V8 remembers the text of whole numbers, and takes long to write any other. */
+/** Formats with microsecond precision. V8 caches integer strings, but formats fractions slowly. */
 function milliseconds(duration: number): string {
   const microseconds = Math.max(0, Math.round(duration * 1000))
   return `${Math.trunc(microseconds / 1000)}${THOUSANDTHS[microseconds % 1000]}`

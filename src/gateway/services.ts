@@ -20,6 +20,6 @@ export interface Services {
   /** Sixteen hex digits, not all zero. */
   readonly nextSpanId: () => string
   readonly isDraining: () => boolean
-  /** Called when the gateway begins to drain: answers that would go on for ever end then. */
+  /** Called when draining starts, to end open streams. */
   readonly drains: Set<() => void>
 }

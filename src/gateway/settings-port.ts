@@ -1,6 +1,6 @@
 /**
- * The configuration as the gateway shows and changes it. It knows no setting: its owner has the schema and fills this in. The settings of the cluster
- * come from the placement driver and are handed over as they are.
+ * The gateway's view of the configuration. The composition root provides the schema, and the gateway treats cluster
+ * settings as opaque.
  */
 import type { OperateRequest } from '../protocol/index.ts'
 
@@ -14,21 +14,21 @@ export type SettingsPlan =
   | {
       readonly ok: true
       readonly changes: Extract<OperateRequest, { readonly what: 'configure' }>['settings']
-      /** The settings that were named, as they will be. */
+      /** The patched settings with their new values. */
       readonly shown: SettingsView
     }
-  /** Sentences. */
+  /** Human-readable error messages. */
   | { readonly ok: false; readonly errors: readonly string[] }
 
 export interface SettingsPort {
-  /** What this store has heard of the cluster's settings. */
+  /** The last known cluster settings. */
   readonly heard: ClusterSettings
-  /** Takes what the placement driver has just said, as far as it is news. */
+  /** Applies settings from the placement driver if they are newer. */
   hear(version: number, settings: ClusterSettings): void
-  /** Everything that this store goes by under these settings of the cluster. */
+  /** This store's effective settings, given these cluster settings. */
   show(cluster: ClusterSettings): SettingsView
-  /** What a merge patch would change; changes nothing. */
+  /** Evaluates a merge patch without applying it. */
   plan(cluster: ClusterSettings, patch: unknown): SettingsPlan
-  /** A value as people may see it: without secrets. */
+  /** Redacts secrets. */
   display(name: string, value: unknown): unknown
 }

@@ -1,6 +1,6 @@
 /**
- * What is kept of a data request that took long: the times of its parts, as far as this gateway knows them. How the leader spent its part, the port finds out afterwards, so that a fast request
- * costs one comparison. Keys are only told where the port wants them.
+ * Records the latency breakdown of a slow data request. `SlowPort` fetches the leader's share afterwards, so a fast
+ * request costs only one comparison. Keys are recorded only if enabled.
  */
 import type { RequestTiming } from '../protocol/index.ts'
 import type { CallAccount, Detour } from '../router/index.ts'
@@ -8,25 +8,25 @@ import { type JsonKey, jsonKey } from './json-bytes.ts'
 import { base64UrlDecode, percentDecode } from './percent.ts'
 import type { Target } from './target.ts'
 
-/** Milliseconds, one after the other; what is absent took no time, or is not known. */
+/** Consecutive phases in milliseconds. An absent phase took no time or is unknown. */
 export interface SlowParts {
-  /** Until the whole request was there. */
+  /** Receiving the request. */
   readonly receiveMs?: number
-  /** Until a store took it that could answer. */
+  /** Finding a store that can serve it. */
   readonly seekMs?: number
-  /** To that store and back, and wherever a process was busy on the way. */
+  /** The round trip to that store, including event loop delays. */
   readonly travelMs?: number
-  /** Of a write, until the leader's log was free for it. */
+  /** Writes: queueing for the leader's log. */
   readonly waitMs?: number
-  /** Of a write, until the leader's log had it. */
+  /** Writes: appending to the leader's log. */
   readonly logMs?: number
-  /** Of a write, until a quorum had it. */
+  /** Writes: replicating to a quorum. */
   readonly replicateMs?: number
-  /** The three above together, where the leader does not tell them apart. */
+  /** The sum of the previous three, if the leader does not report them separately. */
   readonly commitMs?: number
-  /** Of a read, until it was certain that the answer would be current. */
+  /** Reads: confirming that the result is linearizable. */
   readonly confirmMs?: number
-  /** Of a write, until it was applied; of a read, until the data was there. */
+  /** Applying a write, or reading the data. */
   readonly applyMs?: number
 }
 
@@ -39,19 +39,19 @@ export interface SlowRequest {
   readonly status: number
   readonly tookMs: number
   readonly key?: JsonKey
-  /** Requests to shards that it consisted of. The parts are those of the one that took longest. */
+  /** The number of shard calls. `parts` describes the slowest. */
   readonly calls: number
   readonly shard?: number
-  /** The store that answered it, or was asked last. */
+  /** The store that responded, or the last one tried. */
   readonly servedBy?: string
   readonly parts: SlowParts
   readonly detours: readonly Detour[]
-  /** The times of the answer to a write, by which its leader knows it. */
+  /** The timing from the write's response, which identifies it to the leader. */
   readonly written?: RequestTiming
 }
 
 export interface SlowPort {
-  /** What takes at least so long is kept. */
+  /** The latency threshold, inclusive. */
   readonly afterMs: number
   /** Whether keys are kept, too. */
   readonly keepsKeys: boolean
@@ -59,7 +59,7 @@ export interface SlowPort {
   take(request: SlowRequest): void
 }
 
-/** What an exchange knows when it is over. */
+/** The state of a completed exchange. */
 export interface EndedRequest {
   readonly requestId: string
   readonly method: string
@@ -92,7 +92,7 @@ export function slowRequestOf(ended: EndedRequest, status: number, tookMs: numbe
   }
 }
 
-/** By its own times where it was answered; one that was not answered lasted to the end. */
+/** A call without a response counts as lasting until `endedMs`. */
 function longest(calls: readonly CallAccount[], endedMs: number): CallAccount | undefined {
   const length = ({ startedMs, sentMs, timing }: CallAccount): number =>
     timing === undefined ? endedMs - startedMs : sentMs - startedMs + timing.raftMs + timing.applyMs
@@ -111,7 +111,7 @@ function partsOf({ startedMs, sentMs, timing, isRead }: CallAccount, fromMs: num
   return { receiveMs, seekMs: sentMs - startedMs, travelMs, ...proof, applyMs }
 }
 
-/** Tenths of milliseconds are enough for people. */
+/** Rounds to 0.1 ms and drops empty phases. */
 export function withoutNothing(parts: SlowParts): SlowParts {
   return Object.fromEntries(
     Object.entries(parts).flatMap(([name, ms]) => (rounded(ms) > 0 ? [[name, rounded(ms)]] : [])),

@@ -1,11 +1,11 @@
-/** Says in one sentence where the time of a slow request went: its longest part, who spent it, and what that mostly means. Pure. */
+/** Summarises a slow request: its longest phase, the store involved and the likely cause. */
 import type { Detour } from '../router/index.ts'
 import type { SlowParts } from './slow-request.ts'
 
 export interface SlowFacts {
   readonly tookMs: number
   readonly shard?: number | undefined
-  /** The store that answered, or was asked last. */
+  /** The store that responded, or the last one tried. */
   readonly servedBy?: string | undefined
   readonly calls: number
   readonly parts: SlowParts
@@ -61,7 +61,7 @@ const REASONS: Readonly<Record<string, string>> = {
   DRAINING: 'was stopping',
 }
 
-/** Repetitions of one another are told once. */
+/** Lists failed attempts without duplicates. */
 function tried(detours: readonly Detour[]): string {
   const told = detours.map(({ store, reason }) => `${store} ${REASONS[reason] ?? `returned ${reason}`}`)
   return [...new Set(told)].join(', ')

@@ -1,6 +1,6 @@
 /**
- * A request target taken apart as it arrived: nothing here resolves dot segments, merges slashes or decodes before the route is known,
- * so a key that looks like a path stays a key. Called by the bridge for every request.
+ * Splits the raw request target. It does not resolve dot segments, merge slashes or decode, so that keys that look like
+ * paths are preserved.
  */
 
 /** Everything but single keys is routed by Hono; a key has a path of its own that cannot be mistaken for another. */
@@ -16,7 +16,10 @@ export type Target =
 const KEY_PREFIX = '/kv/'
 const KEY64_PREFIX = '/kv64/'
 
-/** Takes origin-form and absolute-form (RFC 9112 section 3.2); of the latter the authority is dropped. `*` stays a path of its own. */
+/**
+ * Takes origin-form and absolute-form (RFC 9112 section 3.2); of the latter the authority is dropped. `*` stays a path
+ * of its own.
+ */
 export function parseTarget(url: string): Target {
   const origin = url.charCodeAt(0) === 0x2f ? url : originForm(url)
   const mark = origin.indexOf('?')

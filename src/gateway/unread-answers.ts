@@ -1,14 +1,13 @@
 /**
- * Answers that their readers have yet to take. What fits into the buffers of the system is nobody's business; what does not stays in this process until it is
- * read, and a client that asks for much (one packet can hold a thousand requests) and reads nothing must not fill the memory. Streams see to that themselves.
- * Called by carriers.
+ * Bounds the memory held by responses that do not fit in the socket buffers. One packet can carry a thousand pipelined
+ * requests from a client that never reads. Streams apply their own backpressure.
  */
 import type { Socket } from 'node:net'
 
-/** Less than this in each of the most connections there may be is bearable. */
+/** Smaller backlogs are affordable even at the connection limit. */
 const SMALL_BYTES = 16 * 1024
 
-/** What is looked at of a response. It emits `close` when it has left. */
+/** The required part of a response. It emits `close` once flushed. */
 interface Answer {
   readonly writableLength: number
   readonly destroyed: boolean
@@ -16,9 +15,9 @@ interface Answer {
 }
 
 export interface UnreadLimits {
-  /** How long a reader may take nothing. */
+  /** How long a reader may stall. */
   readonly stallMsMax: number
-  /** Of all unread answers together. */
+  /** The limit across all connections. */
   readonly unreadBytesMax: number
 }
 
@@ -35,12 +34,12 @@ export class UnreadAnswers {
     this.#limits = limits
   }
 
-  /** Of all unread answers. */
+  /** Total unread bytes. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** A whole answer was handed over. Cheap where it has left already. */
+  /** Tracks a completed response. Cheap if it is already flushed. */
   note(answer: Answer, socket: Socket): void {
     const bytes = answer.writableLength
     if (bytes < SMALL_BYTES || answer.destroyed || socket.destroyed) return
@@ -50,7 +49,7 @@ export class UnreadAnswers {
     if (others === undefined) {
       others = new Set()
       this.#onSocket.set(socket, others)
-      // Node ends the connection when this passes without a byte taken.
+      // Node closes the connection after this long without progress.
       socket.setTimeout(this.#limits.stallMsMax)
     }
     others.add(answer)
@@ -59,7 +58,7 @@ export class UnreadAnswers {
     if (this.#bytes > this.#limits.unreadBytesMax) this.#makeRoom()
   }
 
-  /** Node does not tell answers that still wait for their turn on a connection that it is gone. Once for each connection. */
+  /** Node does not notify queued responses when their connection closes, so listen once per socket. */
   #watch(socket: Socket): void {
     if (this.#watched.has(socket)) return
     this.#watched.add(socket)
@@ -68,7 +67,7 @@ export class UnreadAnswers {
     })
   }
 
-  /** Ends the connections whose answers have waited the longest. */
+  /** Closes the connections with the oldest unread responses. */
   #makeRoom(): void {
     for (const [answer, { socket }] of this.#waiting) {
       if (this.#bytes <= this.#limits.unreadBytesMax) return
@@ -87,7 +86,7 @@ export class UnreadAnswers {
     others?.delete(answer)
     if (others === undefined || others.size > 0) return
     this.#onSocket.delete(socket)
-    // Where Node waits for the next request, it has set its own time by now.
+    // If the connection is idle, Node has already set its keep-alive timeout.
     if (socket.timeout === this.#limits.stallMsMax) socket.setTimeout(0)
   }
 }

@@ -1,5 +1,6 @@
 /**
- * Values and keys as documents carry them: text, base64, or bytes where the document type has them. Shared by POST and batches.
+ * Values and keys as documents carry them: text, base64, or bytes where the document type has them. Shared by POST and
+ * batches.
  */
 import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS, utf8Encode } from '../base/index.ts'
@@ -8,7 +9,7 @@ import { refusal } from './failures.ts'
 import { isAscii } from './json-bytes.ts'
 import { base64Decode } from './percent.ts'
 
-/** The bytes of the field `value` under the field `encoding`. */
+/** Decodes `value` according to `encoding`. */
 export function valueBytes(fields: Fields): Uint8Array {
   const value = fields.all.value
   const encoding = fields.all.encoding
@@ -20,7 +21,7 @@ export function valueBytes(fields: Fields): Uint8Array {
   return textBytes(fields, 'value', value, encoding)
 }
 
-/** Text as UTF-8 or base64. A lone surrogate has no UTF-8; replacing it would store something else than was sent. */
+/** Converts UTF-8 or base64 text to bytes. Rejects lone surrogates, since replacing them would alter the data. */
 export function textBytes(
   fields: Fields,
   name: string,
@@ -36,7 +37,7 @@ export function textBytes(
   return utf8Encode(text)
 }
 
-/** The field `key` under the field `keyEncoding`. */
+/** Decodes `key` according to `keyEncoding`. */
 export function keyField(fields: Fields): Key {
   const key = keyBytesField(fields, 'key', fields.all.key)
   if (key.length === 0) throw fields.refuse('key', '1 to 4096 bytes')
@@ -64,7 +65,7 @@ function keyBytesField(fields: Fields, name: string, key: unknown): Key {
   throw fields.wrongType(name, 'a string')
 }
 
-/** The same where it may be absent. */
+/** Like `keyField`, but optional. */
 export function optionalKeyField(fields: Fields): Key | undefined {
   return fields.all.key === undefined ? undefined : keyField(fields)
 }

@@ -1,26 +1,24 @@
-/**
- * Asks every store what it remembers, so that people see the whole cluster through whichever gateway they reached. A store that does not answer is named, and waited for no longer than a moment.
- */
+/** Sends a history query to all stores. Those that do not respond within a short timeout are reported as missing. */
 import type { Recalled } from '../protocol/index.ts'
 import type { Exchange } from './exchange.ts'
 import type { Recall } from './history-port.ts'
 
-/** A store of which a picture has nothing, and why. */
+/** A store that is missing from the result, and the reason. */
 export interface MissingStore {
   readonly store: string
   readonly reason: string
 }
 
 export interface Recollections {
-  /** In no order. */
+  /** Unordered. */
   readonly answers: readonly { readonly store: string; readonly document: object }[]
   readonly missing: readonly MissingStore[]
 }
 
-/** Those that live answer within milliseconds; the others are not worth more. */
+/** Live stores normally respond well within this timeout. */
 const PATIENCE_MS = 1_000
 
-/** `only`: of one store. `mine`: absent where this process remembers nothing that others would ask for. */
+/** `only` restricts the query to one store. `mine` queries the local history, if there is one. */
 export async function askEverywhere(
   exchange: Exchange,
   mine: Recall | undefined,
@@ -37,10 +35,10 @@ export async function askEverywhere(
     try {
       const document = await (isMine ? mine(what, query) : router.admin.recall(store, what, query, { timeoutMs }))
       if (typeof document === 'object' && document !== null) answers.push({ store, document })
-      // A gateway without a store remembers less, which is nothing to warn of.
+      // A standalone gateway is expected to lack some histories.
       else if (!isMine) missing.push({ store, reason: 'the store has no such history' })
     } catch (error) {
-      // Whatever it is, the others can be shown.
+      // After any error, return the results of the other stores.
       missing.push({ store, reason: error instanceof Error ? error.message : String(error) })
     }
   }
@@ -49,7 +47,7 @@ export async function askEverywhere(
   return { answers, missing: missing.sort((left, right) => (left.store < right.store ? -1 : 1)) }
 }
 
-/** Everybody who takes part, and this process where it remembers something itself. */
+/** All member stores, plus this process if it has its own history. */
 export async function storesToAsk(exchange: Exchange, mine: unknown): Promise<string[]> {
   const { storeId, router } = exchange.services
   const timeoutMs = Math.min(PATIENCE_MS, exchange.remainingMs)

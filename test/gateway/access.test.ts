@@ -1,4 +1,4 @@
-/** Tokens at the gateway: roles, key prefixes on every way to a key, rotation, and what is told of administration. */
+/** Token roles, key prefixes, rotation and audit events. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
@@ -73,7 +73,7 @@ test('with tokens configured, everything but the probes needs one', async (t) =>
   )
 })
 
-test('roles: readers read, writers write too, administrators alone see and change the cluster', async (t) => {
+test('enforces the read, write and admin roles', async (t) => {
   const { h } = await start(t)
   const put: Question = { method: 'PUT', body: 'v' }
   const cases: [path: string, question: Question, allowed: readonly string[]][] = [
@@ -126,7 +126,7 @@ test('roles: readers read, writers write too, administrators alone see and chang
   }
 })
 
-test('prefixes hold on every way to a key, and what is refused does nothing', async (t) => {
+test('enforces prefixes on every data route, and rejected requests have no effect', async (t) => {
   const { h } = await start(t)
   const base64 = (key: string): string => Buffer.from(key).toString('base64url')
   const inside = ['shop/', 'shop/a', 'shop0', 'cart/%FF', 'shop/../x', 'shop/%00']
@@ -179,7 +179,7 @@ test('prefixes hold on every way to a key, and what is refused does nothing', as
     checkProblem(await h.ask(`/kv${range}`, as('shop', { method: 'DELETE' })), 403, 'PERMISSION_DENIED')
   }
   assert.equal(h.router.calls.length, calls, 'something that was refused reached the router')
-  // Two prefixes that touch are one range.
+  // Adjacent prefixes form one range.
   for (const range of ['?prefix=shop/', '?prefix=shop/a', '?start=shop/&end=shop1', '?start=cart/&end=cart/z']) {
     assert.equal((await h.ask(`/kv${range}`, as('shop'))).status, 200, range)
     assert.equal((await h.ask(`/kv${range}`, as('shop', { method: 'DELETE' }))).status, 200, range)
@@ -188,7 +188,7 @@ test('prefixes hold on every way to a key, and what is refused does nothing', as
   checkProblem(await h.ask('/kv/shop/a', as('shop-reader', { method: 'DELETE' })), 403, 'PERMISSION_DENIED')
 })
 
-test('keys of others are not told as hot, nor as bounds of the heat map', async (t) => {
+test('hot keys and heat map bounds do not leak keys outside the prefixes', async (t) => {
   const { h } = await start(t)
   const load = { shard: 2, readsPerSecond: 5, writesPerSecond: 1 }
   h.router.onOperate = () => ({
@@ -204,7 +204,7 @@ test('keys of others are not told as hot, nor as bounds of the heat map', async 
   checkProblem(await h.ask('/admin/heatmap', as('shop-admin')), 403, 'PERMISSION_DENIED')
 })
 
-test('a cursor does not lead out of the prefixes', async (t) => {
+test('a cursor cannot escape the prefixes', async (t) => {
   const { h } = await start(t)
   for (const key of ['shop/a', 'shop/b', 'z']) await h.ask(`/kv/${key}`, as('admin', { method: 'PUT', body: 'v' }))
   const all = (await h.ask('/kv?limit=2', as('admin'))).json()
@@ -254,7 +254,7 @@ test('property: a grant covers a range exactly when it covers every key of it', 
   )
 })
 
-test('tokens are exchanged while the gateway runs', async (t) => {
+test('tokens can be rotated at runtime', async (t) => {
   const { h } = await start(t)
   assert.equal((await h.ask('/admin/status', as('admin'))).status, 200)
   h.gateway.setTokens([token('fresh', 'admin')])
@@ -264,7 +264,7 @@ test('tokens are exchanged while the gateway runs', async (t) => {
   assert.equal((await h.ask('/admin/status')).status, 200)
 })
 
-test('administration is told with the name of the token, never the token', async (t) => {
+test('audit events contain the token name but not the token', async (t) => {
   const { h, events } = await start(t)
   const path = '/admin/shards/2/transfer-leader'
   await h.ask(`${path}?wait=5s`, as('admin', { method: 'POST', body: '{"store":"s1"}' }))
@@ -288,7 +288,7 @@ test('administration is told with the name of the token, never the token', async
   )
 })
 
-test('attempts that are refused are told; many are counted', async (t) => {
+test('rejected attempts are audited, and counted when frequent', async (t) => {
   const { h, events } = await start(t)
   const told = () => events.filter((event) => event.type === 'admin_refused').map((event) => event.data)
   await h.ask('/admin/shards/2/split', { method: 'POST', body: '{}' })

@@ -81,7 +81,7 @@ test('MessagePack in, MessagePack out, with keys and values as bin or str', asyn
   assert.deepEqual(decode(new Uint8Array(packed.body)), { results: [] })
 })
 
-test('an empty batch answers no results, and asks nobody', async (t) => {
+test('an empty batch returns no results without calling the router', async (t) => {
   const h = await startHarness(t)
   assert.deepEqual((await post(h, { ops: [], atomic: true })).json(), { results: [] })
   assert.deepEqual(h.router.calls, [])
@@ -104,7 +104,7 @@ test('an atomic batch applies all or nothing', async (t) => {
   assert.equal((await post(h, { ops: cross })).status, 200)
 })
 
-test('a batch gives lifetimes, and touches what is there', async (t) => {
+test('a batch sets TTLs and touches existing keys', async (t) => {
   const h = await startHarness(t)
   const ops = [
     { op: 'put', key: 'a', value: 'x', ttl: 30 },
@@ -122,7 +122,7 @@ test('a batch gives lifetimes, and touches what is there', async (t) => {
   assert.equal(h.router.records.get('a')?.expiresInSeconds, 60)
 })
 
-test('a batch that only gets says how long keys have left, where it is asked to', async (t) => {
+test('a read-only batch returns remaining TTLs on request', async (t) => {
   const h = await startHarness(t)
   await post(h, {
     ops: [
@@ -145,7 +145,7 @@ test('a batch that only gets says how long keys have left, where it is asked to'
   assert.equal(h.router.records.size, 2)
 })
 
-test('a malformed operation refuses the whole batch', async (t) => {
+test('a malformed operation rejects the whole batch', async (t) => {
   const h = await startHarness(t)
   const good = { op: 'put', key: 'a', value: 'x' }
   const malformed: unknown[] = [
@@ -184,7 +184,7 @@ test('a malformed operation refuses the whole batch', async (t) => {
   assert.equal(h.router.records.size, 0)
 })
 
-test('what exceeds a limit refuses the whole batch with 413', async (t) => {
+test('exceeding a limit rejects the whole batch with 413', async (t) => {
   const h = await startHarness(t)
   const many = Array.from({ length: 1001 }, () => ({ op: 'get', key: 'a' }))
   checkProblem(await post(h, { ops: many }), 413, 'BATCH_TOO_LARGE')
@@ -208,7 +208,7 @@ test('what exceeds a limit refuses the whole batch with 413', async (t) => {
   assert.equal(h.router.records.size, 0)
 })
 
-test('the failure of one shard is the result of its operations; that of all is a problem', async (t) => {
+test('a shard failure gives per-operation errors, and a total failure a problem response', async (t) => {
   const h = await startHarness(t)
   h.router.batch = async () => [
     { ok: true, result: { kind: 'put', revision: 1 } },
@@ -227,7 +227,7 @@ test('the failure of one shard is the result of its operations; that of all is a
   checkProblem(await post(h, { ops }), 429, 'OVERLOADED')
 })
 
-test('bytes of every kind as a body never harm the server', async (t) => {
+test('arbitrary body bytes never crash the server', async (t) => {
   const h = await startHarness(t)
   const bombs: readonly (readonly [Uint8Array, string])[] = [
     [Buffer.alloc(1 << 20, '['), 'text/plain'],
@@ -264,7 +264,7 @@ test('bytes of every kind as a body never harm the server', async (t) => {
   assert.equal((await h.ask('/livez')).status, 200)
 })
 
-test('a batch has its conditions in its operations; those in headers are refused, not ignored', async (t) => {
+test('a batch rejects conditional headers', async (t) => {
   const h = await startHarness(t)
   for (const [name, value] of [
     ['if-match', '*'],

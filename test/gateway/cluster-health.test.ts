@@ -1,4 +1,4 @@
-/** What people are told of a cluster: who and what is missing, and what they do next. */
+/** The cluster health summary and its recommended action. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLACEMENT_SHARD, type Shard, type ShardMap } from '../../shard-map/index.ts'
@@ -23,7 +23,7 @@ function judge(places: readonly string[], present: string, leaderless: readonly 
   return judgeCluster(map, answers, leaderless, isDriven)
 }
 
-test('a whole cluster is healthy, and there is nothing to do', () => {
+test('a complete cluster is healthy and needs no action', () => {
   assert.deepEqual(judge(['abc', 'abc'], 'abc', []), {
     ok: true,
     health: 'healthy: every store answers and every shard has a leader',
@@ -41,7 +41,7 @@ test('one of three stores is down: everything is served, and every shard lacks a
   assert.deepEqual([missing, underReplicated], [['s-c'], [1, 2, 3]])
 })
 
-test('two of three stores are down: they are named with the shards, and that one of them is enough', () => {
+test('two of three stores are down: names stores and shards, and says that one store suffices', () => {
   const { health, next, missing, underReplicated } = judge(['abc', 'abc'], 'a', [1, 2, 3], false)
   assert.equal(
     health,
@@ -60,7 +60,7 @@ test('two of three stores are down: they are named with the shards, and that one
   )
 })
 
-test('of a larger cluster only the stores that a shard waits for are to be started first', () => {
+test('prioritises the stores that shards need for a quorum', () => {
   const places = ['abc', 'cde', 'abe', 'abd']
   const { health, next } = judge(places, 'abc', [3])
   assert.equal(
@@ -74,7 +74,7 @@ test('of a larger cluster only the stores that a shard waits for are to be start
   assert.doesNotMatch(judge(['ab', 'ac'], 'a', [2, 3]).next ?? '', /enough/)
 })
 
-test('without a missing store there is other advice', () => {
+test('gives different advice if no store is missing', () => {
   const electing = judge(['abc', 'abc'], 'abc', [2])
   assert.match(electing.health, /^degraded: shard 2 has no leader/)
   assert.match(electing.next ?? '', /election.*`flotilla shard show 2`/)
@@ -86,7 +86,7 @@ test('without a missing store there is other advice', () => {
   assert.match(driverless.next ?? '', /^Reads and writes go on/)
 })
 
-test('long lists are cut', () => {
+test('truncates long lists', () => {
   const letters = 'abcdefghijklmnopqrst'
   const places = Array.from({ length: 40 }, () => letters)
   const odd = Array.from({ length: 20 }, (_, i) => 2 * i + 3)

@@ -1,4 +1,4 @@
-/** Conditions of single keys over HTTP: those that hold, those that do not, and those that nobody can keep. */
+/** Conditional single-key requests. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkProblem, startHarness } from './harness.ts'
@@ -27,7 +27,7 @@ test('conditions hold or the write is 412 with the current revision', async (t) 
   )
 })
 
-test('a write takes a tag that says how a proxy encoded the value, and is told how a weakened one is mended', async (t) => {
+test('a write accepts an ETag with an encoding suffix, and rejects a weak one with a hint', async (t) => {
   const h = await startHarness(t)
   const put = (tag: string) => h.ask('/kv/a', { method: 'PUT', body: 'x', headers: { 'if-match': tag } })
   await h.ask('/kv/a', { method: 'PUT', body: 'x' })
@@ -39,7 +39,7 @@ test('a write takes a tag that says how a proxy encoded the value, and is told h
   checkProblem(await put('W/"x"'), 400, 'INVALID_ARGUMENT')
 })
 
-test('answers with a tag ask proxies to leave them as they are', async (t) => {
+test('responses with an ETag disable proxy transformations', async (t) => {
   const h = await startHarness(t)
   const written = await h.ask('/kv/a', { method: 'POST', body: '{"value":"x"}' })
   for (const answer of [
@@ -66,7 +66,7 @@ test('no key has revision 0: If-Match: "0" never holds, and 0 in a batch means t
   checkProblem(await h.ask('/kv/a', { method: 'PUT', body: 'x', headers }), 412, 'PRECONDITION_FAILED')
 })
 
-test('a write that depends on a date alone is refused, because keys have none', async (t) => {
+test('rejects a write whose only condition is a date', async (t) => {
   const h = await startHarness(t)
   const headers = { 'if-unmodified-since': 'Wed, 21 Oct 2026 07:28:00 GMT' }
   const body = '{"value":"x"}'
@@ -79,7 +79,7 @@ test('a write that depends on a date alone is refused, because keys have none', 
   await h.problem('/batch', { method: 'POST', body: '{"ops":[]}', headers }, 400, 'INVALID_ARGUMENT')
 })
 
-test('a malformed condition is 400 and never no condition', async (t) => {
+test('a malformed condition returns 400', async (t) => {
   const h = await startHarness(t)
   const malformed = [
     '',
@@ -129,7 +129,7 @@ test('a malformed condition is 400 and never no condition', async (t) => {
   assert.deepEqual(h.router.calls, [])
 })
 
-test('reads take conditions: 304 for who has the value, 412 for who wants another one', async (t) => {
+test('conditional reads return 304 or 412', async (t) => {
   const h = await startHarness(t)
   const { etag = '' } = (await h.ask('/kv/a', { method: 'PUT', body: 'v' })).headers
   const compressed = ['"1-gzip"', '"1-br"', '"1--gzip"', '"1-zstd"', '"77", "1-gzip"']
@@ -146,7 +146,7 @@ test('reads take conditions: 304 for who has the value, 412 for who wants anothe
       assert.equal((await h.ask('/kv/a', { method, headers: { 'if-match': tags } })).status, 200)
     }
     for (const tags of weak) {
-      // Only for who has the value already it is as good (RFC 9110 section 13.1).
+      // Weak comparison applies only to If-None-Match (RFC 9110 section 13.1).
       assert.equal((await h.ask('/kv/a', { method, headers: { 'if-none-match': tags } })).status, 304, tags)
       assert.equal((await h.ask('/kv/a', { method, headers: { 'if-match': tags } })).status, 412, tags)
     }

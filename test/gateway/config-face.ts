@@ -1,4 +1,7 @@
-/** A gateway with a configuration, over the placement driver's real state machine behind a fake router; for tests of routes and of commands. */
+/**
+ * A gateway with a configuration, over the placement driver's real state machine behind a fake router; for tests of
+ * routes and of commands.
+ */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { type EventRecord, silentEvents } from '../../src/base/index.ts'

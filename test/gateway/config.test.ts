@@ -1,11 +1,11 @@
-/** `/admin/config`: what is shown, what a patch may change, and what is told of it. */
+/** Reading, patching and auditing settings through `/admin/config`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startConfigFace } from './config-face.ts'
 import { failure } from './fake-router.ts'
 import { checkProblem, startHarness } from './harness.ts'
 
-test('every setting is shown with where its value comes from, and secrets are not', async (t) => {
+test('lists every setting with its source and redacts secrets', async (t) => {
   const { h, show } = await startConfigFace(t)
   const shown = await show()
   assert.deepEqual(shown['gateway.limits.inflight'], { value: 7, default: 2000, source: 'flag', dynamic: true })
@@ -13,7 +13,7 @@ test('every setting is shown with where its value comes from, and secrets are no
   assert.doesNotMatch((await h.ask('/admin/config')).text, /hunter2/)
 })
 
-test('a patch is the cluster’s from then on, and the answer holds what it changed', async (t) => {
+test('a patch applies cluster-wide and returns the changed settings', async (t) => {
   const { patch, show, settings } = await startConfigFace(t)
   const followed: number[] = []
   settings.follow(({ gateway }) => followed.push(gateway.limits.inflight))
@@ -41,7 +41,7 @@ test('a dry run answers the same and changes nothing', async (t) => {
   checkProblem(await h.ask('/admin/config?dry_run=1', { method: 'PATCH', body: '{}' }), 400, 'INVALID_ARGUMENT')
 })
 
-test('what is static, unknown or wrong is refused and changes nothing', async (t) => {
+test('rejects static, unknown and invalid settings without changes', async (t) => {
   const { h, show } = await startConfigFace(t)
   const before = await show()
   const bad = [
@@ -62,7 +62,7 @@ test('what is static, unknown or wrong is refused and changes nothing', async (t
   assert.equal(h.router.operated.filter(({ what }) => what === 'configure').length, 0)
 })
 
-test('who changed what is told as an event and kept in the history', async (t) => {
+test('a change emits an event and is recorded with its author', async (t) => {
   const { h, patch, events } = await startConfigFace(t)
   await patch({ placement: { downAfter: '10s' } })
   await patch({ placement: { downAfter: '10s' } })
@@ -89,7 +89,7 @@ test('who changed what is told as an event and kept in the history', async (t) =
   })
 })
 
-test('changes that meet each other both come through', async (t) => {
+test('concurrent changes both apply', async (t) => {
   const { h, patch, show } = await startConfigFace(t)
   const { onOperate } = h.router
   let meddled = 0
@@ -110,7 +110,7 @@ test('changes that meet each other both come through', async (t) => {
   )
 })
 
-test('while nobody leads the placement driver, what this store goes by is shown, and nothing is changed', async (t) => {
+test('without a placement driver leader, settings are readable but cannot change', async (t) => {
   const { h, show, heard } = await startConfigFace(t)
   heard.learn({ version: 5, settings: new Map([['placement.downAfter', 44_000]]) })
   h.router.onOperate = () => {

@@ -1,4 +1,4 @@
-/** The files of the console as the gateway serves them: who may have them, what protects them, and that nothing else is served. */
+/** Access control, security headers and caching for console files. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { before, test } from 'node:test'
@@ -31,7 +31,7 @@ test('the page and its files need no token and are guarded by a strict policy', 
   }
 })
 
-test('a file that did not change is not sent again, and one that is sent is compressed', async (t) => {
+test('files support revalidation and compression', async (t) => {
   const h = await startHarness(t)
   const plain = await h.ask('/console/main.js')
   const gzipped = await h.ask('/console/main.js', { headers: { 'accept-encoding': 'gzip, br' } })

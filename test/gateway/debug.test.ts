@@ -1,11 +1,11 @@
-/** Profiles and the support bundle over HTTP: who gets them, one at a time, and how they end. */
+/** Profiles and support bundles: access, mutual exclusion and cancellation. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import type { DebugPort } from '../../src/gateway/index.ts'
 import { checkProblem, type Harness, startHarness } from './harness.ts'
 
-/** Takes as long as the test wants. */
+/** Completes when the test allows it to. */
 class FakeDebug implements DebugPort {
   readonly calls: string[] = []
   #release: (() => void)[] = []
@@ -82,7 +82,7 @@ test('seconds is a whole number from 1 to 60', async (t) => {
   assert.deepEqual(debug.calls, [])
 })
 
-test('a client that leaves ends its profile, and the next one may come', async (t) => {
+test('a disconnect cancels the profile and allows the next one', async (t) => {
   const debug = new FakeDebug()
   const h = await startHarness(t, { debug })
   const socket = await h.connect()
@@ -98,7 +98,7 @@ test('a client that leaves ends its profile, and the next one may come', async (
   assert.equal((await next).status, 200)
 })
 
-test('with tokens, only administrators see the inside', async (t) => {
+test('with tokens, debug routes require the admin role', async (t) => {
   const debug = new FakeDebug()
   const token = (name: string, role: 'read' | 'write' | 'admin') => ({
     name,

@@ -1,4 +1,4 @@
-/** What the gateway says of the cluster, held against the schemas that describe it: a member that no schema names is one that programs do not learn of. */
+/** Responses match their schemas and have no undocumented members. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { z } from 'zod'
@@ -10,7 +10,7 @@ import type { OperatorRecord } from '../../src/machine/index.ts'
 import { operatorDocument } from '../../src/placement/admin/responses.ts'
 import { startHarness } from './harness.ts'
 
-/** The ports of the histories have types of their own, because programs that embed a store see them. The compiler holds them to the schemas. */
+/** The history ports have their own public types. The compiler checks them against the schemas. */
 const EVENT = (given: Required<EventView>): Required<EventDocument> => given
 const CALL = (given: CallView): CallDocument => given
 
@@ -22,7 +22,7 @@ function check(schema: z.ZodObject, document: object): void {
   )
 }
 
-test('status, stores and shards are as the schemas say', async (t) => {
+test('status, stores and shards match their schemas', async (t) => {
   const h = await startHarness(t)
   check(schemas.status, (await h.ask('/admin/status')).json())
   const { stores } = (await h.ask('/admin/stores')).json()
@@ -31,11 +31,11 @@ test('status, stores and shards are as the schemas say', async (t) => {
   for (const shard of shards) check(schemas.shard, shard)
 })
 
-test('the schema of stores knows the states of disks', () => {
+test('the store schema covers all disk states', () => {
   assert.deepEqual(schemas.store.shape.disk.unwrap().shape.state.options, DISK_STATES)
 })
 
-test('operators are as the schema says', () => {
+test('operators match their schema', () => {
   const ofShards: OperatorRecord['plan'] = {
     kind: 'merge',
     shard: 2,
@@ -66,7 +66,7 @@ test('operators are as the schema says', () => {
   }
 })
 
-test('events and calls are as the schemas say', () => {
+test('events and calls match their schemas', () => {
   const at = { id: '1', ts: '2026-01-01T00:00:00Z' }
   const subject = { group: 2, term: 3, index: 4, peer: 's2', traceId: 'a' }
   check(schemas.event, EVENT({ ...at, level: 'info', type: 'node_ready', store: 's1', ...subject, data: {} }))

@@ -1,11 +1,11 @@
-/** How requests and gateways end: clients that leave, and a gateway that is told to close. */
+/** Client disconnects and graceful shutdown. */
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { test } from 'node:test'
 import type { Clock } from '../../src/base/index.ts'
 import { realClock, startHarness } from './harness.ts'
 
-test('a client that leaves does not stop its write, and its request ends', async (t) => {
+test('a write completes after its client disconnects', async (t) => {
   const h = await startHarness(t)
   let release = (): void => {}
   h.router.before = () => new Promise<void>((resolve) => (release = resolve))
@@ -48,7 +48,7 @@ test('close takes no new connections, serves what comes on the open ones, and cl
   const request = 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n'
   const sentAway = /\r\nConnection: close\r\n/
   const closed = h.gateway.close()
-  // The gateway first takes its backlog. Once it sends clients away, nobody new comes in.
+  // The gateway accepts its backlog before it stops listening.
   for (let answer = ''; !sentAway.test(answer); ) answer = await send(probe, request)
   for (const served of await Promise.all([send(kept, 'P/1.1\r\nHost: x\r\n\r\n'), send(late, request)])) {
     assert.match(served, /^HTTP\/1\.1 200 /)
@@ -63,8 +63,8 @@ test('close takes no new connections, serves what comes on the open ones, and cl
   await closed
 })
 
-test('whoever is told that its connection ends finds nobody listening, so that it is refused and not reset', async (t) => {
-  // Every turn seems long, as on a busy machine: the gateway goes on listening for as many turns as it may.
+test('a reconnect after Connection: close is refused rather than reset', async (t) => {
+  // Simulates a busy machine, so that the gateway listens for the maximum number of turns.
   let aheadMs = 0
   const clock: Clock = {
     ...realClock,
@@ -88,7 +88,7 @@ test('whoever is told that its connection ends finds nobody listening, so that i
   await closed
 })
 
-test('close does not wait longer than it may', async (t) => {
+test('close respects its timeout', async (t) => {
   const h = await startHarness(t, { limits: { drainMsMax: 100 } })
   h.router.before = () => new Promise(() => {})
   const stuck = h.ask('/kv/a').catch((error: Error) => error)
@@ -97,7 +97,7 @@ test('close does not wait longer than it may', async (t) => {
   assert.ok((await stuck) instanceof Error)
 })
 
-test('a connection is closed only when no request has come on any, and none has arrived unread', async (t) => {
+test('idle connections close only when all are idle and no input is pending', async (t) => {
   const drainIdleMs = 1_234
   const silences: (() => void)[] = []
   const clock: Clock = {
@@ -133,7 +133,7 @@ test('a connection is closed only when no request has come on any, and none has 
   send(first)
   assert.match(await firstAnswer, /\r\nConnection: close\r\n/)
   pass()
-  // It came before the time was up, and nobody has looked yet.
+  // The request arrived before the timeout but has not been read yet.
   const passAgain = await silenceNumber(2)
   const secondAnswer = answerOf(second)
   send(second)
@@ -146,13 +146,13 @@ test('a connection is closed only when no request has come on any, and none has 
   await closed
 })
 
-test('close waits for answers that are on their way', async (t) => {
+test('close waits for responses to be flushed', async (t) => {
   const h = await startHarness(t, { limits: { drainIdleMs: 10 } })
   const value = Buffer.alloc(1024 * 1024, 7)
   assert.equal((await h.ask('/kv/large', { method: 'PUT', body: value })).status, 204)
   const slow = await h.connect()
   slow.pause()
-  // More than the buffers of the system hold.
+  // Larger than the socket buffers.
   const count = 12
   slow.write('GET /kv/large HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(count))
   let calls = 0

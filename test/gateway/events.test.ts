@@ -1,4 +1,4 @@
-/** `GET /events` as JSON, as CSV that no spreadsheet runs, and as a stream that goes on where a reader left off. */
+/** `GET /events` as JSON, formula-safe CSV and a resumable stream. */
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import { type TestContext, test } from 'node:test'
@@ -53,7 +53,7 @@ function moment(count: number): string {
   return new Date(Date.parse('2026-01-31T12:00:00Z') + count * 1000).toISOString()
 }
 
-/** Of three stores, two of which have nothing to tell. */
+/** Three stores, two of which have no events. */
 async function start(t: TestContext): Promise<{ readonly h: Harness; readonly history: FakeHistory }> {
   const history = new FakeHistory()
   const h = await startHarness(t, { history })
@@ -99,7 +99,7 @@ test('events are listed, and every filter reaches the history', async (t) => {
   assert.equal(history.asked.at(-1)?.limit, 100)
 })
 
-test('what a filter does not know is refused', async (t) => {
+test('rejects invalid filters', async (t) => {
   const { h } = await start(t)
   const wrong = [
     'type=elections',
@@ -116,7 +116,7 @@ test('what a filter does not know is refused', async (t) => {
   await without.problem('/events', {}, 404, 'ROUTE_NOT_FOUND')
 })
 
-test('CSV has the names of JSON, quotes what it must, and no cell is a formula', async (t) => {
+test('CSV uses the JSON field names, quotes cells and escapes formulas', async (t) => {
   const { h, history } = await start(t)
   history.add({ peer: '=cmd|" /C calc"!A0', data: { reason: 'a,"b"\nc' } })
   for (const peer of ['+1', '-1', '@SUM(A1)', ' =1', '\t=1', '＝1']) history.add({ peer })
@@ -130,7 +130,7 @@ test('CSV has the names of JSON, quotes what it must, and no cell is a formula',
   assert.match(answer.text, /,"'=cmd\|"" \/C calc""!A0",,"\{""reason"":""a,\\""b\\""\\nc""\}"\r\n$/)
 })
 
-test('a stream goes on, says what a reader missed while away, and ends when the reader leaves', async (t) => {
+test('a stream replays missed events and ends on disconnect', async (t) => {
   const { h, history } = await start(t)
   for (let count = 1; count <= 5; count++) history.add({})
   const again = readStream(h, '/events?format=sse', { 'Last-Event-ID': 'e-3' }, (text) => text.includes('id: e-6'))
@@ -158,7 +158,7 @@ test('a stream goes on, says what a reader missed while away, and ends when the 
   )
 })
 
-test('the events of all stores are one list, in order, and who does not answer is named', async (t) => {
+test('merges events from all stores in order and lists unreachable stores', async (t) => {
   const { h, history } = await start(t)
   history.add({ level: 'warn' })
   history.add({})
@@ -195,7 +195,7 @@ function other(id: string, second: number): EventView {
   }
 }
 
-test('a stream tells what happens anywhere, goes on with a store that comes back, and names one that is away', async (t) => {
+test('a stream follows all stores, reports unreachable ones and resumes when they return', async (t) => {
   const { h, history } = await start(t)
   const told: EventView[][] = [[], [other('x', 5)], [other('x', 5), other('y', 6)]]
   const feeds = new Set<string>()
@@ -234,7 +234,7 @@ test('streams end when the gateway drains', async (t) => {
   assert.equal(history.followers, 0)
 })
 
-test('the gateway tells of itself', async (t) => {
+test('the gateway emits its own events', async (t) => {
   const told: string[] = []
   const events = { emit: ({ type }: { readonly type: string }) => void told.push(type), wants: () => false }
   const h = await startHarness(t, { events })

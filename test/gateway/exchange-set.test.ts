@@ -1,4 +1,4 @@
-/** The requests in progress: that each finds its place again, whoever leaves. */
+/** Bookkeeping of in-flight requests. */
 import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
 import test from 'node:test'
@@ -8,12 +8,12 @@ import { GATEWAY_LIMITS } from '../../src/gateway/limits.ts'
 
 const SOCKET = {} as Duplex
 
-/** As much of an exchange as the set looks at. */
+/** A minimal exchange stub. */
 function exchangeOn(socket: Duplex): Exchange {
   return { place: 0, number: 0, hasUnreadBody: false, carrier: { socket } } as unknown as Exchange
 }
 
-test('requests of a connection are told in the order in which they came, whoever has left', () => {
+test('lists the requests of a connection in arrival order after removals', () => {
   const clock = { nowMs: () => 0, wallMs: () => 0, after: () => ({ cancel: () => {} }), soon: () => {} }
   const set = new ExchangeSet(clock, GATEWAY_LIMITS)
   const others = Array.from({ length: 4 }, () => exchangeOn({} as Duplex))

@@ -1,6 +1,6 @@
 /**
- * A router over a map in memory: linearizable, because it is one thread, and cut into shards, so that scans page and batches cross. Tests
- * may delay or fail its answers.
+ * An in-memory router with several shards, so that scans paginate and batches span shards. Tests can delay or fail its
+ * responses.
  */
 
 import {
@@ -49,7 +49,7 @@ type Condition = Parameters<Router['put']>[2]
 interface Record {
   readonly value: Uint8Array
   readonly revision: number
-  /** As long as it was given: no time passes here. */
+  /** The original TTL, since time does not advance here. */
   readonly expiresInSeconds?: number
 }
 
@@ -65,14 +65,14 @@ export class FakeRouter implements Router {
   before: (call: string, options: CallOptions | undefined) => Promise<void> | void = () => {}
   /** Calls that reached the router, by name. */
   readonly calls: string[] = []
-  /** What the placement driver says; throw in it to refuse. */
+  /** Handles placement driver requests. Throw to reject one. */
   onOperate: (request: OperateRequest) => unknown = ({ what }) => {
     if (what === 'show-operator' || what === 'cancel-operator')
       throw failure({ code: 'OPERATOR_NOT_FOUND', message: 'there is no such operator' })
     return { operators: [] }
   }
   readonly operated: OperateRequest[] = []
-  /** What other stores remember; throw in it for one that does not answer. */
+  /** Handles history queries to other stores. Throw to simulate an unreachable store. */
   onRecall: (store: string, what: Recalled, query: unknown) => unknown = (store) => {
     throw failure({ code: 'UNAVAILABLE', message: `store ${store} does not answer` })
   }
@@ -121,7 +121,7 @@ export class FakeRouter implements Router {
     }))
   }
 
-  /** The watches that were asked for; tests say what they hear. */
+  /** The opened watches. Tests supply their events. */
   readonly watches: ScriptedWatch[] = []
 
   watch(request: WatchRequest, options?: CallOptions): Watch {
@@ -133,7 +133,7 @@ export class FakeRouter implements Router {
     return watch
   }
 
-  /** Sees a watch before its asker does; throw in it to refuse. */
+  /** Called before a watch is returned. Throw to reject it. */
   onWatch: (watch: ScriptedWatch) => void = () => {}
 
   get watchers(): number {

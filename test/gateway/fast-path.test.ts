@@ -1,4 +1,4 @@
-/** Ordinary data requests bypass Node's HTTP server: nobody may be able to tell, and a connection that goes over to that server loses nothing. */
+/** The fast path is indistinguishable from Node's HTTP server, and a handover loses no bytes. */
 import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
@@ -106,7 +106,7 @@ for (const isTls of [false, true]) {
     await closed
   })
 
-  test(`over ${over} what is sent behind a request in progress is served after it, whole and in order`, async (t) => {
+  test(`over ${over} pipelined requests are served intact and in order`, async (t) => {
     const [h, client] = await open(t, isTls)
     const held: (() => void)[] = []
     h.router.before = () => (held.length === 0 ? new Promise<void>((resolve) => held.push(resolve)) : undefined)
@@ -125,7 +125,7 @@ for (const isTls of [false, true]) {
   })
 }
 
-test('a request is served once, wherever it is cut in two', async (t) => {
+test('a request is served once wherever it is split', async (t) => {
   const [h] = await open(t)
   const text = request('PUT /kv/a', 'value')
   for (let cut = 1; cut < text.length; cut++) {

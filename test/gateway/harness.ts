@@ -1,6 +1,6 @@
 /**
- * A gateway over a fake router on a free port, and two ways to talk to it: whole requests through `node:http`, which leaves paths alone,
- * and raw bytes through a socket.
+ * A gateway over a fake router on a free port, and two ways to talk to it: whole requests through `node:http`, which
+ * leaves paths alone, and raw bytes through a socket.
  */
 import assert from 'node:assert/strict'
 import http from 'node:http'

@@ -1,4 +1,4 @@
-/** `GET /admin/history`: one axis of time for all stores, marks that can be read, and clear refusals. */
+/** `GET /admin/history`: the shared time axis, event marks and validation. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FIGURE_NAMES } from '../../src/base/index.ts'
@@ -37,7 +37,7 @@ async function start(t: Parameters<typeof startHarness>[0]): Promise<{ readonly 
   return { h, asked }
 }
 
-test('all stores are asked for the same steps, which are as fine as was asked for', async (t) => {
+test('queries all stores with the same steps at the requested resolution', async (t) => {
   const { h, asked } = await start(t)
   const answer = (await h.ask('/admin/history?figures=cpu,write_p99&since=10m')).json()
   assert.deepEqual(asked[0], asked[1])
@@ -71,7 +71,7 @@ test('all stores are asked for the same steps, which are as fine as was asked fo
   }
 })
 
-test('what cannot be answered is refused with what can be', async (t) => {
+test('rejects invalid queries and lists the valid values', async (t) => {
   const { h } = await start(t)
   const wrong = [
     'figures=mood',
@@ -87,7 +87,7 @@ test('what cannot be answered is refused with what can be', async (t) => {
   assert.match(String(hint), /write_p99/)
 })
 
-test('CSV has a line for each moment and store', async (t) => {
+test('CSV has one row per step and store', async (t) => {
   const { h } = await start(t)
   const answer = await h.ask('/admin/history?figures=cpu&since=1m&format=csv')
   const [header, first, second] = answer.text.split('\r\n')
@@ -127,7 +127,7 @@ test('events of one kind within a step are one mark', () => {
   )
 })
 
-test('flotilla history draws the course of each figure, and says what is missing', async (t) => {
+test('flotilla history plots each metric and reports missing data', async (t) => {
   const { h } = await start(t)
   const endpoint = ['-e', `http://${h.gateway.address}`]
   const table = await run(['history', 'cpu', '--since', '1m', '-o', 'table', ...endpoint])

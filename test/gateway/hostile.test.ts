@@ -1,4 +1,7 @@
-/** What hostile clients try at the gateway: paths that climb, headers and logs that are split, prototypes, bombs, spreadsheets, and many connections. */
+/**
+ * Path traversal, header and log injection, prototype pollution, compression bombs, CSV injection and connection
+ * floods.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import net from 'node:net'
@@ -8,7 +11,7 @@ import { createLogger } from '../../src/observe/index.ts'
 import { csvLine } from '../../tools/cli/index.ts'
 import { checkProblem, startHarness } from './harness.ts'
 
-test('a path that climbs is a key or nothing', async (t) => {
+test('path traversal never reaches another resource', async (t) => {
   const h = await startHarness(t)
   const climbing = ['../../etc/passwd', '..%2f..%2fadmin/status', '%2e%2e/%2e%2e/admin', '..\\..\\x', './/x', '%00../x']
   for (const key of climbing) {
@@ -33,7 +36,7 @@ test('a path that climbs is a key or nothing', async (t) => {
   }
 })
 
-test('nothing a client sends becomes a header of its own in the answer', async (t) => {
+test('client input cannot inject response headers', async (t) => {
   const h = await startHarness(t)
   const split = 'a%0d%0aSet-Cookie:%20x=1%0d%0a%0d%0a<html>'
   for (const path of [
@@ -57,7 +60,7 @@ test('nothing a client sends becomes a header of its own in the answer', async (
   assert.doesNotMatch(raw, /\r\nSet-Cookie/i)
 })
 
-test('two lengths, or a length and chunks, are refused: nobody smuggles a second request', async (t) => {
+test('rejects ambiguous framing to prevent request smuggling', async (t) => {
   const h = await startHarness(t)
   for (const head of [
     'Content-Length: 5\r\nContent-Length: 6',
@@ -96,7 +99,7 @@ test('a log line stays one line, whatever is in it', async (t) => {
   for (const line of lines) assert.doesNotMatch(line, /[\u0000-\u001f]/)
 })
 
-test('names of an object’s own machinery are names like any other', async (t) => {
+test('prototype property names get no special treatment', async (t) => {
   const h = await startHarness(t)
   for (const body of [
     '{"value":"v","__proto__":{"polluted":1}}',
@@ -135,7 +138,7 @@ test('compressed bodies are bytes: nothing is inflated', async (t) => {
   assert.equal((await h.ask('/kv/a', { method: 'PUT', body: bomb, headers })).status, 204)
   const stored = await h.ask('/kv/a')
   assert.ok(stored.body.equals(bomb))
-  // What came compressed is handed out as the bytes that it is, and nobody on the way is to take it for something else.
+  // The compressed bytes are returned verbatim, without a label that would make a proxy inflate them.
   assert.equal(stored.headers['content-encoding'], 'identity')
   for (const path of ['/kv/a', '/batch', '/admin/shards/2/transfer-leader']) {
     checkProblem(await h.ask(path, { method: 'POST', body: bomb, headers }), 400, 'INVALID_ARGUMENT')
@@ -169,7 +172,7 @@ test('connections beyond the limit are closed, and those within it served', asyn
   for (const socket of held) socket.destroy()
 })
 
-test('CSV on the command line is no formula', () => {
+test('the CLI escapes formulas in CSV', () => {
   const column = [{ name: 'value', value: (text: string) => text }]
   for (const text of ['=1+1', '+1', '-1', '@SUM(A1)', '\t=1', '  =1', '|calc', '=cmd|"/C calc"!A1']) {
     assert.match(csvLine(text, column), /^"'/, text)

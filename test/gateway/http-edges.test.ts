@@ -1,4 +1,7 @@
-/** HTTP itself: targets, framing, limits, time-outs, garbage. Every answer is a problem document, and the server lives. */
+/**
+ * HTTP edge cases: targets, framing, limits, timeouts and garbage. Errors are problem documents, and the server
+ * survives.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -29,7 +32,7 @@ test('bytes that are not HTTP get a 400 problem and a closed connection', async 
   await assertAlive(h)
 })
 
-test('who types more than ASCII into an address is told how to write it', async (t) => {
+test('a non-ASCII URL is rejected with the correct escape', async (t) => {
   const h = await startHarness(t)
   const typed: readonly (readonly [string, BufferEncoding, string])[] = [
     ['prefix=Zoë', 'utf8', 'write %C3%AB for ë'],
@@ -43,7 +46,7 @@ test('who types more than ASCII into an address is told how to write it', async 
   }
 })
 
-test('every JSON answer ends its line, for people who read it at a prompt', async (t) => {
+test('JSON responses end with a newline', async (t) => {
   const h = await startHarness(t)
   const asked = ['/kv?limit=1', '/kv/gone', '/nothing', '/openapi.json', '/admin/status']
   for (const path of asked) {
@@ -62,7 +65,7 @@ test('garbage behind a request is answered after it', async (t) => {
   assert.equal(h.router.records.size, 1)
 })
 
-test('a body that is not what its framing promised is 400', async (t) => {
+test('a body that violates its framing returns 400', async (t) => {
   const h = await startHarness(t)
   const answer = await h.raw('PUT /kv/a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\nzz\r\n')
   rawProblem(answer, 400, 'INVALID_ARGUMENT')
@@ -143,7 +146,7 @@ test('10 MB bodies get their problem through ordinary clients', async (t) => {
   assert.deepEqual(h.router.calls, [])
 })
 
-test('all bodies together are bounded', async (t) => {
+test('total body memory is bounded', async (t) => {
   const h = await startHarness(t, { limits: { bodyBytesInflightMax: 1000 } })
   await h.problem('/kv/a', { method: 'PUT', body: Buffer.alloc(1001) }, 429, 'OVERLOADED')
   assert.equal((await h.ask('/kv/a', { method: 'PUT', body: Buffer.alloc(1000) })).status, 204)
@@ -186,7 +189,7 @@ test('Flotilla-Timeout-Ms is the deadline the router gets, 1 to 60000', async (t
   }
 })
 
-test('a router that misses its deadline is answered for', async (t) => {
+test('the gateway responds if the router misses its deadline', async (t) => {
   const h = await startHarness(t)
   h.router.before = () => new Promise((resolve) => setTimeout(resolve, 1500))
   const headers = { 'flotilla-timeout-ms': '50' }
@@ -288,7 +291,7 @@ test('absolute-form targets, HTTP/1.0, keep-alive and pipelining', async (t) => 
   assert.deepEqual(pipelined.match(/HTTP\/1.1 \d+/g), ['HTTP/1.1 204', 'HTTP/1.1 204', 'HTTP/1.1 200'])
 })
 
-test('a head that says two things, or what nobody here can undo, is refused', async (t) => {
+test('rejects ambiguous headers and unsupported encodings', async (t) => {
   const h = await startHarness(t)
   const end = 'Connection: close\r\nContent-Length: 1\r\n\r\nv'
   rawProblem(await h.raw(`PUT /kv/a HTTP/1.1\r\nHost: x\r\nHOST: x\r\n${end}`), 400, 'INVALID_ARGUMENT')
@@ -302,7 +305,7 @@ test('a head that says two things, or what nobody here can undo, is refused', as
   assert.match(await h.raw(`${chunked}1\r\nv\r\n0\r\n\r\n`), /^HTTP\/1.1 204 /)
 })
 
-test('Expect: 100-continue is told to go on only when the body is wanted', async (t) => {
+test('sends 100 Continue only if the body is needed', async (t) => {
   const h = await startHarness(t)
   const head = (length: number) =>
     `PUT /kv/a HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nConnection: close\r\nContent-Length: ${length}\r\n\r\n`
@@ -328,7 +331,7 @@ test('chunked bodies, in chunks of any size', async (t) => {
   assert.equal((await h.ask('/kv/b')).body.length, 0)
 })
 
-test('a body is the same however it is cut', async (t) => {
+test('a body is the same however it is chunked', async (t) => {
   const h = await startHarness(t)
   const chunked = (chunks: readonly Uint8Array[]): Buffer =>
     Buffer.concat(
@@ -375,7 +378,7 @@ test('every finished request is observed by route, method and status', async (t)
   ])
 })
 
-test('values from inside never split an answer', async (t) => {
+test('internal values cannot split a response', async (t) => {
   const h = await startHarness(t)
   h.router.before = () => {
     throw failure({ code: 'NO_LEADER', message: 'line\r\nX: y', shard: 2, leader: 's1\r\nSet-Cookie: a=b' })

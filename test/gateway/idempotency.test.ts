@@ -1,4 +1,4 @@
-/** `Idempotency-Key` over HTTP, through a gateway in front of real stores: what the interface promises, sentence by sentence. */
+/** The `Idempotency-Key` contract, through a gateway in front of real stores. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TestCluster } from '../store/cluster.ts'
@@ -10,7 +10,7 @@ const withKey = (key: string, question: Question = {}): Question => ({
   headers: { 'content-type': 'application/json', 'idempotency-key': key, ...question.headers },
 })
 
-/** What callers see of an answer that does not say when or by whom it was given. */
+/** A response without its timing and origin. */
 function shown({ status, headers, text }: Answer): unknown {
   const { etag } = headers
   return { status, etag, text, deleted: headers['flotilla-deleted'], revision: headers['flotilla-revision'] }
@@ -23,7 +23,7 @@ async function again(h: Harness, path: string, question: Question, between: () =
   return first
 }
 
-test('a repeated request happens once and is answered like the first time, in every way to write', async (t) => {
+test('a retry applies once and returns the original response on every write route', async (t) => {
   await TestCluster.with({ shards: 2, realTime: true }, async ({ router }) => {
     const h = await startHarness(t, { router })
     const write = (key: string, value: string) => h.ask(`/kv/${key}`, { method: 'PUT', body: value })
@@ -53,7 +53,7 @@ test('a repeated request happens once and is answered like the first time, in ev
   })
 })
 
-test('the same key on another request is refused, and a refusal is not remembered', async (t) => {
+test('rejects a key reused for another request, and does not record rejections', async (t) => {
   await TestCluster.with({ realTime: true }, async ({ router }) => {
     const h = await startHarness(t, { router })
     await h.ask('/kv/a', withKey('k', { body: '1' }))
@@ -78,7 +78,7 @@ test('the same key on another request is refused, and a refusal is not remembere
   })
 })
 
-test('a key that is none is refused, and nothing is written', async (t) => {
+test('rejects an invalid key without writing', async (t) => {
   const h = await startHarness(t)
   for (const key of ['', 'x'.repeat(257), 'a\tb', 'caf\u00e9'])
     for (const [path, method] of [

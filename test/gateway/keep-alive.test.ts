@@ -1,4 +1,4 @@
-/** Connections between requests: a load balancer keeps them, and whatever it sends on one must be answered, not met by a closing gateway. */
+/** Keep-alive connections must stay usable for load balancers that pool them. */
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { test } from 'node:test'
@@ -21,7 +21,7 @@ async function ask(socket: Socket): Promise<string> {
   return await answer
 }
 
-test('a connection may be idle for longer than a head may take, before its first request and between two', async (t) => {
+test('the header timeout does not apply to idle connections', async (t) => {
   const h = await startHarness(t, { limits: { stallMsMax: STALL_MS } })
   const [used, unused] = [await h.connect(), await h.connect()]
   assert.match(await ask(used), /^HTTP\/1\.1 200 [\s\S]*\r\nKeep-Alive: timeout=120\r\n/)
@@ -32,7 +32,7 @@ test('a connection may be idle for longer than a head may take, before its first
   assert.match(await begun, /^HTTP\/1\.1 408 /)
 })
 
-test('idle connections are closed without a word when their time is up, which may be changed', async (t) => {
+test('idle connections close silently after a configurable timeout', async (t) => {
   const h = await startHarness(t, { limits: { stallMsMax: STALL_MS, keepAliveMs: 3_600_000 } })
   h.gateway.setLimits({ keepAliveMs: 1_000 })
   const [used, unused] = [await h.connect(), await h.connect()]
@@ -40,7 +40,7 @@ test('idle connections are closed without a word when their time is up, which ma
   assert.deepEqual(await Promise.all([next(used), next(unused)]), ['closed', 'closed'])
 })
 
-test('how long a connection waited for its first request does not shorten that request', async (t) => {
+test('idle time does not count towards the first request', async (t) => {
   const h = await startHarness(t, { limits: { stallMsMax: STALL_MS, keepAliveMs: 1_000 } })
   h.router.before = () => pause(1_500)
   const socket = await h.connect()
@@ -50,7 +50,7 @@ test('how long a connection waited for its first request does not shorten that r
   assert.match(await answer, /^HTTP\/1\.1 404 /)
 })
 
-test('a gateway that closes does not wait for idle connections, however long they may be kept', async (t) => {
+test('shutdown does not wait for the keep-alive timeout', async (t) => {
   const h = await startHarness(t, { limits: { keepAliveMs: 3_600_000, drainMsMax: 3_600_000, drainIdleMs: 50 } })
   const [used, unused] = [await h.connect(), await h.connect()]
   await ask(used)

@@ -1,4 +1,4 @@
-/** The routes of one key, sentence by sentence of the contract. */
+/** The contract of the single-key routes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -20,7 +20,7 @@ test('PUT stores the body as it is and answers 204 with the revision as ETag', a
   assert.equal(get.headers['content-length'], '5')
 })
 
-test('answers of a key say where they came from', async (t) => {
+test('responses identify where they were served', async (t) => {
   const h = await startHarness(t)
   for (const answer of [
     await h.ask('/kv/a', { method: 'PUT', body: 'x' }),
@@ -102,7 +102,7 @@ test('DELETE is 204 whether or not the key existed, and says which', async (t) =
   assert.equal(second.headers['flotilla-deleted'], '0')
 })
 
-test('the path is taken as it arrives', async (t) => {
+test('the path is not normalised', async (t) => {
   const h = await startHarness(t)
   const keys: readonly (readonly [string, string])[] = [
     ['/kv/../admin/status', '../admin/status'],
@@ -184,7 +184,7 @@ test('keys have at most 4096 bytes and values at most 1 MiB', async (t) => {
   assert.equal((await h.ask('/kv/empty')).body.length, 0)
 })
 
-test('a part of a value is not stored as if it were the whole', async (t) => {
+test('rejects partial writes', async (t) => {
   const h = await startHarness(t)
   const headers = { 'content-range': 'bytes 0-0/5' }
   await h.problem('/kv/a', { method: 'PUT', body: 'v', headers }, 400, 'INVALID_ARGUMENT')
@@ -210,7 +210,7 @@ test('stale reads carry their staleness; other consistencies are 400', async (t)
   }
 })
 
-test('PUT and POST give a key a lifetime, and answers say what is left of it', async (t) => {
+test('PUT and POST set a TTL, and responses report the remainder', async (t) => {
   const h = await startHarness(t)
   const put = await h.ask('/kv/a?ttl=30', { method: 'PUT', body: 'x' })
   assert.deepEqual([put.status, put.headers['flotilla-expires-in']], [204, '30'])
@@ -222,12 +222,12 @@ test('PUT and POST give a key a lifetime, and answers say what is left of it', a
   const post = await h.ask('/kv/b?ttl=1000000000', { method: 'POST', body: '{"value":"x"}' })
   assert.equal(post.headers['flotilla-expires-in'], '1000000000')
   assert.deepEqual(post.json(), { key: 'b', revision: 2, expiresIn: 1_000_000_000 })
-  // Without a lifetime it has none any more.
+  // A write without a TTL clears it.
   assert.equal((await h.ask('/kv/a', { method: 'PUT', body: 'y' })).headers['flotilla-expires-in'], undefined)
   assert.equal((await h.ask('/kv/a')).headers['flotilla-expires-in'], undefined)
 })
 
-test('a lifetime that is none is refused, and nothing is stored', async (t) => {
+test('rejects an invalid TTL without writing', async (t) => {
   const h = await startHarness(t)
   for (const ttl of ['', '0', '-1', '1.5', '1e3', '30s', '1000000001', '99999999999', '%00'])
     for (const method of ['PUT', 'POST'])
@@ -235,7 +235,7 @@ test('a lifetime that is none is refused, and nothing is stored', async (t) => {
   assert.deepEqual(h.router.calls, [])
 })
 
-test('what this version does not support is refused, not ignored', async (t) => {
+test('rejects unsupported features', async (t) => {
   const h = await startHarness(t)
   await h.problem('/leases', { method: 'POST', body: '{}' }, 404, 'ROUTE_NOT_FOUND')
   assert.deepEqual(h.router.calls, [])
@@ -267,7 +267,7 @@ test('POST refuses what is not {"value": text}', async (t) => {
   assert.deepEqual(h.router.calls, [])
 })
 
-test('the errors of the router become problems with what they know', async (t) => {
+test('router errors become problem documents with their details', async (t) => {
   const h = await startHarness(t)
   h.router.before = () => {
     throw failure({

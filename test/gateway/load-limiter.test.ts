@@ -1,4 +1,4 @@
-/** Admission by queue delay, on a clock of its own: what overload does to those who are let in, and how it ends. */
+/** Adaptive admission control under overload, on virtual time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LoadLimiter } from '../../src/gateway/load-limiter.ts'
@@ -6,7 +6,7 @@ import { checkProblem, realClock, startHarness } from './harness.ts'
 
 const LIMITS = { inflightMax: 2000, inflightMin: 64, queueDelayMs: 50 }
 
-/** A server that takes one request after the other, and clients that ask by a timetable, whatever becomes of it. */
+/** A serial server with open-loop clients. */
 class Simulation {
   nowMs = 0
   readonly limiter: LoadLimiter
@@ -15,14 +15,14 @@ class Simulation {
   readonly #fixedMs: number
   #serverFreeMs = 0
 
-  /** `fixedMs` is what each request takes beside its turn at the server, such as a disk's sync. */
+  /** `fixedMs` is latency outside the queue, such as an fsync. */
   constructor(servicePerSecond: number, fixedMs = 2) {
     this.#serviceMs = 1000 / servicePerSecond
     this.#fixedMs = fixedMs
     this.limiter = new LoadLimiter({ ...realClock, nowMs: () => this.nowMs }, LIMITS)
   }
 
-  /** Offers `perSecond` for so long; answers what became of it. */
+  /** Offers `perSecond` for the given time and returns the results. */
   run(
     perSecond: number,
     seconds: number,
@@ -64,14 +64,14 @@ class Simulation {
   }
 }
 
-test('below saturation nobody is refused', () => {
+test('rejects nothing below saturation', () => {
   const calm = new Simulation(5000).run(4500, 20)
   assert.equal(calm.refused, 0)
   assert.equal(calm.offered - calm.served <= 1, true)
 })
 
 for (const perSecond of [2000, 5000, 20_000]) {
-  test(`five times what a server of ${perSecond}/s can do, for a minute: it stays busy, its queue short, and it recovers within a second`, () => {
+  test(`at 5x a capacity of ${perSecond}/s for a minute, keeps throughput and a short queue, and recovers within a second`, () => {
     const simulation = new Simulation(perSecond)
     simulation.run(perSecond * 0.5, 5)
     const first = simulation.run(perSecond * 5, 5)
@@ -87,7 +87,7 @@ for (const perSecond of [2000, 5000, 20_000]) {
   })
 }
 
-test('a disk that is slower than the target still lets the fewest in, and a burst into an idle server is no queue', () => {
+test('admits the minimum on a slow disk, and tolerates a burst when idle', () => {
   const slow = new Simulation(5000, 200)
   for (let second = 0; second < 20; second++) slow.run(200, 1)
   assert.equal(slow.limiter.limit, LIMITS.inflightMin)
@@ -99,14 +99,14 @@ test('a disk that is slower than the target still lets the fewest in, and a burs
   }
 })
 
-test('a cluster that is only slow may always have in progress what it does in a quarter of a second', () => {
+test('a slow cluster always admits 250 ms worth of its throughput', () => {
   const slow = new Simulation(2000)
-  // Nobody asks faster than it answers: a bounded number of clients, each with one request at a time.
+  // Closed-loop clients, each with one request at a time.
   slow.run(2000, 2)
   assert.equal(slow.run(2050, 5).refused, 0)
 })
 
-test('what is refused for itself, and reads that need no queue, hide no queue of writes; streams do not count', () => {
+test('invalid requests and fast reads do not hide a write queue, and streams do not count', () => {
   let nowMs = 0
   const limiter = new LoadLimiter({ ...realClock, nowMs: () => nowMs }, LIMITS)
   for (let interval = 0; interval < 20; interval++) {
@@ -129,13 +129,13 @@ test('what is refused for itself, and reads that need no queue, hide no queue of
   }
   for (let each = 0; each < LIMITS.inflightMin; each++) assert(limiter.enter())
   assert.equal(limiter.enter(), false)
-  // A second without anybody, and all of it is forgotten.
+  // One idle second resets the limiter.
   nowMs += 1000
   assert(limiter.enter())
   assert.equal(limiter.limit, LIMITS.inflightMax)
 })
 
-test('the gateway refuses what its queue would only delay, quickly, and says so in its figures', async (t) => {
+test('the gateway sheds excess load quickly and reports it in its stats', async (t) => {
   const h = await startHarness(t, { limits: { queueDelayMs: 5, inflightMin: 4, inflightMax: 30 } })
   h.router.before = () => new Promise((resolve) => setTimeout(resolve, 60))
   const refusals: number[] = []
@@ -155,7 +155,7 @@ test('the gateway refuses what its queue would only delay, quickly, and says so 
   assert(gateway.inflightLimit <= 30)
 })
 
-test('limits that change while the gateway runs are gone by at once', async (t) => {
+test('limit changes apply immediately', async (t) => {
   const h = await startHarness(t, { limits: { queueDelayMs: 5, inflightMin: 4, inflightMax: 30 } })
   h.router.before = () => new Promise((resolve) => setTimeout(resolve, 60))
   const round = async (): Promise<number> => {
@@ -166,11 +166,11 @@ test('limits that change while the gateway runs are gone by at once', async (t) 
   }
   assert((await round()) > 0)
   h.gateway.setLimits({ inflightMax: 240 })
-  // As many as may come are let in however long they take.
+  // All requests are admitted regardless of latency.
   h.gateway.setLimits({ inflightMin: 240 })
   await new Promise((resolve) => setTimeout(resolve, 110))
   assert.equal(await round(), 0)
-  // And here nobody waits too long.
+  // No request exceeds this latency target.
   h.gateway.setLimits({ inflightMin: 4, queueDelayMs: 60_000 })
   await new Promise((resolve) => setTimeout(resolve, 110))
   assert.equal(await round(), 0)

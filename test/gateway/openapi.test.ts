@@ -1,4 +1,4 @@
-/** The description of all routes, beside the routes. */
+/** The OpenAPI document matches the routes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { EventsPort, RpcLogPort } from '../../src/gateway/history-port.ts'

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { DISK, failure } from './fake-router.ts'
 import { checkProblem, startHarness } from './harness.ts'
 
-test('GET /admin/status is the cluster at a glance', async (t) => {
+test('GET /admin/status summarises the cluster', async (t) => {
   const h = await startHarness(t)
   assert.deepEqual((await h.ask('/admin/status')).json(), {
     health: 'healthy: every store answers and every shard has a leader',
@@ -32,7 +32,7 @@ test('GET /admin/status is the cluster at a glance', async (t) => {
   assert.match(status.next, /^Start s1, s2 and s3 again/)
 })
 
-test('a shard that changes its leader while somebody looks at the cluster is no trouble', async (t) => {
+test('a leader change during a status query is not reported as an outage', async (t) => {
   const h = await startHarness(t)
   const isLeaderless = (looks: number, leaderlessMs: number): void => {
     const { describeShards } = h.router.admin
@@ -58,7 +58,7 @@ test('a shard that changes its leader while somebody looks at the cluster is no 
   assert.deepEqual((await h.ask('/admin/status')).json().shards.leaderless, [3])
 })
 
-test('what nobody can say is null, and what was known last stands beside it', async (t) => {
+test('unknown values are null, alongside the last known ones', async (t) => {
   const h = await startHarness(t)
   h.router.leaderOf.delete(3)
   const { describeShards, placementStatus } = h.router.admin
@@ -169,14 +169,14 @@ test('shards are listed in pages, shown and looked up', async (t) => {
     await h.problem(`/admin/shards/lookup${query}`, {}, 400, 'INVALID_ARGUMENT')
 })
 
-test('a list of shards covers every key once, also while leaders know of a split or a merge that the map does not have yet', async (t) => {
+test('the shard list covers every key once while the map lags behind a split or merge', async (t) => {
   const h = await startHarness(t)
   const [first, second, third] = h.router.shards
   assert.ok(first !== undefined && second !== undefined && third !== undefined)
   const before = (await h.ask('/admin/shards')).json()
   const { describeShards } = h.router.admin
   const epoch = { membership: 4, range: 9 }
-  // The first was cut in two, the second has taken the third in.
+  // The first shard has split, and the second has absorbed the third.
   const now = new Map([
     [first.id, { ...first, end: 'c', epoch }],
     [second.id, { ...second, end: third.end, epoch }],
@@ -190,7 +190,7 @@ test('a list of shards covers every key once, also while leaders know of a split
     shards,
     before.shards.map((shard: object) => ({ ...shard, term: 77 })),
   )
-  // Asked for alone, it is what its leader says.
+  // A single-shard query returns the leader's view.
   const alone = (await h.ask(`/admin/shards/${first.id}`)).json()
   assert.deepEqual([alone.end, alone.epoch], ['c', epoch])
   // A change of members alone leaves no hole.
@@ -198,11 +198,11 @@ test('a list of shards covers every key once, also while leaders know of a split
   assert.deepEqual((await h.ask('/admin/shards')).json().shards[1].epoch, epoch)
 })
 
-test('a lookup never answers a shard that has given the key away', async (t) => {
+test('a lookup never returns a shard that no longer holds the key', async (t) => {
   const h = await startHarness(t)
   const [left, right] = h.router.shards
   assert.ok(left !== undefined && right !== undefined)
-  // The map of this store is that of before the split, and the one of the placement driver is for two questions more.
+  // The local map predates the split, as does the driver's for two more queries.
   h.router.locate = () => Promise.resolve({ ...left, end: right.end })
   const { placementStatus } = h.router.admin
   let asked = 0
@@ -237,7 +237,7 @@ const OPERATOR = {
   error: null,
 }
 
-test('an operator is started, tried, waited for, followed and cancelled, all at the placement driver', async (t) => {
+test('operators are started, previewed, awaited, tracked and cancelled through the placement driver', async (t) => {
   const h = await startHarness(t)
   let isOver = false
   h.router.onOperate = (request) => {
@@ -266,7 +266,7 @@ test('an operator is started, tried, waited for, followed and cancelled, all at 
   isOver = true
   const ended = await ask('?wait=30s')
   assert.deepEqual([ended.status, ended.json().state], [200, 'finished'])
-  // The placement driver changes its leader while somebody waits: what was started stays started.
+  // The operator survives a change of placement driver leader during the wait.
   let looks = 0
   h.router.before = (call) => {
     if (call === 'operate' && ++looks === 2) throw failure({ code: 'NO_LEADER', message: 'none', retryable: true })
@@ -321,7 +321,7 @@ test('bodies become requests of the placement driver, or are refused', async (t)
   assert.equal(h.router.operated.length, asked)
 })
 
-test('stores are announced, labelled, drained and taken back; schedulers are paused', async (t) => {
+test('stores are registered, labelled, drained and recommissioned, and schedulers are paused', async (t) => {
   const h = await startHarness(t)
   h.router.onOperate = () => OPERATOR
   const send = async (method: string, path: string, body = '') => (await h.ask(path, { method, body })).status
@@ -342,7 +342,7 @@ test('stores are announced, labelled, drained and taken back; schedulers are pau
   assert.deepEqual(h.router.operated[1], { what: 'label-store', store: 's1', labels: { zone: null, weight: '2' } })
 })
 
-test('hot keys and the bounds of the heat map are spelt for people', async (t) => {
+test('hot keys and heat map bounds are readable', async (t) => {
   const h = await startHarness(t)
   const load = { readsPerSecond: 5, writesPerSecond: 1 }
   h.router.onOperate = ({ what }) =>
@@ -403,7 +403,7 @@ test('alive, ready, healthy, version, metrics, stats', async (t) => {
   assert.equal((await h.ask('/livez', { method: 'HEAD' })).status, 200)
 })
 
-test('the inside of a replica is for loopback', async (t) => {
+test('replica internals are restricted to loopback', async (t) => {
   const h = await startHarness(t)
   assert.deepEqual((await h.ask('/debug/raft/2')).json(), { store: 's1', replica: { store: 's1', shard: 2 } })
   assert.equal((await h.ask('/debug/raft/2?store=s3')).json().store, 's3')

@@ -13,7 +13,7 @@ import { realClock, startHarness } from './harness.ts'
 
 const key = fc.uint8Array({ maxLength: 30 }).map((bytes) => Buffer.from(bytes).toString('latin1'))
 
-test('percent-encoding and base64url give back every key', () => {
+test('keys round-trip through percent-encoding and base64url', () => {
   fc.assert(
     fc.property(key, (text) => {
       assert.equal(percentDecode(percentEncode(text)), text)
@@ -50,7 +50,7 @@ test('a target keeps every byte of a key, whatever stands before it', () => {
   )
 })
 
-test('a cursor comes back for its own query only, and survives no change', () => {
+test('a cursor is valid only for its own query and detects modification', () => {
   fc.assert(
     fc.property(fc.string(), fc.string(), key, fc.nat(), (query, other, position, flip) => {
       const cursor = encodeCursor(query, position)
@@ -77,7 +77,7 @@ test('the shape check lets every ordinary document through', () => {
   )
 })
 
-test('the shape check refuses nesting and numbers no request needs', () => {
+test('the shape check rejects excessive depth and element counts', () => {
   for (const text of ['['.repeat(5000), '{"a":'.repeat(2000), '[],'.repeat(20_000), `"\\\\"${'['.repeat(5000)}`]) {
     assert.throws(() => checkJsonShape(text), { code: 'INVALID_ARGUMENT' })
   }
@@ -111,6 +111,6 @@ test('a failed assertion is answered, and then stops the process', async (t) => 
   await h.problem('/kv/a', {}, 500, 'INTERNAL')
   assert.equal(thrown.length, 1)
   assert.throws(() => thrown[0]?.(), AssertionFailure)
-  // A gateway that closes lets what the system has accepted come in first.
+  // A closing gateway first accepts its backlog.
   isHeld = false
 })

@@ -1,4 +1,4 @@
-/** Requests sent on one connection without waiting: answered in their order, and with the effects of that order. */
+/** Pipelined requests take effect and get their responses in order. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -17,7 +17,7 @@ function statuses(received: string): number[] {
   return [...received.matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => Number(status))
 }
 
-/** Every call to the router takes less time than the one before, so that what runs at once ends in reverse. */
+/** Each router call is faster than the previous one, so concurrent calls complete in reverse. */
 function slowestFirst(h: Harness): void {
   let delayMs = 60
   h.router.before = () => {
@@ -46,7 +46,7 @@ test('a write waits for the reads before it', async (t) => {
   assert.deepEqual(received.match(/\r\n\r\n(old|new)/g), ['\r\n\r\nold', '\r\n\r\nold', '\r\n\r\nnew'])
 })
 
-test('reads that no write precedes run beside one another', async (t) => {
+test('reads without a preceding write run concurrently', async (t) => {
   const h = await startHarness(t)
   let inside = 0
   let most = 0
@@ -60,7 +60,7 @@ test('reads that no write precedes run beside one another', async (t) => {
   assert.equal(most, 10)
 })
 
-test('what waits behind a request that ends the connection is not done', async (t) => {
+test('requests queued behind Connection: close do not run', async (t) => {
   const h = await startHarness(t)
   h.router.before = () => sleep(30)
   const closing = put('a', '1').replace(HOST, `${HOST}Connection: close\r\n`)
@@ -69,7 +69,7 @@ test('what waits behind a request that ends the connection is not done', async (
   assert.deepEqual([...h.router.records.keys()], ['a'])
 })
 
-test('what waits on a connection that breaks is forgotten at once', async (t) => {
+test('a disconnect drops queued requests immediately', async (t) => {
   const h = await startHarness(t)
   h.router.before = () => sleep(200)
   const socket = await h.connect()
@@ -84,7 +84,7 @@ test('what waits on a connection that breaks is forgotten at once', async (t) =>
   assert.deepEqual([...h.router.records.keys()], ['a'])
 })
 
-test('as many wait as may be in progress; more are refused, in their order', async (t) => {
+test('the queue is bounded by the in-flight limit, and rejections keep their order', async (t) => {
   const h = await startHarness(t, { limits: { inflightMax: 4, inflightMin: 4 } })
   h.router.before = () => sleep(20)
   const received = await h.raw(`${put('a', '1').repeat(9)}${last('/livez')}`)
@@ -92,7 +92,7 @@ test('as many wait as may be in progress; more are refused, in their order', asy
   assert.deepEqual(statuses(await h.raw(`${put('a', '1').repeat(4)}${last('/livez')}`)), [204, 204, 204, 204, 200])
 })
 
-test('waiting counts into the time that a request has', async (t) => {
+test('queueing counts towards the deadline', async (t) => {
   const h = await startHarness(t)
   h.router.before = () => sleep(500)
   const hasty = put('b', '2').replace(HOST, `${HOST}Flotilla-Timeout-Ms: 1\r\n`)

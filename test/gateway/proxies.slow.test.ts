@@ -1,4 +1,4 @@
-/** Behind proxies that compress: revisions arrive, and the tag that a client has seen is one it can write with. On real proxies, and on one that alters every tag. */
+/** ETags and revisions stay usable behind real compressing proxies and a mock that weakens every tag. */
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -9,7 +9,7 @@ import { type Answer, startHarness } from './harness.ts'
 
 const VALUE = 'worth to be compressed '.repeat(100)
 
-/** As browsers and most libraries ask; the answer as it came. */
+/** Sends a browser-like request and returns the raw response. */
 function ask(
   url: string,
   method: string,
@@ -41,7 +41,7 @@ async function checkClient(url: string): Promise<void> {
 
 for (const kind of ['nginx', 'apache2'] as const satisfies readonly ProxyKind[]) {
   const skip = findProxy(kind) === undefined ? `SKIPPED: ${kind} is not installed` : false
-  test(`whoever reads through ${kind} can write with the tag that came`, { skip }, async (t) => {
+  test(`an ETag read through ${kind} works for a conditional write`, { skip }, async (t) => {
     const { gateway } = await startHarness(t)
     const url = await startProxy(t, kind, gateway.port)
     await checkClient(url)
@@ -53,14 +53,14 @@ for (const kind of ['nginx', 'apache2'] as const satisfies readonly ProxyKind[])
       assert.equal((await ask(`${url}/kv/a`, 'GET', { accept, 'if-none-match': etag })).status, 304, etag)
       assert.equal((await ask(`${url}/kv/a`, 'GET', { accept, 'if-match': etag })).status, 200, etag)
       assert.equal((await ask(`${url}/kv/a`, 'PUT', { 'if-match': etag })).status, 204, etag)
-      // It was the tag of the write, too, and names a revision that is no more.
+      // The write has made this ETag stale.
       const writtenTag = written.headers.etag ?? ''
       assert.equal((await ask(`${url}/kv/a`, 'PUT', { 'if-match': writtenTag })).status, 412, writtenTag)
     }
   })
 }
 
-/** Passes everything on and weakens each tag, whatever it is asked for. */
+/** A proxy that always weakens ETags. */
 async function startWeakener(t: TestContext, gatewayPort: number): Promise<string> {
   const server = http.createServer((incoming, outgoing) => {
     const { method = 'GET', url = '/', headers } = incoming

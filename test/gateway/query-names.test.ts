@@ -1,9 +1,9 @@
-/** Query parameters that a route does not know: refused where they could have meant something, with what it takes. */
+/** Unknown query parameters are rejected with a list of the known ones. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startHarness } from './harness.ts'
 
-test('a misspelt parameter is refused by name, and nothing is done', async (t) => {
+test('a misspelt parameter is rejected by name and has no effect', async (t) => {
   const h = await startHarness(t)
   await h.ask('/kv/a', { method: 'PUT', body: '1' })
   const before = h.router.calls.length
@@ -39,7 +39,7 @@ test('a misspelt parameter is refused by name, and nothing is done', async (t) =
   assert.equal(head.status, 400)
 })
 
-test('probes and pages take what is appended to them', async (t) => {
+test('probes and pages accept any query', async (t) => {
   const h = await startHarness(t)
   for (const path of ['/livez?_=1', '/readyz?verbose', '/version?x=1', '/openapi.json?v=2', '/docs?theme=dark'])
     assert.equal((await h.ask(path)).status, 200, path)

@@ -11,7 +11,7 @@ async function fill(h: Harness, keys: readonly string[]): Promise<void> {
 
 const lines = { headers: { accept: 'application/x-ndjson' } }
 
-test('a listing says how long keys have left, in pages and lines', async (t) => {
+test('pages and streams include remaining TTLs', async (t) => {
   const h = await startHarness(t)
   await h.ask('/kv/a?ttl=30', { method: 'PUT', body: 'x' })
   await h.ask('/kv/b', { method: 'PUT', body: 'y' })
@@ -41,7 +41,7 @@ test('GET /kv is a page in key order across shards, with a cursor to the next on
   assert.deepEqual((await h.ask('/kv?keys_only=true&limit=1')).json().items, [{ key: 'a', revision: 2 }])
 })
 
-test('a page of large values reads like any other, and holds up nobody while it is made', async (t) => {
+test('a page of large values is correct and does not block other requests', async (t) => {
   const h = await startHarness(t)
   const text = 'a "quoted" line\n\u00e9'.repeat(1_000)
   for (let i = 0; i < 60; i++) {
@@ -130,7 +130,7 @@ test('a cursor of another query is 400', async (t) => {
   await h.problem(`/kv?prefix=a&limit=1&cursor=${tampered}`, {}, 400, 'INVALID_ARGUMENT')
 })
 
-test('pages put together are the range, in both directions and for any limit', async (t) => {
+test('concatenated pages equal the range, in both directions and for any limit', async (t) => {
   const h = await startHarness(t)
   await fc.assert(
     fc.asyncProperty(
@@ -212,7 +212,7 @@ test('a stream that fails ends with an error line; one that fails before it bega
   assert.doesNotMatch(broken.text, /a bug/)
 })
 
-test('a client that does not read holds the stream back, and one that leaves ends it', async (t) => {
+test('a stream applies backpressure and ends on disconnect', async (t) => {
   const h = await startHarness(t)
   for (let i = 0; i < 3000; i++)
     h.router.records.set(`k${String(i).padStart(4, '0')}`, { value: Buffer.alloc(20_000), revision: i })
@@ -227,7 +227,7 @@ test('a client that does not read holds the stream back, and one that leaves end
   assert.ok(h.router.calls.length < 3)
 })
 
-test('DELETE /kv removes a range that is named', async (t) => {
+test('DELETE /kv removes an explicit range', async (t) => {
   const h = await startHarness(t)
   await fill(h, ['a1', 'a2', 'b1', 'b2', 'c'])
   const remove = async (query: string) => (await h.ask(`/kv?${query}`, { method: 'DELETE' })).json()

@@ -1,4 +1,4 @@
-/** Answers as they came over a socket, looked at as problem documents. */
+/** Parses problem documents from raw HTTP responses. */
 import assert from 'node:assert/strict'
 
 /** The problem document of a raw answer, after checking that it is complete. */

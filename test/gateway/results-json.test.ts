@@ -25,7 +25,7 @@ const result = fc
     ),
   )
 
-test(`any list of results has the text of its document (seed ${TEST_SEED})`, () => {
+test(`direct serialisation equals JSON.stringify (seed ${TEST_SEED})`, () => {
   const isSame = (results: KvOperationResult[]): void => {
     const document = results.map((each) => resultOf(each, 'json', 'id'))
     assert.equal(`[${listJson(results, resultJson, 'id')}]`, JSON.stringify(document))

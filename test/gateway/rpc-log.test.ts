@@ -1,4 +1,4 @@
-/** `GET /rpc-log` and its figures, and the commands that show them. */
+/** `GET /rpc-log`, its statistics and the corresponding commands. */
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import { type TestContext, test } from 'node:test'

@@ -1,4 +1,4 @@
-/** A watch that says what a test tells it to say. */
+/** A watch whose events are supplied by the test. */
 import type { FlotillaError } from '../../src/protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../../src/router/index.ts'
 
@@ -23,7 +23,7 @@ export class ScriptedWatch implements Watch {
     this.#wake()
   }
 
-  /** Whether everything that was said has been taken. */
+  /** Whether all events have been consumed. */
   get isHeard(): boolean {
     return this.#events.length === 0
   }

@@ -1,4 +1,4 @@
-/** Clients that ask for much and read nothing: their answers wait for a while, not for ever, and not without bound. */
+/** Unread responses are bounded in time and memory. */
 import assert from 'node:assert/strict'
 import type net from 'node:net'
 import { type TestContext, test } from 'node:test'
@@ -13,7 +13,7 @@ async function withValue(t: TestContext, limits: Record<string, number>): Promis
   return h
 }
 
-/** Asks many times in one go, and reads nothing. */
+/** Pipelines many requests without reading. */
 async function greedy(h: Harness): Promise<net.Socket> {
   const answered = h.observed.length
   const socket = await h.connect()
@@ -25,7 +25,7 @@ async function greedy(h: Harness): Promise<net.Socket> {
   return socket
 }
 
-/** Reads at last; resolves with how much there was when the connection has ended. */
+/** Reads until the connection closes and returns the amount received. */
 function readToEnd(socket: net.Socket): Promise<number> {
   return new Promise((resolve) => {
     let bytes = 0
@@ -41,14 +41,14 @@ async function unreadBytes(h: Harness): Promise<number> {
   return (await h.ask('/stats')).json().gateway.unreadBytes as number
 }
 
-test('who reads nothing loses the connection, and its answers their memory', async (t) => {
+test('a stalled reader is disconnected and its responses are freed', async (t) => {
   const h = await withValue(t, { stallMsMax: 300 })
   const stalled = await greedy(h)
   while ((await unreadBytes(h)) > 0) await new Promise((resolve) => setTimeout(resolve, 20))
   assert((await readToEnd(stalled)) < ASKED * VALUE_BYTES, 'all of it was sent')
 })
 
-test('who reads slowly gets everything, and may ask again after a while', async (t) => {
+test('a slow reader receives everything and can reuse the connection', async (t) => {
   const h = await withValue(t, { stallMsMax: 4_000 })
   const slow = await greedy(h)
   let bytes = 0
@@ -73,7 +73,7 @@ test('who reads slowly gets everything, and may ask again after a while', async 
   slow.destroy()
 })
 
-test('all unread answers together are bounded: who has waited the longest goes', async (t) => {
+test('exceeding the unread limit closes the longest-waiting connection', async (t) => {
   const h = await withValue(t, { unreadBytesMax: ASKED * VALUE_BYTES * 1.5 })
   const first = await greedy(h)
   const second = await greedy(h)

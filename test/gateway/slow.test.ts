@@ -1,4 +1,4 @@
-/** What a gateway tells of slow requests: which of them, their parts, and the sentence for each longest part. */
+/** Slow request recording, latency breakdowns and summaries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SlowRequest } from '../../src/gateway/index.ts'
@@ -32,7 +32,7 @@ function kept(calls: readonly CallAccount[], keepsKeys = false): SlowRequest {
   return slowRequestOf(request, 204, 500, keepsKeys)
 }
 
-test('the parts of a request are its whole time, and those of the longest call to a shard', () => {
+test('the phases sum to the total and describe the slowest shard call', () => {
   const { parts, written } = kept([CALL])
   assert.deepEqual(parts, { receiveMs: 10, seekMs: 20, travelMs: 50, commitMs: 400, applyMs: 20 })
   assert.deepEqual(written, CALL.timing)
@@ -46,12 +46,12 @@ test('the parts of a request are its whole time, and those of the longest call t
   assert.deepEqual([inVain.parts, inVain.detours[0]?.tookMs], [{ receiveMs: 10, seekMs: 490 }, 480])
 })
 
-test('keys are only kept where that is wanted, as JSON has them everywhere', () => {
+test('keys are recorded only if enabled, in the usual JSON encoding', () => {
   assert.equal(kept([CALL]).key, undefined)
   assert.deepEqual(kept([CALL], true).key, { key: 'Yf8=', keyEncoding: 'base64' })
 })
 
-test('each longest part has its sentence, which names who spent the time', () => {
+test('each phase has a summary that names where the time went', () => {
   const facts = { tookMs: 1_200, shard: 5, servedBy: 's2', calls: 1, detours: [] }
   const sentence = (part: string): string => whereTimeWent({ ...facts, parts: { travelMs: 3, [part]: 1_100 } })
   assert.match(sentence('receiveMs'), /^1\.1 s of 1\.2 s: receiving the request/)
@@ -75,7 +75,7 @@ test('each longest part has its sentence, which names who spent the time', () =>
   assert.match(whereTimeWent({ ...facts, calls: 40, parts: { commitMs: 30 } }), /40 shard requests/)
 })
 
-test('the gateway keeps data requests from the threshold on, and nothing else', async (t) => {
+test('records only data requests at or above the threshold', async (t) => {
   const taken: SlowRequest[] = []
   const slow = { afterMs: 60, keepsKeys: false, take: (request: SlowRequest) => void taken.push(request) }
   const h = await startHarness(t, { slow })
@@ -91,7 +91,7 @@ test('the gateway keeps data requests from the threshold on, and nothing else', 
   )
 })
 
-test('other stores are asked, and what they say is put in order; filters are checked', async (t) => {
+test('merges results from other stores in order and validates filters', async (t) => {
   const own = [told('a', 3), told('b', 1)]
   const h = await startHarness(t, { recall: async () => ({ requests: own }) })
   const asked: unknown[] = []

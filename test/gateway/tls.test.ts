@@ -1,4 +1,4 @@
-/** The gateway with TLS: what is encrypted, who is let in, certificates that change, and peers that do not speak it. */
+/** TLS, client certificates, certificate rotation and plaintext clients. */
 import assert from 'node:assert/strict'
 import https from 'node:https'
 import net from 'node:net'
@@ -44,7 +44,7 @@ function raw(h: Harness, bytes: string): Promise<string> {
   })
 }
 
-test('answers over TLS, and to nobody who does not speak it', async (t) => {
+test('serves TLS and rejects plaintext', async (t) => {
   const h = await start(t)
   assert.deepEqual(await ask(h), { status: 200, name: 'server' })
   assert.equal((await ask(h, { ca: [] })).code, 'UNABLE_TO_VERIFY_LEAF_SIGNATURE')
@@ -66,7 +66,7 @@ test('a handshake that stalls is ended', async (t) => {
   assert.ok(performance.now() - began >= 900)
 })
 
-test('with an authority, only clients that it signed come in', async (t) => {
+test('with a CA, requires a client certificate signed by it', async (t) => {
   const h = await start(t, { ...SERVER, ca: CA })
   const shown = (certificate: Certificate): https.RequestOptions => ({ ...certificate })
   assert.equal((await ask(h, shown(CLIENT))).status, 200)
@@ -78,7 +78,7 @@ test('with an authority, only clients that it signed come in', async (t) => {
   assert.equal(h.router.calls.length, 0)
 })
 
-test('certificates change for new connections and stay for old ones; unusable ones change nothing', async (t) => {
+test('rotation affects only new connections, and invalid certificates change nothing', async (t) => {
   const h = await start(t)
   const old = tls.connect({ port: h.gateway.port, host: '127.0.0.1', ca: CA })
   await new Promise((resolve) => old.once('secureConnect', resolve))

@@ -1,6 +1,6 @@
 /**
- * How long a refusal takes must not say how close a token was. Time itself proves nothing on a busy machine, so this looks at how it is compared: digests of one length,
- * with the comparison of `node:crypto`, each with each, whatever was offered.
+ * Token checks must not leak timing. Measurements are unreliable on a busy machine, so this verifies that every token
+ * is compared with `timingSafeEqual` on equal-length digests.
  */
 import assert from 'node:assert/strict'
 import crypto from 'node:crypto'

@@ -1,4 +1,4 @@
-/** `dry_run=true` on routes that change the cluster: what would be, by the rules of the placement driver, and nothing done. */
+/** `dry_run=true` follows the placement driver's rules and changes nothing. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkProblem, startHarness } from './harness.ts'
@@ -6,7 +6,7 @@ import { checkProblem, startHarness } from './harness.ts'
 const RUNNING = { id: '7', kind: 'move', shard: 2, state: 'running', steps: [{ what: 'wait', state: 'running' }] }
 const READ_ONLY: readonly string[] = ['show-operator', 'list-schedulers']
 
-test('what could be done is shown, and not done', async (t) => {
+test('a valid change is previewed but not applied', async (t) => {
   const h = await startHarness(t)
   h.router.onOperate = (request) =>
     request.what === 'list-schedulers'
@@ -38,7 +38,7 @@ test('what could be done is shown, and not done', async (t) => {
   )
 })
 
-test('what could not be done is refused as if it were tried in earnest', async (t) => {
+test('an invalid change is rejected as in a real run', async (t) => {
   const h = await startHarness(t)
   h.router.onOperate = () => ({ ...RUNNING, state: 'finished' })
   const attempt = (method: string, path: string, body = '') => h.ask(`/admin/${path}?dry_run=true`, { method, body })
@@ -50,7 +50,7 @@ test('what could not be done is refused as if it were tried in earnest', async (
   checkProblem(await attempt('POST', 'schedulers/none/resume'), 404, 'SCHEDULER_NOT_FOUND')
 })
 
-test('every operating route that changes something can be tried', async (t) => {
+test('every mutating admin route supports dry_run', async (t) => {
   const h = await startHarness(t)
   const { paths } = (await h.ask('/openapi.json')).json() as {
     paths: Record<string, Record<string, { parameters?: { name: string }[] }>>

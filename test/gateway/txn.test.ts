@@ -1,4 +1,4 @@
-/** `POST /txn` and transactions written as functions: through a gateway and a router, beside models and over real stores. */
+/** `POST /txn` and `transact`, through a gateway and a router, against models and real stores. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decode, encode } from '@msgpack/msgpack'
@@ -15,7 +15,7 @@ const text = (bytes: Uint8Array | undefined): string | undefined => bytes && Buf
 const post = (h: Harness, document: unknown) => h.ask('/txn', { method: 'POST', body: JSON.stringify(document) })
 const clientOf = (router: FakeRouter): Client => new RouterClient(router, async () => {}, undefined, newClientWorld())
 
-test('it does one thing or the other, and says which', async (t) => {
+test('runs one branch and reports which', async (t) => {
   const h = await startHarness(t)
   const create = {
     if: [
@@ -79,7 +79,7 @@ test('MessagePack in and out, with bytes as they are', async (t) => {
   assert.deepEqual(decode(new Uint8Array(answer.body)), { succeeded: true, results })
 })
 
-test('what cannot be understood is refused as a whole', async (t) => {
+test('a malformed transaction is rejected as a whole', async (t) => {
   const h = await startHarness(t)
   const put = { op: 'put', key: 'a', value: 'x' }
   const condition = { key: 'a', exists: true }
@@ -122,7 +122,7 @@ test('what cannot be understood is refused as a whole', async (t) => {
   assert.equal(h.router.records.size, 0)
 })
 
-test('only `transact`, and who says so, does without revisions', async (t) => {
+test('revisions are omitted only for `transact` or on request', async (t) => {
   const h = await startHarness(t)
   const wanted: unknown[] = []
   const commit = h.router.commit.bind(h.router)
@@ -148,7 +148,7 @@ test('only `transact`, and who says so, does without revisions', async (t) => {
   assert.deepEqual(wanted, [])
 })
 
-test('who is overtaken each time hears of a conflict, and nothing of his is written', async (t) => {
+test('repeated conflicts fail the transaction without writing', async (t) => {
   const h = await startHarness(t)
   h.router.records.set('a', { value: Buffer.from('1'), revision: 100 })
   h.router.before = (call) => {
@@ -163,8 +163,8 @@ test('who is overtaken each time hears of a conflict, and nothing of his is writ
   assert.deepEqual([problem.outcome, problem.retryable, h.router.records.size], ['none', true, 1])
 })
 
-/** What a transaction sees of a range and what it relies on, beside a model. */
-test('scans see what was written before, and rely on what they have passed and on nothing behind it', async () => {
+/** Compares a transaction's range reads and read set with a model. */
+test('scans see earlier writes and depend only on the part that they consumed', async () => {
   const keys = ['a', 'b', 'c', 'd', 'e', 'f']
   const key = fc.constantFrom(...keys)
   const options = fc.record({ start: key, end: key, reverse: fc.boolean(), limit: fc.nat(4) }, { requiredKeys: [] })
@@ -223,7 +223,7 @@ test('scans see what was written before, and rely on what they have passed and o
   assert.ok(conflicts > 20, `${conflicts} conflicts`)
 })
 
-test('a function that throws writes nothing, and runs again where it had seen what was never true', async () => {
+test('a function that throws writes nothing, and is retried if its reads were inconsistent', async () => {
   const router = new FakeRouter([])
   const client = clientOf(router)
   await client.batch([
@@ -251,7 +251,7 @@ test('a function that throws writes nothing, and runs again where it had seen wh
   })
   await assert.rejects(own, RangeError)
   assert.equal(router.records.has('d'), false)
-  // A read that failed is no matter of what was read.
+  // A failed read is not an inconsistent read.
   router.before = (call) => {
     if (call === 'batch') throw new Error('lost')
   }
@@ -263,7 +263,7 @@ test('a function that throws writes nothing, and runs again where it had seen wh
   assert.deepEqual(router.calls, ['batch'])
 })
 
-test('a transaction sees its own writes, and bad input is told where it was made', async () => {
+test('a transaction sees its own writes, and invalid input throws at the call site', async () => {
   const router = new FakeRouter([])
   const client = clientOf(router)
   let late: (() => unknown) | undefined
@@ -324,7 +324,7 @@ test('a transaction sees its own writes, and bad input is told where it was made
   assert.equal(await all(client), 1_000)
 })
 
-test('programs over HTTP and over a router add to the same numbers on real stores', async (t) => {
+test('HTTP and router clients increment the same counters on real stores', async (t) => {
   await TestCluster.with({ realTime: true }, async ({ router, client }) => {
     const h = await startHarness(t, { router })
     const overHttp = new HttpClient(`http://${h.gateway.address}`, {

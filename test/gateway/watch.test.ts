@@ -1,4 +1,4 @@
-/** `GET /watch` and the client's watch over it: what readers see, how they go on after any end, and that nothing is read ahead for those who take nothing. */
+/** `GET /watch` and the HTTP client's watch: events, resumption and backpressure. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import http from 'node:http'
@@ -45,7 +45,7 @@ function read(h: Harness, path: string, enough: RegExp, headers: http.OutgoingHt
   })
 }
 
-test('changes are events with the token as id, and the reader that comes back names the last one', async (t) => {
+test('event ids are resume tokens, accepted in Last-Event-ID', async (t) => {
   const h = await startHarness(t)
   h.router.onWatch = (watch) => watch.say(...EVENTS)
   const text = await read(h, '/watch?prefix=a%2F&initial=true&from=old', /t3[\s\S]*\n\n/, { 'last-event-id': 'newer' })
@@ -68,7 +68,7 @@ test('changes are events with the token as id, and the reader that comes back na
   await poll('the watch of a reader that left is closed', WAIT_MS, () => watch?.isClosed === true)
 })
 
-test('what is wrong from the beginning is an ordinary refusal, and what goes wrong later the last event', async (t) => {
+test('an initial error is a normal response, and a later one is the final event', async (t) => {
   const h = await startHarness(t)
   h.router.onWatch = (watch) => watch.fail(failure('WATCH_COMPACTED', false))
   await h.problem('/watch?key=a&from=t0', {}, 410, 'WATCH_COMPACTED')
@@ -88,7 +88,7 @@ test('what is wrong from the beginning is an ordinary refusal, and what goes wro
   assert.equal((await h.ask('/watch', { method: 'HEAD' })).status, 200)
 })
 
-test('a stream is cut into chunks by its bytes, its connection serves on, and a reader of HTTP/1.0 gets it uncut', async (t) => {
+test('streams are chunked by byte length on a reusable connection, and unchunked for HTTP/1.0', async (t) => {
   const h = await startHarness(t)
   h.router.onWatch = (watch) => {
     watch.say({ type: 'put', key: 'a', value: Buffer.from('größer, 10 €'), revision: 1, token: 't1' })
@@ -121,7 +121,7 @@ test('a stream is cut into chunks by its bytes, its connection serves on, and a 
   assert.match(old.body.toString(), /^retry: 1000\n\nid: t1\n[\s\S]*"größer, 10 €"[\s\S]*event: failed\n.*\n\n$/)
 })
 
-test('one watch more than a gateway takes is refused, and everybody else is served', async (t) => {
+test('rejects watches above the limit and still serves other requests', async (t) => {
   const h = await startHarness(t, { limits: { watchesMax: 2 } })
   h.router.onWatch = (watch) => watch.say(PROGRESS)
   const held = [1, 2].map(() => http.get({ host: '127.0.0.1', port: h.gateway.port, path: '/watch', agent: false }))
@@ -146,7 +146,7 @@ test('a token that is confined to prefixes watches within them', async (t) => {
   assert.match(await read(h, '/watch?prefix=shop%2Fa', /progress/, headers), /progress/)
 })
 
-test('for a reader that takes nothing, nothing is read ahead, and a gateway that stops ends all streams', async (t) => {
+test('a stalled reader causes backpressure, and shutdown ends all streams', async (t) => {
   const h = await startHarness(t)
   const socket = await h.connect()
   let watch: ScriptedWatch | undefined
@@ -159,7 +159,7 @@ test('for a reader that takes nothing, nothing is read ahead, and a gateway that
   await poll('it watches', WAIT_MS, () => watch?.isHeard)
   const value = Buffer.alloc(1 << 20, 'x')
   let said = 0
-  // Until its socket is full, and those on the way.
+  // Until the socket buffers are full.
   while (watch?.isHeard === true && said < 50) {
     watch.say({ type: 'put', key: 'a', value, revision: ++said, token: `t${said}` })
     await delay(20)
@@ -183,7 +183,7 @@ async function take(watch: AsyncIterable<WatchEvent>, count: number): Promise<un
   return taken
 }
 
-test('both clients hear the same, and close what they opened', async (t) => {
+test('both clients receive the same events and close their watches', async (t) => {
   const h = await startHarness(t)
   h.router.onWatch = (watch) => watch.say(...EVENTS)
   const options: WatchOptions = { start: 'a', end: 'b', from: 't', initial: true, previous: true }
@@ -202,7 +202,7 @@ test('both clients hear the same, and close what they opened', async (t) => {
   }
 })
 
-test('over HTTP a watch goes on behind the last event when its connection ends, and ends when its past is gone', async (t) => {
+test('an HTTP watch resumes after a disconnect, and fails if its history is gone', async (t) => {
   const h = await startHarness(t)
   const asked: (string | undefined)[] = []
   h.router.onWatch = (watch) => {
@@ -223,7 +223,7 @@ test('over HTTP a watch goes on behind the last event when its connection ends, 
   await client.close()
 })
 
-test('the command line shows changes, goes on after an end, and stops when it has seen enough', async (t) => {
+test('the CLI prints changes, resumes and stops at its limit', async (t) => {
   const h = await startHarness(t)
   h.router.onWatch = (watch) => {
     const place = EVENTS.findIndex(({ token }) => token === watch.request.from) + 1
@@ -263,10 +263,10 @@ test('the command line shows changes, goes on after an end, and stops when it ha
   assert.match(old.stderr, /WATCH_COMPACTED/)
 })
 
-test('a client does not ask for ever whoever answers with something else', async () => {
+test('the client does not retry forever on unexpected responses', async () => {
   let asked = 0
   const fetch = async (): Promise<Response> => {
-    // Without an end the test would not have one.
+    // Prevents the test from looping forever.
     if (++asked > 100) throw new Error('it asks again and again')
     return new Response('<p>Welcome to our network!</p>', { headers: { 'content-type': 'text/html' } })
   }

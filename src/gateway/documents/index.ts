@@ -1,11 +1,11 @@
 /**
- * The types of the documents that the gateway gives, made from the schemas that describe them in `/openapi.json`, so that each document is declared once. The
- * gateway, the console and the command line use these. Types only: nothing here runs, and the console's modules load nothing of the gateway.
+ * Response types inferred from the OpenAPI schemas, shared by the gateway, the console and the CLI. Types only, so that
+ * the console loads no gateway code.
  */
 import type { z } from 'zod'
 import type * as schemas from './schemas.ts'
 
-/** What a schema accepts, for somebody who reads it: nothing can be changed, and only members that the schema names are there. */
+/** The deeply readonly type of a schema, with only its declared members. */
 type Given<Schema extends z.ZodType> = Readable<z.infer<Schema>>
 
 type Readable<Value> = Value extends readonly (infer Item)[]
@@ -16,7 +16,7 @@ type Readable<Value> = Value extends readonly (infer Item)[]
       : { readonly [Name in keyof Named<Value>]: Readable<Exclude<Named<Value>[Name], undefined>> }
     : Value
 
-/** Without what a loose object may have besides. */
+/** Removes the index signature of a loose object. */
 type Named<Value> = { [Name in keyof Value as string extends Name ? never : Name]: Value[Name] }
 
 export type StoreDocument = Given<typeof schemas.store>

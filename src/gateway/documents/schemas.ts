@@ -1,6 +1,6 @@
 /**
- * The documents that routes take and give, as schemas. They describe; the handlers check by hand, because a hot path cannot afford more and
- * because their refusals say more. Imports nothing of Flotilla: the console takes its types from here, and is compiled for browsers.
+ * Request and response schemas. They are descriptive only: handlers validate by hand, for speed and better errors. This
+ * file must not import Flotilla code, because the browser console takes its types from it.
  */
 import { z } from 'zod'
 

@@ -1,8 +1,7 @@
 /**
- * A connection for as long as it brings ordinary requests, one at a time. At the first thing that is anything else it goes to Node's server for good, with all bytes
- * that were not served. That happens only between two requests, so Node's parser starts at the beginning of one.
- *
- *   idle -> (gathering) -> serving -> idle ...      any of them -> leaving -> gone
+ * Serves ordinary requests, one at a time. On any other input the connection is handed permanently to Node's server
+ * with its unconsumed bytes, always at a request boundary. States: idle -> (gathering) -> serving -> idle, and any
+ * state -> leaving -> gone.
  */
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
@@ -14,7 +13,7 @@ import { FastRequest, type Responder } from './fast-request.ts'
 import { HeadRecogniser, REQUEST_BYTES_MAX } from './request-head.ts'
 import type { ResponseHeads } from './response-head.ts'
 
-/** Many clients write head and body one after the other. A body that takes longer, or comes in more pieces, is Node's to wait for. */
+/** Many clients write the head and body separately. Slower or more fragmented bodies go to Node's server. */
 const GATHER_MS_MAX = 20
 const PIECES_MAX = 32
 /** As Node does: a client that relies on the announced time must not meet a closing connection. */
@@ -36,7 +35,7 @@ export class FastConnection implements Responder {
   readonly socket: Socket
   readonly #host: ConnectionHost
   #state: 'idle' | 'gathering' | 'serving' | 'leaving' | 'gone' = 'idle'
-  /** Received and not served, oldest first. Invariant: empty while idle. */
+  /** Unconsumed input, oldest first. Invariant: empty while idle. */
   #kept: Buffer[] = []
   #keptBytes = 0
   /** The size of the request that is being gathered. */
@@ -46,7 +45,7 @@ export class FastConnection implements Responder {
   #gatherTimer: Timer | undefined
   #idleTimer: Timer | undefined
   #idleSinceMs = 0
-  /** What the client was told last. */
+  /** The last advertised keep-alive timeout. */
   #keepAliveMs = 0
 
   constructor(socket: Socket, host: ConnectionHost) {
@@ -85,7 +84,10 @@ export class FastConnection implements Responder {
     this.#sent(isLast)
   }
 
-  /** For large responses, and clients that are behind with reading: the next request waits until this response has left, and until then it counts among the unread ones. */
+  /**
+   * For large responses and slow readers. Until it is flushed, the response counts as unread and blocks the next
+   * request.
+   */
   #sendAndWait(head: string, body: ResponseBody, isLast: boolean): void {
     const { socket } = this
     const answer = Object.assign(new EventEmitter(), { writableLength: 0, destroyed: false })
@@ -120,7 +122,7 @@ export class FastConnection implements Responder {
     else this.#leave()
   }
 
-  /** `bytes` start where a request must. */
+  /** `bytes` must start at a request boundary. */
   #begin(bytes: Buffer): void {
     const head = this.#recogniser.recognise(bytes)
     const wantedBytes = head === undefined ? 0 : head.bytes + head.section.bodyBytes
@@ -160,7 +162,7 @@ export class FastConnection implements Responder {
     this.#closeIfStale()
   }
 
-  /** One timer lasts for many requests: when it fires, it finds out how much time is left. */
+  /** One timer serves many requests, and recomputes the remaining time when it fires. */
   #closeIfStale(): void {
     this.#idleTimer?.cancel()
     this.#idleTimer = undefined
@@ -172,8 +174,8 @@ export class FastConnection implements Responder {
   }
 
   /**
-   * Node's server reads below the stream, so the stream must be empty and waiting for bytes when it takes over; otherwise bytes would overtake others, or the stream
-   * would go on reading when the server pauses it. That is so a turn after it was resumed.
+   * Node's server reads from the underlying handle, so the stream must be empty and waiting at handover. Otherwise
+   * bytes could be reordered, or read while the server is paused. That holds one turn after resuming.
    */
   #leave(): void {
     this.#state = 'leaving'
@@ -190,7 +192,7 @@ export class FastConnection implements Responder {
     socket.emit('data', this.#takeKept())
   }
 
-  /** The client sends no more. As with Node's server, that ends the connection; bytes that it has yet to judge are shown to it first. */
+  /** A half-close ends the connection, as in Node's server. Unconsumed bytes are passed to that server first. */
   #ended(): void {
     if (this.#state === 'gathering' || this.#state === 'leaving') {
       this.#handOver()

@@ -1,6 +1,7 @@
 /**
- * Takes new connections before Node's HTTP server does. That server makes two streams, a timer and a dozen events for each request, which costs more than a read of a
- * key. Requests on this path become the same exchanges, with the same admission and handlers; whatever is not ordinary goes to Node (`fast-connection.ts`).
+ * Takes new connections before Node's HTTP server does. That server makes two streams, a timer and a dozen events for
+ * each request, which costs more than a read of a key. Requests on this path become the same exchanges, with the same
+ * admission and handlers; whatever is not ordinary goes to Node (`fast-connection.ts`).
  */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
@@ -13,7 +14,7 @@ export class FastPath {
   readonly #server: Server
   readonly #connections = new Set<FastConnection>()
 
-  /** Before anybody else listens for the connections of `server`. */
+  /** Must run before other connection listeners are added to `server`. */
   constructor(server: Server, options: Pick<ConnectionHost, 'clock' | 'limits' | 'unread' | 'serve'>) {
     this.#server = server
     const isTls = server instanceof TlsServer
@@ -25,7 +26,8 @@ export class FastPath {
       heads: new ResponseHeads(options.clock),
       handOver: (socket) => {
         accept.call(server, socket)
-        // TLS goes on delivering records after Node has paused its parser, which drops them. A listener makes Node read through the stream, where they wait.
+        // TLS goes on delivering records after Node has paused its parser, which drops them. A listener makes Node read
+        // through the stream, where they wait.
         if (isTls) socket.on('data', () => {})
       },
       forget: (connection) => this.#connections.delete(connection),

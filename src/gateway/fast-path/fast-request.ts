@@ -1,4 +1,4 @@
-/** An ordinary request that has arrived whole, as the carrier of its exchange. Its connection writes the response. */
+/** The carrier for a fully received fast-path request. */
 import type { Socket } from 'node:net'
 import { AssertionFailure } from '../../base/index.ts'
 import type { BodySink } from '../body.ts'

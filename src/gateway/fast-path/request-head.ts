@@ -1,20 +1,24 @@
 /**
- * Recognises the head of an ordinary data request. This is not an HTTP parser: it refuses nothing, and accepts only a strict subset that every parser reads the same
- * way. Everything else (other routes, HTTP/1.0, chunks, repeated or folded headers, bytes beyond ASCII) is left to Node's server.
+ * Recognises the head of an ordinary data request. This is not an HTTP parser: it refuses nothing, and accepts only a
+ * strict subset that every parser reads the same way. Everything else (other routes, HTTP/1.0, chunks, repeated or
+ * folded headers, bytes beyond ASCII) is left to Node's server.
  */
 import type { IncomingHttpHeaders } from 'node:http'
 
-/** Head and body together. No more than Node's server keeps for the head alone, so a connection needs no more memory here than there. */
+/**
+ * Head and body together. No more than Node's server keeps for the head alone, so a connection needs no more memory
+ * here than there.
+ */
 export const REQUEST_BYTES_MAX = 32 * 1024
 /** The head must end within so many bytes. */
 const HEAD_BYTES_MAX = 2 * 1024
 
-/** Only routes that answer in one piece; only the characters of RFC 3986. */
+/** Only non-streaming routes and RFC 3986 characters. */
 const REQUEST_LINE = /(?:GET|PUT|POST|DELETE|HEAD) \/(?:kv(?:64)?\/[\w\-.~%!$&'()*+,;=:@/?]*|batch|txn) HTTP\/1\.1\r\n/y
 const VERSION_CHARS = ' HTTP/1.1\r\n'.length
 const FIELD = /^([A-Za-z][A-Za-z0-9-]*): ([!-~](?:[ -~]*[!-~])?)$/
 const LENGTH = /^(?:0|[1-9][0-9]{0,8})$/
-/** These change how a request is framed or what becomes of its connection, or Node reads them in a way of its own. */
+/** Headers that affect framing or the connection, or that Node treats specially. */
 const UNUSUAL: readonly string[] = ['transfer-encoding', 'expect', 'upgrade', 'proxy-connection', 'set-cookie']
 const HEAD_END = '\r\n\r\n'
 
@@ -36,7 +40,10 @@ export interface RequestHead {
   readonly bytes: number
 }
 
-/** One for each connection. Clients mostly repeat their headers, one set for reads and one for writes, so the last two sections are kept. */
+/**
+ * One for each connection. Clients mostly repeat their headers, one set for reads and one for writes, so the last two
+ * sections are kept.
+ */
 export class HeadRecogniser {
   #newer: HeaderSection | undefined
   #older: HeaderSection | undefined

@@ -1,11 +1,14 @@
-/** Writes the heads of responses with the same headers that Node's server adds. Values are not checked here: `Exchange.header` does that. */
+/**
+ * Writes the heads of responses with the same headers that Node's server adds. Values are not checked here:
+ * `Exchange.header` does that.
+ */
 import { STATUS_CODES } from 'node:http'
 import type { Clock } from '../../base/index.ts'
 
 export class ResponseHeads {
   readonly #clock: Clock
   readonly #statusLines: string[] = []
-  /** The last headers of a head, and what they were made for. */
+  /** The cached trailing headers and their cache key. */
   #ending = ''
   #second = 0
   #keepAliveMs: number | undefined
@@ -29,7 +32,7 @@ export class ResponseHeads {
       keepAliveMs === undefined ? 'close' : `keep-alive\r\nKeep-Alive: timeout=${Math.floor(keepAliveMs / 1000)}`
     this.#second = second
     this.#keepAliveMs = keepAliveMs
-    // Joined, because V8 then keeps it in one piece.
+    // `join` produces a flat string in V8.
     this.#ending = ['Date: ', new Date(second * 1000).toUTCString(), '\r\nConnection: ', connection, '\r\n\r\n'].join(
       '',
     )

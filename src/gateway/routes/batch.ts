@@ -1,7 +1,4 @@
-/**
- * `POST /batch`: many operations in one request, in JSON or MessagePack. Everything is understood before anything is done, so a malformed
- * operation refuses the batch as a whole.
- */
+/** `POST /batch`, in JSON or MessagePack. The whole batch is validated before any operation runs. */
 
 import { extended } from '../../base/index.ts'
 import type { BatchItemAnswer, GetAnswer } from '../../router/index.ts'
@@ -70,7 +67,7 @@ export async function runBatch(exchange: Exchange): Promise<void> {
   )
 }
 
-/** Keys as they are now, or were when the snapshot was taken. */
+/** Reads current values, or those of a snapshot. */
 async function read(
   { services: { router }, remainingMs: timeoutMs, signal }: Exchange,
   { operations, snapshot, lifetimes }: Batch,
@@ -96,7 +93,7 @@ interface Batch {
   readonly operations: readonly KvOperation[]
   readonly atomic: boolean
   readonly snapshot: string | undefined
-  /** Each key that goes by itself is answered with the seconds that it has left. */
+  /** Return the remaining TTL of each key. */
   readonly lifetimes: boolean
 }
 

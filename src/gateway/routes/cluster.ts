@@ -49,8 +49,8 @@ export async function listShards(exchange: Exchange): Promise<void> {
 }
 
 /**
- * A leader that has cut its shard, or joined it with another, says so before the map does. Its new range beside the others of the map would leave a hole or
- * an overlap, so until the map has the change, the shard stands there as it was.
+ * A leader reports a split or merge before the map does. Mixing its new range with the map's would show a gap or
+ * overlap, so the mapped range is used until the map catches up.
  */
 function asMapped(description: ShardDescription, mapped: Shard | undefined): ShardDescription {
   const { shard } = description
@@ -77,7 +77,7 @@ export async function lookupShard(exchange: Exchange): Promise<void> {
   const options = { timeoutMs: exchange.remainingMs, signal: exchange.signal }
   let shard = await exchange.services.router.locate(key, options)
   let description = await describeShard(exchange, shard)
-  // A shard knows of its own split or merge before the map of this store does, and the placement driver soon after the shard.
+  // The local map may lag behind a split or merge. The placement driver learns of it shortly after the shard.
   while (!holds(description.shard, key)) {
     if (exchange.remainingMs <= LOOK_AGAIN_MS || exchange.signal.aborted) {
       throw refusal('NOT_READY', `shard ${shard.id} has changed, and it is not known yet which one holds the key`)

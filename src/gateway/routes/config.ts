@@ -1,6 +1,6 @@
 /**
- * The routes of the configuration: what this store goes by, what the cluster is to go by from now on, and who changed that lately. The placement driver
- * keeps the cluster's settings; the port knows the schema.
+ * Routes to show and change settings and list recent changes. The placement driver stores cluster settings, and
+ * `SettingsPort` provides the schema.
  */
 
 import { FlotillaError } from '../../protocol/index.ts'
@@ -12,9 +12,9 @@ import { ADMIN_BODY_BYTES_MAX } from '../limits.ts'
 import type { Handler } from '../route-definition.ts'
 import type { ClusterSettings, SettingsPlan, SettingsPort } from '../settings-port.ts'
 
-/** An operator who looks for the cause of trouble sees the settings also while nobody leads group 1. */
+/** Settings must remain visible while the placement driver has no leader. */
 const SHOW_TIMEOUT_MS = 2_000
-/** Changes that meet each other are tried again on what the other one left. */
+/** Attempts for a change that conflicts with concurrent ones. */
 const ATTEMPTS_MAX = 5
 
 export function showConfig(port: SettingsPort | undefined): Handler {
@@ -30,13 +30,13 @@ async function newestSettings(exchange: Exchange, port: SettingsPort): Promise<C
   try {
     return kept(await router.admin.operate({ what: 'show-settings' }, { timeoutMs, signal: exchange.signal })).settings
   } catch (error) {
-    // The placement driver cannot be reached: what this store goes by is what it heard last.
+    // If the placement driver is unreachable, show the last known settings.
     if (!(error instanceof FlotillaError)) throw error
     return port.heard
   }
 }
 
-/** Nothing is changed unless everything can be. */
+/** Applies a patch atomically. */
 export function patchConfig(port: SettingsPort | undefined): Handler {
   return async (exchange) => {
     const settings = present(port)
@@ -56,7 +56,7 @@ export function patchConfig(port: SettingsPort | undefined): Handler {
         exchange.sendJson(200, plan.shown)
         return
       } catch (error) {
-        // Somebody else was faster: what they left is looked at anew.
+        // After a concurrent change, retry against the new settings.
         const isOvertaken = error instanceof FlotillaError && error.code === 'OPERATOR_CONFLICT'
         if (!isOvertaken || attempt === ATTEMPTS_MAX) throw error
       }
@@ -73,7 +73,7 @@ async function change(
   const by = exchange.grant?.name ?? exchange.remoteAddress
   exchange.mayHaveWritten = true
   const after = kept(await ask(exchange, { what: 'configure', settings: changes, expectedVersion: before.version, by }))
-  // Stores were told by the driver; a gateway without one hears it here first.
+  // The driver notifies stores, but a standalone gateway first learns of the change here.
   port.hear(after.version, after.settings)
   if (after.version === before.version) return
   const sentence = (name: string, value: unknown): string =>
@@ -90,7 +90,7 @@ async function change(
   })
 }
 
-/** Null and undefined: the cluster says nothing of it. */
+/** Null and undefined mean that there is no cluster override. */
 function shown(port: SettingsPort, name: string, value: unknown): string {
   return value === null || value === undefined ? 'not set' : JSON.stringify(port.display(name, value))
 }

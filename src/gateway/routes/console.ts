@@ -1,13 +1,10 @@
-/**
- * `GET /console` and its files. They are the same for everybody and say nothing of the cluster, so they need no token; what the console shows it asks
- * for over the other routes, with the token it was given.
- */
+/** Serves the console's static files. They contain no cluster data, so they need no token. */
 import { type ConsoleFile, consoleFiles } from '../console-files.ts'
 import type { Exchange } from '../exchange.ts'
 import { refusal } from '../failures.ts'
 import type { Handler } from '../route-definition.ts'
 
-/** Only what this gateway serves may run, style or be asked; text cannot become markup, whatever a script does. */
+/** Allows only same-origin scripts, styles and requests, and prevents scripts from turning strings into markup. */
 const POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -23,12 +20,12 @@ const POLICY = [
 
 type Files = ReadonlyMap<string, ConsoleFile>
 
-/** Handlers of the page, of its files, and of who came to a path beside it; all from one reading of the disk. */
+/** Handlers for the page, its assets and the redirect. They share one file cache. */
 export function consoleHandlers(): { readonly page: Handler; readonly file: Handler; readonly aside: Handler } {
   let reading: Promise<Files> | undefined
   const files = (): Promise<Files> => {
     reading ??= consoleFiles().catch(() => {
-      // Nothing was built yet; the next request looks again.
+      // The console is not built yet, so retry on the next request.
       reading = undefined
       throw refusal('ROUTE_NOT_FOUND', 'this build has no console', 'Run npm run build.')
     })

@@ -1,6 +1,4 @@
-/**
- * `/debug/profile/*` and `/debug/bundle`: the inside of this process as files. One at a time, because each costs what it measures.
- */
+/** `/debug/profile/*` and `/debug/bundle`. Only one runs at a time, because each would distort the other. */
 import { abortSignalOf } from '../../base/index.ts'
 import type { DebugPort } from '../debug-port.ts'
 import type { Exchange } from '../exchange.ts'
@@ -10,7 +8,7 @@ import type { Handler } from '../route-definition.ts'
 export const PROFILE_SECONDS_MAX = 60
 const CPU_SECONDS_DEFAULT = 10
 const HEAP_SECONDS_DEFAULT = 5
-/** What making the file may take after it was measured. */
+/** Time allowed for serialising the result. */
 const WRITE_MS_MAX = 30_000
 
 export interface DebugHandlers {
@@ -21,7 +19,7 @@ export interface DebugHandlers {
 
 export function debugHandlers(port: DebugPort | undefined): DebugHandlers {
   let busy: string | undefined
-  /** `make` is called when the process has no other such work. */
+  /** Calls `make` unless another profile or bundle is in progress. */
   const alone = async (
     exchange: Exchange,
     what: string,
@@ -36,7 +34,7 @@ export function debugHandlers(port: DebugPort | undefined): DebugHandlers {
     try {
       await make(port)
     } catch (error) {
-      // Nobody is there any more who could read an answer.
+      // Ignore errors after the client has disconnected.
       if (!exchange.signal.aborted) throw error
       exchange.abandon()
     } finally {
@@ -70,7 +68,7 @@ function secondsOf(exchange: Exchange, byDefault: number): number {
   return exchange.query.count('seconds', PROFILE_SECONDS_MAX) ?? byDefault
 }
 
-/** A browser keeps it under a name that says whose it is and when. */
+/** Sends a download named after the store and the time. */
 function sendFile(exchange: Exchange, contentType: string, ending: string, bytes: Uint8Array): void {
   const { storeId, clock } = exchange.services
   const store = storeId.replace(/[^A-Za-z0-9._-]/g, '_')

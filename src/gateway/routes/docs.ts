@@ -1,5 +1,6 @@
 /**
- * `GET /docs`: the OpenAPI document as a page. Everything it needs is in the page itself; it fetches nothing but `/openapi.json`.
+ * `GET /docs`: the OpenAPI document as a page. Everything it needs is in the page itself; it fetches nothing but
+ * `/openapi.json`.
  */
 import { createHash } from 'node:crypto'
 import type { Exchange } from '../exchange.ts'

@@ -1,6 +1,4 @@
-/**
- * The routes to what the placement driver knows and goes by: schedulers, its reasons, what is hot; and the stores that it is told of.
- */
+/** Placement driver routes: schedulers, decisions, hot spots and store registration. */
 import { type Key, SCHEDULERS, type SchedulerName } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
 import type { Load } from '../../protocol/index.ts'
@@ -45,7 +43,7 @@ export async function resumeScheduler(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, await ask(exchange, { what: 'pause-scheduler', scheduler, seconds: undefined }))
 }
 
-/** For data that come from a backup: a program that remembers a revision of their former life must not take a new one for an older one. */
+/** Used by restore, so that new revisions exceed any that clients remember from the original cluster. */
 export async function raiseRevisions(exchange: Exchange): Promise<void> {
   const fields = await bodyFields(exchange, ['above'], false)
   const revision = fields.get('above')
@@ -93,7 +91,7 @@ export async function showHot(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, { ...document, keys: keys.map((hot) => ({ ...hot, ...jsonKey(hot.key) })) })
 }
 
-/** Bounds are keys that somebody asked for, so it is for tokens that cover all of them. */
+/** Bucket bounds are user keys, so the token must cover all keys. */
 export async function showHeatMap(exchange: Exchange): Promise<void> {
   exchange.grant?.requireRange('', undefined)
   const document = (await ask(exchange, { what: 'heat-map' })) as { readonly buckets: readonly Key[] }

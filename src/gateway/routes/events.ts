@@ -1,6 +1,4 @@
-/**
- * `GET /events`: what the stores did, newest first, as JSON or CSV, or as a stream of server-sent events that goes on.
- */
+/** `GET /events`: cluster events as JSON or CSV, newest first, or as a live stream. */
 import { LIMITS, type LogLevel } from '../../base/index.ts'
 import { type CsvValue, csvText } from '../csv.ts'
 import { type StreamMessage, streamMessages } from '../event-stream.ts'
@@ -89,7 +87,7 @@ async function stream(exchange: Exchange, asked: Asked): Promise<void> {
   })
 }
 
-/** What a reader that comes back, or asks since a moment, has to be given first; oldest first. */
+/** The events to replay for a reader that resumes or passes `since`, oldest first. */
 async function past(exchange: Exchange, asked: Asked, lastId: string | undefined): Promise<EventView[]> {
   if (lastId === undefined && asked.filter.sinceMs === undefined) return []
   const limit = lastId === undefined ? asked.limit : HISTORY_LIMIT_MAX
@@ -107,7 +105,7 @@ function filterOf(exchange: Exchange, port: EventsPort): EventQuery {
   const types = query.text('type')?.split(',')
   const unknown = types?.find((type) => !port.types.includes(type) && !/^custom_[a-z0-9_]{1,64}$/.test(type))
   if (unknown !== undefined) throw invalidArgument('type contains an unknown event type', hintForTypes(port))
-  // Changes nothing here, but must be what it may be.
+  // Validated, but otherwise ignored.
   query.boolean('heartbeats')
   const level = query.text('level')
   if (level !== undefined && !LEVELS.some((known) => known === level)) {
@@ -124,7 +122,7 @@ function hintForTypes(port: EventsPort): string {
   return `There are ${port.types.length} types, such as leader_changed; the reference lists them.`
 }
 
-/** Names the stores that a CSV has nothing of; JSON has a member for them. */
+/** Lists unreachable stores in a header, since CSV has no field for them. */
 export function missingHeader(exchange: Exchange, missing: readonly MissingStore[]): void {
   if (missing.length > 0)
     exchange.header('Flotilla-Missing-Stores', missing.map(({ store }) => printable(store)).join(', '))
@@ -154,7 +152,7 @@ export function historyLimit(exchange: Exchange): number {
   return exchange.query.count('limit', HISTORY_LIMIT_MAX) ?? HISTORY_LIMIT_DEFAULT
 }
 
-/** What the query says; an Accept header that asks for a stream of events counts too, because browsers send it. */
+/** Taken from the query, or from the Accept header that browsers send for event streams. */
 export function historyFormat(exchange: Exchange): HistoryFormat {
   const text = exchange.query.text('format')
   if (text === undefined) return exchange.requestHeaders.accept === 'text/event-stream' ? 'sse' : 'json'

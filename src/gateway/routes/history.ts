@@ -1,5 +1,6 @@
 /**
- * `GET /admin/history`: the figures of all stores over up to two weeks, on one axis of time, with what happened on it: elections, operators, restarts, changed settings.
+ * `GET /admin/history`: up to two weeks of metrics for all stores, with elections, operators, restarts and setting
+ * changes on the same time axis.
  */
 import { FIGURE_NAMES, FIGURES, type FigureName } from '../../base/index.ts'
 import { type CsvValue, csvText } from '../csv.ts'
@@ -20,7 +21,7 @@ export const POINTS_MAX = 1_000
 const POINTS_DEFAULT = 240
 const FINEST_MS = 10_000
 const WRITTEN_AFTER_MS = 500
-/** What people count time in; each is a multiple of what stores keep, ten seconds or two minutes. */
+/** Round step sizes. Each is a multiple of a stored resolution: ten seconds or two minutes. */
 const STEPS_MS = [
   FINEST_MS,
   20_000,
@@ -35,7 +36,7 @@ interface Axis {
   readonly steps: number
 }
 
-/** What a store answers. */
+/** One store's response. */
 interface Told {
   readonly figures?: Readonly<Record<string, readonly (number | null)[]>>
   readonly marks?: readonly EventView[]
@@ -91,7 +92,7 @@ function wantsCsv(exchange: Exchange): boolean {
   return format === 'csv'
 }
 
-/** Steps that all stores have, as few as were asked for, over all of the time that was asked for. */
+/** Chooses a step that covers the requested period within the requested number of points. */
 function axisOf(exchange: Exchange): Axis {
   const { query, services } = exchange
   const nowMs = services.clock.wallMs()
@@ -101,12 +102,12 @@ function axisOf(exchange: Exchange): Axis {
   const points = query.count('points', POINTS_MAX) ?? POINTS_DEFAULT
   const stepMs = STEPS_MS.find((ms) => (untilMs - sinceMs) / ms <= points) ?? (STEPS_MS.at(-1) as number)
   const fromMs = Math.floor(sinceMs / stepMs) * stepMs
-  // Stores write figures down when a step of theirs is over.
+  // Stores record a sample only after its step has ended.
   const knownMs = Math.floor((untilMs - WRITTEN_AFTER_MS) / FINEST_MS) * FINEST_MS
   return { fromMs, untilMs, stepMs, steps: Math.max(1, Math.ceil((knownMs - fromMs) / stepMs)) }
 }
 
-/** A line for each moment and store. */
+/** One row per step and store. */
 function csvOf({ from, stepSeconds, stores }: HistoryDocument, names: readonly string[]): string {
   const fromMs = Date.parse(from)
   const rows = stores.flatMap(({ store, figures }) =>

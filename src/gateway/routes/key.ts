@@ -1,6 +1,6 @@
 /**
- * The routes of one key: PUT, POST, GET, HEAD and DELETE of `/kv/{key}` and `/kv64/{key}`. The hottest code of the gateway: no
- * middleware, no Request and Response objects.
+ * The routes of one key: PUT, POST, GET, HEAD and DELETE of `/kv/{key}` and `/kv64/{key}`. The hottest code of the
+ * gateway: no middleware, no Request and Response objects.
  */
 
 import type { Key } from '../../../shard-map/index.ts'
@@ -28,7 +28,7 @@ export async function putKey(exchange: Exchange): Promise<void> {
   const condition = writeConditionOf(exchange)
   const idempotencyKey = idempotencyKeyOf(exchange)
   const ttlSeconds = exchange.query.ttl()
-  // A part taken for the whole would destroy the rest (RFC 9110 section 14.5).
+  // Storing a partial body would overwrite the whole value (RFC 9110 section 14.5).
   if (exchange.requestHeaders['content-range'] !== undefined)
     throw invalidArgument('partial writes are not supported', 'Send the whole value, without Content-Range.')
   const { valueBytesMax } = exchange.services.limits
@@ -88,7 +88,7 @@ export async function getKey(exchange: Exchange): Promise<void> {
   }
 }
 
-/** Whether the whole answer is wanted; otherwise the client has been told that it has the value, or that it is another one (RFC 9110 section 13). */
+/** Returns true if the value should be sent. Otherwise it has responded with 304 or 412 (RFC 9110 section 13). */
 function answersCondition(exchange: Exchange, { served }: GetAnswer, revision: number): boolean {
   const ifMatch = exchange.requestHeaders['if-match']
   if (ifMatch !== undefined && !names(ifMatch, revision, 'strong')) {
@@ -174,7 +174,7 @@ function write(
   idempotencyKey: string | undefined,
 ): Promise<WriteAnswer> {
   exchange.mayHaveWritten = true
-  // Spelled out: V8 adds fields to a copy of an object the slow way, each time.
+  // Avoids object spread, which is slow in V8 when fields are added.
   return exchange.services.router.put(key, value, condition, {
     ttlSeconds,
     idempotencyKey,
@@ -184,7 +184,7 @@ function write(
   })
 }
 
-/** The revision a put got; undefined when it did not happen and the client was told so. */
+/** Returns the new revision, or undefined after responding with a failed condition. */
 function putRevision(exchange: Exchange, answer: WriteAnswer): number | undefined {
   exchange.servedHeaders(answer.served)
   const { result } = answer

@@ -1,6 +1,6 @@
 /**
- * The routes that change shards, and those that follow such a change. Operators belong to the placement driver: whichever gateway is asked, the
- * same ones are seen, and a gateway that ends takes none with it.
+ * Routes that start and track operators. Operators live in the placement driver, so they are visible through every
+ * gateway and survive its shutdown.
  */
 import type { HandRequest } from '../../../shard-map/index.ts'
 import { FlotillaError, type OperateRequest } from '../../protocol/index.ts'
@@ -14,10 +14,10 @@ import { optionalKeyField } from '../values.ts'
 import { shardId } from './cluster.ts'
 import { tryCancel } from './trial.ts'
 
-/** Between two looks at an operator that somebody waits for. */
+/** The polling interval for `?wait=`. */
 const POLL_MS = 100
 
-/** Reads the request of one kind out of an exchange. */
+/** Parses one kind of operator request. */
 type ReadHand = (shard: number, fields: Fields) => HandRequest
 
 interface HandBody {
@@ -82,7 +82,7 @@ function body(known: readonly string[], read: ReadHand): HandBody {
   return { known, mayBeEmpty: false, read }
 }
 
-/** Starts an operator on the shard that the path names, or shows what it would be. */
+/** Starts or previews an operator on the shard in the path. */
 export function changeShard(kind: HandRequest['kind']): Handler {
   return async (exchange) => {
     const dryRun = exchange.query.boolean('dry_run')
@@ -94,7 +94,6 @@ export function changeShard(kind: HandRequest['kind']): Handler {
   }
 }
 
-/** A store is drained, leaves for good, or is taken back. */
 export function changeStore(what: 'drain' | 'decommission' | 'recommission'): Handler {
   return async (exchange) => {
     const dryRun = exchange.query.boolean('dry_run')
@@ -103,7 +102,7 @@ export function changeStore(what: 'drain' | 'decommission' | 'recommission'): Ha
   }
 }
 
-/** Snapshots now, of one shard or of all of them. */
+/** Triggers a snapshot of one shard or all shards. */
 export async function snapshot(exchange: Exchange): Promise<void> {
   const dryRun = exchange.query.boolean('dry_run')
   const waitMs = waitOf(exchange)
@@ -115,7 +114,7 @@ export async function snapshot(exchange: Exchange): Promise<void> {
   await startAndAnswer(exchange, { what: 'snapshot', shard: shard as number | undefined, dryRun }, dryRun, waitMs)
 }
 
-/** The logs of one shard shortened now, on each of its stores. */
+/** Compacts a shard's log on every replica. */
 export async function compact(exchange: Exchange): Promise<void> {
   const dryRun = exchange.query.boolean('dry_run')
   const waitMs = waitOf(exchange)
@@ -145,7 +144,7 @@ export async function cancelOperator(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, await ask(exchange, { what: 'cancel-operator', operator }))
 }
 
-/** The fields of a body; those of an empty one where that is allowed. */
+/** Parses the body, treating a missing one as empty if allowed. */
 export async function bodyFields(exchange: Exchange, known: readonly string[], mayBeEmpty: boolean): Promise<Fields> {
   const bytes = await exchange.readBody(ADMIN_BODY_BYTES_MAX, 'INVALID_ARGUMENT')
   const type = documentTypeOf(exchange.requestHeaders['content-type'])
@@ -193,12 +192,15 @@ async function startAndAnswer(
   exchange.sendJson(operator.state === 'running' ? 202 : 200, operator)
 }
 
-/** The operator as it is now, or as it was known while the placement driver cannot be reached: it was started, so that no failure to look is an answer. */
+/**
+ * Returns the operator's current state, or its last known state if the placement driver is unreachable. A failed poll
+ * must not suggest that it never started.
+ */
 async function newest(exchange: Exchange, id: string, known: OperatorAnswer): Promise<OperatorAnswer> {
   try {
     return (await ask(exchange, { what: 'show-operator', operator: id })) as OperatorAnswer
   } catch (error) {
-    // Another leader will know of it.
+    // The next leader will know the operator.
     if (error instanceof FlotillaError && (error.retryable || error.code === 'TIMEOUT')) return known
     throw error
   }

@@ -1,6 +1,4 @@
-/**
- * The routes about this process: is it alive, is it ready, what does it measure, what is it.
- */
+/** Process routes: liveness, readiness, metrics and version. */
 
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { describeShards, viewMap, viewStatus } from '../cluster-view.ts'
@@ -24,10 +22,10 @@ export function showReady(options: GatewayOptions): Handler {
   }
 }
 
-/** The cluster is asked about for so long; whether this store is ready is known at once. */
+/** The timeout for cluster status. Local readiness is known immediately. */
 const CLUSTER_MS_MAX = 2_500
 
-/** This store as `/readyz` has it, and the cluster as `/admin/status` has it. The status says only whether this store can serve. */
+/** Combines `/readyz` and `/admin/status`. The HTTP status reflects only local readiness. */
 export function showHealth(options: GatewayOptions): Handler {
   return async (exchange) => {
     const { ready, reasons, causes } = options.readiness()
@@ -52,7 +50,7 @@ async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promi
   const tooLate = new Promise<undefined>((resolve) => {
     exchange.services.clock.after(CLUSTER_MS_MAX, () => resolve(undefined))
   })
-  // A store that knows no map yet, or reaches nobody, is still asked how it is itself.
+  // Report local health even if the cluster status is unavailable.
   const asked = viewStatus(exchange, options).catch((error: unknown) => {
     if (error instanceof FlotillaError) return undefined
     throw error
@@ -61,7 +59,7 @@ async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promi
   return status === undefined ? unknown : { ok: status.ok, health: status.health, next: status.next }
 }
 
-/** A gateway without a store has a name of its own, and never that of a store. */
+/** A standalone gateway is never reported as a store. */
 function whoAnswers({ storeId, hasStore }: GatewayOptions): object {
   return hasStore === false ? { store: null, gateway: storeId } : { store: storeId }
 }
@@ -88,7 +86,9 @@ export function showVersion(options: GatewayOptions): Handler {
     })
 }
 
-/** Each data directory has a random incarnation, so a cluster that is bootstrapped again shares none with the old one. */
+/**
+ * Each data directory has a random incarnation, so a cluster that is bootstrapped again shares none with the old one.
+ */
 export async function showIdentity(exchange: Exchange): Promise<void> {
   const { stores } = await viewMap(exchange)
   const incarnations = stores.map(({ incarnation }) => incarnation).filter((incarnation) => incarnation !== '')
@@ -136,7 +136,7 @@ export function debugRaft({ storeId, hasStore }: GatewayOptions): Handler {
   }
 }
 
-/** Where no store runs that could have a replica, the leader's is the one to look at. */
+/** A standalone gateway defaults to the leader's replica. */
 async function leaderOf(exchange: Exchange): Promise<string> {
   const shard = namedShard(exchange, await viewMap(exchange))
   const [described] = await describeShards(exchange, [shard])

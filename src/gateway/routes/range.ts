@@ -29,7 +29,7 @@ interface Listing {
   readonly keysOnly: boolean
   readonly limit: number | undefined
   readonly consistency: Consistency
-  /** The id of the snapshot that is read; undefined for the present. */
+  /** The snapshot to read from, if any. */
   readonly snapshot: string | undefined
   /** Differs between queries; cursors are bound to it. */
   readonly identity: string
@@ -117,7 +117,7 @@ export function isEmptyRange({ start, end }: KeyRange): boolean {
   return end !== undefined && start >= end
 }
 
-/** What is left of the range at the query's cursor. */
+/** The remainder of the range after the cursor. */
 function resume({ range, reverse, identity }: Listing, query: Query): KeyRange {
   const cursor = query.text('cursor')
   if (cursor === undefined) return range
@@ -144,7 +144,7 @@ async function sendPage(exchange: Exchange, listing: Listing, range: KeyRange): 
   exchange.sendBytes(200, JSON_TYPE, await pageBody(exchange, page, listing.keysOnly, next))
 }
 
-/** Made piece by piece: megabytes at once would hold up everybody else. */
+/** Built incrementally, so that a large page does not block the event loop. */
 async function pageBody(
   exchange: Exchange,
   { items }: ScanAnswer,
@@ -188,7 +188,7 @@ async function readPage(
   return await (await router.findSnapshot(snapshot, options)).scan(request, options)
 }
 
-/** The whole range, page after page, each no sooner than the client has room for it. */
+/** Streams the range page by page, with backpressure. */
 async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange): Promise<void> {
   let rest: KeyRange | undefined = range
   let left = listing.limit ?? Number.POSITIVE_INFINITY
@@ -210,7 +210,7 @@ async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange
     exchange.startStream(200, LINES_TYPE)
     exchange.endStream()
   } catch (error) {
-    // Before the first line it is an ordinary answer; later the last line has to say it.
+    // Before the stream starts, send a normal error response. Afterwards, send an error line.
     if (exchange.phase !== 'streaming') throw error
     await endWithError(exchange, error)
   }
@@ -228,7 +228,7 @@ async function writeLines(exchange: Exchange, page: ScanAnswer, keysOnly: boolea
     if (text.length >= STREAM_CHUNK_CHARS) {
       await exchange.write(text)
       text = ''
-      // A client that is fast enough is never waited for.
+      // Yield explicitly, since a fast client never causes backpressure.
       await othersTurn(exchange)
     }
   }

@@ -1,4 +1,4 @@
-/** What is left of shards that have lost their majority, as a document, and the way to begin them anew. */
+/** Plans and applies the recovery of shards that have lost their majority. */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import type { RecoveryView, ShardOutlook } from '../../router/index.ts'
 import type { RecoveryDocument } from '../documents/index.ts'
@@ -6,7 +6,7 @@ import type { Exchange } from '../exchange.ts'
 import { percentEncode } from '../percent.ts'
 import { bodyFields } from './operator.ts'
 
-/** For the answer, and for the look at all stores that comes before the first step. */
+/** Time reserved for the initial survey of stores and for the response. */
 const MARGIN_MS = 4_000
 const STEP_MS_MIN = 500
 const STORES_MAX = 1_000

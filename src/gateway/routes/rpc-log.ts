@@ -1,6 +1,4 @@
-/**
- * `GET /rpc-log` and `/rpc-log/stats`: the messages that this store sent to others, and what became of them.
- */
+/** `GET /rpc-log` and `/rpc-log/stats`: this store's outgoing RPCs and their outcomes. */
 import { type CsvValue, csvText } from '../csv.ts'
 import { type StreamMessage, streamMessages } from '../event-stream.ts'
 import type { Exchange } from '../exchange.ts'
@@ -24,7 +22,7 @@ const COLUMNS = [
   'heartbeat',
   'error',
 ] as const
-/** A stream looks for new rows this often. */
+/** The polling interval of a stream. */
 const LOOK_MS = 500
 const BEGINNING: CallPosition = { calls: 0, heartbeats: 0 }
 
@@ -53,7 +51,7 @@ export function showCallStats(port: RpcLogPort | undefined): Handler {
   return async (exchange) => exchange.sendJson(200, await present(port).stats(filterOf(exchange)))
 }
 
-/** Calls are not told of one by one, that would cost the path they lie on: a stream looks again and again at what was written since it looked last. */
+/** Polls the log for new rows, because per-call notifications would slow the RPC path. */
 async function stream(exchange: Exchange, log: RpcLogPort, filter: CallQuery, limit: number): Promise<void> {
   const { clock } = exchange.services
   const { sinceMs, ...always } = filter
@@ -79,12 +77,12 @@ async function stream(exchange: Exchange, log: RpcLogPort, filter: CallQuery, li
           for (const message of messages) push(message)
           if (!isOver) clock.after(LOOK_MS, look)
         },
-        // The log cannot be read now; the stream ends, and its reader comes back.
+        // If the log is unreadable, end the stream so that the client reconnects.
         () => exchange.abandon(),
       )
     }
     const first = begin()
-    // When it fails, so does the stream.
+    // A failure of `first` is reported through the stream.
     first.then(() => clock.after(LOOK_MS, look)).catch(() => {})
     return {
       stop: () => {

@@ -1,6 +1,4 @@
-/**
- * `GET /admin/slow`: the data requests that took long, of all stores, each with its parts and a sentence that says where the time went.
- */
+/** `GET /admin/slow`: slow data requests from all stores, each with a latency breakdown and a summary. */
 import { type CsvValue, csvText } from '../csv.ts'
 import type { SlowRequestDocument } from '../documents/index.ts'
 import type { Exchange } from '../exchange.ts'
@@ -12,7 +10,7 @@ import { type SlowFacts, whereTimeWent } from '../slow-sentence.ts'
 import { askEverywhere } from '../whole-cluster.ts'
 import { historyLimit, missingHeader, subjectOf } from './events.ts'
 
-/** One of them as its store tells it. */
+/** A slow request as reported by its store. */
 type Told = Omit<SlowRequestDocument, 'sentence'> & SlowFacts
 
 const SLOW_PARTS = [

@@ -1,5 +1,6 @@
 /**
- * `POST /snapshots` and `DELETE /snapshots/{id}`: a range of keys at one moment. It is read with `GET /kv?snapshot=`, through whatever gateway: the id says where it lies.
+ * `POST /snapshots` and `DELETE /snapshots/{id}`. The id encodes the snapshot's location, so it can be read with `GET
+ * /kv?snapshot=` through any gateway.
  */
 import { FlotillaError } from '../../protocol/index.ts'
 import type { Snapshot } from '../../router/index.ts'
@@ -48,7 +49,7 @@ export async function closeSnapshot(exchange: Exchange): Promise<void> {
     grant?.requireRange(snapshot.start, snapshot.end)
     await snapshot.close()
   } catch (error) {
-    // What is gone need not be closed.
+    // Releasing an expired snapshot succeeds.
     if (!(error instanceof FlotillaError) || error.code !== 'SNAPSHOT_LOST') throw error
   }
   exchange.sendEmpty(204)

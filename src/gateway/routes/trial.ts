@@ -1,6 +1,6 @@
 /**
- * `dry_run=true` on the routes that need no plan of the placement driver: what such a change would leave behind, found by the rules that the driver
- * itself goes by, from what can be read. Changes nothing. An answer is true of the moment at which the cluster was looked at.
+ * `dry_run=true` for routes that need no plan from the placement driver. Applies the driver's rules to the current
+ * cluster state without changing it.
  */
 import { applyChange, type MapChange, type StoreId, type StoreInfo } from '../../../shard-map/index.ts'
 import { ask } from '../ask-driver.ts'
@@ -8,7 +8,7 @@ import { type ClusterView, viewCluster, viewStore } from '../cluster-view.ts'
 import type { Exchange } from '../exchange.ts'
 import { refusal } from '../failures.ts'
 
-/** Answers with the store as the change would leave it. */
+/** Responds with the store as it would be after the change. */
 export async function tryStoreChange(exchange: Exchange, id: StoreId, change: MapChange): Promise<void> {
   const { view, stores } = await tryChange(exchange, change)
   const info = stores.find((store) => store.id === id)
@@ -16,13 +16,13 @@ export async function tryStoreChange(exchange: Exchange, id: StoreId, change: Ma
   exchange.sendJson(200, await viewStore(exchange, view, info))
 }
 
-/** Answers with the id of the store that would be forgotten. */
+/** Responds with the id of the store that would be forgotten. */
 export async function tryForget(exchange: Exchange, store: StoreId): Promise<void> {
   await tryChange(exchange, { kind: 'forget-store', store })
   exchange.sendJson(200, { store })
 }
 
-/** Answers with the operator as it is now: it is for the driver to say how much of it can be taken back. */
+/** Responds with the current operator, since only the driver knows how much can be rolled back. */
 export async function tryCancel(exchange: Exchange, id: string): Promise<void> {
   const operator = (await ask(exchange, { what: 'show-operator', operator: id })) as { readonly state: string }
   if (operator.state !== 'running') {
@@ -31,7 +31,7 @@ export async function tryCancel(exchange: Exchange, id: string): Promise<void> {
   exchange.sendJson(200, operator)
 }
 
-/** `untilMs`: of the wall clock, as the scheduler would be paused; undefined where it would go on. */
+/** `untilMs` is the wall-clock end of the pause, or undefined to resume. */
 export async function tryPause(exchange: Exchange, name: string, untilMs: number | undefined): Promise<void> {
   const { schedulers } = (await ask(exchange, { what: 'list-schedulers' })) as {
     readonly schedulers: readonly { readonly name: string }[]

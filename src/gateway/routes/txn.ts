@@ -1,4 +1,4 @@
-/** `POST /txn`: if, then, else in one step, in JSON or MessagePack. Everything is understood, and every key judged, before anything is done. */
+/** `POST /txn`: an atomic if/then/else, in JSON or MessagePack. The whole request is validated and authorised first. */
 import { LIMITS } from '../../base/index.ts'
 import type { TxnCondition, TxnRequest } from '../../router/index.ts'
 import { type Grant, outOfScope } from '../access.ts'
@@ -15,7 +15,7 @@ import { boundField, keyField, valueBytes } from '../values.ts'
 import { isEmptyRange, rangeBetween } from './range.ts'
 
 const KEY_FIELDS = ['key', 'keyEncoding']
-/** By the field that says what is compared. */
+/** The allowed fields for each comparison target. */
 const FIELDS_OF = {
   revision: [...KEY_FIELDS, 'revision'],
   exists: [...KEY_FIELDS, 'exists'],
@@ -55,7 +55,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
   exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack({ succeeded, results }))
 }
 
-/** Both branches, whichever will be taken, and what is compared: an answer tells of it. */
+/** Checks both branches and the conditions, since the response reveals whether they held. */
 function authorize(grant: Grant, { conditions, whenTrue, whenFalse }: TxnRequest): void {
   for (const [index, condition] of conditions.entries()) {
     if (condition.kind === 'range') grant.requireRange(condition.start, condition.end)

@@ -1,6 +1,5 @@
 /**
- * `GET /watch`: each change of a key or a range as a server-sent event, whose id is the token by which a reader that comes back goes on behind it. Nothing is read ahead for a
- * reader that takes nothing.
+ * `GET /watch`: changes to a key or range as server-sent events, with backpressure. Each event id is a resume token.
  */
 import { type Key, keySuccessor } from '../../../shard-map/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
@@ -16,7 +15,7 @@ import { isEmptyRange, rangeOf } from './range.ts'
 const STREAM_TYPE = 'text/event-stream'
 /** Events gathered before they are written: enough to make writes rare. */
 const CHUNK_CHARS = 64 * 1024
-/** Readers send the last one back in a header, through whatever proxies there are. */
+/** The token must fit in a request header that passes through proxies. */
 const TOKEN_CHARS_MAX = 4 * 1024
 const NO_EVENTS: readonly WatchEvent[] = []
 
@@ -36,7 +35,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   const close = (): void => watch.close()
   drains.add(close)
   try {
-    // What goes wrong before the first event is an ordinary answer.
+    // An error before the first event gets a normal error response.
     const first = await watch.next()
     if (first === undefined) throw refusal('DRAINING', 'the gateway is stopping')
     exchange.startStream(200, STREAM_TYPE)
@@ -61,12 +60,12 @@ function requestOf(exchange: Exchange): WatchRequest {
     key === undefined ? rangeOf(query) : { start: key, end: keySuccessor(key) }
   if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
   const lastId = exchange.requestHeaders['last-event-id']
-  // Some readers send an empty one the first time.
+  // Some clients send an empty Last-Event-ID on their first request.
   const from = lastId === undefined || lastId === '' ? query.text('from') : lastId
   return { ...range, from, initial: query.boolean('initial'), previous: query.boolean('previous') }
 }
 
-/** For readers that only want to know what has changed: values are most of what a stream carries. */
+/** Omitting values saves most of the bandwidth of a stream. */
 function keysOnlyOf({ query }: Exchange, { previous }: WatchRequest): boolean {
   const keysOnly = query.boolean('keys_only')
   if (keysOnly && previous) throw invalidArgument('keys_only and previous cannot be used together')
@@ -80,7 +79,7 @@ function stream(exchange: Exchange, watch: Watch, first: readonly WatchEvent[], 
   })
 }
 
-/** Writes the events of one watch. Most watches are quiet for seconds, so nothing is kept for the next event before it comes. */
+/** Writes the events of one watch. Most watches are idle, so nothing is allocated until an event arrives. */
 class WatchStream {
   readonly #exchange: Exchange
   readonly #watch: Watch
@@ -110,7 +109,7 @@ class WatchStream {
     watch.listen(() => this.goOn())
   }
 
-  /** Writes what there is, until the reader has to catch up. */
+  /** Writes pending events until there is backpressure. */
   goOn(): void {
     if (this.#isFull) return
     try {
@@ -179,7 +178,7 @@ function dataOf({ key = '', revision, value, previous, expired }: WatchEvent, ke
   })
 }
 
-/** Readers that know only of ends come back and hear the same as an ordinary answer. */
+/** Clients that ignore the `failed` event reconnect and get the same error as a normal response. */
 async function endWithError(exchange: Exchange, error: unknown): Promise<void> {
   if (exchange.isAbandoned) {
     exchange.abandon()
