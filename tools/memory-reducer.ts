@@ -1,6 +1,6 @@
 /**
- * Disables V8's memory reducer on Node 20, which has no runtime flag for it. `src/server/runtime/v8-settings.ts` explains why,
- * and handles newer releases.
+ * Disables V8's memory reducer on Node 20, which has no runtime flag for it. `src/server/runtime/v8-settings.ts`
+ * explains why, and handles newer releases.
  *
  * V8 starts the reducer's timer once the heap has grown by 1 MB, and does not restart it before it fires. A very long
  * initial delay therefore disables the reducer, provided that it is set before the program loads. The entry point

@@ -44,8 +44,9 @@ class SequentialChooser implements KeyChooser {
 }
 
 /**
- * Zipf's law with a skew below 1, drawn in constant time (Gray et al., "Quickly Generating Billion-Record Synthetic Databases", 1994, §3.2).
- * The rank is then scattered over the key numbers, because hot keys are not neighbours in real data either.
+ * Zipf's law with a skew below 1, drawn in constant time (Gray et al., "Quickly Generating Billion-Record Synthetic
+ * Databases", 1994, §3.2). The rank is then scattered over the key numbers, because hot keys are not neighbours in real
+ * data either.
  */
 export class ZipfianChooser implements KeyChooser {
   readonly #count: number

@@ -14,8 +14,8 @@ import type { ReadValue } from './value.ts'
 export type WriteOutcome = 'applied' | 'none' | 'unknown'
 
 /**
- * `stale`: an overwritten value. `lost`: no value although a write was acknowledged. `phantom`: a write reported as not applied.
- * `corrupt`: not what this process wrote, or another key's value.
+ * `stale`: an overwritten value. `lost`: no value although a write was acknowledged. `phantom`: a write reported as not
+ * applied. `corrupt`: not what this process wrote, or another key's value.
  */
 export type Verdict = 'ok' | 'stale' | 'lost' | 'phantom' | 'corrupt'
 

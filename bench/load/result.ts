@@ -31,7 +31,9 @@ export interface LoadResult {
   /** Non-linearizable or corrupt reads, including those during warm-up. */
   readonly violations: Readonly<Record<Violation, number>>
   readonly violationCount: number
-  /** Open loop: operations due within the window that never found a free lane. Their wait so far is in the latencies. */
+  /**
+   * Open loop: operations due within the window that never found a free lane. Their wait so far is in the latencies.
+   */
   readonly unstarted: number
   /** Processor time of this process per successful operation, in microseconds; undefined without a processor meter. */
   readonly generatorCpuUsPerOperation: number | undefined

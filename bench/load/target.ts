@@ -24,7 +24,9 @@ export interface LaneObserver {
 
 export interface Target {
   readonly name: string
-  /** Connects `lanes` lanes, numbered from 0, spread round-robin over the endpoints. Rejects when a lane cannot connect. */
+  /**
+   * Connects `lanes` lanes, numbered from 0, spread round-robin over the endpoints. Rejects when a lane cannot connect.
+   */
   open(lanes: number, observer: LaneObserver): Promise<readonly Lane[]>
   /** Lanes must be idle or abandoned. */
   close(): Promise<void>

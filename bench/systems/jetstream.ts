@@ -1,6 +1,6 @@
 /**
- * A three-server JetStream cluster on loopback. JetStream acknowledges a write when a quorum has it in memory and syncs files every two
- * minutes; nats-server before 2.10 cannot do otherwise. The comparison says so next to the numbers.
+ * A three-server JetStream cluster on loopback. JetStream acknowledges a write when a quorum has it in memory and syncs
+ * files every two minutes; nats-server before 2.10 cannot do otherwise. The comparison says so next to the numbers.
  */
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

@@ -74,7 +74,10 @@ export async function freePorts(count: number): Promise<number[]> {
 /** Debian installs servers outside the PATH of ordinary users. */
 const EXTRA_DIRECTORIES = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin']
 
-/** The path of a program: the environment variable `override` if set, else the first match on PATH; undefined when there is none. */
+/**
+ * The path of a program: the environment variable `override` if set, else the first match on PATH; undefined when there
+ * is none.
+ */
 export function findProgram(name: string, override: string): string | undefined {
   const chosen = process.env[override]
   if (chosen !== undefined && chosen !== '') return chosen

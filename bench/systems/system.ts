@@ -13,7 +13,9 @@ export interface System {
   start(directory: string): Promise<RunningSystem>
 }
 
-/** How a workload reaches a system: over HTTP at any member, over HTTP straight at leaders, or with the native client. */
+/**
+ * How a workload reaches a system: over HTTP at any member, over HTTP straight at leaders, or with the native client.
+ */
 export type Access = 'http' | 'http-leaders' | 'native'
 
 export interface RunningSystem {

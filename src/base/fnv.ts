@@ -1,4 +1,6 @@
-/** 32-bit FNV-1a. Results are stored in value checksums, cursors and resume tokens, so the algorithm must not change. */
+/**
+ * 32-bit FNV-1a. Results are stored in value checksums, cursors and resume tokens, so the algorithm must not change.
+ */
 const OFFSET_BASIS = 0x811c9dc5 | 0
 const PRIME = 0x01000193
 

@@ -156,8 +156,8 @@ export interface DataStore {
   /** Returns the earliest expiry time written since the last call, or Infinity. */
   takeEarliestDue(): number
   /**
-   * Replaces the group's state record; covers every write of the group made before this call and none made after. Writes that no
-   * state record covers yet are visible, but a flush leaves them out.
+   * Replaces the group's state record; covers every write of the group made before this call and none made after.
+   * Writes that no state record covers yet are visible, but a flush leaves them out.
    */
   setState(group: GroupId, state: GroupState): void
   /**
@@ -185,8 +185,8 @@ export interface DataStore {
   /** Whether a flush should start now. Always true while `overFull`. */
   readonly wantsFlush: boolean
   /**
-   * Starts a flush of everything written so far unless one runs; resolves when what was written before the call and covered by a state
-   * record is durable. A failure is reported to `onFatal` too, once, and is never retried.
+   * Starts a flush of everything written so far unless one runs; resolves when what was written before the call and
+   * covered by a state record is durable. A failure is reported to `onFatal` too, once, and is never retried.
    */
   flush(): Promise<void>
   /** An estimate of the bytes and keys in a range, from the engine's own statistics plus the overlay. */
@@ -237,9 +237,10 @@ export interface SnapshotImport {
   /** Verifies the complete snapshot, syncs its staging file, and returns its state record. */
   finish(): Promise<Uint8Array>
   /**
-   * Replaces everything in `range` and the group's state record by the snapshot with `state` as the new record, atomically even across a crash.
-   * Writes in the range that were not flushed are dropped, records of the snapshot outside `range` are left out. Allowed once, after
-   * `finish`. Until it resolves the group must not be read or written.
+   * Replaces everything in `range` and the group's state record by the snapshot with `state` as the new record,
+   * atomically even across a crash. Writes in the range that were not flushed are dropped, records of the snapshot
+   * outside `range` are left out. Allowed once, after `finish`. Until it resolves the group must not be read or
+   * written.
    */
   install(range: KeyRange, state: Uint8Array): Promise<void>
   /** Drops what was received. */

@@ -9,7 +9,9 @@ const NONE = -1
 
 export class TimerWheel {
   readonly #slotMs: number
-  /** First index of each slot's list. Invariant: an index with deadline tick t is in slot t modulo the number of slots. */
+  /**
+   * First index of each slot's list. Invariant: an index with deadline tick t is in slot t modulo the number of slots.
+   */
   readonly #heads: Int32Array
   readonly #next: Int32Array
   readonly #previous: Int32Array

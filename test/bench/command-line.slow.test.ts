@@ -1,4 +1,7 @@
-/** The benchmark as its users start it: help, usage errors, a short run against small servers, a short comparison of the peers. */
+/**
+ * The benchmark as its users start it: help, usage errors, a short run against small servers, a short comparison of the
+ * peers.
+ */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -41,7 +44,7 @@ test('--help explains both commands, and each command its flags', async () => {
   for (const word of ['--rounds', '--systems', '--enforce']) assert.ok(compare.stdout.includes(word), word)
 })
 
-test('what cannot be is exit code 2 with one sentence, on stderr', async () => {
+test('invalid arguments exit with 2 and one line on stderr', async () => {
   for (const words of [
     ['run', '--duration', 'soon'],
     ['run', '--frobnicate'],
@@ -55,7 +58,7 @@ test('what cannot be is exit code 2 with one sentence, on stderr', async () => {
   }
 })
 
-test('a cluster that is not there is exit code 1 and says so', async () => {
+test('an unreachable cluster exits with 1', async () => {
   const server = await startFakeServer(likeFlotilla)
   await server.close()
   const ended = await bench('run', '-e', `127.0.0.1:${server.port}`)
@@ -103,7 +106,7 @@ test('a load of transactions on a real store, and too few keys for it', async (t
   assert.match(refused.stderr, /^error: --keys 5 is too few for 4 such transactions/)
 })
 
-test('a server that acknowledges writes and forgets them is found out: exit code 1', async () => {
+test('a server that loses acknowledged writes causes exit code 1', async () => {
   const server = await startFakeServer(forgetfulFlotilla())
   const words = ['run', '-e', `127.0.0.1:${server.port}`, '-w', 'mix', '-d', '500ms', '--warm-up', '0s', '-k', '10']
   const ended = await bench(...words)
@@ -167,7 +170,7 @@ test('a comparison starts, measures and removes its peers', { skip: missingPeers
   )
 })
 
-test('what is judged after a comparison is in its report and its exit code', {
+test('additional goals affect the report and the exit code', {
   skip: missingPeers.join('; ') || false,
 }, async () => {
   const jsonFile = join(directory, 'all-goals.json')
@@ -208,7 +211,7 @@ test('an interrupted comparison ends its children and removes their data', {
   await new Promise<void>((resolve) => {
     child.stdout.on('data', (chunk: Buffer) => {
       output += chunk.toString()
-      // The first figure: three members are up and serving.
+      // The first result shows that all three members are serving.
       if (output.includes('ops/s')) resolve()
     })
   })

@@ -1,4 +1,4 @@
-/** The rounds of a comparison on a virtual clock: who is loaded when, and what of it is measured. */
+/** The scheduling of comparison rounds, on a virtual clock. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -99,7 +99,7 @@ function isAbout(operations: number, seconds: number): boolean {
   return Math.abs(operations - seconds * OPERATIONS_PER_SECOND) < OPERATIONS_PER_SECOND / 2
 }
 
-test('a run-in loads a system in every way there is to reach it, and is not measured', async () => {
+test('the run-in uses every access method and is not measured', async () => {
   const { samples, operations } = await compare(3000)
   // Three seconds of run-in each; then a second of warm-up and two that are measured.
   assert(isAbout(operations.http, 3 + 1 + 2), String(operations.http))
@@ -114,7 +114,7 @@ test('without a run-in only what is measured is loaded', async () => {
   assert(isAbout(operations.native, 1 + 2), String(operations.native))
 })
 
-test('each workload is measured on one system right after the other, while all others stand still', async () => {
+test('systems are measured back to back while the others are paused', async () => {
   const clock = new VirtualClock()
   const awake = new Set<string>()
   const seen: string[] = []
@@ -126,7 +126,7 @@ test('each workload is measured on one system right after the other, while all o
       awake.add(name)
       return {
         target: (access) => {
-          // Which accesses there are is asked at any time; nobody is loaded then.
+          // Querying the access methods generates no load.
           if (access !== 'http') return undefined
           const target = new FakeTarget(clock, { serviceMs: 10 })
           const open = target.open.bind(target)
@@ -160,7 +160,7 @@ test('each workload is measured on one system right after the other, while all o
   assert.deepEqual([...new Set(seen)].sort(), ['etcd', 'flotilla'], 'never two at a time')
 })
 
-test('transactions are measured on systems that know them, after a run-in of their own', async () => {
+test('transactions get their own run-in on systems that support them', async () => {
   const clock = new VirtualClock()
   const opened: string[] = []
   const system = (name: 'flotilla' | 'jetstream'): System => ({
@@ -199,7 +199,7 @@ test('transactions are measured on systems that know them, after a run-in of the
   assert.deepEqual(opened, ['4 lanes', 'pause', 'pause', '4 lanes', 'pause', '1 lanes', 'pause'])
 })
 
-/** On the keys of `fake`, where nobody else writes, so that every commit succeeds. */
+/** There are no other writers, so every commit succeeds. */
 function transactionsOn(fake: FakeTarget, clock: VirtualClock, opened: string[]): TransactionTarget {
   return {
     open: async (lanes, observer) => {
@@ -221,7 +221,7 @@ function transactionsOn(fake: FakeTarget, clock: VirtualClock, opened: string[])
   }
 }
 
-test('a cold start is measured on a system that has just started, as often as it is measured', async () => {
+test('each cold-start measurement uses a fresh start', async () => {
   const clock = new VirtualClock()
   const served: number[] = []
   const system: System = {

@@ -122,7 +122,7 @@ test('an open loop charges even a short wait when no lane was free', async () =>
   assert.ok(Math.abs(result.latency.p50Ms - 4) < 0.1, `p50 ${result.latency.p50Ms}`)
 })
 
-test('an open loop beyond what the servers can do shows the queue, to the last operation that found no lane', async () => {
+test('an overloaded open loop reports queueing, including operations that never started', async () => {
   // One lane of 10 ms serves 100 per second; 200 are due: after 10 s, 1,000 wait, the next in line for 5 s.
   const { result } = await load({ serviceMs: 10 }, { lanes: 1, ratePerSecond: 200 })
   assert.ok(Math.abs(result.operationsPerSecond - 100) <= 1, `${result.operationsPerSecond}`)
@@ -131,7 +131,7 @@ test('an open loop beyond what the servers can do shows the queue, to the last o
   assert.ok(result.latency.p50Ms > 2000, `p50 ${result.latency.p50Ms}`)
 })
 
-test('failures are counted by code, and a failing lane rests', async () => {
+test('failures are counted by code, and a failing lane backs off', async () => {
   const { result, target } = await load({ serviceMs: 1, failWith: 'NO_LEADER' }, { lanes: 1, durationMs: 2100 })
   assert.deepEqual(Object.keys(result.errors), ['NO_LEADER'])
   assert.equal(result.operations, 0)
@@ -162,7 +162,7 @@ test('a run of so many operations does each once', async () => {
   assert.ok(Math.abs(result.seconds - 0.03) < 0.001, `${result.seconds}`)
 })
 
-test('an honest store is not accused; absent values before the first write are counted', async () => {
+test('a correct store has no violations, and reads before the first write count as absent', async () => {
   const { result } = await load({ serviceMs: 5 }, { lanes: 16, readRatio: 0.5 })
   assert.equal(result.violationCount, 0)
   assert.ok(result.absent > 0)

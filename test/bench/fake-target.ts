@@ -1,7 +1,4 @@
-/**
- * A store in memory that answers after a service time on the test's clock, one operation after the other per lane, and can be told to
- * stall, refuse, stay silent or lie.
- */
+/** An in-memory target with a virtual service time. It can stall, reject, hang or return wrong values. */
 import type { Lane, LaneObserver, Target } from '../../bench/load/index.ts'
 import type { VirtualClock } from './virtual-clock.ts'
 

@@ -18,7 +18,7 @@ async function openLane(dialect: HttpDialect, ports: readonly number[], lanes = 
   let settle: (answer: Answer) => void = () => assert.fail('an answer to nothing')
   const observer: LaneObserver = {
     putDone: () => settle('put'),
-    // The bytes are only lent.
+    // The buffer is valid only during the call.
     getDone: (_lane, value) => settle({ value: value === undefined ? undefined : Buffer.from(value) }),
     failed: (_lane, code, outcome) => settle({ code, outcome }),
   }
@@ -94,7 +94,7 @@ test('a problem is an error with its code and its outcome', async () => {
   await server.close()
 })
 
-test('etcd: a client error was not applied, of a server error nobody knows', async () => {
+test('etcd: a 4xx error has no effect, and a 5xx error has an unknown outcome', async () => {
   const server = await startFakeServer((_request, body, response) => {
     const isBad = body.toString().includes(Buffer.from('bad').toString('base64'))
     response.writeHead(isBad ? 400 : 503).end('{"error":"x"}')
@@ -107,7 +107,7 @@ test('etcd: a client error was not applied, of a server error nobody knows', asy
   await server.close()
 })
 
-/** A server below HTTP, whose first connections can be treated badly. */
+/** A raw TCP server that can mishandle its first connections. */
 async function startSocketServer(onData: (socket: Socket, connection: number) => void) {
   const sockets: Socket[] = []
   const server = createServer((socket) => {
@@ -166,7 +166,7 @@ test('bytes that are not HTTP are an error, and the lane goes on with a new conn
   await server.close()
 })
 
-test('an abandoned operation settles once as TIMEOUT, and its late answer goes unheard', async () => {
+test('an abandoned operation fails once with TIMEOUT, and its late response is ignored', async () => {
   const waiting: Socket[] = []
   const server = await startSocketServer((socket, connection) => {
     if (connection === 1) waiting.push(socket)

@@ -46,7 +46,7 @@ test('the median is the middle', () => {
   assert.equal(median([9, 1, 4, 5]), 4.5)
 })
 
-test('ratios are taken within rounds, and their median is judged', () => {
+test('ratios are computed per round, and their median is evaluated', () => {
   const samples = [
     sample(0, 'flotilla', 'w', 300, 1),
     sample(0, 'etcd', 'w', 100, 1),
@@ -76,7 +76,7 @@ test('a bound that is missed fails, whichever way it points', () => {
   assert.equal(ratios(slow, [informing])[0]?.passed, undefined)
 })
 
-test('a goal informs and fails nothing', () => {
+test('a missed goal is reported without failing', () => {
   const samples = [sample(0, 'flotilla', 'w', 160, 1), sample(0, 'etcd', 'w', 100, 1)]
   const [ratio] = ratios(samples, [{ ...floor, goal: { kind: 'floor', value: 2 } }])
   assert.deepEqual([ratio?.passed, ratio?.reached], [true, false])
@@ -86,7 +86,7 @@ test('a goal informs and fails nothing', () => {
   )
 })
 
-test('how far p99 is from p50 is a figure of Flotilla alone', () => {
+test('the p99/p50 ratio needs no peer', () => {
   const recorder = new ResultRecorder(1000)
   for (let i = 0; i < 200; i++) recorder.succeeded(false, i < 190 ? 2 : 8, 0, 2)
   const spread: RatioRule = { workload: 'w', metric: 'spread', goal: { kind: 'ceiling', value: 2.5 } }

@@ -1,4 +1,4 @@
-/** The judge of reads: planted violations are caught, legal histories are not accused, and both agree with the definition. */
+/** The read verifier detects injected violations, accepts valid histories and agrees with its definition. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -161,7 +161,7 @@ test('the verdicts on random reads are those of the definition', () => {
   )
 })
 
-test('an atomic register is never accused', () => {
+test('an atomic register causes no violation', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const ledger = new Ledger(1)

@@ -28,7 +28,7 @@ const GOOD: IdleFigures = {
   failoverMs: 2900,
 }
 
-test('idle shards that cost nearly nothing reach every goal, and each figure that does not is named alone', () => {
+test('idle-shard goals are evaluated individually', () => {
   const missed = (changes: Partial<IdleFigures>): string[] =>
     idleVerdicts({ ...GOOD, ...changes }).flatMap(({ what, reached }) => (reached ? [] : [what]))
   assert.deepEqual(missed({}), [])
@@ -46,7 +46,7 @@ test('idle shards that cost nearly nothing reach every goal, and each figure tha
   }
 })
 
-test('a quick failover without other elections reaches every goal, and what is too slow or too eager is named', () => {
+test('failover goals detect slow failover and spurious elections', () => {
   const good: FailoverFigures = { loadedMs: 40_000, elections: 0, outagesMs: [1_000, 90, 500, 400, 600] }
   const missed = (changes: Partial<FailoverFigures>): string[] =>
     failoverVerdicts({ ...good, ...changes }).flatMap(({ what, reached }) => (reached ? [] : [what]))
@@ -63,7 +63,7 @@ test('a quick failover without other elections reaches every goal, and what is t
   }
 })
 
-test('keys that end unnoticed reach every goal, and what others notice is named', () => {
+test('expiry goals detect interference with foreground requests', () => {
   const good: EndingFigures = {
     keys: 300_000,
     spreadMs: 60_000,
@@ -96,7 +96,7 @@ test('every rule names a workload of the comparison', () => {
     )
 })
 
-test('on a slow disk what must be durable is answered later, and still tells what went wrong', (t) => {
+test('the slow disk delays durable writes and preserves their errors', (t) => {
   const words = program('bench/systems/slow-disk')
   const preload = `${pathToFileURL(words.at(-1) ?? '').href}?ms=150`
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-slow-disk-'))

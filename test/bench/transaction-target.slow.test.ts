@@ -1,4 +1,4 @@
-/** Transactions over HTTP, in the words of Flotilla and of etcd: on a real store, on a real etcd where there is one, and what becomes of failures. */
+/** The HTTP transaction dialects, against a real store and a real etcd if installed. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -84,7 +84,7 @@ test('Flotilla compares what was read, and writes all or nothing', async (t) => 
 const children = new ChildProcesses()
 const etcd = new EtcdSystem(children)
 
-test('etcd is asked for the same', { skip: etcd.missing() ?? false }, async (t) => {
+test('etcd behaves the same', { skip: etcd.missing() ?? false }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-txn-'))
   const running = await etcd.start(directory)
   t.after(async () => {
@@ -95,7 +95,7 @@ test('etcd is asked for the same', { skip: etcd.missing() ?? false }, async (t) 
   await comparesAndWrites(t, running.transactionTarget())
 })
 
-test('Flotilla: a conflict that it gave up on is one, any other problem an error with its outcome', async (t) => {
+test('Flotilla: TRANSACTION_CONFLICT is a conflict, and other problems are errors', async (t) => {
   let code = 'TRANSACTION_CONFLICT'
   const server = await startFakeServer((_request, _body, response) =>
     problem(response, 409, code, code === 'TRANSACTION_CONFLICT' ? 'none' : 'unknown'),
@@ -119,7 +119,7 @@ test('Flotilla: a key that could not be read is an error of the whole read', asy
   assert.equal(await lane.read(['k', 'l']), 'NO_LEADER none')
 })
 
-test('etcd: a client error wrote nothing, of a server error nobody knows', async (t) => {
+test('etcd: a 4xx error has no effect, and a 5xx error has an unknown outcome', async (t) => {
   let status = 400
   const server = await startFakeServer((_request, _body, response) => void response.writeHead(status).end('{}'))
   t.after(() => server.close())
@@ -131,7 +131,7 @@ test('etcd: a client error wrote nothing, of a server error nobody knows', async
 })
 
 for (const [name, dialect] of Object.entries({ flotilla: flotillaTransactions, etcd: etcdTransactions }))
-  test(`${name}: an answer that nobody understands is an error, and the lane goes on`, async (t) => {
+  test(`${name}: a malformed response is an error, and the lane continues`, async (t) => {
     const bodies = ['<html>', '{"responses":[],"results":[]}', '{"succeeded":true}']
     const server = await startFakeServer((_request, _body, response) => void response.end(bodies.shift()))
     t.after(() => server.close())

@@ -1,4 +1,4 @@
-/** The load of transactions on a virtual clock: which keys they are about, what a conflict costs, and which stores are found out. */
+/** The transaction load on a virtual clock: key choice, conflicts and verification. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -76,7 +76,7 @@ test('there are enough keys when each lane finds its own; a hot key asks for no 
 })
 
 interface Behaviour {
-  /** Commits without a look at what was read. */
+  /** Commits without validating the read set. */
   readonly isBlind?: boolean
   /** Answers reads with what was there before the last write. */
   readonly isLate?: boolean
@@ -177,7 +177,7 @@ test('without a common key every lane writes once in a read and a commit', async
   assert.deepEqual([result.conflicts, result.errorCount, result.violationCount], [0, 0, 0])
 })
 
-test('on one hot key one transaction gets on at a time; the others conflict, are counted and tried again', async () => {
+test('transactions on a hot key serialise, and conflicts are counted and retried', async () => {
   const { result, store } = await load({ isUneven: true }, true)
   // Each attempt takes 10 ms, and most find that another was faster.
   const attempts = result.operations + result.conflicts

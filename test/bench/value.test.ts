@@ -1,4 +1,4 @@
-/** Values that know what they are: every damage is noticed. */
+/** Self-describing values expose any corruption. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'

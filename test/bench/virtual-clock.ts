@@ -1,4 +1,7 @@
-/** Time that only moves when a test moves it: timers fire in the order of their due times, ties in the order they were set. */
+/**
+ * Time that only moves when a test moves it: timers fire in the order of their due times, ties in the order they were
+ * set.
+ */
 import type { Clock, Timer } from '../../src/base/index.ts'
 
 interface Alarm {

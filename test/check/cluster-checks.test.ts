@@ -1,4 +1,4 @@
-/** Each check of a running cluster refuses what is planted, with its own words, and accepts the correct run that is nearest to it. */
+/** Each cluster invariant rejects an injected violation and accepts the nearest valid run. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ClusterChecks, type MapView, type ShardView } from '../../src/testing/index.ts'
@@ -284,7 +284,7 @@ const CASES: readonly Case[] = [
     ],
     right: [
       rests({ ...resting, role: 'leader' }, { store: 's2', ...resting }),
-      // A leader that does not know yet that it is one no more does not count.
+      // A deposed leader that has not noticed yet is ignored.
       rests({ ...resting, role: 'leader' }, { store: 's2', ...resting, role: 'leader', term: 2 }),
     ],
   },
@@ -303,7 +303,7 @@ test('the highest use of each resource is remembered', () => {
   assert.deepEqual(checks.highestUse(), [{ name: 'apply queue', value: 9, valueMax: 10, store: 's1' }])
 })
 
-test('a log is looked at only where it is new', () => {
+test('only the changed suffix of a log is inspected', () => {
   const checks = new ClusterChecks()
   let asked = 0
   const terms = Array.from({ length: 1000 }, () => 1)

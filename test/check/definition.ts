@@ -1,7 +1,6 @@
 /**
- * Linearizability by its definition: every order is tried, nothing is left out and nothing remembered. Only for histories of a handful of
- * operations; it is what the search is compared with. Written without looking at the search: it knows whole registers with a revision
- * that is always some number, and guesses the ones that nobody said.
+ * A brute-force linearizability checker for tiny histories, as an independent oracle for the search. It tries every
+ * order and guesses unobserved revisions.
  */
 import type { Condition, Operation } from '../../src/testing/index.ts'
 
@@ -14,7 +13,9 @@ interface Register {
   readonly highest: number
 }
 
-/** `revisions` are all that anything in the history says: a revision that nobody said is one of them, or a trifle above the last. */
+/**
+ * `revisions` are all those in the history. An unobserved revision is one of them, or slightly above the previous one.
+ */
 export function isLinearizableByDefinition(history: readonly Operation[], revisions: readonly number[]): boolean {
   const search = (left: readonly Operation[], register: Register): boolean => {
     if (left.every(({ outcome }) => outcome.kind === 'unknown' || outcome.kind === 'none')) return true

@@ -1,4 +1,4 @@
-/** Whole histories: scans, stale reads, batches, revisions and the form on disk. Each check is shown what it must refuse and the nearest that it must accept. */
+/** Checks of scans, stale reads, batches and revisions, and the JSON lines format. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -102,13 +102,13 @@ test('a page may miss what is only being written, and must not show what is gone
   })
 })
 
-test('the part of a scan that a page leaves to the next one says nothing', () => {
+test('a page is not checked beyond its continuation key', () => {
   accepts({ operations: [A, B], pages: [page({ items: [itemA], next: 'b' })] })
   accepts({ operations: [A, B], pages: [page({ items: [itemB], next: 'b', reverse: true })] })
   refuses(/key "a" is not linearizable/, { operations: [A, B], pages: [page({ items: [itemB], reverse: true })] })
 })
 
-test('a stale read is as old as it admits, and never from the future', () => {
+test('a stale read respects its bound and never sees a future write', () => {
   const operations = [A, put('a', 'a2', 100, 101, written(2)), put('a', 'a3', 300, 301, written(3))]
   const read = (calledMs: number, stalenessMs: number, value: string, revision: number): StaleRead => ({
     client: 'r',
@@ -155,7 +155,7 @@ test('operations of one batch on one key take effect in their order', () => {
   accepts(both(0, 1, get('a', 10, '2', 2)))
   refuses(/not linearizable/, both(1, 0, get('a', 10, '2', 2)))
   refuses(/not linearizable/, both(0, 1, get('a', 10, '1', 1)))
-  // Between the two of a batch that is not atomic somebody may look; between those of an atomic one nobody.
+  // A read may fall between two operations of a batch only if it is not atomic.
   const between = (atomic: boolean): History =>
     history({
       operations: [
@@ -185,7 +185,7 @@ test('an atomic batch whose answer was lost took effect everywhere or nowhere', 
   accepts(lost(true, get('b', 3), get('a', 5, '1', 1), get('b', 7, '2', 2)))
   refuses(/key "b" is not linearizable/, lost(true, get('a', 5, '1', 1), get('b', 7)))
   accepts(lost(false, get('a', 5, '1', 1), get('b', 7)))
-  // What was overwritten since is no excuse for what is read before that.
+  // A later overwrite does not excuse an earlier read.
   accepts(lost(true, get('a', 5, '1', 1), put('b', 'later', 6, 7, written(9)), get('b', 8, 'later', 9)))
 })
 
@@ -211,7 +211,7 @@ test('a lost delete that is known to have happened may have found what was put w
   refuses(/key "b" is not linearizable/, lost(get('b', 8), get('b', 10, 'earlier', 1)))
 })
 
-test('a history survives its form as lines', () => {
+test('a history round-trips through JSON lines', () => {
   const operations: Operation[] = [
     A,
     { ...B, batch: { id: 'x', position: 1, atomic: true } },
@@ -241,7 +241,7 @@ test('a history survives its form as lines', () => {
   assert.deepEqual(JSON.parse(JSON.stringify(parsed.operations)), JSON.parse(JSON.stringify(operations)))
 })
 
-test('a line that is no operation is named with its number', () => {
+test('a malformed line is reported by number', () => {
   const good = formatHistory([A])
   for (const bad of [
     'x',

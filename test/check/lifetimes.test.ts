@@ -1,4 +1,4 @@
-/** The judge of lifetimes refuses what must not be, and nothing else. */
+/** The TTL checker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkLifetimes, type LifetimeStep } from '../../src/testing/check/index.ts'
@@ -20,7 +20,7 @@ function reasonOf(steps: readonly LifetimeStep[], fastest?: number): string | un
   return verdict.ok ? undefined : verdict.reason
 }
 
-test('what may be passes', () => {
+test('valid histories pass', () => {
   const histories: Readonly<Record<string, readonly LifetimeStep[]>> = {
     'it goes when its time is up': [put(0, 'a', 1000), get(500, 'a'), get(990), get(2000)],
     'it may stay longer': [put(0, 'a', 1000), get(5000, 'a'), get(5100)],
@@ -40,7 +40,7 @@ test('what may be passes', () => {
   for (const [what, steps] of Object.entries(histories)) assert.equal(reasonOf(steps), undefined, what)
 })
 
-test('what must not be is refused', () => {
+test('invalid histories are rejected', () => {
   const histories: readonly (readonly [RegExp, readonly LifetimeStep[]])[] = [
     [/gone, 1 ms before its time/, [put(0, 'a', 1000), get(989)]],
     [/gone, 490 ms before its time/, [put(0, 'a', 1000), touch(500, 1000), remove(1000, false)]],
@@ -52,7 +52,7 @@ test('what must not be is refused', () => {
   for (const [reason, steps] of histories) assert.match(reasonOf(steps) ?? 'nothing', reason)
 })
 
-test('clocks that run fast end lifetimes sooner, by as much and no more', () => {
+test('a fast clock permits proportionally earlier expiry', () => {
   assert.equal(reasonOf([put(0, 'a', 1000), get(950)], 1.05), undefined)
   assert.match(reasonOf([put(0, 'a', 1000), get(940)], 1.05) ?? 'nothing', /2 ms before/)
 })

@@ -1,6 +1,5 @@
 /**
- * The search for an order against the definition of linearizability, on random histories that are small enough for the definition: first of a
- * simulated register, so that about half can be explained, then with answers changed.
+ * Compares the search with the brute-force checker on small random histories, both valid and with altered responses.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -49,7 +48,7 @@ function plan(lostOfEight: number): fc.Arbitrary<Plan> {
 const PLAN = plan(2)
 
 const OPERATIONS_MAX = 6
-/** All that an answer can name: each operation takes one at most, and lies keep to those. */
+/** The largest possible revision: each operation takes at most one, and altered responses stay within range. */
 const REVISIONS = Array.from({ length: OPERATIONS_MAX }, (_, index) => index + 1)
 
 /** What is changed after the fact: which operation, and what its answer becomes. */
@@ -134,7 +133,7 @@ function provesSomething({ accepted, refused }: { accepted: number; refused: num
 }
 
 const RUNS = 10_000
-/** What the search may try there. Without its memory of which writes were used up, most of them take more than a million. */
+/** The step budget. Without subset memoisation, most of these histories need over a million steps. */
 const STEPS_OF_HUNDREDS_MAX = 100_000
 
 for (const sharedValues of [false, true]) {
@@ -203,7 +202,7 @@ test('agrees with the definition on batches', () => {
   provesSomething(counts, RUNS)
 })
 
-test('many operations of a register that answers truly are always explained', () => {
+test('long histories of a correct register always pass', () => {
   fc.assert(
     fc.property(fc.array(PLAN, { minLength: 20, maxLength: 60 }), fc.boolean(), (plans, sharedValues) => {
       const spread = plans.map((plan, index) => ({ ...plan, at: plan.at + index * 2 }))

@@ -114,7 +114,7 @@ test('deletes tell whether something was there', () => {
     operation(calledMs, calledMs + 1, { kind: 'delete', condition: ALWAYS }, { kind: 'deleted', existed })
   accepts(put(0, 1, 'a', written(1)), remove(2, true), get(4, 5), remove(6, false))
   refuses(/not linearizable/, put(0, 1, 'a', written(1)), remove(2, false))
-  // Explained by an unknown write that nobody read.
+  // An unobserved unknown write explains it.
   accepts(put(0, 1, 'a', UNKNOWN), remove(2, true))
   refuses(/not linearizable/, put(0, 1, 'a', written(1)), remove(2, true), get(4, 5, 'a', 1))
 })
@@ -134,7 +134,7 @@ test('a search that is too long fails instead of passing', () => {
   assert.equal(verdict.kind, 'undecided')
 })
 
-test('a time box that is over ends a long search undecided', () => {
+test('an expired time limit ends the search as undecided', () => {
   const history: Operation[] = []
   for (let i = 0; i < 3000; i++) history.push(put(i, i, `v${i}`, written(i + 1)))
   const verdict = checkLinearizable(history, { isOver: () => true })

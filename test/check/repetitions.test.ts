@@ -1,4 +1,4 @@
-/** The judge of repeated writes refuses what must not be, and nothing else. */
+/** The idempotency checker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkRepetitions, type RepeatedStep } from '../../src/testing/check/index.ts'
@@ -18,7 +18,7 @@ function reasonOf(steps: readonly RepeatedStep[]): string | undefined {
   return verdict.ok ? undefined : verdict.reason
 }
 
-test('what may be passes', () => {
+test('valid histories pass', () => {
   const histories: Readonly<Record<string, readonly RepeatedStep[]>> = {
     'each is done once': [put('a', 1), get('a'), put('b', 2), get('b')],
     'a repetition changes nothing': [put('a', 1), put('b', 2), put('a', 1), get('b')],
@@ -29,7 +29,7 @@ test('what may be passes', () => {
   for (const [what, steps] of Object.entries(histories)) assert.equal(reasonOf(steps), undefined, what)
 })
 
-test('what must not be is refused', () => {
+test('invalid histories are rejected', () => {
   const histories: readonly (readonly [RegExp, readonly RepeatedStep[]])[] = [
     [/found "a", and the last write was "b"/, [put('a', 1), put('b', 2), get('a')]],
     [/found undefined, and the last write was "b"/, [remove('a', 0), put('b', 1), get()]],

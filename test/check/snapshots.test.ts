@@ -1,4 +1,4 @@
-/** The judge of snapshots refuses what belongs to two moments, and accepts the nearest thing that does not. */
+/** The snapshot consistency checker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Operation } from '../../src/testing/check/index.ts'
@@ -37,7 +37,7 @@ const TRANSFER = [
   put('b', '10', 2, 60, 70),
 ]
 
-test('whoever sees the second write of a transfer must see the first', () => {
+test('a snapshot with the second write of a transfer must have the first', () => {
   const torn = snapshot(35, 80, { a: [1, '100'], b: [2, '10'] })
   const verdict = checkSnapshots(TRANSFER, [torn])
   assert.ok(!verdict.ok && verdict.kind === 'violation')
@@ -50,7 +50,7 @@ test('whoever sees the second write of a transfer must see the first', () => {
     assert.equal(checkSnapshots(TRANSFER, [snapshot(35, 80, seen)]).ok, true, JSON.stringify(seen))
 })
 
-test('the moment lies between the call and the answer', () => {
+test('the snapshot time lies between the call and the response', () => {
   const before = { a: [1, '100'], b: [1, '0'] } as const
   assert.equal(checkSnapshots(TRANSFER, [snapshot(51, 80, before)]).ok, false, 'it was older than its call')
   assert.equal(checkSnapshots(TRANSFER, [snapshot(49, 80, before)]).ok, true)
@@ -59,7 +59,7 @@ test('the moment lies between the call and the answer', () => {
   assert.equal(checkSnapshots(TRANSFER, [snapshot(31, 41, after)]).ok, true)
 })
 
-test('what is missing must have been missing', () => {
+test('an omitted key must have been absent', () => {
   const moved = [put('a', '1', 1, 0, 10), put('b', '1', 1, 20, 30), remove('a', 2, 40, 50)]
   assert.equal(checkSnapshots(moved, [snapshot(0, 60, {})]).ok, true)
   assert.equal(checkSnapshots(moved, [snapshot(12, 60, {})]).ok, false, 'one of the two was there all the time')

@@ -1,4 +1,4 @@
-/** The judge of transactions refuses each of the wrongs that textbooks know, in words, and nothing that may be. */
+/** The serializability checker detects the standard anomalies and accepts valid histories. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -8,7 +8,8 @@ import { checkTransactions, type ListStep, type ListTransaction } from '../../sr
 type Written = readonly [called: number, returned: number, steps: string, outcome?: ListTransaction['outcome']]
 
 /**
- * `x` reads list x and finds nothing, `x=ab` finds a and b, `x+c` appends c, `x*` and `x*=ab,z=c` scan all lists from x on. Each transaction has a client of its own.
+ * `x` reads list x and finds nothing, `x=ab` finds a and b, `x+c` appends c, `x*` and `x*=ab,z=c` scan all lists from x
+ * on. Each transaction has a client of its own.
  */
 function stepOf(text: string): ListStep {
   const [, key = '', sign, rest = ''] = /^(\w)([=+*]?)(.*)$/.exec(text) ?? []
@@ -207,7 +208,7 @@ const WRONGS: Readonly<Record<string, readonly [RegExp, readonly Written[]]>> = 
 for (const [name, [reason, written]] of Object.entries(WRONGS))
   test(`refused: ${name}`, () => assert.match(reasonOf(written) ?? 'nothing', reason))
 
-test('what may be passes', () => {
+test('valid histories pass', () => {
   const histories: Readonly<Record<string, readonly Written[]>> = {
     'nothing at all': [],
     'one after the other': [
@@ -267,7 +268,7 @@ test('what may be passes', () => {
   for (const [name, written] of Object.entries(histories)) assert.equal(reasonOf(written), undefined, name)
 })
 
-test('a history that names an element twice is not judged', () => {
+test('a history with a duplicate append is undecided', () => {
   const verdict = checkTransactions(
     historyOf([
       [0, 9, 'x+a'],
@@ -278,7 +279,7 @@ test('a history that names an element twice is not judged', () => {
   assert.match(verdict.reason, /appends a twice/)
 })
 
-test('a refusal names who is involved, and why', () => {
+test('a violation names the transactions and their dependencies', () => {
   assert.equal(
     reasonOf([
       [0, 9, 'x y x+a'],
@@ -328,7 +329,7 @@ function play(random: SeededRandom, count: number, keys: number, lengthMax: numb
   return history
 }
 
-test('any history that was made in an order passes', () => {
+test('any serially executed history passes', () => {
   fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 6 }), (seed, keys) => {
       const verdict = checkTransactions(play(new SeededRandom(seed, 'transactions'), 60, keys, 20))
@@ -337,11 +338,11 @@ test('any history that was made in an order passes', () => {
   )
 })
 
-test('20,000 transactions are judged within seconds, right and wrong ones', () => {
+test('valid and invalid histories of 20,000 transactions are checked', () => {
   const history = play(new SeededRandom(1, 'transactions'), 20_000, 10, 100)
   const fromMs = performance.now()
   assert.equal(checkTransactions(history).ok, true)
-  // Each of them is a contradiction then, and together they are one knot.
+  // All transactions then form one strongly connected component.
   const late = history.map((each) => ({
     ...each,
     calledMs: 40_000 - each.calledMs,

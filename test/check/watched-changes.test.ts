@@ -1,4 +1,4 @@
-/** The judge of watches refuses each wrong history that was made by hand, and accepts the nearest right one. */
+/** The watch checker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AppliedChanges, checkHearing, type Hearing } from '../../src/testing/check/index.ts'
@@ -28,7 +28,7 @@ function judge(heard: string, changes: Partial<Hearing> = {}, isComplete = true)
   return checkHearing(hearing, applied, isComplete)
 }
 
-test('a watch hears the run of changes of each key from its beginning on', () => {
+test('a watch must deliver every change of a key since its start', () => {
   assert.equal(judge('a3 a4- b5 a6'), undefined)
   assert.equal(judge('b5 a3 a4- a6'), undefined, 'between keys there is no order')
   assert.equal(judge('b2 a3 a4- b5 a6'), undefined, 'it may begin a little earlier than it says')
@@ -43,7 +43,7 @@ test('a watch hears the run of changes of each key from its beginning on', () =>
   assert.match(judge('a3 a4- a6 b5 c7') ?? '', /which it does not watch/)
 })
 
-test('one that ended before the others may have missed the last changes, and no others', () => {
+test('a watch that ended early may miss only the last changes', () => {
   const early = { isWhole: false }
   assert.equal(judge('a3', early), undefined)
   assert.equal(judge('', early), undefined)
@@ -51,7 +51,7 @@ test('one that ended before the others may have missed the last changes, and no 
   assert.equal(judge('', { beganMs: undefined }), undefined, 'nobody promised anything yet')
 })
 
-test('one that wanted to know first what is there was told of every key that is', () => {
+test('an initial scan must include every existing key', () => {
   const initial = { isInitial: true, beganMs: 9_000 }
   assert.equal(judge('a6 b5', initial), undefined)
   assert.equal(judge('a1 b5 a3 a4- a6', initial), undefined)
@@ -59,7 +59,7 @@ test('one that wanted to know first what is there was told of every key that is'
   assert.match(judge('a1 b5 a6', initial) ?? '', /revision 4 was not told/)
 })
 
-test('where the work of some replicas was not seen, only what contradicts itself is wrong', () => {
+test('with unobserved replicas, only internal contradictions are violations', () => {
   assert.equal(judge('a3 a4- a5 a6 b5', {}, false), undefined)
   assert.equal(judge('a3 a4- a6 a9 b5', {}, false), undefined, 'what came last was applied out of sight')
   assert.match(judge('a3 a4- b5', {}, false) ?? '', /revision 6, the last, was not told/)

@@ -1,6 +1,7 @@
 /**
- * `npm run fuzz -- --minutes N [--seed N] [--only PART]`: every decoder with as many inputs as the time allows, each decoder an equal number. Prints
- * what was tried per decoder, and every finding with its input; exit code 1 when there is one. The same seed tries the same inputs in the same order.
+ * `npm run fuzz -- --minutes N [--seed N] [--only PART]`: every decoder with as many inputs as the time allows, each
+ * decoder an equal number. Prints what was tried per decoder, and every finding with its input; exit code 1 when there
+ * is one. The same seed tries the same inputs in the same order.
  */
 import { parseArgs } from 'node:util'
 import { Worker } from 'node:worker_threads'

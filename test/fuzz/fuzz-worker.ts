@@ -1,6 +1,6 @@
 /**
- * The thread that fuzzes for `npm run fuzz`: takes decoders in turn until it is told to stop, and writes each input down before the call, in memory that
- * the program shares, so that an input which never ends, or ends the thread, can still be named.
+ * The worker of `npm run fuzz`. It writes each input to shared memory first, so that one that hangs or crashes the
+ * thread can be reported.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { SeededRandom } from '../../src/base/index.ts'

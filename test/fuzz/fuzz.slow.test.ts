@@ -1,4 +1,4 @@
-/** Every decoder takes every input: a fixed seed, a few thousand inputs each, and the proof that the fuzzer would notice. */
+/** Fuzzes every decoder with a fixed seed, and checks that the fuzzer detects faulty decoders. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
@@ -24,7 +24,7 @@ function firstFinding(decoder: Decoder, inputs: number): Finding | undefined {
   return undefined
 }
 
-test('no decoder is missing from the table, and none in it is gone', () => {
+test('the table lists exactly the existing decoders', () => {
   assert.deepEqual(missingDecoders(repository, DECODERS), [])
   assert.deepEqual(vanishedDecoders(repository, DECODERS), [])
   const names = DECODERS.map(({ name }) => name)
@@ -83,7 +83,7 @@ for (const [mistake, [pattern, fields]] of Object.entries(MISTAKES)) {
   })
 }
 
-test('the program tries every decoder, counts, and repeats itself with a seed', { timeout: 120_000 }, async () => {
+test('the fuzz program covers every decoder and is reproducible', { timeout: 120_000 }, async () => {
   const words = [...program('test/fuzz/fuzz-program'), '--minutes', '0.0001', '--seed', '7', '--only', 'snapshot']
   const outputs: string[] = []
   for (let run = 0; run < 2; run++) {

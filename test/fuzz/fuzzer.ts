@@ -1,7 +1,4 @@
-/**
- * Feeds one decoder with inputs and judges what it does: no error but the documented ones, no input that takes long, no memory beyond what the
- * input's size explains. What it finds comes back as data with the input, so that it can be tried again.
- */
+/** Fuzzes one decoder for undocumented errors, slow inputs and excessive memory use. Findings include their input. */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { Random } from '../../src/base/index.ts'
@@ -13,7 +10,7 @@ const INPUT_MS_MAX = 5000
 /** What any call may cost: small objects, messages of errors, and what the runtime itself does meanwhile. */
 const FREE_BYTES = 2 * 1024 * 1024
 const BYTES_PER_BYTE_MAX = 400
-/** Memory is measured by whole pages and the collector runs when it likes, so that one reading proves nothing; these are taken after a collection. */
+/** A single memory reading is noisy, so these are taken after a garbage collection. */
 const READINGS = 3
 
 setFlagsFromString('--expose-gc')
@@ -57,7 +54,7 @@ export class DecoderFuzzer {
     return undefined
   }
 
-  /** The next input. `announce` is told before the call, for somebody who watches from outside whether it ends. */
+  /** Runs the next input. `announce` receives it first, for an external watchdog. */
   step(announce: (input: Uint8Array) => void = () => {}): Finding | undefined {
     const input = this.#inputs.next()
     if (this.#decoder.repair !== undefined && this.#random.below(2) === 0) this.#decoder.repair(input)
@@ -69,7 +66,7 @@ export class DecoderFuzzer {
     this.tried++
     // Decoders may keep parts of what they read, but must not write to it.
     const before = Buffer.from(input)
-    // Processor time: the machine may stand still for as long as it likes.
+    // Use CPU time, which machine pauses do not affect.
     const started = process.cpuUsage()
     const usedBytes = usedMemory()
     const outcome = this.#call(input)
@@ -114,7 +111,7 @@ export class DecoderFuzzer {
     try {
       return this.#decoder.decode(input)
     } catch (error) {
-      // Which errors are allowed is the question that is asked here; all others are handed out.
+      // The caller reports undocumented errors.
       return this.#decoder.allows?.(error) === true ? false : error
     }
   }

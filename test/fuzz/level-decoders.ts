@@ -1,4 +1,7 @@
-/** The decoders of LevelDB's own files, which the search for damage reads beside the engine. See `decoder.ts` for what an item says. */
+/**
+ * The decoders of LevelDB's own files, which the search for damage reads beside the engine. See `decoder.ts` for what
+ * an item says.
+ */
 import { decodeFooter, decodePlace, encodeFooter, visitEntries } from '../../src/storage/engines/level/block.ts'
 import { crc32c, masked } from '../../src/storage/engines/level/crc32c.ts'
 import { readRecords } from '../../src/storage/engines/level/record-file.ts'

@@ -1,7 +1,4 @@
-/**
- * Inputs for decoders from one seed: bytes of no meaning, and valid inputs with damage. It knows nothing of formats; what was accepted is kept, so that
- * damage adds up over many rounds.
- */
+/** Generates random bytes and mutations of valid inputs. Accepted inputs join the corpus, so mutations accumulate. */
 import type { Random } from '../../src/base/index.ts'
 
 /** Numbers that lengths, counts and kinds are often compared with. */
@@ -25,7 +22,7 @@ export class InputSource {
     this.#seeds = seeds.length
   }
 
-  /** One in four has no meaning from the start. */
+  /** One input in four is random. */
   next(): Uint8Array {
     if (this.#pool.length === 0 || this.#random.below(4) === 0) return this.#noise(this.#random.below(RANDOM_BYTES_MAX))
     let input: Uint8Array = Buffer.from(this.#pick())

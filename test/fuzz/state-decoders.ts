@@ -1,4 +1,4 @@
-/** The decoders of what lies on a disk or in a log: commands, records, segments, state. See `decoder.ts` for what an item says. */
+/** Fuzz targets for stored data: commands, records, segments and state. */
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import {
@@ -151,7 +151,7 @@ function openLog(bytes: Uint8Array): boolean {
   return log.damaged().length === 0
 }
 
-/** Revision 5 and a moment: of a record that goes by itself, and of a machine that has heard of the time. */
+/** Revision 5 and a time, as in a record with a TTL or a machine state with a clock. */
 const LIMITED_HEAD = Uint8Array.of(2, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 1, 2, 3)
 const EPOCH = { membership: 2, range: 5 }
 function shardEntries(): Entry[] {
@@ -234,7 +234,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
       encodeDedupRecord(9, { kind: 'range-deleted', deleted: 512, next: 'key\0' }, 9_000),
       encodeDedupRecord(9, { kind: 'range-deleted', deleted: 0, next: undefined }, 9_000),
     ],
-    // It is asked only about what a machine has written.
+    // It receives only data that a state machine wrote.
     allows: (error) => error instanceof AssertionFailure,
   },
   {
@@ -248,7 +248,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
         9_000,
       ),
     ],
-    // It is asked only about what a machine has written; the same below.
+    // These receive only data that a state machine wrote.
     allows: (error) => error instanceof AssertionFailure,
   },
   {

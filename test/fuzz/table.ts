@@ -1,4 +1,4 @@
-/** Every decoder of the program in one list, and what keeps the list complete: a name that reads like a decoder and is not in it is a mistake. */
+/** All fuzz targets, and a check that every export named like a decoder is among them. */
 import type { Repository } from '../tidy/repository.ts'
 import type { Decoder } from './decoder.ts'
 import { HISTORY_DECODERS } from './history-decoders.ts'
@@ -17,7 +17,7 @@ export const DECODERS: readonly Decoder[] = [
   ...TEXT_DECODERS,
 ]
 
-/** Names like those of decoders that read nothing from outside. */
+/** Exports that are named like decoders but parse no external input. */
 const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/machine/byte-reader.ts#ByteReader': 'the tool of decoders; each of its readers is in the table',
   'src/protocol/decoded.ts#decoded': 'makes the result of a decoder',
@@ -39,7 +39,7 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
 const LOOKS_LIKE_A_DECODER =
   /^export (?:async )?(?:function ((?:decode|parse|read)\w*|check(?:Json|Msgpack)Shape|\w+FromPlain|\w+FromPathText|\w+[dD]ecode)\(|class (\w+(?:Reader|Parser|Decoder|Verifier)|Assembly|Query) )/gm
 
-/** `path#name` of every export that looks like a decoder and is neither in the table nor known to be none. */
+/** Returns the decoder-like exports that are neither covered nor exempt. */
 export function missingDecoders({ sources }: Repository, decoders: readonly Decoder[]): string[] {
   const covered = new Set(decoders.flatMap(({ covers }) => covers))
   const missing: string[] = []
@@ -53,7 +53,7 @@ export function missingDecoders({ sources }: Repository, decoders: readonly Deco
   return missing
 }
 
-/** What the table says it covers and no source exports. */
+/** Returns the covered names that no longer exist. */
 export function vanishedDecoders({ sources }: Repository, decoders: readonly Decoder[]): string[] {
   const texts = new Map(sources.map(({ path, text }) => [path, text]))
   return decoders.flatMap(({ covers }) =>

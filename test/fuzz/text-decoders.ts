@@ -1,4 +1,7 @@
-/** The decoders of what people and programs write: HTTP, configuration, recorded histories. See `decoder.ts` for what an item says. */
+/**
+ * The decoders of what people and programs write: HTTP, configuration, recorded histories. See `decoder.ts` for what an
+ * item says.
+ */
 import { keyFromPathText } from '../../shard-map/index.ts'
 import { decodeTextFile, parseTraceParent } from '../../src/base/index.ts'
 import { decodeLock, encodeLock } from '../../src/client/lock-value.ts'

@@ -51,7 +51,7 @@ export function operationOn(keys: fc.Arbitrary<string>): fc.Arbitrary<KvOperatio
 const ttlSeconds = fc.oneof(fc.integer({ min: 1, max: 100 }), fc.constant(1_000_000_000))
 const moment = fc.oneof(fc.nat(), fc.constant(2 ** 48 - 1))
 
-/** Operations that give lifetimes. */
+/** Operations that set TTLs. */
 export function limitedOperationOn(keys: fc.Arbitrary<string>): fc.Arbitrary<KvOperation> {
   return fc.oneof(
     fc.record({
@@ -65,7 +65,7 @@ export function limitedOperationOn(keys: fc.Arbitrary<string>): fc.Arbitrary<KvO
   )
 }
 
-/** What goes by itself: a record, or what became of a write to its key. */
+/** An expiring record or deduplication record. */
 const dueKey = fc.oneof(
   key,
   fc
@@ -159,7 +159,7 @@ const laterResult: fc.Arbitrary<KvOperationResult | undefined> = fc.constantFrom
 const callersKey = fc.string({ unit: 'grapheme-ascii', minLength: 1, maxLength: 256 })
 const fingerprint = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
 
-/** The steps of transactions over several shards. */
+/** The steps of two-phase commit. */
 export const partCommand: fc.Arbitrary<KvCommand> = fc.oneof(
   fc.record({
     kind: fc.constant('prepare' as const),
@@ -210,7 +210,7 @@ export const partCommand: fc.Arbitrary<KvCommand> = fc.oneof(
   }),
 )
 
-/** The same, some of them as writes that may be repeated. */
+/** The same, with some wrapped as idempotent writes. */
 export const command: fc.Arbitrary<KvCommand> = fc.oneof(
   { weight: 3, arbitrary: anyEpoch },
   { weight: 1, arbitrary: partCommand },

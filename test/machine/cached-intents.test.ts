@@ -1,4 +1,4 @@
-/** A replica that has prepared a part keeps its records in memory; one that has restarted since reads the staged rows. Both must write the same. */
+/** Resolving cached intents and resolving stored intents after a restart must write the same data. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -25,7 +25,7 @@ function put(key: string, bytes = 1): KvWrite {
   return { kind: 'put', key, value: Buffer.alloc(bytes), condition: NONE }
 }
 
-/** Returns the command that finishes the part. */
+/** Returns the command that resolves the participant. */
 function prepare(
   host: Host,
   read: readonly string[],
@@ -50,7 +50,7 @@ function readsOf(host: Host, finish: KvCommand, wantsPrevious = false): number {
   return needs.keys.length + needs.heads.length
 }
 
-test('a part is finished alike with and without a restart since it was prepared', () => {
+test('intents resolve identically with and without a restart', () => {
   const writes = fc.array(write, { minLength: 1, maxLength: 5 })
   fc.assert(
     fc.property(writes, fc.subarray(KEYS), writes, fc.boolean(), (before, read, operations, isCommitted) => {
@@ -69,7 +69,7 @@ test('a part is finished alike with and without a restart since it was prepared'
   )
 })
 
-test('finishing small puts of keys that were read needs no reads, unless somebody watches for previous values', () => {
+test('resolving small puts of read keys needs no reads, unless a watch wants previous values', () => {
   const host = new Host()
   host.run(host.operations([put('a')]))
   const finish = prepare(host, ['a', 'b'], [put('a'), put('b')])
@@ -78,7 +78,7 @@ test('finishing small puts of keys that were read needs no reads, unless somebod
   assert.equal(readsOf(new Host(undefined, host), finish), 4)
 })
 
-test('finishing changes no staged row, which a flush may be writing', () => {
+test('resolution does not modify an intent that a flush may be writing', () => {
   const host = new Host()
   const finish = prepare(host, ['a'], [put('a')])
   const [staged = assert.fail('nothing is staged')] = host.data.records.values()

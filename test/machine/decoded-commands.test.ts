@@ -1,4 +1,4 @@
-/** A machine decodes a command once for both questions about it, in whatever order they come. */
+/** A command is decoded once for both prefetching and applying. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeKvCommand } from '../../src/machine/index.ts'
@@ -12,7 +12,7 @@ function keyOf(decoded: ReturnType<DecodedCommands['take']>): string | undefined
   return decoded.kind === 'operations' ? decoded.operations[0]?.key : decoded.kind
 }
 
-test('what was decoded to learn what it reads is applied as it is', () => {
+test('apply reuses the command decoded for prefetching', () => {
   const commands = new DecodedCommands()
   const all = ['a', 'b', 'c'].map(command)
   const ahead = all.map((each) => commands.ahead(each))
@@ -21,7 +21,7 @@ test('what was decoded to learn what it reads is applied as it is', () => {
   assert.notEqual(commands.take(all[0] as Uint8Array), ahead[0], 'it is kept for once')
 })
 
-test('asked again, not asked at all, or the same bytes twice: each is applied as what it says', () => {
+test('commands apply correctly if prefetched twice, not at all, or with identical bytes', () => {
   const commands = new DecodedCommands()
   const [a, b, c, d] = ['a', 'b', 'c', 'd'].map(command) as [Uint8Array, Uint8Array, Uint8Array, Uint8Array]
   // The run ended before `b`, which is asked about again with the next one.

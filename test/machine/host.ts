@@ -1,4 +1,4 @@
-/** A key-value machine with its data, through bytes: a model that does with due rows and side rows what a store does. */
+/** Hosts a key-value machine on a model data store, with an expiry index and metadata rows. */
 import assert from 'node:assert/strict'
 import { isSideRow, LIMITS } from '../../src/base/index.ts'
 import {
@@ -19,7 +19,7 @@ import { checkNamedOnce, foundIn, headOf } from './found-in.ts'
 
 const START_MS = 1_000_000
 
-/** The data of several shards, which have it together, as they do in a store. */
+/** The data shared by the shards of a store. */
 export class Data {
   readonly records = new Map<string, Uint8Array>()
   readonly due = new Map<string, KvDue>()
@@ -89,7 +89,7 @@ export class Host {
     this.machine = machine instanceof KvMachine ? machine : assert.fail(machine.reason)
   }
 
-  /** Through bytes, and with the moment filled in as the leader does it. */
+  /** Encodes the command and sets its time, as a leader does. */
   run(command: KvCommand): KvResult {
     const bytes = this.machine.stamped(encodeKvCommand(command), this.nowMs)
     const needs: Needs = { keys: [], heads: [], ranges: [] }
@@ -114,7 +114,7 @@ export class Host {
     return { kind: 'operations', rangeEpoch: this.epoch, atomic, operations }
   }
 
-  /** As its leader does it, for everything that is due. */
+  /** Expires all due records, as a leader does. */
   expire(): void {
     const isDue = ({ dueMs }: KvDue): boolean => dueMs <= this.nowMs
     const rows = [...this.data.due.values()].filter(isDue).slice(0, LIMITS.expireKeysMax)

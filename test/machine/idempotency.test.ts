@@ -1,6 +1,5 @@
 /**
- * Writes that may be repeated, in the key-value machine: each happens once and is answered like the first time, whatever happened to its keys, its shard and its leader since. The data store is a
- * model that does with due rows what the real one does.
+ * Idempotent writes apply once and return their original result, despite later writes, shard changes and new leaders.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -33,7 +32,7 @@ const del = (key: string): KvOperation => ({ kind: 'delete', key, condition: NON
 const get = (key: string): KvOperation => ({ kind: 'get', key })
 const done = (...results: unknown[]) => ({ kind: 'operations', results })
 
-test('a repeated write changes nothing and is answered like the first time, also when others have written since', () => {
+test('a retry changes nothing and returns the original result, even after other writes', () => {
   const host = new Host()
   const write = host.operations([put('a', '1', { kind: 'absent' })])
   const first = host.once('k', write)
@@ -44,7 +43,7 @@ test('a repeated write changes nothing and is answered like the first time, also
   assert.deepEqual(host.once('l', write), done({ kind: 'condition-failed', revision: 2 }), 'another key, another write')
 })
 
-test('a delete that found nothing has happened, too', () => {
+test('a delete of an absent key is deduplicated too', () => {
   const host = new Host()
   const remove = host.operations([del('a')])
   const first = host.once('k', remove)
@@ -53,7 +52,7 @@ test('a delete that found nothing has happened, too', () => {
   assert.equal(host.data.text('a'), 'v')
 })
 
-test('a condition that failed is not remembered: whoever asks again is judged again', () => {
+test('a failed condition is not recorded, so a retry is evaluated again', () => {
   const host = new Host()
   const write = host.operations([put('a', 'x', { kind: 'exists' })])
   assert.deepEqual(host.once('k', write), done({ kind: 'condition-failed', revision: undefined }))
@@ -62,7 +61,7 @@ test('a condition that failed is not remembered: whoever asks again is judged ag
   assert.deepEqual(host.once('k', write), done({ kind: 'put', revision: 2 }))
 })
 
-test('the same key on another request is refused, and nothing of that happens', () => {
+test('reusing an idempotency key for another request is rejected without effect', () => {
   const host = new Host()
   host.once('k', host.operations([put('a'), put('b')]))
   const other = host.operations([put('a', 'x'), put('c', 'x')])
@@ -70,7 +69,7 @@ test('the same key on another request is refused, and nothing of that happens', 
   assert.deepEqual([host.data.text('a'), host.data.text('c')], ['v', undefined])
 })
 
-test('of an atomic command all is remembered or nothing, and what it reads is what there is now', () => {
+test('an atomic command is recorded as a whole, and its reads return current values', () => {
   const host = new Host()
   const batch = host.operations([get('a'), put('a', '1', { kind: 'absent' }), del('b'), put('c')], true)
   assert.deepEqual(
@@ -94,7 +93,7 @@ test('of an atomic command all is remembered or nothing, and what it reads is wh
   assert.deepEqual([host.data.outcomes, host.data.text('d')], [1, undefined])
 })
 
-test('whoever asks for the outcome of an atomic command alone gets it, and changes nothing', () => {
+test('a query for an atomic command’s result changes nothing', () => {
   const host = new Host()
   const only = host.operations([get('b')], true)
   const ask = (): KvResult => host.once('k', only)
@@ -107,7 +106,7 @@ test('whoever asks for the outcome of an atomic command alone gets it, and chang
   assert.deepEqual(host.once('l', only), single)
 })
 
-test('of other commands each operation is remembered, so that a repetition may be cut along other shards', () => {
+test('other commands are recorded per operation, so a retry can be split differently', () => {
   const host = new Host()
   const operations = [put('a'), get('a'), put('m'), put('z'), put('a', '2')]
   const first = host.once('k', host.operations(operations))
@@ -127,7 +126,7 @@ test('of other commands each operation is remembered, so that a repetition may b
   assert.equal(host.data.text('a'), '2')
 })
 
-test('an outcome is there for ten minutes at least, however many there are, and then it goes', () => {
+test('deduplication records last at least ten minutes and then expire', () => {
   const host = new Host()
   const write = host.operations([put('a')])
   host.once('first', write)
@@ -144,7 +143,7 @@ test('an outcome is there for ten minutes at least, however many there are, and 
   assert.equal(host.machine.revision, revision, 'nobody is told that an outcome has gone')
 })
 
-test('a write that was on its way until its outcome may have gone does nothing, in a merged shard, too', () => {
+test('a write older than the deduplication window has no effect, even after a merge', () => {
   const host = new Host()
   const write = host.operations([put('a')])
   const askedMs = host.nowMs
@@ -152,7 +151,7 @@ test('a write that was on its way until its outcome may have gone does nothing, 
   host.nowMs += 11 * MINUTE_MS
   host.expire()
   assert.equal(host.data.outcomes, 0)
-  // Another shard, in whose log no time has passed, takes this one in; its leader is late by the clock.
+  // Merge into a shard whose clock has not advanced and whose leader is behind.
   const neighbour = new Host()
   neighbour.machine.absorb(host.machine.save())
   const merged = new Host({ start: '', end: undefined, epoch: { range: 3 } }, neighbour)
@@ -163,19 +162,19 @@ test('a write that was on its way until its outcome may have gone does nothing, 
   assert.deepEqual([host.data.text('a'), merged.data.text('a')], ['v', undefined])
 })
 
-test('whoever does not know the time is told, and whoever is far ahead of it, too', () => {
+test('a request with a missing or future timestamp is rejected with the current time', () => {
   const host = new Host()
   const write = host.operations([put('a')])
   for (const askedMs of [0, host.nowMs + 2 * MINUTE_MS])
     assert.deepEqual(host.once('k', write, { askedMs }), { kind: 'late', clockMs: host.nowMs })
   assert.equal(host.once('k', write, { askedMs: host.nowMs + MINUTE_MS / 2 }).kind, 'operations')
-  // Also in a cluster that is younger than what is remembered: whoever got no answer can be sure that nothing has happened.
+  // This also holds in a cluster younger than the window, so a request without a timestamp never has an effect.
   const young = new Host()
   young.nowMs = 5_000
   assert.deepEqual(young.once('k', write, { askedMs: 0 }), { kind: 'late', clockMs: 5_000 })
 })
 
-test('a repeated range delete goes on where it was, and spares what has come since', () => {
+test('a retried range delete resumes and spares newer keys', () => {
   const host = new Host()
   const keys = Array.from({ length: 7 }, (_, i) => `a${i}`)
   host.run(host.operations(keys.map((key) => put(key))))
@@ -194,7 +193,7 @@ test('a repeated range delete goes on where it was, and spares what has come sin
   )
 })
 
-test('behind a change of the shard nothing happens, not even to the clock', () => {
+test('a command with a stale epoch changes nothing, including the clock', () => {
   const host = new Host()
   host.once('k', host.operations([put('a')]))
   const before = host.machine.save()
@@ -209,7 +208,7 @@ test('behind a change of the shard nothing happens, not even to the clock', () =
   assert.deepEqual([host.machine.save(), host.data.outcomes], [before, 1])
 })
 
-test('the cluster must know outcomes before a log names one', () => {
+test('idempotent commands require their cluster format', () => {
   const { machine } = new Host()
   const write = { kind: 'operations', rangeEpoch: 1, atomic: false, operations: [put('a')] } as const
   const once = { key: 'k', fingerprint: 1, askedMs: 1, positions: [0] }
@@ -218,13 +217,13 @@ test('the cluster must know outcomes before a log names one', () => {
   const expire = (key: string): KvCommand => ({ kind: 'expire', rangeEpoch: 1, clockMs: 5, rows: [{ key, dueMs: 5 }] })
   assert.equal(format(expire('\u0100a\0\u0002id')), FORMAT_OUTCOMES)
   assert.equal(format(expire('a')), FORMAT_LIFETIMES)
-  // A disk that is nearly full takes what makes room.
+  // A nearly full disk still accepts commands that free space.
   const grows = (command: KvRepeatable): boolean =>
     machine.grows(encodeKvCommand({ kind: 'once', rangeEpoch: 1, once, proposedMs: 0, command }))
   assert.deepEqual([grows(write), grows({ ...write, operations: [del('a')] })], [true, false])
 })
 
-test('random histories: with repetitions in any place, all is as it would be without them', () => {
+test('property: retries at any position do not change the result', () => {
   const operations = fc.array(operationOn(fc.constantFrom('a', 'b', 'c')), { minLength: 1, maxLength: 4 })
   const requests = fc.array(fc.record({ operations, atomic: fc.boolean() }), { minLength: 1, maxLength: 12 })
   fc.assert(
@@ -242,7 +241,7 @@ test('random histories: with repetitions in any place, all is as it would be wit
         const again = repeats[i]
         const earlier = again === undefined ? i : again % (i + 1)
         const known = answers[earlier] ?? assert.fail()
-        // What has had no effect may have one now; that it is judged anew has a test of its own.
+        // A command without effect may succeed on retry, which is tested above.
         const isWhole = known.kind === 'operations' && known.results.every(({ kind }) => kind !== 'condition-failed')
         if (!isWhole) continue
         const repeated = answer(earlier)

@@ -1,6 +1,4 @@
-/**
- * The bytes of key-value commands: round trips, golden bytes, and what happens to bytes that are no command.
- */
+/** The key-value command codec: round trips, golden bytes and malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -38,7 +36,7 @@ function plain(value: KvCommand): unknown {
   }
 }
 
-test('every command survives its bytes', () => {
+test('every command round-trips', () => {
   fc.assert(
     fc.property(command, (original) => {
       const bytes = encodeKvCommand(original)
@@ -55,7 +53,7 @@ test('every command survives its bytes', () => {
   )
 })
 
-test('the bytes do not change by accident', () => {
+test('the encoding matches the golden bytes', () => {
   const operations: KvCommand = {
     kind: 'operations',
     rangeEpoch: 3,
@@ -124,7 +122,7 @@ test('40,000 damaged or random inputs give a command or a reason, never an excep
       const bytes = Buffer.from(encodeKvCommand(original))
       bytes[at % bytes.length] = byte
       const decoded = decodeKvCommand(bytes)
-      // What is accepted is in its canonical form: damage never makes a second spelling of a command.
+      // Every accepted input must be canonical.
       if (decoded.kind !== 'malformed') assert.equal(hex(encodeKvCommand(decoded)), hex(bytes))
     }),
     { numRuns: 20_000 },
@@ -156,7 +154,7 @@ test('limits hold on both sides', () => {
   })
 })
 
-test('records survive their bytes; bytes of other formats are none', () => {
+test('records round-trip, and unknown formats are rejected', () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }), fc.uint8Array(), (revision, value) => {
       const record = encodeRecord(revision, value)

@@ -1,7 +1,4 @@
-/**
- * The key-value machine against its rules: revisions, conditions, atomicity, epochs, ranges, and the promise that it reads nothing
- * it did not name.
- */
+/** The key-value machine: revisions, conditions, atomicity, epochs, ranges, and reading only declared keys. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -149,7 +146,7 @@ test('a deletion says which revision it took, also where an atomic command wrote
   ])
 })
 
-test('that a shard is watched changes nothing in it, and counts only for the range that it was meant for', () => {
+test('the watched command changes no data and applies only to its range epoch', () => {
   const host = new Host()
   host.one(put('a'))
   const state = Buffer.from(host.machine.save())
@@ -197,7 +194,7 @@ test('a range delete is bounded and says whether there is more', () => {
   assert.equal(host.machine.revision, 50)
 })
 
-test('a plain put names nothing and a malformed command is a result', () => {
+test('a plain put needs no reads, and a malformed command returns an error result', () => {
   const host = new Host()
   const needs: Needs = { keys: [], heads: [], ranges: [] }
   host.machine.needs(
@@ -239,7 +236,7 @@ test('split copies the counter, merge continues from the larger one', () => {
   })
 })
 
-test('the saved state brings back the machine; other bytes bring a reason', () => {
+test('the saved state restores the machine, and invalid bytes are rejected', () => {
   fc.assert(
     fc.property(fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), (revision) => {
       const restored = KvMachine.restore(new KvMachine(SHARD, revision).save(), SHARD)
@@ -252,7 +249,7 @@ test('the saved state brings back the machine; other bytes bring a reason', () =
   }
 })
 
-/** The same rules once more, as simply as they can be said. */
+/** The reference model. */
 function model(
   records: Map<string, { revision: number; value: string }>,
   revision: { last: number },

@@ -1,6 +1,4 @@
-/**
- * The lock table against a model: a list of holds that is searched from end to end.
- */
+/** Compares the lock table with a linear list of lock sets. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -43,7 +41,7 @@ function blocks({ keys, ranges }: LockSet, key: string, mode: LockMode): boolean
   return mode === 'write' && (keys.get(key) === 'read' || ranges.some((range) => has(range, key)))
 }
 
-test('whoever is in the way is found, for single keys and for ranges', () => {
+test('lock conflicts are found for keys and ranges', () => {
   fc.assert(
     fc.property(holds, fc.constantFrom(undefined, id('one')), range, (all, but, asked) => {
       const table = new LockTable(all)
@@ -66,7 +64,7 @@ test('whoever is in the way is found, for single keys and for ranges', () => {
   )
 })
 
-test('a table survives its bytes, and what is released is gone', () => {
+test('the table round-trips, without released locks', () => {
   fc.assert(
     fc.property(holds, (all) => {
       const bytes = encodeLockSets(all)
@@ -97,7 +95,7 @@ test('a table survives its bytes, and what is released is gone', () => {
   )
 })
 
-test('cut in two and joined again, a hold keeps out whom it kept out before, and nobody else', () => {
+test('a lock set has the same conflicts after a split and a merge', () => {
   fc.assert(
     fc.property(hold, bound, (hold, cut) => {
       const left = { start: '', end: cut }

@@ -1,4 +1,7 @@
-/** Operators in the placement machine: started once per shard, advanced step by step, unwound, remembered, and the same after a restart. */
+/**
+ * Operators in the placement machine: started once per shard, advanced step by step, unwound, remembered, and the same
+ * after a restart.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isStoreOperator, operatorFromPlain, operatorToPlain } from '../../shard-map/index.ts'
@@ -35,7 +38,7 @@ function started(machine: PlacementMachine, kind: string): OperatorRecord {
   return first.operator
 }
 
-test('every kind of operator survives its bytes', () => {
+test('every kind of operator round-trips', () => {
   assert.deepEqual([...new Set(SAMPLES.map(({ kind }) => kind))].sort(), [
     'add-replica',
     'compact',
@@ -55,7 +58,7 @@ test('every kind of operator survives its bytes', () => {
   }
 })
 
-test('a shard has one operator at a time, and each learner an id that nobody had', () => {
+test('a shard has one operator at a time, and each learner gets a new id', () => {
   const machine = founded()
   const first = started(machine, 'move')
   const [arrival] = first.steps
@@ -92,7 +95,7 @@ test('steps are done in order, once, and the last one ends it', () => {
   assert.ok(late.kind === 'refused' && late.reason === 'operator-ended')
 })
 
-test('one that goes back shows what it did and what it takes back, and ends as it was told', () => {
+test('a rollback lists its completed and undo steps, and ends in the requested state', () => {
   const machine = founded()
   const { id, plan } = started(machine, 'move')
   assert.ok(!isStoreOperator(plan))
@@ -110,7 +113,7 @@ test('one that goes back shows what it did and what it takes back, and ends as i
   assert.deepEqual([ended?.state, ended?.error, ended?.endedMs], ['cancelled', 'enough', 40])
 })
 
-test('a way back that was planned before another step had begun is refused', () => {
+test('a rollback planned before a later step started is rejected', () => {
   const machine = founded()
   const { id } = started(machine, 'move')
   const unwind = (begun: number) =>
@@ -157,7 +160,7 @@ test('records of versions that had one epoch for the whole operator are read', (
   }
 })
 
-test('an operator whose way back finds that all was done has finished', () => {
+test('an operator finishes if its rollback finds all steps complete', () => {
   const machine = founded()
   const { id } = started(machine, 'merge')
   run(machine, { kind: 'advance-operator', id, step: 0, reached: undefined, atMs: 20 })

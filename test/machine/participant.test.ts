@@ -1,6 +1,6 @@
 /**
- * Transactions over several shards, step by step, in drawn orders: whoever may send a step sends it at any time, and again much later, while shards split and merge, clocks run and others write. What
- * each key holds is compared with a store in which every transaction happens at once, when its home key's shard says that it is committed.
+ * Two-phase commit with randomly ordered and duplicated steps, concurrent writes, splits and merges. The data is
+ * compared with a model in which each transaction applies atomically at its commit point.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -27,7 +27,7 @@ import { checkNamedOnce, foundIn, headOf } from './found-in.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
 const NONE = { kind: 'none' } as const
-/** Of attempts, on this page. */
+/** The attempt timeout in these tests. */
 const LASTS_MS = 10_000
 const TEN_MINUTES_MS = 600_000
 
@@ -42,7 +42,7 @@ interface Shard {
 class Cluster {
   readonly data = new Map<string, Uint8Array>()
   shards: Shard[] = [newShard('', undefined, 1)]
-  /** What was sent: any of it may arrive once more. */
+  /** Sent commands, which may be delivered again. */
   readonly sent: { readonly key: string; readonly command: KvCommand }[] = []
 
   shardOf(key: string): Shard {
@@ -128,12 +128,12 @@ function newShard(start: string, end: string | undefined, range: number, saved?:
   return { ...shard, machine }
 }
 
-/** What somebody who commits a transaction knows of it. */
+/** The coordinator's state. */
 interface Attempt extends KvAttempt {
   readonly transaction: KvTransaction
-  /** Values of the keys that it relies on, as they were read. */
+  /** The read set. */
   readonly read: ReadonlyMap<string, string | undefined>
-  /** Keys of other shards than the home key's that are prepared, by part. */
+  /** The prepared keys outside the primary shard, by participant. */
   readonly parts: (PreparedParticipant & {
     readonly keys: readonly string[]
     readonly ranges: readonly KvRangeCheck[]
@@ -144,7 +144,7 @@ interface Attempt extends KvAttempt {
 
 class Story {
   readonly cluster = new Cluster()
-  /** What each key holds in a world where transactions happen at once. */
+  /** The model's data. */
   readonly model = new Map<string, string>()
   readonly #draw: (below: number) => number
   readonly #attempts: Attempt[] = []
@@ -176,7 +176,7 @@ class Story {
     this.#compare()
   }
 
-  /** Ends everything as those do who find locks. */
+  /** Resolves all locks. */
   end(): void {
     for (let i = 0; i < 1_000 && this.cluster.holders.length > 0; i++) this.#settle()
     this.#compare()
@@ -195,7 +195,7 @@ class Story {
     return this.#arrive(key, command)
   }
 
-  /** Whatever brings a decision to commit about, the transaction has happened. */
+  /** Any commit record applies the transaction to the model. */
   #arrive(key: string, command: KvCommand): KvResult {
     const result = this.cluster.run(key, command)
     if (command.kind !== 'decide' || result.kind !== 'decided') return result
@@ -301,7 +301,7 @@ class Story {
     }
   }
 
-  /** The shards that have something of it and hold nothing for it yet, the home key's left out. */
+  /** The unprepared participants, excluding the primary. */
   #unprepared(attempt: Attempt): { readonly shard: Shard; readonly part: KvTransaction }[] {
     return this.cluster.shards.flatMap((shard) => {
       const part = this.#leftOf(attempt, shard)
@@ -338,7 +338,7 @@ class Story {
     if (attempt === undefined || this.#unprepared(attempt).length > 0) return
     const { id, home, deadlineMs } = attempt
     const shard = this.cluster.shardOf(home)
-    // What is locked elsewhere is not done here: its keys may have come to this shard since.
+    // Skip keys that are already prepared, which a merge may have moved into this shard.
     const transaction = this.#leftOf(attempt, shard)
     const parts = attempt.parts.map(({ part, number, span }) => ({ part, number, span }))
     this.#send(home, {
@@ -350,7 +350,7 @@ class Story {
     })
   }
 
-  /** What everybody does who finds a lock, the coordinator too. */
+  /** Resolves a lock, as the coordinator and any conflicting request do. */
   #settle(): void {
     const { holders } = this.cluster
     const met = holders[this.#draw(Math.max(1, holders.length))]
@@ -388,7 +388,7 @@ class Story {
     else assert.equal(result.kind, 'locked')
   }
 
-  /** Something that was sent arrives once more. */
+  /** Redelivers an earlier command. */
   #repeat(): void {
     const { sent } = this.cluster
     const old = sent[this.#draw(Math.max(1, sent.length))]
@@ -399,7 +399,7 @@ class Story {
     this.#clockMs += [10, 1_000, LASTS_MS, TEN_MINUTES_MS][this.#draw(4)] ?? 0
   }
 
-  /** The leader of a home key's shard has decisions deleted that are due. */
+  /** Expires the transaction records that are due. */
   #forget(): void {
     for (const attempt of this.#attempts) {
       const row = transactionRecordRow(attempt)
@@ -428,7 +428,7 @@ function text(value: Uint8Array): string {
   return Buffer.from(value).toString()
 }
 
-test('whatever happens between the steps of transactions, each happens at once or not at all', () => {
+test('property: every transaction applies atomically or not at all', () => {
   let committed = 0
   fc.assert(
     fc.property(fc.infiniteStream(fc.nat(1_000_000)), fc.integer({ min: 1, max: 120 }), (numbers, steps) => {
@@ -450,7 +450,7 @@ function putting(...keys: readonly string[]): KvTransaction {
   return { checks: [], ranges: [], operations }
 }
 
-/** Answers the number that the part was given. */
+/** Returns the prepare revision. */
 function prepare(cluster: Cluster, part: number, ...keys: readonly string[]): number {
   const [first = ''] = keys
   const { range: rangeEpoch } = cluster.shardOf(first).epoch
@@ -474,7 +474,7 @@ function textOf({ data }: Cluster, key: string): string | undefined {
   return stored && text(decodeRecord(stored)?.value ?? assert.fail('no record'))
 }
 
-test('an attempt is over at its deadline, by the latest moment that the log has named', () => {
+test('an attempt expires at its deadline, by the log’s clock', () => {
   const decideAt = (proposedMs: number, earlierMs = 1_000): { isCommitted: boolean; cluster: Cluster } => {
     const cluster = new Cluster()
     const { range: rangeEpoch } = cluster.shardOf('a').epoch
@@ -494,7 +494,7 @@ test('an attempt is over at its deadline, by the latest moment that the log has 
   }
 })
 
-test('a part that is prepared once more after it was given up is another one', () => {
+test('a participant that is prepared again after an abort gets a new prepare revision', () => {
   const cluster = new Cluster()
   const first = prepare(cluster, 0, 'a')
   assert.equal(prepare(cluster, 0, 'a'), first, 'while it is held it is the same')
@@ -508,9 +508,9 @@ test('a part that is prepared once more after it was given up is another one', (
   assert.equal(textOf(cluster, 'a'), 'new')
 })
 
-test('parts of one attempt that have a key in common are finished apart', () => {
+test('overlapping participants of one attempt are resolved separately', () => {
   const cluster = new Cluster()
-  // Nobody heard the answer, the shard was split, and what it had was cut anew.
+  // The response was lost, the shard split, and the coordinator repartitioned its keys.
   const whole = prepare(cluster, 0, 'c', 'f')
   cluster.split('e')
   const [left, right] = [prepare(cluster, 1, 'c'), prepare(cluster, 2, 'f')]
@@ -522,7 +522,7 @@ test('parts of one attempt that have a key in common are finished apart', () => 
   assert.deepEqual([...cluster.data.keys()].filter(isSideRow), [])
 })
 
-test('behind a change of the shard none of the steps does anything', () => {
+test('no step has an effect with a stale epoch', () => {
   const cluster = new Cluster()
   const attempt = ATTEMPT
   const transaction = putting('a')

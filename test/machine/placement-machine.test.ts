@@ -1,6 +1,4 @@
-/**
- * The placement machine: founded once, ids never twice, settings versioned, and the same after a restart.
- */
+/** The placement machine: bootstrap, id allocation, versioned settings and restarts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -28,7 +26,7 @@ function founded(): PlacementMachine {
   return machine
 }
 
-test('a cluster is founded once', () => {
+test('a cluster is bootstrapped once', () => {
   const machine = founded()
   assert.equal(machine.map.shards.length, 4)
   const again = change(machine, bootstrap)
@@ -55,7 +53,7 @@ test('ids are above all that are in use and are given once', () => {
   assert.equal(run(machine, { kind: 'allocate-ids', count: 0 }).kind, 'malformed')
 })
 
-test('refusals reach whoever asked, with the reason', () => {
+test('a rejection returns its reason', () => {
   const machine = founded()
   const stranger = { ...(stores[0] as StoreInfo), incarnation: 'other' }
   const refused = change(machine, { kind: 'register-store', store: stranger })
@@ -95,7 +93,7 @@ test('settings are versioned, removed by null and guarded by the version that wa
   assert.equal(machine.config.version, 2)
 })
 
-test('who changed which settings is remembered, and a change of nothing is none', () => {
+test('setting changes are recorded with their author, and empty changes are ignored', () => {
   const machine = founded()
   const configure = (settings: [string, JsonValue][], by: string, atMs: number) =>
     run(machine, { kind: 'configure', settings, expectedVersion: undefined, by, atMs })
@@ -135,7 +133,7 @@ test('who changed which settings is remembered, and a change of nothing is none'
   assert.ok(PlacementMachine.restore(machine.save()) instanceof PlacementMachine)
 })
 
-test('a state of before there was a history of settings is taken', () => {
+test('a state without a settings history is accepted', () => {
   const machine = founded()
   const fields = unpack(machine.save())
   assert.ok(fields.ok && Array.isArray(fields.value))
@@ -176,7 +174,8 @@ test('the saved state brings back the machine, and the same history gives the sa
           assert.ok(restored instanceof PlacementMachine)
           restarted = restored
         }
-        // As a store does after each turn. The other machine saves only once, so it has no old bytes to give by mistake.
+        // As a store does after each turn. The other machine saves only once, so it has no old bytes to give by
+        // mistake.
         restarted.save()
         assert.deepEqual(run(restarted, command), run(steady, command))
       }
@@ -226,7 +225,7 @@ test('30,000 damaged commands and states give a reason or a working machine, nev
   )
 })
 
-test('the time that was noted never goes back, and older states have none', () => {
+test('the time checkpoint never decreases, and older states have none', () => {
   const machine = founded()
   const before = unpack(machine.save())
   assert(before.ok && Array.isArray(before.value) && before.value.length === 7, 'as releases without a time save it')

@@ -1,7 +1,4 @@
-/**
- * Transactions within a shard, in the key-value machine: the writes happen if everything that was read is still so, and otherwise nothing does. What goes wrong where a database promises less is tried
- * by name: lost updates, write skew, phantoms.
- */
+/** Single-shard transactions commit only if their read set is valid. Covers lost updates, write skew and phantoms. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -30,7 +27,7 @@ const put = (key: string, value = 'v', condition: KvWrite['condition'] = NONE): 
 const del = (key: string): KvWrite => ({ kind: 'delete', key, condition: NONE })
 const done = (...results: unknown[]) => ({ kind: 'operations', results })
 
-/** Somebody who reads first and writes later, as transactions do. */
+/** An optimistic client. */
 class Reader {
   readonly #host: Host
   readonly checks: KvCheck[] = []
@@ -98,7 +95,7 @@ test('no write skew: two that each rely on what the other one changes', () => {
   assert.equal(host.data.text('bob on call'), '1')
 })
 
-test('no phantom: in a range that was read, a key that came, went or changed is noticed, and one beside it is not', () => {
+test('no phantom: inserts, deletes and updates invalidate a scanned range, and adjacent keys do not', () => {
   const changes: [string, KvWrite, boolean][] = [
     ['came first', put('b/0'), true],
     ['came between', put('b/15'), true],
@@ -127,14 +124,14 @@ test('no phantom: in a range that was read, a key that came, went or changed is 
   assert.deepEqual(reader.commit(put('total')), { kind: 'conflict', index: 2 }, 'the empty range is named')
 })
 
-test('a key that took the place of another one, with the same number in its shard, is a phantom, too', () => {
+test('replacing a key with another of the same revision is a phantom too', () => {
   const host = hostWith('b/1')
   const found = [{ key: 'b/0', revision: 1 }]
   const check = { kind: 'transaction', rangeEpoch: 1, checks: [], operations: [put('x')] } as const
   assert.equal(host.run({ ...check, ranges: [{ start: 'b', end: 'c', found }] }).kind, 'conflict')
 })
 
-test('what was read as absent must be absent; that it came and went in between harms nobody', () => {
+test('a key read as absent must be absent at commit, regardless of interim writes', () => {
   const host = new Host()
   const reader = new Reader(host)
   assert.equal(reader.get('a'), undefined)
@@ -144,7 +141,7 @@ test('what was read as absent must be absent; that it came and went in between h
   assert.equal(reader.commit(put('b')).kind, 'operations')
 })
 
-test('conditions of writes are judged in their order, and one that fails undoes all', () => {
+test('write conditions are evaluated in order, and one failure aborts all', () => {
   const host = hostWith('a')
   const reader = new Reader(host)
   reader.get('a')
@@ -158,7 +155,7 @@ test('conditions of writes are judged in their order, and one that fails undoes 
   assert.deepEqual(reader.commit(del('a'), create), done(...results))
 })
 
-test('lifetimes count from when it was proposed, and without one nobody needs to know the time', () => {
+test('TTLs count from the proposal, and other transactions need no timestamp', () => {
   const host = hostWith('a')
   const { machine } = host
   const plain = encodeKvCommand(new Reader(host).command(put('a')))
@@ -175,7 +172,7 @@ test('lifetimes count from when it was proposed, and without one nobody needs to
   )
 })
 
-test('a repetition is answered like the first time, although it made its own checks fail', () => {
+test('a retry returns the original result, although the commit invalidated its read set', () => {
   const host = hostWith('n')
   const reader = new Reader(host)
   reader.get('n')
@@ -191,7 +188,7 @@ test('a repetition is answered like the first time, although it made its own che
   assert.deepEqual(host.once('k', add, { fingerprint: 2 }), { kind: 'key-reused' })
 })
 
-test('what was routed by another picture of the shard does nothing, whichever of its keys lies outside', () => {
+test('a transaction with a stale epoch or a key outside the shard has no effect', () => {
   const host = new Host({ start: 'b', end: 'm', epoch: { range: 3 } })
   const nothing = { kind: 'transaction', rangeEpoch: 3, checks: [], ranges: [], operations: [] } as const
   const run = (parts: Partial<KvTransaction & { rangeEpoch: number }>): string =>
@@ -209,7 +206,7 @@ test('what was routed by another picture of the shard does nothing, whichever of
   assert.equal(host.machine.revision, 0)
 })
 
-test('the cluster must know transactions before a log holds one, also inside of what may be repeated', () => {
+test('transactions require their cluster format, also inside an idempotent command', () => {
   const host = new Host()
   const { machine } = host
   const add = new Reader(host).command(put('a'))
@@ -228,7 +225,8 @@ test('the cluster must know transactions before a log holds one, also inside of 
     command: host.operations([], true),
   })
   assert.equal(machine.format(batch), FORMAT_OUTCOMES)
-  // A release that knows repetitions and no transactions takes no flags there. Without the flag it would take this for garbage, and do nothing where others do something.
+  // A release without transactions rejects this flag. Without it, that release would skip the command as malformed and
+  // diverge.
   assert.deepEqual([batch[1], repeated[1]], [0, 1])
   const unflagged = Buffer.from(repeated)
   unflagged[1] = 0
@@ -243,7 +241,7 @@ test('the cluster must know transactions before a log holds one, also inside of 
   )
 })
 
-test('limits hold for whoever decodes, not only for whoever sends', () => {
+test('the decoder enforces the limits too', () => {
   const check = (i: number): KvCheck => ({ key: String(i).padStart(5, '0'), revision: 1 })
   const checks = Array.from({ length: LIMITS.transactionFoundMax + 1 }, (_, i) => check(i))
   const command = { kind: 'transaction', rangeEpoch: 1, checks: [], ranges: [], operations: [] } as const
@@ -277,7 +275,7 @@ type Step =
   | { readonly who: number; readonly kind: 'scan'; readonly start: string; readonly end: string | undefined }
   | { readonly who: number; readonly kind: 'commit'; readonly key: string; readonly isDelete: boolean }
 
-test('random histories: whoever commits has read what is there at that moment, and whoever cannot has not', () => {
+test('property: a transaction commits exactly if its reads are current', () => {
   const keys = fc.constantFrom('a', 'b', 'c', 'd', 'e')
   const who = fc.nat(2)
   const step: fc.Arbitrary<Step> = fc.oneof(

@@ -1,7 +1,4 @@
-/**
- * Lifetimes in the key-value machine: when a record goes, what keeps it, and that the index by time never lacks one that is to go. The data store is a model that does with due rows what
- * the real one does.
- */
+/** TTLs in the key-value machine: expiry, renewal and completeness of the expiry index. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -27,7 +24,7 @@ const NONE = { kind: 'none' } as const
 
 class Host {
   readonly records = new Map<string, Uint8Array>()
-  /** Moment and key of each due row. */
+  /** The time and key of each expiry index entry. */
   readonly rows = new Set<string>()
   readonly expired: string[] = []
   machine = new KvMachine(SHARD)
@@ -97,7 +94,7 @@ const touch = (
   condition: { kind: 'revision'; revision: number } | typeof NONE = NONE,
 ) => ({ kind: 'touch', key, ttlSeconds, condition }) as const
 
-test('a record goes when the moment that it has is named, and not before', () => {
+test('a record is deleted by an expire command for its expiry time, and no earlier', () => {
   const host = new Host()
   assert.deepEqual(host.at(5_000, put('a', 10)), { kind: 'operations', results: [{ kind: 'put', revision: 1 }] })
   assert.equal(host.dueMs('a'), 15_000)
@@ -106,7 +103,7 @@ test('a record goes when the moment that it has is named, and not before', () =>
   assert.deepEqual(host.expire(15_000, { key: 'a', dueMs: 15_000 }), { kind: 'delete-range', deleted: 1, more: false })
   assert.deepEqual([...host.records.keys(), ...host.rows], [])
   assert.deepEqual(host.expired, ['a'])
-  // A deletion is a change, and has a number.
+  // Expiry takes a revision.
   assert.equal(host.machine.revision, 2)
 })
 
@@ -127,7 +124,7 @@ test('a key that was written or touched since stays', () => {
   assert.deepEqual([...host.rows].sort(), ['12000 touched', '12000 written'], 'what has gone is looked for no more')
 })
 
-test('a touch changes the lifetime and nothing else, and only what it is meant for', () => {
+test('touch changes only the TTL of its key', () => {
   const host = new Host()
   host.at(1_000, put('a', 10), put('b'))
   const result = host.at(
@@ -152,7 +149,7 @@ test('a touch changes the lifetime and nothing else, and only what it is meant f
   assert.deepEqual([...host.rows].sort(), ['102000 a', '7000 b'])
 })
 
-test('a command from behind a change of the shard does nothing at all', () => {
+test('a command with a stale epoch has no effect', () => {
   const host = new Host()
   host.at(1_000, put('a', 10))
   const before = host.machine.save()
@@ -165,7 +162,7 @@ test('a command from behind a change of the shard does nothing at all', () => {
   assert.equal(host.dueMs('a'), 11_000)
 })
 
-test('a lifetime without a beginning is refused, and so is one that is over before its time', () => {
+test('a TTL without a start time and a premature expiry are rejected', () => {
   const host = new Host()
   assert.equal(host.at(0, put('a', 10)).kind, 'malformed')
   assert.equal(host.records.size, 0)
@@ -192,7 +189,7 @@ test('the clock of a shard never goes back, and lives on in splits and merges', 
   assert.deepEqual([restored(other.machine).revision, restored(other.machine).clockMs], [40, 20_000])
 })
 
-test('the cluster must know lifetimes before a log has one, and the longest fits', () => {
+test('TTLs require their cluster format, and the maximum TTL is encodable', () => {
   const { machine } = new Host()
   const limited = { kind: 'operations', rangeEpoch: 1, atomic: false, operations: [put('a', 1)] } as const
   const format = (command: KvCommand): number => machine.format(encodeKvCommand(command))
@@ -204,7 +201,7 @@ test('the cluster must know lifetimes before a log has one, and the longest fits
   assert.equal(host.dueMs('a'), 2 ** 48 - 1)
 })
 
-test('random histories: who is due goes when it is named, the index lacks nobody, and nobody goes early', () => {
+test('property: keys expire when due, never early, and are always indexed', () => {
   const keys = fc.constantFrom('a', 'b', 'c')
   const step = fc.oneof(
     fc.record({

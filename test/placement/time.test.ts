@@ -1,6 +1,6 @@
 /**
- * The cluster's time among machines whose clocks drift, jump and sleep: what is to last never ends early, whoever began it and whoever judges that it is over, and no single machine
- * can spoil that.
+ * Cluster time under clock drift, jumps and suspensions. No TTL may expire early, even if one machine's clock is
+ * faulty.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -26,7 +26,7 @@ class Machine {
     this.monotonicMs = 1_000 * Number(id.slice(1))
   }
 
-  /** Its process is another one. */
+  /** Restarts its process. */
   restart(): void {
     this.time = new ClusterClock(this.clock)
   }
@@ -92,7 +92,7 @@ function boundsOf({ time }: Machine): [number, number] {
   return [time.low() ?? assert.fail('no lower bound'), time.high() ?? assert.fail('no upper bound')]
 }
 
-test('a store of its own knows the time with its first heartbeat, and goes on from what the log has after a restart', () => {
+test('a single store has cluster time after its first heartbeat, and resumes from the log after a restart', () => {
   const world = new World(1)
   assert.equal(world.beat(world.driver), 0)
   assert.deepEqual(boundsOf(world.driver), [0, 0])
@@ -110,7 +110,7 @@ test('new stores begin together once all are heard', () => {
   assert.deepEqual(world.round(), [1_000, 1_000, 1_000])
 })
 
-test('the bounds of every store hold the time, although clocks run 5 % fast and slow', () => {
+test('every store’s bounds contain the true time under 5% drift', () => {
   const world = new World(3)
   world.machine(1).rate = 1.05
   world.machine(2).rate = 0.95
@@ -128,7 +128,7 @@ test('the bounds of every store hold the time, although clocks run 5 % fast and 
   }
 })
 
-test('without a driver nothing is judged to be over after three seconds, and what begins lasts longer', () => {
+test('without a driver, expiry stops after three seconds and new TTLs last longer', () => {
   const world = new World(3)
   world.rounds(2)
   const [store] = world.machines as [Machine]
@@ -141,7 +141,7 @@ test('without a driver nothing is judged to be over after three seconds, and wha
   assert((store.time.high() ?? 0) >= high + HOUR_MS && low <= high)
 })
 
-test('a store that slept judges nothing until it has heard the time, and what it begins lasts as long as elsewhere', () => {
+test('a resumed store expires nothing until it has refreshed, and its new TTLs are not shortened', () => {
   const world = new World(3)
   world.rounds(2)
   const [, store, other] = world.machines as [Machine, Machine, Machine]
@@ -156,13 +156,13 @@ test('a store that slept judges nothing until it has heard the time, and what it
   assert((store.time.high() ?? 0) >= HOUR_MS)
 })
 
-test('a wall clock that is set forward makes no lifetime endless, and one that is set by a little delays nothing', () => {
+test('a large wall-clock jump does not inflate TTLs, and a small one causes no delay', () => {
   const world = new World(3)
   world.rounds(10)
   const [store] = world.machines as [Machine]
   store.wallMs += 2_000
   assert((store.time.high() ?? Number.NaN) < world.realMs + 5_000)
-  // It had the time of a battery that was empty.
+  // Its clock had been reset, as by a dead battery.
   store.wallMs += 24 * 365 * HOUR_MS
   assert.equal(store.time.high(), undefined)
   world.round()
@@ -174,7 +174,7 @@ test('a wall clock that is set forward makes no lifetime endless, and one that i
   assert.equal(store.time.high(), undefined)
 })
 
-test('a new driver goes on at once from what the stores know, and one that knows nonsense does not matter', () => {
+test('a new driver resumes from the stores’ times and ignores an outlier', () => {
   const world = new World(5)
   world.rounds(100)
   world.elect(world.machine(2))
@@ -194,7 +194,7 @@ test('a new driver goes on at once from what the stores know, and one that knows
   assert(now > world.realMs - 2_500, `${now} at ${world.realMs}`)
 })
 
-test('a driver whose clock jumps tells nobody, and goes on where the others are', () => {
+test('a driver whose clock jumps withholds the time and resynchronises with the stores', () => {
   const world = new World(3)
   world.rounds(10)
   world.driver.monotonicMs += HOUR_MS
@@ -209,11 +209,11 @@ test('a driver whose clock jumps tells nobody, and goes on where the others are'
   assert(now <= world.realMs && now > world.realMs - 2_500, `${now} at ${world.realMs}`)
 })
 
-test('when all stores were down the time goes on from the log, and is not told before the last word is forgotten', () => {
+test('after a full outage, time resumes from the log once earlier readings have gone stale', () => {
   const world = new World(3)
   world.rounds(20)
   world.notedMs = 10_000
-  // One of them lives on and still judges by what it heard.
+  // One store survives and still uses its last reading.
   const [one, two, three] = world.machines as [Machine, Machine, Machine]
   two.restart()
   three.restart()
@@ -229,7 +229,7 @@ test('when all stores were down the time goes on from the log, and is not told b
   assert(boundsOf(one)[1] < 20_000)
 })
 
-test('the time is written down every ten seconds while somebody goes by it, and otherwise seldom', () => {
+test('time is checkpointed every ten seconds while in use, and otherwise rarely', () => {
   const world = new World(3)
   const noted = (seconds: number, isUsed: boolean): number[] => {
     const notes: number[] = []
@@ -245,11 +245,11 @@ test('the time is written down every ten seconds while somebody goes by it, and 
   assert.equal(noted(30, true).length, 3)
   noted(20, false)
   assert.deepEqual(noted(60, false), [])
-  // What begins right before all stores are down must not last for as long as nobody had begun anything.
+  // A TTL set just before an outage must not be extended by the preceding idle period.
   assert.equal(noted(3_600, false).length, 6)
 })
 
-test('what the clock of a driver says right after a jump does not get into the log, which nobody can take back', () => {
+test('a reading just after a clock jump is never checkpointed', () => {
   for (const jumpMs of [3_000, 5_000, 9_000]) {
     const world = new World(3)
     const note = (): void => {
@@ -258,7 +258,7 @@ test('what the clock of a driver says right after a jump does not get into the l
     for (let second = 0; second < 60; second++) {
       world.machine(3).time.high()
       world.round()
-      // At any distance from the last note.
+      // At any distance from the last checkpoint.
       if (second === 25 + (jumpMs % 7)) world.driver.monotonicMs += jumpMs
       note()
     }
@@ -270,7 +270,7 @@ test('what the clock of a driver says right after a jump does not get into the l
 /** Long enough for a new driver that is a little behind the last one. */
 const MARGIN_MS = 1_000
 
-test('whatever happens to clocks and drivers, nothing is over early', () => {
+test('property: nothing expires early under any clock and driver faults', () => {
   for (let seed = 1; seed <= 60; seed++) {
     const random = new SeededRandom(seed)
     const world = new World(random.between(1, 5))

@@ -1,4 +1,7 @@
-/** The store that leads most shards is killed under load: the others take over, nothing is lost, and it catches up when it returns. */
+/**
+ * The store that leads most shards is killed under load: the others take over, nothing is lost, and it catches up when
+ * it returns.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER, BROKER_KINDS } from '../../tools/dev/cluster/broker-process.ts'

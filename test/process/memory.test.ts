@@ -11,7 +11,10 @@ const SECONDS = process.env.FLOTILLA_LONG === '1' ? 120 : 30
 const CONNECTIONS = 64
 const KEYS = 2_000
 const VALUE_BYTES = 256
-/** Caches and the young generation of the heap go up and down by some tens of MiB; a leak at this load grows by hundreds. */
+/**
+ * Caches and the young generation of the heap go up and down by some tens of MiB; a leak at this load grows by
+ * hundreds.
+ */
 const GROWTH_MIB_MAX = 96
 
 function residentMiB(pid: number): number {

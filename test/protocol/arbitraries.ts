@@ -162,7 +162,10 @@ const config = fc
 const load = fc.record({ readsPerSecond: measure, writesPerSecond: measure })
 const leaders = fc.dictionary(fc.nat(99).map(String), fc.string()) as fc.Arbitrary<Record<number, string>>
 
-/** As bytes carry it: without negative zero, and without the one field name that no reader takes. Names that get into documents start with a letter or digit. */
+/**
+ * As bytes carry it: without negative zero, and without the one field name that no reader takes. Names that get into
+ * documents start with a letter or digit.
+ */
 const documentValue = fc
   .jsonValue({ maxDepth: 4 })
   .map((value) => JSON.parse(JSON.stringify(value), withoutPrototype) as unknown)

@@ -1,4 +1,4 @@
-/** Positions and the bytes of changes: what readers and tokens of watches stand on. */
+/** Watch positions and the change codec. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -34,7 +34,7 @@ const positions: fc.Arbitrary<Positions> = fc
 const isInside = (at: { start: string; end: string | undefined }, name: string): boolean =>
   name >= at.start && (at.end === undefined || name < at.end)
 
-test('positions behave like one number for each key, and are never longer than they must be', () => {
+test('positions act as one revision per key and stay minimal', () => {
   fc.assert(
     fc.property(positions, span, fc.integer({ min: 0, max: 30 }), (before, at, revision) => {
       const raised = raiseWithin(before, at, revision, 'g')
@@ -57,7 +57,7 @@ test('positions behave like one number for each key, and are never longer than t
   )
 })
 
-test('changes survive their bytes, one behind the other, and can be gone through without reading them', () => {
+test('consecutive changes round-trip and can be skipped without decoding', () => {
   fc.assert(
     fc.property(fc.array(change, { maxLength: 5 }), (changes) => {
       const pieces = changes.map(encodeChange)

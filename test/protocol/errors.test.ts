@@ -41,7 +41,7 @@ test('statuses are the promised ones', () => {
   }
 })
 
-test('every code has words that end as sentences do', () => {
+test('every code has a description that ends with a full stop', () => {
   for (const [code, { title, explanation, cure }] of Object.entries(ERROR_TABLE)) {
     assert.match(title, /^[A-Z].*[^.]$/, code)
     assert.match(explanation, /^[A-Z].*\.$/, code)
@@ -59,7 +59,7 @@ test('exit codes follow the contract, an unknown outcome first', () => {
   assert.equal(exitCodeOf({ code: 'TIMEOUT', outcome: 'unknown' }), 6)
 })
 
-test('errors carry a cure and are never retryable while the outcome is unknown', () => {
+test('errors carry a hint and are not retryable if the outcome is unknown', () => {
   for (const code of Object.keys(ERROR_TABLE) as ErrorCode[]) {
     const error = errorValue(code, 'm', { outcome: 'unknown' })
     assert.equal(error.retryable, false)

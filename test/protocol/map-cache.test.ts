@@ -1,4 +1,4 @@
-/** What stores and routers keep of who leads what, when shards go away. */
+/** Eviction of cached leaders when shards are merged. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ShardMap } from '../../shard-map/index.ts'

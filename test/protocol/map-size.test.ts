@@ -1,4 +1,7 @@
-/** That the size of a shard map is known without writing it, and that the largest one that splits may lead to still travels in one message. */
+/**
+ * That the size of a shard map is known without writing it, and that the largest one that splits may lead to still
+ * travels in one message.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'

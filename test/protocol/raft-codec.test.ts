@@ -1,6 +1,4 @@
-/**
- * The bytes of Raft messages: round trips, golden bytes, and what happens to bytes that are none.
- */
+/** The Raft message codec: round trips, golden bytes and malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -9,7 +7,7 @@ import type { Entry, Message } from '../../src/raft/index.ts'
 import { membership, message, u48 } from './arbitraries.ts'
 import { hex, plain } from './plain.ts'
 
-test('every message survives its bytes, also from the middle of a frame', () => {
+test('every message round-trips, also from the middle of a frame', () => {
   fc.assert(
     fc.property(u48, message, (group, original) => {
       const bytes = encodeRaftMessage(group, original)
@@ -25,7 +23,7 @@ test('every message survives its bytes, also from the middle of a frame', () => 
   )
 })
 
-test('the bytes do not change by accident', () => {
+test('the encoding matches the golden bytes', () => {
   const addressed = { from: 2, to: 3, term: 4 }
   const head = (type: string) => `01${type}00000000000700000000000200000000000300000000000${4}`
   const entry = (index: number, type: Entry['type'], data: number[]): Entry => ({
@@ -90,7 +88,7 @@ test('every message cut short or made longer is refused', () => {
   )
 })
 
-test('60,000 damaged or random inputs give a message in its only spelling, or an error', () => {
+test('60,000 corrupt or random inputs give a canonical message or an error', () => {
   const check = (bytes: Uint8Array): void => {
     const decoded = decodeRaftMessage(bytes)
     if (decoded.ok) assert.equal(hex(encodeRaftMessage(decoded.value.group, decoded.value.message)), hex(bytes))
@@ -113,7 +111,7 @@ test('60,000 damaged or random inputs give a message in its only spelling, or an
   )
 })
 
-test('a promise of four billion entries allocates nothing', () => {
+test('a declared count of four billion entries allocates nothing', () => {
   const bytes = Buffer.from(
     encodeRaftMessage(1, {
       type: 'AppendEntries',
@@ -139,7 +137,7 @@ test('newer formats and types are refused by name', () => {
   assert.deepEqual(decodeRaftMessage(bytes), { ok: false, error: { message: 'Raft message of unknown type 14' } })
 })
 
-test('memberships survive their bytes; lists out of order are refused', () => {
+test('memberships round-trip, and unsorted lists are rejected', () => {
   fc.assert(
     fc.property(membership, (original) => {
       const decoded = decodeMembership(encodeMembership(original))

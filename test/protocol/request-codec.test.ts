@@ -1,6 +1,4 @@
-/**
- * The bytes of requests and replies: round trips of every kind, golden bytes of the busy ones, and what happens to bytes that are none.
- */
+/** The request and reply codecs: round trips, golden bytes and malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -20,7 +18,7 @@ import {
 import { bareRequest, coldReply, coldRequest, hotReply, hotRequest } from './arbitraries.ts'
 import { hex, plain } from './plain.ts'
 
-test('every request survives its bytes', () => {
+test('every request round-trips', () => {
   fc.assert(
     fc.property(fc.oneof(hotRequest, coldRequest), (original) => {
       const decoded = decodeRequest(encodeRequest(original))
@@ -31,7 +29,7 @@ test('every request survives its bytes', () => {
   )
 })
 
-test('every reply survives its bytes', () => {
+test('every reply round-trips', () => {
   fc.assert(
     fc.property(fc.oneof(hotReply, coldReply), (original) => {
       const decoded = decodeReply(encodeReply(original))
@@ -42,7 +40,7 @@ test('every reply survives its bytes', () => {
   )
 })
 
-test('the bytes of busy requests and replies do not change by accident', () => {
+test('hot-path requests and replies match the golden bytes', () => {
   assert.equal(
     hex(encodeRequest({ kind: 'write', shard: 5, rangeEpoch: 6, command: Uint8Array.of(0xab) })),
     '0100000000000005' + '00000006' + 'ab',
@@ -124,7 +122,7 @@ test('the bytes of busy requests and replies do not change by accident', () => {
   )
 })
 
-test('what would stop a store or use up what there is only once is refused before anybody acts on it', () => {
+test('values that would crash a store or exhaust an id space are rejected by the decoder', () => {
   const scan: Extract<Request, { kind: 'scan' }> = {
     kind: 'scan',
     shard: 5,
@@ -149,7 +147,7 @@ test('what would stop a store or use up what there is only once is refused befor
   for (const request of refused) assert(!decodeRequest(encodeRequest(request)).ok, JSON.stringify(request))
 })
 
-test('busy requests and replies cut short or made longer are refused', () => {
+test('truncated or extended hot-path messages are rejected', () => {
   fc.assert(
     // The command of a write ends where its request ends, so a write has no wrong length of its own.
     fc.property(
@@ -218,7 +216,7 @@ test('MessagePack that lies about its size, nests too deep or uses extensions is
   assert.equal(reply(0xdd, 0xff, 0xff, 0xff, 0xff).ok, false)
   assert.equal(reply(0xdf, 0xff, 0xff, 0xff, 0xff).ok, false)
   assert.equal(reply(0x91, 0xc6, 0xff, 0xff, 0xff, 0xff).ok, false)
-  // Each level promises all the bytes that are left: in sum, far more than there are.
+  // Each level declares all remaining bytes, which adds up to far more than the input.
   assert.equal(reply(...Array.from({ length: 2000 }, () => [0xdc, 0x03, 0xe8]).flat()).ok, false)
   assert.equal(reply(...new Array<number>(100_000).fill(0x91), 0xc0).ok, false)
   assert.equal(reply(0x91, 0xd6, 0xff, 0, 0, 0, 0).ok, false)
@@ -255,7 +253,7 @@ test('a heartbeat of an older version says nothing of samples, health and room',
   assert.deepEqual([heartbeat.formats, heartbeat.time], [undefined, undefined])
 })
 
-test('what a newer version says is refused by name, or understood as far as possible', () => {
+test('messages of a newer release are decoded where possible, and otherwise rejected by name', () => {
   assert.deepEqual(decodeRequest(Uint8Array.of(2, 0)), {
     ok: false,
     error: { message: 'request of unknown format 2' },
@@ -265,7 +263,8 @@ test('what a newer version says is refused by name, or understood as far as poss
   assert.equal(newer.error.reason, 'upgrade-required')
   // Released routers match this suffix.
   assert.match(newer.error.message, /100.*; upgrade this store$/)
-  // An operator, and a kind of operator, that this release does not know; a field of the wrong type is damage as before.
+  // An operator, and a kind of operator, that this release does not know; a field of the wrong type is damage as
+  // before.
   const operate = encodeRequest({
     kind: 'operate',
     request: { what: 'start', request: { kind: 'merge', shard: 7 }, dryRun: false },
@@ -290,7 +289,7 @@ test('what a newer version says is refused by name, or understood as far as poss
 
 const TRACE = { traceId: '4bf92f3577b34da6a3ce929d0e0e4736', spanId: '00f067aa0ba902b7' }
 
-test('a traced request carries its trace through its bytes, and the rest stays as it is', () => {
+test('a request round-trips with its trace context', () => {
   fc.assert(
     fc.property(hotRequest, (original) => {
       const traced = withTrace(original, TRACE)
@@ -382,7 +381,7 @@ test('a trace without identity, or of another length, is left out; damaged exten
   assert.ok(!decodeRequest(Uint8Array.of(1, 0x80)).ok)
 })
 
-test('a trace note survives its bytes; what is none, is none', () => {
+test('a trace annotation round-trips, and malformed ones are rejected', () => {
   const note = { group: 7, index: 2 ** 40, term: 9, context: TRACE }
   const bytes = encodeTraceNote(note)
   assert.equal(hex(bytes), `0201000000000007010000000000000000000009${TRACE.traceId}${TRACE.spanId}`)

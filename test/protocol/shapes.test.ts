@@ -1,4 +1,4 @@
-/** Objects of hot paths have one shape each, whatever their numbers are and whoever made them: V8 throws optimised code away for every new one. */
+/** Hot-path objects must keep one hidden class, because each new one makes V8 deoptimise. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
@@ -10,13 +10,13 @@ import { RunIndex } from '../../src/storage/segment-log/run-index.ts'
 setFlagsFromString('--allow-natives-syntax')
 const haveSameShape = new Function('a', 'b', 'return %HaveSameMap(a, b)') as (a: object, b: object) => boolean
 
-/** Whether V8 holds the number without a box. Each call has a function of its own, because V8 learns from what such a list held before. */
+/** Whether V8 stores the number as a Smi. Each call uses a fresh function, to avoid allocation-site feedback. */
 function isUnboxed(value: number): boolean {
   const source = `/* ${Math.random()} */ const list = []; list.push(value); return %HasSmiElements(list)`
   return (new Function('value', source) as (value: number) => boolean)(value)
 }
 
-test('numbers that are read have no box where they are small', () => {
+test('small decoded numbers are Smis', () => {
   const bytes = new ByteWriter(14).u48(7).u53(8).finish()
   const reader = new ByteReader(bytes)
   const runs = new RunIndex()
@@ -38,7 +38,7 @@ test('numbers that are not small stay what they are', () => {
     assert.equal(unboxed(value), value)
 })
 
-test('what is added to an object gives it no shape of its own', () => {
+test('extended objects share a hidden class', () => {
   const call = (timeoutMs: number): object => extended({ timeoutMs, signal: undefined }, { consistency: 'stale' })
   assert.deepEqual(call(5), { timeoutMs: 5, signal: undefined, consistency: 'stale' })
   assert.deepEqual(extended({ a: 1, b: 2 }, { b: 3 }), { a: 1, b: 3 })
@@ -46,7 +46,7 @@ test('what is added to an object gives it no shape of its own', () => {
   assert.ok(haveSameShape(call(2), call(3)))
 })
 
-test('reads that were passed on have one shape', () => {
+test('forwarded reads share a hidden class', () => {
   const read = (shard: number, unseen: number): Request => {
     const request: Request = {
       kind: 'get',

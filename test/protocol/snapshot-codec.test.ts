@@ -26,7 +26,7 @@ const item: fc.Arbitrary<SnapshotItem> = fc.oneof(
   fc.record({ kind: fc.constant('aborted' as const), transfer: u48, reason: fc.string() }),
 )
 
-test('every item survives its bytes', () => {
+test('every item round-trips', () => {
   fc.assert(
     fc.property(item, (original) => {
       assert.deepEqual(plain(decodeSnapshotItem(encodeSnapshotItem(original))), plain(original))
@@ -35,7 +35,7 @@ test('every item survives its bytes', () => {
   )
 })
 
-test('the bytes do not change by accident', () => {
+test('the encoding matches the golden bytes', () => {
   assert.equal(
     hex(encodeSnapshotItem({ kind: 'chunk', transfer: 3, sequence: 4, bytes: Uint8Array.of(5) })),
     '94020304c40105',

@@ -1,4 +1,4 @@
-/** What stores say to keep the support of one another: round trips, golden bytes, damaged input. */
+/** The store-liveness codec: round trips, golden bytes and malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -6,7 +6,7 @@ import { decodeSupportItem, encodeSupportItem } from '../../src/protocol/index.t
 import { supportItem } from './arbitraries.ts'
 import { hex, plain } from './plain.ts'
 
-test('every item survives its bytes', () => {
+test('every item round-trips', () => {
   fc.assert(
     fc.property(supportItem, (item) => {
       assert.deepEqual(decodeSupportItem(encodeSupportItem(item)), plain(item))
@@ -15,7 +15,7 @@ test('every item survives its bytes', () => {
   )
 })
 
-test('the bytes do not change by accident', () => {
+test('the encoding matches the golden bytes', () => {
   const ended = [{ group: 4, replica: 5, term: 6 }]
   assert.equal(
     hex(encodeSupportItem({ kind: 'exchange', ask: { life: 1, id: 2, forMs: 500 }, answer: undefined, ended })),
@@ -23,7 +23,7 @@ test('the bytes do not change by accident', () => {
   )
 })
 
-test('a later format, a count that is not true and bytes too many are no item', () => {
+test('a newer format, a wrong count and trailing bytes are rejected', () => {
   const bytes = encodeSupportItem({ kind: 'watch', groups: [{ group: 1, leader: 2, member: 3, term: 4, index: 5 }] })
   assert.notEqual(decodeSupportItem(bytes), undefined)
   assert.equal(decodeSupportItem(Uint8Array.of(2, ...bytes.subarray(1))), undefined)

@@ -1,4 +1,4 @@
-/** A router in virtual time, before stores that answer whatever a test says. */
+/** A router on virtual time, with scripted stores. */
 import assert from 'node:assert/strict'
 import { EMPTY_MAP, planBootstrap, type ShardMap } from '../../shard-map/index.ts'
 import { SeededRandom } from '../../src/base/index.ts'
@@ -26,10 +26,10 @@ export function mapOf(shards: number): ShardMap {
   return { ...EMPTY_MAP, version: 1, placement: change.placement, shards: change.shards, stores: change.stores }
 }
 
-/** A router whose stores answer as `store` says: a reply, bytes that may be none, why there is no answer, or undefined for none at all. */
+/** `store` returns a reply, raw bytes, a transport failure, or undefined for no response. */
 export function makeRouter(
   store: (request: Request, to: string) => Reply | Uint8Array | RequestFailure | undefined,
-  /** Whether the question for the map with this number, from 1, is answered. */
+  /** Whether the nth map request, counted from 1, gets a response. */
   tellsMap: (question: number) => boolean | ShardMap = () => true,
   /** A store that was found silent; it answers nothing. */
   absent?: string,

@@ -1,4 +1,4 @@
-/** A transaction that is sent to one shard goes on over several only when it is certain that nothing has happened. */
+/** A single-shard transaction falls back to two-phase commit only if it certainly had no effect. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeKvCommand, type KvResult, type KvWrite } from '../../src/machine/index.ts'
@@ -14,7 +14,10 @@ const written = (result: KvResult): Reply => ({
   epoch: { range: 1, membership: 1 },
 })
 
-/** The router's first map has one shard, and later ones have two. `first` is what becomes of the transaction in that one. */
+/**
+ * The router's first map has one shard, and later ones have two. `first` is what becomes of the transaction in that
+ * one.
+ */
 function beforeSplit(first: Reply | 'no-answer') {
   const sent: string[] = []
   const halves = mapOf(2)

@@ -1,4 +1,7 @@
-/** When the winner of a key that many want is answered, and whether its last step may wait. Virtual time, before stores that answer after a millisecond. */
+/**
+ * The response time and deferred intent resolution of a transaction on a contended key. Stores respond after a virtual
+ * millisecond.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeKvCommand, type KvResult } from '../../src/machine/index.ts'
@@ -6,7 +9,7 @@ import type { Reply, Request } from '../../src/protocol/index.ts'
 import type { WriteCallOptions } from '../../src/router/types.ts'
 import { answer, failure, makeRouter, TIMING } from './answering.ts'
 
-/** In the shard that decides, and in the other one. */
+/** Keys in the primary shard and in a participant. */
 const KEYS = ['a', 'x'] as const
 type Key = (typeof KEYS)[number]
 const PUT = { kind: 'put', revision: 2 } as const
@@ -15,15 +18,15 @@ const FINISHED: KvResult = { kind: 'finished', isHeld: true, written: [] }
 class Scene {
   /** Of each `finish`: whether it may be deferred. */
   readonly finishes: boolean[] = []
-  /** The key that somebody else has written. */
+  /** The key that fails validation. */
   overtaken: Key | undefined
-  /** So many decisions find somebody in the way. */
+  /** The number of commits that meet a lock conflict. */
   obstacles = 0
   isFinishing = true
   readonly #made = makeRouter((request) => this.#answer(request))
   readonly clock = this.#made.clock
 
-  /** The router learns that others want the key. */
+  /** Makes the router mark the key as contended. */
   async lose(key: Key): Promise<void> {
     this.overtaken = key
     const { error } = await failure(this.clock, this.commit({}))
@@ -41,7 +44,10 @@ class Scene {
     return this.#made.router.commit({ checks, ranges: [], operations }, { revisions: false, ...options })
   }
 
-  /** Milliseconds from the first `finish` to the answer, while no `finish` is answered. A quarter of a millisecond is the finest that it tells. */
+  /**
+   * Milliseconds from the first `finish` to the answer, while no `finish` is answered. A quarter of a millisecond is
+   * the finest that it tells.
+   */
   async answerDelay(options: WriteCallOptions = {}): Promise<number> {
     this.isFinishing = false
     let isAnswered = false
@@ -81,20 +87,20 @@ class Scene {
   }
 }
 
-test('the winner is answered a quarter of its commit after the decision, and its last step may be deferred', async () => {
+test('a contended commit responds after a further quarter of its duration, and may defer resolution', async () => {
   const scene = new Scene()
   await scene.lose('a')
   assert.equal(await scene.answerDelay(), 0.5)
   assert.deepEqual(scene.finishes, [true])
 })
 
-test('without contention the answer comes with the decision, and the last step is not deferred', async () => {
+test('an uncontended commit responds at the commit point and does not defer resolution', async () => {
   const scene = new Scene()
   assert.equal(await scene.answerDelay(), 0)
   assert.deepEqual(scene.finishes, [false])
 })
 
-test('the last step is waited for where the caller wants revisions, or a key that many want is locked until then', async () => {
+test('resolution is awaited if the caller needs revisions or a contended key is still locked', async () => {
   const cases: readonly { lost: readonly Key[]; options: WriteCallOptions }[] = [
     { lost: ['a'], options: { revisions: true } },
     { lost: ['x'], options: {} },

@@ -1,4 +1,4 @@
-/** Many transactions over several shards that want the same key: one after the other goes on, and the others cost next to nothing. */
+/** Cross-shard transactions on one hot key proceed in turn, and waiting is cheap. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FlotillaError } from '../../src/protocol/index.ts'
@@ -14,7 +14,7 @@ async function compete(revisions: boolean): Promise<void> {
     const { router } = cluster
     const entries = (): number => {
       const { map } = cluster.store('s1').map
-      // The one with `x`, which only takes part.
+      // The participant shard with `x`.
       const shard = map.shards.find(({ start, end }) => start <= 'x' && (end === undefined || end > 'x'))
       const replicas = cluster.runningStores().map((store) => store.replicas.get(shard?.id ?? 0))
       return Math.max(...replicas.map((replica) => replica?.raft.status().lastIndex ?? 0))
@@ -48,7 +48,7 @@ async function compete(revisions: boolean): Promise<void> {
       assert.deepEqual(Buffer.from(own.found?.value ?? ''), value)
     }
     assert.ok(conflicts > 0, 'nobody was in the way')
-    // A part is prepared and finished, also where it comes to nothing.
+    // A participant is prepared and resolved even if the attempt aborts.
     const parts = (entries() - before) / 2
     assert.ok(parts < 1.5 * wins, `${parts} parts for ${wins} transactions, and ${conflicts} conflicts`)
   })
@@ -59,7 +59,7 @@ for (const revisions of [true, false]) {
   test(name, { timeout: 120_000 }, () => compete(revisions))
 }
 
-test('a key counts as contended for ten seconds after the last conflict, and only so many do', () => {
+test('a bounded number of keys count as contended for ten seconds after a conflict', () => {
   const keys = new ContendedKeys()
   keys.note('a', 0)
   keys.note('b', 1)

@@ -1,4 +1,4 @@
-/** A write that the shards would recognise is sent again although nobody knows what became of it; and then only what a shard has done or remembers is an answer. */
+/** An idempotent write is retried after an unknown outcome until a shard applies it or returns its recorded result. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeKvCommand, type KvResult } from '../../src/machine/index.ts'
@@ -18,7 +18,10 @@ const refused = (code: ErrorValue['code'], outcome: ErrorValue['outcome']): Repl
 
 const TIME = said({ kind: 'late', clockMs: 500_000 })
 
-/** A router whose stores say these things, one after the other; and since when each write said that it was asked for. It does not know the time yet. */
+/**
+ * A router without cluster time, whose stores give these responses in order. Also returns the timestamp of each
+ * attempt.
+ */
 function beginning(...replies: readonly (Reply | Uint8Array | RequestFailure)[]) {
   const left = [...replies]
   const asked: number[] = []
@@ -33,7 +36,7 @@ function beginning(...replies: readonly (Reply | Uint8Array | RequestFailure)[])
   return { asked, clock, router, put }
 }
 
-/** The same for one that hears the time first. */
+/** The same, with cluster time. */
 function saying(...replies: readonly (Reply | Uint8Array | RequestFailure)[]) {
   return beginning(TIME, ...replies)
 }
@@ -52,7 +55,7 @@ test('a write with an unknown outcome is repeated until a shard says what became
   }
 })
 
-test('after an unknown outcome a refusal says nothing: the first attempt may still be on its way', async () => {
+test('a rejection after an unknown outcome is not final, because the first attempt may be in flight', async () => {
   const refusals = [said(FAILED), refused('OVERLOADED', 'none'), refused('DISK_FULL', 'none')]
   for (const refusal of refusals) {
     const { clock, put } = saying('no-answer', refusal)
@@ -63,7 +66,7 @@ test('after an unknown outcome a refusal says nothing: the first attempt may sti
   assert.deepEqual((await answer(clock, put())).result, { kind: 'condition-failed', revision: 3 })
 })
 
-test('after an unknown outcome what passes is waited for', async () => {
+test('transient errors are retried after an unknown outcome', async () => {
   for (const refusal of ['OVERLOADED', 'NO_LEADER'] as const) {
     const { asked, clock, put } = saying('no-answer', refused(refusal, 'none'), refused(refusal, 'none'), said(DONE))
     assert.deepEqual((await answer(clock, put())).result, { kind: 'put', revision: 7 })
@@ -80,7 +83,7 @@ test('a store that does not answer at all is asked again after two seconds', asy
   assert(atMs <= 3_100, `it ended at ${atMs}`)
 })
 
-test('each attempt waits longer than the one before, so that shards that have become slow are not asked in vain for ever', async () => {
+test('attempt timeouts grow, so that slow shards eventually succeed', async () => {
   const begun: number[] = []
   const { router, clock } = makeRouter((request) => {
     assert(request.kind === 'write')
@@ -96,7 +99,7 @@ test('each attempt waits longer than the one before, so that shards that have be
   assert.deepEqual(waits, [2, 4, 8])
 })
 
-test('a store that had no time for an attempt says so, and the call has more', async () => {
+test('an attempt that times out at the store is retried within the deadline', async () => {
   const { clock, put } = saying(refused('TIMEOUT', 'none'), said(DONE))
   assert.deepEqual((await answer(clock, put())).result, { kind: 'put', revision: 7 })
   const busy = saying(...Array.from({ length: 50 }, () => refused('TIMEOUT', 'none')))
@@ -105,7 +108,7 @@ test('a store that had no time for an attempt says so, and the call has more', a
   assert(atMs >= 2_700 && atMs <= 3_100, `it ended at ${atMs}`)
 })
 
-test('whoever does not know the time learns it from the first refusal, and tells the same one in all attempts', async () => {
+test('the router learns cluster time from a rejection and keeps one timestamp for all attempts', async () => {
   const { asked, clock, put } = saying('no-answer', said(DONE), said(DONE))
   await answer(clock, put())
   clock.advance(1_000)
@@ -115,13 +118,13 @@ test('whoever does not know the time learns it from the first refusal, and tells
   assert(next >= 501_000 && next < 501_200, `${next}`)
 })
 
-test('where an attempt is open, one that comes too late is not made young again', async () => {
+test('an expired request gets no new timestamp while an attempt is unresolved', async () => {
   const { asked, clock, put } = saying('no-answer', said({ kind: 'late', clockMs: 9_000_000 }))
   const { error } = await failure(clock, put())
   assert.deepEqual([error.outcome, asked.length], ['unknown', 3])
 })
 
-test('an attempt that named no time has done nothing: when its answer is lost, another one can still begin', async () => {
+test('an attempt without a timestamp has no effect, so it can be restarted after a lost response', async () => {
   const { asked, clock, put } = beginning('no-answer', 'no-answer', TIME, said(DONE))
   assert.deepEqual((await answer(clock, put())).result, { kind: 'put', revision: 7 })
   assert.deepEqual(asked, [0, 0, 0, 500_000])
@@ -150,7 +153,7 @@ test('of a batch each part is repeated by itself, and what failed elsewhere is c
   assert.deepEqual(outcomes, ['TIMEOUT unknown', 'PRECONDITION_FAILED none'])
 })
 
-test('an atomic batch that was done long ago is not denied because what it reads cannot be read now', async () => {
+test('a completed atomic batch is not reported as failed if its reads fail on retry', async () => {
   const { router, clock, map } = makeRouter((request) => {
     if (request.kind === 'read-shard')
       return { kind: 'shards', shards: map.shards.filter(({ id }) => id === request.shard) }

@@ -1,4 +1,4 @@
-/** What becomes of keys that somebody's transaction holds, step by step, before stores that say what a test wants: his part is finished as the shard of his home key has decided about it, and only so. */
+/** The lock resolver resolves intents only as the transaction record in the primary shard dictates. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -18,22 +18,22 @@ const LOCK: LockConflict = { key: 'x', holder: HOLDER }
 const SPAN = { start: 'x', end: 'x\0' }
 const ABORTED: TransactionRecord = { isCommitted: false }
 
-/** Two shards, the first of which has the home key. */
+/** Two shards. The first is the primary. */
 class Scene {
   decision: TransactionRecord | undefined
-  /** By the log of the home key's shard. */
+  /** The primary shard's clock. */
   clockMs = 5_000
-  /** What it decides when somebody wants the attempt to be given up. */
+  /** The transaction record that an abort request returns. */
   onGivingUp: TransactionRecord = ABORTED
   givenUp = 0
-  /** How often somebody wanted to know what is held. */
+  /** The number of lock queries. */
   asked = 0
   readonly finished: Finish[] = []
-  /** What is held in each shard, in their order; undefined where it does not answer. */
+  /** The locks per shard; undefined if the shard does not respond. */
   readonly held: (readonly LockConflict[] | undefined)[] = [[], []]
   readonly #made = makeRouter((request) => this.#answer(request))
 
-  /** How the lock was ended; undefined if it was not. */
+  /** How the lock was resolved, if at all. */
   async settle(lock = LOCK): Promise<boolean | undefined> {
     const { router, clock } = this.#made
     router.locks.settle(lock)
@@ -46,7 +46,7 @@ class Scene {
     return finish.isCommitted
   }
 
-  /** Which of these hold nothing any more, by number. */
+  /** The prepare revisions of the participants that hold no locks. */
   async over(...parts: readonly CommittedPart[]): Promise<number[]> {
     const { router, clock } = this.#made
     return [...(await answer(clock, router.locks.finished(parts)))].map(({ number }) => number)
@@ -88,7 +88,7 @@ function committed(...parts: readonly (readonly [part: number, number: number])[
   return { isCommitted: true, parts: parts.map(([part, number]) => ({ part, number, span: SPAN })) }
 }
 
-test('of a committed attempt only those parts happen that the decision names, each under its number', async () => {
+test('only the participants and prepare revisions in the commit record are committed', async () => {
   const cases: readonly (readonly [TransactionRecord, boolean])[] = [
     [committed([1, 7]), true],
     [committed([0, 3], [1, 7]), true],
@@ -106,7 +106,7 @@ test('of a committed attempt only those parts happen that the decision names, ea
   }
 })
 
-test('without a decision an attempt is given up before its deadline, and over from then on', async () => {
+test('without a record, an attempt is aborted explicitly before its deadline and implicitly after it', async () => {
   for (const [clockMs, givenUp] of [
     [9_999, 1],
     [10_000, 0],
@@ -118,7 +118,7 @@ test('without a decision an attempt is given up before its deadline, and over fr
   }
 })
 
-test('what is committed while somebody wants to give it up is finished as the decision says', async () => {
+test('a commit that races with an abort is resolved as its record says', async () => {
   for (const number of [7, 6]) {
     const scene = new Scene()
     scene.onGivingUp = committed([1, number])
@@ -126,7 +126,7 @@ test('what is committed while somebody wants to give it up is finished as the de
   }
 })
 
-test('a part is over when no shard that may have its keys holds anything under its number', async () => {
+test('a participant is resolved once no shard in its range holds its locks', async () => {
   const part: CommittedPart = { id: HOLDER.id, part: 1, number: 7, span: { start: 'b', end: 'y' } }
   const lockOf = (changed: Partial<LockConflict['holder']>): LockConflict => ({
     key: 'x',
@@ -154,7 +154,7 @@ test('a part is over when no shard that may have its keys holds anything under i
   }
 })
 
-test('a shard that does not answer keeps nobody from hearing about the parts of others', async () => {
+test('an unresponsive shard does not block results for other shards', async () => {
   const partAt = (key: string, number: number): CommittedPart => {
     return { id: HOLDER.id, part: 1, number, span: { start: key, end: `${key}\0` } }
   }
@@ -164,7 +164,7 @@ test('a shard that does not answer keeps nobody from hearing about the parts of 
   assert.equal(scene.asked, 2, 'each shard is asked once')
 })
 
-test('whoever asks about parts in many shards that do not answer is told within seconds', async () => {
+test('a query over many unresponsive shards completes within seconds', async () => {
   const map = mapOf(8)
   const { router, clock } = makeRouter(
     () => undefined,

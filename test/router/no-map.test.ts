@@ -1,4 +1,7 @@
-/** What a router says while it knows no shard map: the store around it has just started, or nobody can be reached at all. */
+/**
+ * What a router says while it knows no shard map: the store around it has just started, or nobody can be reached at
+ * all.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'

@@ -1,4 +1,4 @@
-/** Which shards have lost their majority, from which replica each begins anew, and with which keys: the rule alone, on pictures made by hand. */
+/** The recovery planner: which shards have lost quorum, their best replicas and their key ranges. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Replica, Shard, ShardMap } from '../../shard-map/index.ts'
@@ -98,7 +98,7 @@ test('it goes on from the log with the last entry of the highest term, then from
   assert.equal(best({ a: [held(it, [4, 1])], b: [held(it, [9, 99], { isBare: true })] }), 'a')
 })
 
-test('whoever begins anew is above everything that others can have heard, and the others learn from it', () => {
+test('the chosen replica exceeds all known terms and indexes, and the others become learners', () => {
   const it = shard(5, ['c', 'm'], 'a b c d e', [7, 3])
   const old = shard(5, ['c', 'z'], 'a x y', [4, 2])
   const living = { a: [held(it, [3, 90], { term: 12 })], b: [held(it, [4, 20])], x: [held(old, [2, 200])] }
@@ -122,7 +122,7 @@ test('a damaged replica does not count, also where no store is lost', () => {
   assert.deepEqual(states(outlook(living, [it], { b: 5, c: 5 })), ['5 lost a'])
 })
 
-test('nobody takes keys from a shard that knows more of them', () => {
+test('a shard with a newer epoch keeps its keys', () => {
   // Shard 6 was split off shard 5, of which only a replica from before that is left.
   const parent = shard(5, ['a', 'z'], 'a b c', [1, 1])
   const child = shard(6, ['m', 'z'], 'd e f', [1, 2])
@@ -130,7 +130,7 @@ test('nobody takes keys from a shard that knows more of them', () => {
   const [five, six] = outlook(living)
   assert.deepEqual([five?.renewal?.shard.start, five?.renewal?.shard.end], ['a', 'm'])
   assert.equal(six?.state, 'served')
-  // Shard 7 took all of it in.
+  // Shard 7 absorbed it.
   const heir = shard(7, [''], 'd e f', [1, 4])
   const covered = outlook({ a: [held(parent, [3, 9])], d: [held(heir, [3, 9])], e: [held(heir, [3, 9])] })
   assert.deepEqual(states(covered), ['7 served', '5 covered a'])
@@ -139,7 +139,7 @@ test('nobody takes keys from a shard that knows more of them', () => {
   assert.deepEqual(states(divided), ['5 divided a', '8 served'])
 })
 
-test('a shard of which the map alone knows is gone, and its parent has the keys where that is left', () => {
+test('a shard known only from the map is gone, and a surviving parent keeps its keys', () => {
   const parent = shard(5, [''], 'a b c', [1, 1])
   const map = [shard(5, ['', 'm'], 'a b c', [1, 2]), shard(6, ['m'], 'b c d', [1, 2])]
   const [five, ...others] = outlook({ a: [held(parent, [3, 9])] }, map)
@@ -152,7 +152,7 @@ test('a shard of which the map alone knows is gone, and its parent has the keys 
   assert.deepEqual([without[1]?.shard.start, without[1]?.missing], ['m', ['b', 'c', 'd']])
 })
 
-test('ranges wait for what is at the end of the logs', () => {
+test('ranges are decided only after the logs are fully applied', () => {
   const it = shard(5, [''], 'a b c')
   assert.equal(outlook({ a: [held(it, [3, 9, 7])] })[0]?.isSettled, false)
   assert.equal(outlook({ a: [held(it, [3, 9])] })[0]?.isSettled, true)

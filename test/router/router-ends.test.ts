@@ -1,4 +1,4 @@
-/** What callers of a router are told when things end badly: never "nothing happened" when something may have, and never what only routers understand. */
+/** Router errors never claim that a possible write had no effect, and never expose internal codes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_MAP, planBootstrap, type ShardMap } from '../../shard-map/index.ts'
@@ -38,7 +38,7 @@ test('a range delete that fails after it has deleted something does not say that
   assert.equal(none.error.outcome, 'none')
 })
 
-test('whoever waits in vain for a shard that nobody has hears of a time-out, not of what routers tell each other', async () => {
+test('a shard that no store hosts causes a timeout, not an internal error code', async () => {
   for (const code of ['SHARD_NOT_FOUND', 'STALE_EPOCH'] as const) {
     const { router, clock } = makeRouter(() => ({
       kind: 'error',
@@ -97,7 +97,7 @@ function threeStores(): ShardMap {
   return { ...EMPTY_MAP, version: 1, placement: change.placement, shards: change.shards, stores: change.stores }
 }
 
-test('a write to a shard that stands still waits for its leader, and is not tried on stores that may be dead', async () => {
+test('a write to a stalled shard waits for its leader and avoids possibly dead stores', async () => {
   let refused = 0
   const written: Reply = {
     kind: 'write',

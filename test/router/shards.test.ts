@@ -1,4 +1,4 @@
-/** What a router makes of several shards, and of the map that names them: pages that continue, batches that it may not cut, versions that only grow. */
+/** Routing across shards: scan pagination, atomic batches and map versions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Shard, ShardMap } from '../../shard-map/index.ts'
@@ -124,7 +124,7 @@ test('a router only learns newer maps', async () => {
   assert.deepEqual(new Set(asked), new Set([map.shards[0]?.id]))
 })
 
-test('an atomic batch ends in time when its shard was merged away and nobody says into what', async () => {
+test('an atomic batch meets its deadline if its shard was merged into an unknown one', async () => {
   const timeoutMs = 1_500
   const { router, clock, map } = makeRouter(
     (request) => (request.kind === 'read-shard' ? { kind: 'merged', into: 99 } : undefined),

@@ -1,4 +1,4 @@
-/** How a router takes a snapshot and reads it, before stores that answer whatever a test says. `test/store/pinned-views.test.ts` has real ones. */
+/** Taking and reading snapshots with scripted stores. `test/store/pinned-views.test.ts` uses real ones. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -16,7 +16,7 @@ function steps(request: Request): string {
   return request.kind === 'view' ? request.step : request.kind
 }
 
-test('a store of an older release is named, and nobody is asked to rest', async () => {
+test('an older store is reported before any write barrier is set', async () => {
   const asked: string[] = []
   const { router, clock } = makeRouter((request) => {
     asked.push(steps(request))
@@ -31,7 +31,7 @@ test('a store of an older release is named, and nobody is asked to rest', async 
   assert.deepEqual(asked, ['pin'])
 })
 
-test('where shards do not rest, what was pinned is closed, and it is tried five times', async () => {
+test('if a barrier fails, the views are closed and the snapshot is tried five times', async () => {
   const asked: string[] = []
   const rests: number[] = []
   const { router, clock } = makeRouter((request) => {
@@ -46,7 +46,7 @@ test('where shards do not rest, what was pinned is closed, and it is tried five 
   assert.match(error.message, /no snapshot could be taken: shard 2 has changed/)
   assert.equal(error.retryable, true)
   const once = ['drain', 'pin', 'release', 'close']
-  // One store that leads everything is asked at first whether it can do without a rest.
+  // A store that leads the whole range is first asked to pin without a barrier.
   assert.deepEqual(asked, ['pin', ...once, ...once, ...once, ...once])
   assert.deepEqual([rests[0], rests.at(-1)], [0, LIMITS.restMsMax])
 })
@@ -65,7 +65,7 @@ test('shards that have changed their range are asked for as they are now', async
   assert.equal(snapshot.revision, 3)
 })
 
-test('a part that nobody has is not passed over', async () => {
+test('an uncovered range is not skipped', async () => {
   const { router, clock } = makeRouter((request) =>
     request.kind === 'pin' ? { ...PINNED, spans: [{ start: '', end: 'k' }] } : DONE,
   )
@@ -90,7 +90,7 @@ test('a read is asked again where no answer comes, and a lost snapshot stays los
   assert.equal(reads, 3, 'nobody is asked for what is lost')
 })
 
-test('an id says which stores have the snapshot, and nothing else is one', () => {
+test('a snapshot id encodes its stores, and invalid ids are rejected', () => {
   const views = fc.array(
     fc.record({
       store: fc.stringMatching(/^[a-z0-9-]{1,64}$/),

@@ -1,4 +1,7 @@
-/** Reads that any replica may answer, where no store runs beside the router: they go to all replicas in turn, and past one that is silent. */
+/**
+ * Reads that any replica may answer, where no store runs beside the router: they go to all replicas in turn, and past
+ * one that is silent.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_MAP, planBootstrap, type ShardMap } from '../../shard-map/index.ts'

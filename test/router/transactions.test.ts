@@ -1,4 +1,4 @@
-/** Transactions over several shards on a whole cluster: they happen at once or not at all, whoever is in the way, whoever dies, and whatever becomes of the shards meanwhile. */
+/** Cross-shard transactions on a cluster are atomic despite conflicts, crashes and shard changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isSideRow, kindOfSideRow, SeededRandom, SIDE_ROW_STAGED } from '../../src/base/index.ts'
@@ -52,7 +52,7 @@ async function failure(work: Promise<unknown>): Promise<FlotillaError> {
   return error
 }
 
-/** Nobody holds anything, and nothing lies ready. */
+/** No locks or intents remain. */
 async function settled(cluster: TestCluster): Promise<void> {
   await poll('all locks have ended', 10_000, () =>
     cluster
@@ -73,7 +73,7 @@ async function settled(cluster: TestCluster): Promise<void> {
   }
 }
 
-test('a transaction writes in all shards if what it has read is still so, and nowhere otherwise', async () => {
+test('a transaction writes in all shards if its read set is valid, and otherwise in none', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     const { router } = cluster
     const { results } = await router.commit(writing(...KEYS.map((key) => put(key, '1'))), {})
@@ -103,7 +103,7 @@ test('a transaction writes in all shards if what it has read is still so, and no
   })
 })
 
-test('without revisions a transaction is answered before its parts are finished, and nobody reads what was there before', async () => {
+test('without revisions a commit returns before resolution, and no read sees the old values', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     const { router, client } = cluster
     for (let round = 1; round <= 10; round++) {
@@ -151,7 +151,7 @@ for (const contested of ['a', 'x']) {
   })
 }
 
-/** The next decision to commit is answered as if its answer had been lost, after the shard has taken it or without that. */
+/** Loses the response to the next commit record, after or without applying it. */
 function loseAnswerToDecision(cluster: TestCluster, isTaken: boolean): { count: number } {
   const lost = { count: 0 }
   const silence = { kind: 'error', error: errorValue('TIMEOUT', 'no answer', { outcome: 'unknown' }) } as const
@@ -185,7 +185,7 @@ for (const isTaken of [true, false]) {
   })
 }
 
-test('what several shards hold can be read as of one moment', async () => {
+test('keys in several shards can be read consistently', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     const checks = await Promise.all(KEYS.map(async (key) => (await read(cluster, key)).check))
     const reading = { checks, ranges: [], operations: [] }
@@ -258,7 +258,7 @@ test('money that is moved between accounts is never lost nor made, while shards 
   })
 })
 
-/** Sends one step, as a coordinator does that takes no other. */
+/** Sends one step, like a coordinator that then crashes. */
 async function step(
   cluster: TestCluster,
   key: string,
@@ -276,7 +276,7 @@ async function step(
   return reply.result
 }
 
-test('what somebody has left unfinished is ended by whoever needs the keys, as it was decided', async () => {
+test('a conflicting request resolves an orphaned transaction according to its record', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     const { router, client } = cluster
     // Formats and time are known from here on.
@@ -310,7 +310,7 @@ test('what somebody has left unfinished is ended by whoever needs the keys, as i
   })
 })
 
-/** What may happen to a shard, whose neighbour on the left is `left`, while a part is prepared in it. */
+/** Changes to a shard with a prepared participant. `left` is its left neighbour. */
 const MEANWHILE: Record<string, (cluster: TestCluster, shard: number, left: number) => Promise<unknown>> = {
   'a flush and a crash of all stores': async (cluster) => {
     await Promise.all(cluster.runningStores().map(({ options }) => options.data.flush()))
@@ -322,7 +322,7 @@ const MEANWHILE: Record<string, (cluster: TestCluster, shard: number, left: numb
 }
 
 for (const [what, happen] of Object.entries(MEANWHILE)) {
-  test(`records that a part keeps in memory are written on every replica after ${what}`, async () => {
+  test(`cached intents are written on every replica after ${what}`, async () => {
     await TestCluster.with(OPTIONS, async (cluster) => {
       const { router } = cluster
       const keys = ['xa', 'xz']
@@ -354,7 +354,7 @@ for (const [what, happen] of Object.entries(MEANWHILE)) {
   })
 }
 
-test('keys that nobody asks for are released, too', async () => {
+test('orphaned locks are released even without a conflict', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     await cluster.router.commit(writing(put('a', 'old'), put('x', 'old')), {})
     const clockMs = cluster.store('s1').time.high() ?? assert.fail('no time')
@@ -366,7 +366,7 @@ test('keys that nobody asks for are released, too', async () => {
   })
 })
 
-test('an atomic batch over several shards is done once, and a repetition hears what was done', async () => {
+test('a cross-shard atomic batch applies once, and a retry gets its result', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     const { router, client } = cluster
     await client.put('p', 'there')
@@ -397,7 +397,7 @@ test('an atomic batch over several shards is done once, and a repetition hears w
   })
 })
 
-test('while a shard takes no locks nothing is written, and a repetition still hears what was done before', async () => {
+test('while a shard rejects prepares nothing is written, and a retry still gets its earlier result', async () => {
   await TestCluster.with(OPTIONS, async (cluster) => {
     const { router } = cluster
     const transaction = writing(put('a', '1'), put('p', '1'))

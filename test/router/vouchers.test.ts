@@ -1,4 +1,4 @@
-/** The word that a router in a store sends with linearizable reads: when it does, and what it does with stores that refuse it. */
+/** Vouchers: the local replica's term, which a router sends with forwarded linearizable reads. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeRequest, encodeReply, type Reply, type Request } from '../../src/protocol/index.ts'
@@ -49,7 +49,7 @@ class Bench {
   }
 }
 
-test('a linearizable read for another store takes along what our replica says at that moment', () => {
+test('a forwarded linearizable read carries the local replica’s current term', () => {
   const bench = new Bench()
   assert.deepEqual(bench.ask('s2', GET), [{ ...GET, voucher: { replica: 3, term: 7 } }])
   bench.term = 8
@@ -72,7 +72,7 @@ test('stale reads, writes, shards without a replica here and our own store get n
   assert.deepEqual(bench.ask('s1', GET), [GET])
 })
 
-test('a store of an older release that refuses the request gets it again without, and the next ones so at once, for a while', () => {
+test('an older store that rejects a voucher gets requests without one for a while', () => {
   const bench = new Bench()
   bench.refusesVouchers = true
   assert.equal(bench.ask('s2', GET).length, 2)

@@ -1,4 +1,4 @@
-/** The signs of life of quiet watches: that each hears where it is often enough, and that who waits for its turn costs nothing. */
+/** Progress events of idle watches are regular, staggered and cheap. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -12,7 +12,7 @@ const ALL = { start: '', end: undefined, from: undefined, initial: false, previo
 /** What `docs/guides/watch.md` promises. */
 const PROGRESS_MS_MAX = 10_000
 
-test('each quiet watch is told its position at least every ten seconds, whoever else comes, and those who began together one after the other', async () => {
+test('each idle watch gets a progress event at least every ten seconds, staggered across watches', async () => {
   await TestCluster.with({}, async (cluster) => {
     const toldMs = new Map<number, number[]>()
     const watches = Array.from({ length: 300 }, (_, i) => {
@@ -42,7 +42,7 @@ test('each quiet watch is told its position at least every ten seconds, whoever 
   })
 })
 
-test('after a pause of the process, quiet watches are told their positions one after the other again', async () => {
+test('progress events are staggered again after a process pause', async () => {
   await TestCluster.with({ stores: 1 }, async (cluster) => {
     const told: number[][] = []
     const watches = Array.from({ length: 300 }, (_, i) =>
@@ -71,7 +71,7 @@ test('after a pause of the process, quiet watches are told their positions one a
   })
 })
 
-test('a timetable gives out everybody once, a step early at most and never late', () => {
+test('the schedule returns each item once, at most one step early and never late', () => {
   const STEP_MS = 250
   fc.assert(
     fc.property(fc.array(fc.record({ dueMs: fc.nat(20_000), leaves: fc.boolean() })), (items) => {

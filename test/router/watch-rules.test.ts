@@ -1,4 +1,4 @@
-/** What a watch must never do, on real stores: believe a replica that nobody leads, use what a store cannot read, or lose a change between a page and what follows it. */
+/** Watch safety on real stores: leaderless replicas, the cluster format and gaps after an initial scan. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -32,7 +32,7 @@ test('a replica without a leader never says that nothing has changed', async () 
         after: [{ start: '', revision }],
         spans: [{ start: '', end: undefined }],
       })
-    // What it has it tells; that there is no more it cannot know.
+    // It can return the changes that it has, but cannot know that there are no more.
     const told = await ask(0)
     assert.equal(told.kind === 'changes' && told.sections[0]?.revision, 1, JSON.stringify(told))
     const silent = await ask(1)
@@ -48,7 +48,7 @@ test('a replica without a leader never says that nothing has changed', async () 
   })
 })
 
-test('a watch waits until every store can read that changes are kept, and says for whom', async () => {
+test('a watch waits for the cluster format and names the blocking store', async () => {
   await TestCluster.with({}, async (cluster) => {
     const away = (await cluster.leaderStore(1)) === 's3' ? 's2' : 's3'
     cluster.crash(away)
@@ -72,7 +72,7 @@ test('a watch waits until every store can read that changes are kept, and says f
   })
 })
 
-test('a listing while everything changes misses nothing and tells nothing twice', async () => {
+test('an initial scan under writes has no gaps or duplicates', async () => {
   await TestCluster.with({ shards: 2 }, async (cluster) => {
     const { router, client } = cluster
     const keys = Array.from(

@@ -1,4 +1,4 @@
-/** Watches over real stores: what they promise in calm, through every change of a shard, and to those who are slow or come back. */
+/** Watches on real stores: delivery, shard changes, slow consumers and resumption. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -9,7 +9,7 @@ import { TestCluster, WAIT_MS } from '../store/cluster.ts'
 
 const NOW: WatchRequest = { start: '', end: undefined, from: undefined, initial: false, previous: false }
 
-/** Listens until it is told to stop, and keeps what it heard. */
+/** Collects events until stopped. */
 class Listener {
   readonly events: WatchEvent[] = []
   readonly watch: Watch
@@ -28,7 +28,7 @@ class Listener {
       this.events.push(...events)
   }
 
-  /** As `put a=1`, without signs of life. */
+  /** Formats events as `put a=1`, without progress events. */
   get told(): string[] {
     return this.events.flatMap((event) => (event.type === 'progress' ? [] : [textOf(event)]))
   }
@@ -48,7 +48,7 @@ function textOf({ type, key = '', value, previous }: WatchEvent): string {
   return `${type} ${key}${value === undefined ? '' : `=${Buffer.from(value)}`}${before}`.trim()
 }
 
-test('a watch hears what is written from its first word on, and one that comes back hears the rest once', async () => {
+test('a watch delivers all writes after it is established, and resumes without duplicates', async () => {
   await TestCluster.with({}, async ({ router, client }) => {
     await client.put('a/0', 'before')
     const listener = new Listener(router, { start: 'a/', end: 'a0' })
@@ -80,7 +80,7 @@ test('a watch hears what is written from its first word on, and one that comes b
   })
 })
 
-test('what an atomic batch overwrites itself nobody sees, and its changes come in the order of their revisions', async () => {
+test('an atomic batch emits only its final values, in revision order', async () => {
   await TestCluster.with({}, async ({ router, client }) => {
     await client.put('c', 'there')
     const listener = new Listener(router)
@@ -100,7 +100,7 @@ test('what an atomic batch overwrites itself nobody sees, and its changes come i
   })
 })
 
-test('who wants to know what was there before is told, also of what a range delete removed', async () => {
+test('previous values are delivered on request, also for range deletes', async () => {
   await TestCluster.with({}, async ({ router, client }) => {
     const plain = new Listener(router)
     await plain.begins()
@@ -114,7 +114,7 @@ test('who wants to know what was there before is told, also of what a range dele
     const told = ['put a=2 before 1', 'put b=new', 'delete a before 2', 'delete b before new']
     assert.deepEqual(await listener.hears(4), told)
     assert.deepEqual((await plain.hears(5)).slice(1), ['put a=2', 'put b=new', 'delete a', 'delete b'])
-    // What was kept before anybody wanted it does not say what was there.
+    // Changes buffered before that request have no previous values.
     const early = new Listener(router, { previous: true, from: plain.events[0]?.token ?? '' })
     assert.equal((await early.ended)?.code, 'WATCH_COMPACTED')
     plain.watch.close()
@@ -122,7 +122,7 @@ test('who wants to know what was there before is told, also of what a range dele
   })
 })
 
-test('a key that goes after its time is heard as gone, once, and a longer life is no change', async () => {
+test('an expiry is delivered once as a delete, and a renewal emits nothing', async () => {
   await TestCluster.with({ shards: 1 }, async ({ router, client }) => {
     const listener = new Listener(router, { previous: true })
     await listener.begins()
@@ -154,7 +154,7 @@ test('a watch follows its keys through splits, merges, moves, other leaders and 
       round++
       for (const key of keys) {
         const value = `${round}`
-        // Whether a write without an answer has happened can be read: nobody else writes.
+        // There is no other writer, so a read resolves an unknown outcome.
         await poll(`${key} is written`, WAIT_MS, async () => {
           const isThere = `${Buffer.from((await client.get(key)) ?? [])}` === value
           if (!isThere) await client.put(key, value)
@@ -200,7 +200,7 @@ test('a slow watch is not waited for, and misses nothing', async () => {
     let steps = 0
     for (let isOver = false; !isOver; steps++) {
       const events = (await slow.next()) ?? []
-      // Whatever it does not hear, it hears the end.
+      // It must always receive the final change.
       if (steps === 0) await client.put('end', '')
       for (const { type, key, value = new Uint8Array(0) } of events) {
         if (key === 'a') heard.push(Number.parseInt(Buffer.from(value).toString(), 10))
@@ -217,7 +217,7 @@ test('a slow watch is not waited for, and misses nothing', async () => {
   })
 })
 
-test('a watch that wants to know first what is there lists it, goes on with a listing, and begins again where its past is gone', async () => {
+test('an initial scan can be resumed, and restarts if the history is compacted', async () => {
   await TestCluster.with({ shards: 3 }, async (cluster) => {
     const { router, client } = cluster
     const keys = Array.from({ length: 2_300 }, (_, i) => `k${String(i).padStart(5, '0')}`)
@@ -242,7 +242,7 @@ test('a watch that wants to know first what is there lists it, goes on with a li
     const { token = '' } = rest.events.at(-1) ?? {}
     rest.watch.close()
     await client.put('z', 'unheard')
-    // Nobody keeps what was before they all started, except what is applied again then.
+    // A full restart loses the change history, except for replayed entries.
     for (const { id } of cluster.store('s1').map.map.shards) await cluster.agree(id)
     for (const id of ['s1', 's2', 's3']) await cluster.stop(id)
     for (const id of ['s1', 's2', 's3']) await cluster.start(id)
@@ -255,7 +255,7 @@ test('a watch that wants to know first what is there lists it, goes on with a li
   })
 })
 
-test('while it is told again what is there, a watch is not told that it hears of everything', {
+test('a watch is not reported as caught up during a repeated initial scan', {
   timeout: 60_000,
 }, async () => {
   await TestCluster.with({}, async (cluster) => {
@@ -286,7 +286,7 @@ test('while it is told again what is there, a watch is not told that it hears of
   })
 })
 
-test('a token of a cluster that had gone further does not make a watch deaf', async () => {
+test('a resume token from a later revision does not suppress events', async () => {
   let token = ''
   await TestCluster.with({}, async ({ router, client }) => {
     for (let i = 0; i < 20; i++) await client.put('a', `${i}`)
@@ -295,7 +295,7 @@ test('a token of a cluster that had gone further does not make a watch deaf', as
     token = listener.events[0]?.token ?? ''
     listener.watch.close()
   })
-  // The same keys, begun anew.
+  // A new cluster with the same keys.
   await TestCluster.with({ shards: 2 }, async ({ router, client }) => {
     await client.put('a', 'new')
     const plain = new Listener(router, { from: token })

@@ -1,4 +1,4 @@
-/** A write is sent again only when the attempt before it certainly did nothing, and what is said of its outcome holds whatever the store really did. */
+/** A write is retried only if the previous attempt certainly had no effect, and its reported outcome is always true. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ErrorValue, FlotillaError, type Reply, type Request } from '../../src/protocol/index.ts'
@@ -52,7 +52,7 @@ for (const [what, said] of Object.entries(PERHAPS_DONE)) {
   })
 }
 
-test('what certainly did nothing is sent again', async () => {
+test('an attempt without effect is retried', async () => {
   for (const said of ['not-sent', refusal('NOT_LEADER', 'none'), refusal('DRAINING', 'none')] as const) {
     const { seen, put, clock } = saying(said)
     const { result } = await answer(clock, put())
@@ -68,7 +68,7 @@ test('a read changes nothing and is asked again, whatever became of it', async (
   }
 })
 
-test('a write that its caller gives up may have happened once it was on its way, and has not before', async () => {
+test('an aborted write has an unknown outcome only if it was sent', async () => {
   for (const isOnItsWay of [true, false]) {
     const { router, clock } = makeRouter(
       () => undefined,
@@ -83,7 +83,7 @@ test('a write that its caller gives up may have happened once it was on its way,
   }
 })
 
-test('a read that its caller gives up did nothing', async () => {
+test('an aborted read has no effect', async () => {
   const { router, clock } = makeRouter(() => undefined)
   const controller = new AbortController()
   const call = router.get('a', { consistency: 'linearizable', signal: controller.signal })

@@ -1,4 +1,4 @@
-/** What a failing seed prints: a bug is planted in a copy of the sources, and its finder must be able to begin with nothing but the output. */
+/** A failing seed, caused by a mutant in a copy of the sources, must print enough to debug it. */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -69,7 +69,7 @@ test('a failing seed prints seed, commit, what is wrong, the shortest trace and 
   }
 })
 
-test('a seed that does not end, or ends its process, has failed and is named, and the campaign goes on', async () => {
+test('a seed that hangs or crashes is reported, and the campaign continues', async () => {
   const places = {
     id: 'hang',
     area: 'machine',

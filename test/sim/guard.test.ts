@@ -1,4 +1,6 @@
-/** While a simulation runs, the real world is closed: whoever asks for it is told so, and afterwards all is as before. */
+/**
+ * While a simulation runs, the real world is closed: whoever asks for it is told so, and afterwards all is as before.
+ */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import * as crypto from 'node:crypto'

@@ -1,4 +1,4 @@
-/** The heat map goes on whoever leads group 1: on a simulated cluster, where minutes take no time. */
+/** The heat map stays complete across changes of the placement leader. */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
- * The situations in which a lease could outlive its reason, played on simulated clusters whose clocks run up to 5 % wrong. Random faults seldom hit these few
- * milliseconds. The judge is `src/testing/check/leases.ts`, after every event; each story also says when it has got where it wanted to.
+ * Directed scenarios in which a lease could outlive its support, under 5% clock drift. Random faults rarely hit these
+ * windows. `src/testing/check/leases.ts` checks every event, and each scenario reports whether it reached its target
+ * state.
  */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
@@ -12,12 +13,12 @@ import type { SimulatedStore } from '../../src/testing/sim/simulated-store.ts'
 import { World } from '../../src/testing/sim/world.ts'
 import { drawWorld } from '../../src/testing/sim/world-settings.ts'
 
-/** Seeds are played until so many have got into the situation of a story. */
+/** Seeds run until this many have reached the target state. */
 const REACHED = 6
 const SEEDS_MAX = 100
 const SHARD = 2
 const DRIFT_PER_MILLION = 50_000
-/** Between two questions for support. Each seed begins its story at another moment of that. */
+/** The support interval. Each seed starts at a different phase of it. */
 const ASK_EVERY_MS = 200
 
 /** A cluster in which `leader` holds the lease of the one shard. */
@@ -29,7 +30,7 @@ interface Stage {
 
 type Four = readonly [SimulatedStore, SimulatedStore, SimulatedStore, SimulatedStore]
 
-/** `play` answers whether it got into its situation. Each store has a replica. */
+/** `play` returns whether it reached the target state. Each store has a replica. */
 function story(name: string, play: (stage: Stage) => Promise<boolean>, stores = 3): void {
   test(name, async () => {
     let reached = 0
@@ -164,7 +165,7 @@ story('a new leader has no lease until it knows what its predecessor has committ
   await until(world, 1_000, () => committed(leader) > before, 0.05)
   separate(world, leader, ...followers)
   await until(world, 3_000, () => followers.some(leads), 0.05)
-  // Promises need no disk, so they come before the first entry of the term is committed.
+  // Fortification needs no disk write, so it precedes the term's first commit.
   for (const { disk } of followers) disk.speed = { ...disk.speed, syncUsMin: 400_000, syncUsMax: 450_000 }
   const isSupportedEarly = await until(world, 400, () =>
     followers.some((store) => (replicaOn(store)?.supporters.size ?? 0) > 0 && committed(store) === before),
@@ -178,7 +179,7 @@ story(
     const [candidate, witness, supporter, other] = followers as Four
     const termOn = (store: SimulatedStore): number => replicaOn(store)?.raft.term ?? 0
     const term = termOn(leader)
-    // Only the candidate can win a poll, and only the witness will hear it ask for votes in time.
+    // Only the candidate can win a pre-vote, and only the witness receives its vote request in time.
     separate(world, leader, ...followers)
     separate(world, other, witness, supporter)
     world.network.cut(supporter.id, candidate.id)
@@ -187,7 +188,8 @@ story(
     world.network.clog(candidate.id, supporter.id, toldUs + 50_000)
     if (!(await until(world, 1_000, () => termOn(candidate) > term, 0.05))) return false
     separate(world, candidate, other)
-    // The supporter polls, too, and supports the old leader again. The witness's refusal tells it of the later term; then comes the candidate's request.
+    // The supporter also pre-votes, then fortifies the old leader again. It learns the later term from the witness's
+    // rejection, before the candidate's request arrives.
     await until(world, 400, () => replicaOn(supporter)?.raft.role === 'pre-candidate')
     await world.sleep(1)
     join(world, leader, supporter, other)

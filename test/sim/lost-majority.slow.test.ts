@@ -1,6 +1,6 @@
 /**
- * Most replicas are lost for good, and several people let the rest begin anew, while the stores that are left die in the middle of it. Whatever happens, there is one cluster afterwards, with all
- * that they had, and a lost store that returns takes no part.
+ * Concurrent recoveries from quorum loss, with crashes of the survivors. The result must be one cluster with all
+ * surviving data, from which lost stores are fenced.
  */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
@@ -46,7 +46,8 @@ async function play(seed: number, stores: number, losses: number): Promise<void>
     await world.sleep(3_000)
     const lost = world.random.sample([...world.stores], 500).slice(0, losses) as SimulatedStore[]
     for (const store of world.stores) if (lost.length < losses && !lost.includes(store)) lost.push(store)
-    // A placement driver that is made anew counts its entries from the beginning, which the simulator would take for a second history; `test/process/recovery.test.ts` has that case.
+    // A recreated placement group restarts its indexes, which the checker would reject. `test/process/recovery.test.ts`
+    // covers that case.
     const founders = world.stores.slice(0, 3)
     if (founders.every((store) => lost.includes(store)) && world.stores[3] !== undefined) lost[0] = world.stores[3]
     for (const store of lost) {
@@ -70,7 +71,7 @@ async function play(seed: number, stores: number, losses: number): Promise<void>
       return seen.shards.some(({ state }) => state === 'lost') ? undefined : seen
     })
     const gone = view?.shards.filter(({ state }) => state === 'gone').map(({ shard }) => shard) ?? []
-    // A store that comes back with what it had ends, and changes nothing.
+    // A lost store that returns must exit without effect.
     const [returned] = lost
     returned?.start()
     await world.sleep(5_000)
@@ -93,7 +94,7 @@ async function play(seed: number, stores: number, losses: number): Promise<void>
   assert.equal(world.failure?.message, undefined, `seed ${seed}, ${stores} stores, ${losses} lost`)
 }
 
-test('what is left of a cluster becomes one cluster, whoever asks for it and whatever dies meanwhile', async () => {
+test('concurrent and interrupted recoveries produce one cluster', async () => {
   for (let seed = 1; seed <= 10; seed++) await play(seed, 3, 2)
   for (let seed = 11; seed <= 20; seed++) await play(seed, 5, 3)
 })

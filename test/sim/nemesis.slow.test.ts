@@ -1,7 +1,4 @@
-/**
- * Each thing that may go wrong in a simulation really happens, is counted under its name, and belongs to a family that can be switched on. Counted
- * means that the report says so; the tests of the network, the disk and processes beside this file look at what each fault does.
- */
+/** Every fault occurs, is counted and belongs to a family. The network, disk and process tests check the effects. */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -126,7 +123,7 @@ for (const [family, kinds] of Object.entries(COUNTED_WHILE_ON)) {
   })
 }
 
-test('whoever sleeps while others talk to it is dropped as a slow consumer, and comes back', async () => {
+test('a paused receiver is dropped as a slow consumer and reconnects', async () => {
   const world = await inWorld(['disconnect'], async (world) => {
     world.network.faults = { ...world.plan.network, pendingBytesMax: 4_000 }
     for (let round = 0; round < 10; round++) {

@@ -1,4 +1,7 @@
-/** Each fault of the simulated network really happens, and without faults it keeps the order that the transport relies on. */
+/**
+ * Each fault of the simulated network really happens, and without faults it keeps the order that the transport relies
+ * on.
+ */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -66,7 +69,7 @@ function makePair(faults: Partial<NetworkFaults> = {}): Pair {
 const numbers = ({ received }: Pair): number[] => received.map(({ number }) => number)
 const range = (count: number): number[] => Array.from({ length: count }, (_, number) => number)
 
-test('in calm, every frame arrives once and in order', () => {
+test('without faults, every frame arrives once and in order', () => {
   const pair = makePair()
   pair.send(0, 500)
   pair.run()
@@ -146,7 +149,7 @@ test('a broker that stops takes frames and connections with it; they come back, 
   assert.equal(pair.received.length, 10)
 })
 
-test('a dead process is heard no more, and does not learn why', () => {
+test('a dead process sends nothing and gets no error', () => {
   const pair = makePair()
   pair.senderProcess.dieAfterEffects(5)
   pair.send(0, 10)

@@ -1,4 +1,4 @@
-/** The simulator's chance and time: streams do not disturb each other, events keep their order, clocks run wrong as they are told. */
+/** The simulator's random streams, event order and clock faults. */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -100,7 +100,7 @@ test('a wall clock jumps without the monotonic one noticing', () => {
   assert.equal(process.clock.nowMs(), nowMs)
 })
 
-test('what comes while a process sleeps waits, and messages are met before timers', () => {
+test('input to a paused process is queued and precedes its timers', () => {
   const timeline = makeTimeline()
   const process = makeProcess(timeline)
   const seen: string[] = []
@@ -115,7 +115,7 @@ test('what comes while a process sleeps waits, and messages are met before timer
   assert.deepEqual(seen, ['message', 'what the message caused', 'timer', 'later message'])
 })
 
-test('a process that dies inside has no effect from then on', () => {
+test('a process killed in mid-operation has no further effects', () => {
   const timeline = makeTimeline()
   let deaths = 0
   const process = makeProcess(timeline, 0, () => deaths++)
@@ -133,7 +133,7 @@ test('a process that dies inside has no effect from then on', () => {
   assert.equal(ran, false, 'a timer of a dead process fired')
 })
 
-test('a process that was to die inside lives on when it is spared', () => {
+test('a scheduled kill can be cancelled', () => {
   const process = makeProcess(makeTimeline(), 0, () => assert.fail('it died'))
   process.dieAfterEffects(2)
   process.spare()

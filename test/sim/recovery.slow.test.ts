@@ -1,4 +1,4 @@
-/** What a simulation demands once its faults have ended, shown to fail: each time one thing is planted that does not get well again. */
+/** The simulator's final checks detect each kind of injected failure to recover. */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -16,7 +16,10 @@ const FAULT_MS = 2_000
 
 type Plant = (world: World, store: SimulatedStore) => void
 
-/** How a run ends in which `whenHealed` is done just after the network healed, and `atRest` when clients have had their last answers. */
+/**
+ * How a run ends in which `whenHealed` is done just after the network healed, and `atRest` when clients have had their
+ * last answers.
+ */
 async function failureOf(plants: { whenHealed?: Plant; atRest?: Plant }): Promise<string | undefined> {
   const world = new World(drawWorld(5, { stores: 3, shards: 1, clients: 2 }), planFaults(5, []), undefined)
   const store = (): SimulatedStore => {
@@ -38,11 +41,11 @@ async function failureOf(plants: { whenHealed?: Plant; atRest?: Plant }): Promis
   return world.failure?.message
 }
 
-test('nothing is planted: nothing is missing', async () => {
+test('a run without an injected failure passes', async () => {
   assert.equal(await failureOf({}), undefined)
 })
 
-test('a cut that does not mend', async () => {
+test('a partition that never heals', async () => {
   const message = await failureOf({
     whenHealed(world, { id }) {
       for (const other of world.addresses()) {
@@ -65,7 +68,7 @@ test('a store that does not come back', async () => {
   assert.match(message ?? '', /^not within 60000 ms: every store is ready again\. s\d is not up/)
 })
 
-test('a gateway that refuses for ever what it should do', async () => {
+test('a gateway that always rejects valid requests', async () => {
   const refusal = new FlotillaError({ code: 'OVERLOADED', message: 'planted', outcome: 'none', retryable: true })
   for (const method of ['put', 'get'] as const) {
     const message = await failureOf({

@@ -1,4 +1,4 @@
-/** Stories that simulations have told us, played again step by step. */
+/** Regression scenarios for bugs that simulations have found. */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -35,14 +35,14 @@ function leads(store: SimulatedStore): number[] {
     .map(({ group }) => group)
 }
 
-test('a founder that lost its data does not vote again, although nobody is there who knows better', async () => {
+test('an initial member that lost its data does not vote, even while its peers are down', async () => {
   await play(1, async (world) => {
     const [lost, restarted, away] = world.stores as [SimulatedStore, SimulatedStore, SimulatedStore]
     crash(world, lost, restarted, away)
     lost.disk.wipe()
-    // It may end as soon as somebody tells it that the cluster knows it with other data.
+    // It may exit as soon as a peer reports its earlier incarnation.
     lost.isLost = true
-    // Those that hold data are away: silence must not make a founder of it.
+    // The stores with data are down. Their silence must not let it bootstrap again.
     lost.start()
     await world.sleep(10_000)
     assert.equal(lost.node?.store.replicas.size ?? 0, 0, 'a store that lost its data founded the cluster once more')
@@ -57,7 +57,7 @@ test('a founder that lost its data does not vote again, although nobody is there
   })
 })
 
-test('founding members that a message reaches before the map are not called by it, and found their replicas when the map comes', async () => {
+test('initial members that receive Raft messages before the map still bootstrap their replicas', async () => {
   let early = 0
   for (let seed = 1; seed <= 4; seed++) {
     const called: string[] = []
@@ -124,7 +124,7 @@ test('a store whose overlay is smaller than what is flushed early applies withou
   assert(Math.max(...answeredMs) < 1_000, `writes took ${answeredMs.map(Math.round).join(', ')} ms`)
 })
 
-test('stores that restart find the placement driver, although none of the founders belongs to it any more', async () => {
+test('restarted stores find the placement group after all initial members have left it', async () => {
   const script = async (world: World): Promise<void> => {
     const [founder] = world.stores as [SimulatedStore]
     const joined = [world.addStore('j1'), world.addStore('j2')] as const
@@ -133,7 +133,7 @@ test('stores that restart find the placement driver, although none of the founde
     assert(askDriver(world, { what: 'decommission', store: founder.id, dryRun: false }))
     await world.sleep(20_000)
     assert.deepEqual(leads(founder), [], 'the founder still has replicas: the scenario proves nothing')
-    // Whoever leads group 1 has the map on its disk; the others know nobody but the founder.
+    // Only the placement group stores the map. The other stores know only the initial member.
     assert.equal(joined.filter((store) => leads(store).includes(PLACEMENT_SHARD)).length, 1)
     crash(world, founder, ...joined)
     for (const store of world.stores) store.start()
@@ -171,7 +171,7 @@ test('a voter that its leader does not hear for a while stays a voter, while no 
   })
 })
 
-test('a shard with a learner on a store that nobody knows stays known to the map, and repair takes the learner away', async () => {
+test('a shard with a learner on an unknown store stays in the map, and repair removes the learner', async () => {
   await play(1, async (world) => {
     // The driver knows of no split, and would soon merge what is cut here.
     assert(askDriver(world, { what: 'configure', settings: [['placement.merge.bytes', 0]] }))
@@ -192,7 +192,7 @@ test('a shard with a learner on a store that nobody knows stays known to the map
     }
     const own = (): Shard => leader.replicas.get(first.id)?.shard ?? assert.fail('its leader lost it')
     const members = (): string[] => own().replicas.map(({ store }) => store)
-    // Past the driver, both of them.
+    // Both changes bypass the placement driver.
     const step = { kind: 'add-learner', store: stranger, replica: 1_000 } as const
     await change({ kind: 'change-membership', shard: first.id, epoch: own().epoch, step })
     assert(members().includes(stranger))
@@ -238,13 +238,13 @@ function terms(world: World): string[] {
   )
 }
 
-/** As when the machine of them all is stopped. They go on one after the other, and in another order for each `turn`. */
+/** Pauses all stores, as if their machine stopped. They resume in a different order for each `turn`. */
 function standStill(world: World, ms: number, turn: number): void {
   for (const [position, { process }] of world.stores.entries())
     process?.pause((ms + ((position + turn) % 3) * 40) * 1_000)
 }
 
-test('stores that have all stood still keep their leaders', async () => {
+test('stores that were all paused keep their leaders', async () => {
   for (const seed of [1, 2, 3]) {
     await play(seed, async (world) => {
       await world.sleep(10_000)
@@ -258,7 +258,7 @@ test('stores that have all stood still keep their leaders', async () => {
   }
 })
 
-test('a store that died while the others stood still is replaced all the same', async () => {
+test('a store that died while the others were paused is still replaced', async () => {
   await play(1, async (world) => {
     await world.sleep(10_000)
     const dead = world.stores.find((store) => leads(store).length > 0) ?? assert.fail('nobody leads')

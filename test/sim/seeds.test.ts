@@ -1,4 +1,4 @@
-/** Whole clusters from seeds: some that are always the same, and two that never were. A failure prints how to replay it. */
+/** Simulations with fixed seeds, and two derived from TEST_SEED. A failure prints its replay command. */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -17,7 +17,7 @@ async function play(seed: number, options: Omit<Parameters<typeof simulate>[0], 
   return operations.done
 }
 
-/** For seeds that are always the same: a fresh one may be a cluster of one store on a disk that breaks all the time. */
+/** Also requires progress, which an arbitrary seed may not make: it could be one store on a failing disk. */
 async function playBusy(seed: number, options: Parameters<typeof play>[1] = {}): Promise<void> {
   const done = await play(seed, options)
   assert(done > 100, `only ${done} operations were done: such a run proves little`)

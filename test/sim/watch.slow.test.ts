@@ -1,4 +1,4 @@
-/** The simulator's own checks notice what is planted in a living cluster: a machine that applies wrongly, data that changes behind it, a queue that grows. */
+/** The simulator's monitors detect injected bugs: wrong applies, altered data and growing queues. */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -37,7 +37,7 @@ function machineOf({ node }: SimulatedStore): { apply(command: Uint8Array, data:
   return machine as { apply(command: Uint8Array, data: never): unknown }
 }
 
-test('nothing is planted: nothing is noticed, restarts and snapshots included', async () => {
+test('a correct run passes, including restarts and snapshots', async () => {
   const message = await failureOf(async (world, store) => {
     world.crash(store, 'power')
     await world.sleep(20_000)
@@ -46,7 +46,7 @@ test('nothing is planted: nothing is noticed, restarts and snapshots included', 
   assert.equal(message, undefined)
 })
 
-test('a store that is not looked at takes in a snapshot: nothing is noticed', async () => {
+test('a snapshot installed on an unobserved store causes no false alarm', async () => {
   let adopted = false
   const message = await failureOf(async (world, store) => {
     const others = world.addresses().filter((address) => address !== store.id)
@@ -107,10 +107,10 @@ test('commands that one machine does not get', async () => {
     const apply = machine.apply.bind(machine)
     let lost = 0
     machine.apply = (command, data) => {
-      // One alone may be a write whose condition does not hold, which nobody misses.
+      // Skip several, because a single command might have failed its condition anyway.
       if (lost === 5) return apply(command, data)
       lost++
-      // A follower's result is for nobody.
+      // A follower's result is unused.
       return undefined
     }
   })

@@ -1,4 +1,7 @@
-/** What simulated clients do: every kind of operation there is, done and counted, also while the checks that judge it look on. */
+/**
+ * What simulated clients do: every kind of operation there is, done and counted, also while the checks that judge it
+ * look on.
+ */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

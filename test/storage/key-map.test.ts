@@ -1,4 +1,7 @@
-/** The hash table for keys against a `Map`. Its hashes differ from process to process, so each run meets other collisions. */
+/**
+ * The hash table for keys against a `Map`. Its hashes differ from process to process, so each run meets other
+ * collisions.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KeyMap, SeededRandom } from '../../src/base/index.ts'

@@ -1,6 +1,6 @@
 /**
- * Directories that earlier releases wrote: three shards, values in a table file and in LevelDB's write-ahead file, one overwritten, one deleted. They open whole,
- * are raised, and stay whole.
+ * Directories that earlier releases wrote: three shards, values in a table file and in LevelDB's write-ahead file, one
+ * overwritten, one deleted. They open whole, are raised, and stay whole.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -67,7 +67,7 @@ function markOf(directory: string): unknown {
   return (JSON.parse(readFileSync(path.join(directory, 'flotilla.json'), 'utf8')) as { format: unknown }).format
 }
 
-/** Opens the store, as a program with a store of its own has it, until somebody there may use lifetimes. */
+/** Opens an embedded store and waits until TTLs are available. */
 async function needLifetimes(directory: string): Promise<void> {
   const hub = createMemoryHub({ clock: systemClock })
   const world = { clock: systemClock, random: systemRandom }
@@ -93,7 +93,7 @@ async function needLifetimes(directory: string): Promise<void> {
   }
 }
 
-test('a directory of before there were lifetimes opens whole, and is marked only when somebody needs them', async (t) => {
+test('a directory from before TTLs opens intact, and is upgraded only on their first use', async (t) => {
   const directory = mkdtempSync(path.join(os.tmpdir(), 'flotilla-format-2-'))
   t.after(() => rmSync(directory, { recursive: true, force: true }))
   unpack('format-2', directory)

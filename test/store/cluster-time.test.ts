@@ -1,4 +1,4 @@
-/** Stores know the cluster's time, also when another one leads the placement driver; only while somebody goes by it is it written into the log. */
+/** Cluster time on real stores: leader changes and checkpoints. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FORMAT_LIFETIMES } from '../../src/base/index.ts'
@@ -15,7 +15,7 @@ async function notedMs(cluster: TestCluster): Promise<number> {
   return machine instanceof PlacementMachine ? machine.timeMs : assert.fail('group 1 runs another machine')
 }
 
-test('a store of its own knows the time when it is ready, and again after a restart', async () => {
+test('a single store has cluster time when ready, also after a restart', async () => {
   await TestCluster.with({ stores: 1 }, async (cluster) => {
     for (const life of ['first', 'second']) {
       await cluster.leader(1)
@@ -46,7 +46,7 @@ test('all stores know the time between bounds, and a new driver goes on with it'
   })
 })
 
-test('a driver that was to hand over, and was not heard, does not keep the time from everybody', async () => {
+test('a failed placement leader transfer does not suspend cluster time', async () => {
   await TestCluster.with({}, async (cluster) => {
     const { id, raft, shard } = await cluster.leader(1)
     const own = await cluster.leaderStore(1)
@@ -63,7 +63,7 @@ test('a driver that was to hand over, and was not heard, does not keep the time 
   })
 })
 
-test('the time is known also where leaders do not answer reads by themselves', async () => {
+test('cluster time works without lease reads', async () => {
   await TestCluster.with({ raft: { reads: 'readIndex' } }, async (cluster) => {
     await poll('every store knows the time', WAIT_MS, () =>
       cluster.runningStores().every(({ time }) => time.low() !== undefined),
@@ -71,7 +71,7 @@ test('the time is known also where leaders do not answer reads by themselves', a
   })
 })
 
-test('the time is in the log while somebody goes by it, and a group at rest stays at rest', async () => {
+test('time is checkpointed only while in use, so an idle group stays quiescent', async () => {
   await TestCluster.with({}, async (cluster) => {
     await poll('lifetimes are in use', WAIT_MS, () => {
       return cluster.store('s1').formats.whyNotYet(FORMAT_LIFETIMES) === undefined

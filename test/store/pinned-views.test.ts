@@ -1,4 +1,4 @@
-/** Snapshots of several shards, on real stores: one moment, whatever is written meanwhile and whatever becomes of the shards afterwards. */
+/** Point-in-time snapshots on real stores, under concurrent writes and shard changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -36,7 +36,7 @@ function hasCode(code: string): (error: unknown) => boolean {
 }
 
 for (const isSpread of [true, false])
-  test(`whoever sees a write sees what was acknowledged before it, in shards of ${isSpread ? 'three stores' : 'one'}`, async () => {
+  test(`a snapshot with a write has all earlier acknowledged writes, in shards of ${isSpread ? 'three stores' : 'one'}`, async () => {
     await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
       const ids = await cut(cluster)
       for (const [i, id] of ids.entries()) await cluster.router.admin.transferLeader(id, isSpread ? `s${i + 1}` : 's2')
@@ -47,7 +47,8 @@ for (const isSpread of [true, false])
         for (; !isOver; written++) {
           // In another order than that of the shards.
           for (const [place, key] of ['k', 't', 'a'].entries()) {
-            // Without a pause now and then, the writer and the snapshots fall into step, and it is always met in the same place.
+            // Without a pause now and then, the writer and the snapshots fall into step, and it is always met in the
+            // same place.
             if (written % 6 === place) await sleep(5)
             await cluster.client.put(key, `${written + 1}`)
           }
@@ -90,7 +91,8 @@ for (const isSpread of [true, false])
         return cluster.client.get('a')
       })()
       const seen = new Set<string>()
-      // Until many of them were seen: one snapshot after the other must not keep them from happening. Where one store leads everything, hundreds are taken in a second.
+      // Until many of them were seen: one snapshot after the other must not keep them from happening. Where one store
+      // leads everything, hundreds are taken in a second.
       const untilMs = performance.now() + 10_000
       while (seen.size < 8 && performance.now() < untilMs) {
         const snapshot = await cluster.router.snapshot(ALL, OPTIONS)
@@ -145,7 +147,7 @@ test('a snapshot stays what it is through splits, merges, moves and a new leader
   })
 })
 
-test('writes wait while their shard rests, and a shard that has changed since its pin says so', async () => {
+test('writes wait at the barrier, and a change after the pin fails the release', async () => {
   await TestCluster.with({}, async (cluster) => {
     await cluster.client.put('a', '1')
     const [shard] = cluster.store('s1').map.map.shards
@@ -172,7 +174,7 @@ test('writes wait while their shard rests, and a shard that has changed since it
     const read = await ask({ kind: 'read-view', view: sound, keys: ['a'] })
     assert.equal(read.kind === 'view-items' && Buffer.from(read.items[0]?.value ?? []).toString(), '1')
 
-    // The rest is over before everybody has answered: the write goes on, and the view is not one of the same moment as others.
+    // The barrier expires before the release, so the write proceeds and invalidates the view.
     const late = await pin(20)
     await cluster.client.put('a', '3')
     const refused = await ask({ kind: 'view', view: late, step: 'release' })
@@ -201,7 +203,7 @@ test('a leader that was deposed and does not know it cannot vouch for a view', a
     const pinned = await cluster.ask(old, pin)
     assert(pinned.kind === 'pinned', JSON.stringify(pinned))
     cluster.hub.partition([old], others)
-    // It believes that it leads until it has heard nobody for long enough; its right to answer alone ends before anybody else can be elected.
+    // It still considers itself leader, but its lease expires before another can be elected.
     await new Promise((resolve) => setTimeout(resolve, 600))
     const released = await cluster.ask(old, { kind: 'view', view: pinned.view, step: 'release' }, 2_000)
     assert.ok(released.kind === 'error', JSON.stringify(released))
@@ -210,7 +212,7 @@ test('a leader that was deposed and does not know it cannot vouch for a view', a
   })
 })
 
-test('a store keeps eight snapshots, and says so to the next who wants one', async () => {
+test('a store holds eight snapshots and rejects the ninth', async () => {
   await TestCluster.with({ stores: 1 }, async (cluster) => {
     const snapshots = []
     for (let i = 0; i < LIMITS.pinnedViewsMax; i++) snapshots.push(await cluster.router.snapshot(ALL, OPTIONS))

@@ -4,9 +4,9 @@
  * therefore use `setTimeout`, `poll` and `systemClock` as usual, but waiting is free and machine load cannot cause a
  * timeout.
  *
- * Virtual time does not wait for sockets, files or worker threads. `setInterval`, `AbortSignal.timeout` and `new Date()`
- * remain real. The mock timers of `node:test` are not used because they neither cover `performance.now` nor run promise
- * callbacks between timers.
+ * Virtual time does not wait for sockets, files or worker threads. `setInterval`, `AbortSignal.timeout` and `new
+ * Date()` remain real. The mock timers of `node:test` are not used because they neither cover `performance.now` nor run
+ * promise callbacks between timers.
  */
 import assert from 'node:assert/strict'
 import { syncBuiltinESMExports } from 'node:module'

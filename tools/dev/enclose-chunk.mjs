@@ -12,7 +12,10 @@ import assert from 'node:assert/strict'
 const IMPORT = /^import (?:([^";]+) from )?"([^"]+)";\n/gm
 const EXPORT = /^export \{([^}]*)\};\n/gm
 
-/** `output` is the chunk's entry in esbuild's metafile. Throws when the text does not match it, for example because a string has a line that looks like an import. */
+/**
+ * `output` is the chunk's entry in esbuild's metafile. Throws when the text does not match it, for example because a
+ * string has a line that looks like an import.
+ */
 export function encloseChunk(text, output) {
   const imports = [...text.matchAll(IMPORT)]
   const exports = [...text.matchAll(EXPORT)]

@@ -13,7 +13,10 @@ const TYPES = path.join(COMPILED, 'types')
 const STATEMENT = /^(?:import|export)(?: type)? \{([^}]*)\} from '(\.[^']+)';$/gm
 const COMMENT = /\/\*[\s\S]*?\*\/|^\s*\/\/.*$/gm
 
-/** @type {Map<string, { text: string, imports: { names: string[], from: string }[], isIndex: boolean, wanted: Set<string> }>} */
+/**
+ * @type {Map<string, { text: string, imports: { names: string[], from: string }[], isIndex: boolean, wanted:
+ * Set<string> }>}
+ */
 const modules = new Map()
 
 function moduleAt(file) {

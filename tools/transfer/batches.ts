@@ -47,8 +47,8 @@ const OPS_MAX = LIMITS.batchOpsMax / 2
 const BYTES_MAX = 1024 * 1024
 
 /**
- * A batch contains each key at most once, so a retry cannot overtake a later line. An invalid line throws `InvalidLineError`,
- * after all earlier lines have been yielded.
+ * A batch contains each key at most once, so a retry cannot overtake a later line. An invalid line throws
+ * `InvalidLineError`, after all earlier lines have been yielded.
  */
 export async function* batchesOf(
   lines: AsyncIterable<Line>,

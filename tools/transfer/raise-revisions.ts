@@ -1,4 +1,6 @@
-/** Raises the revisions of a cluster, so that fencing tokens, ETags and resume tokens from another cluster are stale. */
+/**
+ * Raises the revisions of a cluster, so that fencing tokens, ETags and resume tokens from another cluster are stale.
+ */
 import { LIMITS, revisionFloor } from '../../src/base/index.ts'
 import type { Session } from '../cli/index.ts'
 

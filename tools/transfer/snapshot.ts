@@ -8,8 +8,8 @@ export function isSnapshotLost(error: unknown): boolean {
 }
 
 /**
- * Returns undefined if a store is too old for snapshots. At the snapshot limit, a backup uses the reserved capacity, and
- * an export receives undefined.
+ * Returns undefined if a store is too old for snapshots. At the snapshot limit, a backup uses the reserved capacity,
+ * and an export receives undefined.
  */
 export async function takeSnapshot(
   session: Session,

@@ -38,8 +38,8 @@ import { assert, joinWords } from '../../base/index.ts'
  *       24     4  bytes of the whole batch
  *       28     4  records in the batch
  *
- * Why both ends carry a stamp and a directory: one damaged place, be it the header, the footer or a record, can always be
- * attributed to exactly the group whose record it hit, or to none.
+ * Why both ends carry a stamp and a directory: one damaged place, be it the header, the footer or a record, can always
+ * be attributed to exactly the group whose record it hit, or to none.
  */
 export const FORMAT_VERSION = 1
 export const SEGMENT_HEADER_BYTES = 64
@@ -138,8 +138,8 @@ function putStamp(view: DataView, at: number, magic: number, stamp: Stamp): void
 }
 
 /**
- * Writes header and footer of the batch that fills `bytes` from 0 to `stamp.batchBytes`. `offsets` and `groups` hold one
- * item per record.
+ * Writes header and footer of the batch that fills `bytes` from 0 to `stamp.batchBytes`. `offsets` and `groups` hold
+ * one item per record.
  */
 export function sealBatch(
   bytes: Uint8Array,
@@ -175,7 +175,9 @@ function getStamp(view: DataView, at: number): Stamp | undefined {
   return { sequence, oldestSegment, batchBytes, records }
 }
 
-/** The batch header at `at`, undefined when the bytes there are not one. The batch itself may reach past the file's end. */
+/**
+ * The batch header at `at`, undefined when the bytes there are not one. The batch itself may reach past the file's end.
+ */
 export function decodeBatchHeader(bytes: Uint8Array, view: DataView, at: number, logId: number): Stamp | undefined {
   if (at + BATCH_HEADER_BYTES > bytes.length || view.getUint32(at, true) !== BATCH_MAGIC) return undefined
   if (crc32(bytes.subarray(at + 8, at + BATCH_HEADER_BYTES), logId) !== view.getUint32(at + 4, true)) return undefined

@@ -1,6 +1,6 @@
 /**
- * The bytes of a snapshot: a sequence of chunks, the same on the wire and in the staging file. It neither reads engines nor files. Numbers are big
- * endian.
+ * The bytes of a snapshot: a sequence of chunks, the same on the wire and in the staging file. It neither reads engines
+ * nor files. Numbers are big endian.
  *
  * Chunk, at most LIMITS.snapshotChunkBytesMax:
  *
@@ -17,14 +17,16 @@
  *
  * Order: one header, any number of state chunks, any number of record chunks, any number of side chunks, one trailer.
  *
- * Header payload: magic `FLOTSNAP` (8), format version (2), zero (2), length of the state record (4), group (8).
- * State payloads, concatenated: the state record.
+ * Header payload: magic `FLOTSNAP` (8), format version (2), zero (2), length of the state record (4), group (8). State
+ * payloads, concatenated: the state record.
  * Records payloads, concatenated: key length (4), value length (4), key, value, and again. A record may cross chunks.
- * Side payloads: the same for side rows, whose keys are given without their first code unit (see `data-keys.ts`). Releases that know no side rows know no such chunk; there is one only where
- * there is a side row. Due rows are not sent: the installation of a record that has one makes it.
- * Trailer payload: CRC-32 of the first fields of all chunks before it (4), zero (4), number of records and side rows (8), their bytes before compression (8).
+ * Side payloads: the same for side rows, whose keys are given without their first code unit (see `data-keys.ts`).
+ * Releases that know no side rows know no such chunk; there is one only where there is a side row. Due rows are not
+ * sent: the installation of a record that has one makes it. Trailer payload: CRC-32 of the first fields of all chunks
+ * before it (4), zero (4), number of records and side rows (8), their bytes before compression (8).
  *
- * Brotli of quality 1 measured 570 MB/s on JSON (ratio 0.17) and gave up at once on random bytes (3,300 MB/s), where deflate of level 1 did
+ * Brotli of quality 1 measured 570 MB/s on JSON (ratio 0.17) and gave up at once on random bytes (3,300 MB/s), where
+ * deflate of level 1 did
  * 300 MB/s (0.21) and 75 MB/s.
  */
 import { brotliCompressSync, brotliDecompressSync, constants, crc32 } from 'node:zlib'
@@ -160,7 +162,10 @@ export function decodeTrailer(payload: Uint8Array): SnapshotTrailer {
   }
 }
 
-/** The running checksum over chunks: each chunk's own checksum is folded in, which covers its bytes without reading them twice. */
+/**
+ * The running checksum over chunks: each chunk's own checksum is folded in, which covers its bytes without reading them
+ * twice.
+ */
 export function runChecksum(running: number, chunkChecksum: number): number {
   const bytes = Buffer.allocUnsafe(4)
   bytes.writeUInt32BE(chunkChecksum, 0)

@@ -1,6 +1,6 @@
 /**
- * Receives a snapshot: verifies each chunk as it comes and appends it to a staging file. It never touches the engine; `finish` leaves a durable, verified
- * file behind, and its installation owns that file from then on.
+ * Receives a snapshot: verifies each chunk as it comes and appends it to a staging file. It never touches the engine;
+ * `finish` leaves a durable, verified file behind, and its installation owns that file from then on.
  */
 import { assert } from '../../base/index.ts'
 import { DataStoreError } from '../data-store.ts'

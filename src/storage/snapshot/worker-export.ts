@@ -1,4 +1,7 @@
-/** The main thread's end of an export that a worker runs: a queue of chunks, refilled by returning a credit for each one taken. */
+/**
+ * The main thread's end of an export that a worker runs: a queue of chunks, refilled by returning a credit for each one
+ * taken.
+ */
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { assert } from '../../base/index.ts'
 import { DataStoreError, type KeyRange, type SnapshotExport } from '../data-store.ts'

@@ -1,6 +1,6 @@
 /**
- * Runs exports, installs and deletions in workers that open the same LevelDB database as the main thread, and waits for all of them at the end. It
- * starts no thread before the first task.
+ * Runs exports, installs and deletions in workers that open the same LevelDB database as the main thread, and waits for
+ * all of them at the end. It starts no thread before the first task.
  */
 import type { KeyRange, SnapshotExport } from '../data-store.ts'
 import { engineError } from '../engines/engine-error.ts'

@@ -1,6 +1,7 @@
 /**
- * The entry file of a snapshot worker: each exported function is one task, called by Piscina by name. A task opens the LevelDB database that the
- * main thread holds open (same process, same native handle), works, and closes its handle. No state is kept between tasks.
+ * The entry file of a snapshot worker: each exported function is one task, called by Piscina by name. A task opens the
+ * LevelDB database that the main thread holds open (same process, same native handle), works, and closes its handle. No
+ * state is kept between tasks.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { LIMITS } from '../../base/index.ts'

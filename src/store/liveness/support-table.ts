@@ -6,8 +6,8 @@ import type { SupportAnswer, SupportAsk } from '../../protocol/index.ts'
  * The support that this store gives and receives. Support is a timed promise between two processes, renewed several
  * times per second. The supporter measures it from receipt of the request. The requester measures it from before it
  * sent the request and subtracts a margin for clock drift. Support therefore expires at the requester first, regardless
- * of network delay. For the same reason, a machine suspension counts as elapsed time for the requester (`SuspendAwareClock`)
- * but not for the supporter.
+ * of network delay. For the same reason, a machine suspension counts as elapsed time for the requester
+ * (`SuspendAwareClock`) but not for the supporter.
  *
  * A support epoch (`series`) is one uninterrupted period of support. The supporter starts a new one after expiry or a
  * restart, which invalidates fortifications of the earlier epoch.

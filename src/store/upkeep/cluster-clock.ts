@@ -66,7 +66,7 @@ export class ClusterClock implements ClusterTime {
     return Math.ceil(ms + (this.#passed.nowMs() - askedMs) * CLOCK_RATE_RATIO_MAX)
   }
 
-  /** When the driver is about to be asked: `heard` takes it together with the answer. */
+  /** The timestamp to take before a request and pass to `heard`. */
   get askedMs(): number {
     return this.#passed.nowMs()
   }
@@ -80,10 +80,10 @@ export class ClusterClock implements ClusterTime {
     }
   }
 
-  /** Undefined where the driver does not know the time for sure. */
+  /** `ms` is undefined if the driver has not established cluster time. */
   heard(ms: number | undefined, askedMs: number): void {
     const heardMs = this.#passed.nowMs()
-    // No answer takes so long: the machine has slept while it was under way.
+    // A delay this long means that the machine was suspended meanwhile.
     if (ms === undefined || heardMs - askedMs >= SLEPT_MS_MAX) return
     this.#word = { ms, askedMs, heardMs, heardAtMs: this.#clock.nowMs(), sleptMs: this.#sleptMs }
   }

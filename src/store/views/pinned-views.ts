@@ -10,15 +10,16 @@ import type { StoreContext } from '../turn/store-context.ts'
 import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAllWrites } from './shared-barrier.ts'
 
 /**
- * The views of this store's shards that snapshots are made of (`view-requests.ts` in `src/protocol/` has the steps): takes them, serves them, and gives them up.
+ * Pins, serves and releases this store's views for point-in-time snapshots; see docs/internals/snapshots.md.
  *
- * Why the views of several stores are one moment: each shard takes no write from the time when it is pinned until its store is asked for the release, and every release is asked for after every pin was answered. A
- * store says that this was so only if its log has not grown since the pin, and if it proves, after it was asked for the release, that it still leads in the same term: so nobody else took a write either.
+ * The views of several stores are consistent because no shard accepts a write between its pin and its release, and
+ * every release follows every pin. On release, a store verifies that its log has not grown and that it still leads in
+ * the same term, so no other leader accepted a write either.
  *
- * A view does not know what becomes of its shard. It stays on this store, whether the shard is split, merged or moved away, until its reader closes it or is gone.
+ * A view stays on this store until it is closed or expires, even if its shard splits, merges or moves.
  */
 
-/** Above that the overlay is flushed first: a view holds in memory what only memory had. */
+/** A larger overlay is flushed first, because a view retains the unflushed writes. */
 const MEMORY_BYTES_ENOUGH = 1024 * 1024
 /** The router sends the release as soon as all stores have pinned their views. */
 const UNRELEASED_MS_MAX = 5_000

@@ -35,7 +35,10 @@ export type Outcome =
       readonly happenedByMs?: number
     }
 
-/** Operations of one batch on one key take effect in the order of their positions; those of an atomic batch with nothing between them. */
+/**
+ * Operations of one batch on one key take effect in the order of their positions; those of an atomic batch with nothing
+ * between them.
+ */
 export interface BatchPlace {
   /** Unique within the history. */
   readonly id: string
@@ -84,7 +87,10 @@ export interface ScanPage {
   readonly calledMs: number
   readonly returnedMs: number
   readonly items: readonly ScannedItem[]
-  /** Where the next page begins (its `start`, or with `reverse` its `end`); undefined when the range was read to its end. */
+  /**
+   * Where the next page begins (its `start`, or with `reverse` its `end`); undefined when the range was read to its
+   * end.
+   */
   readonly next: string | undefined
   /** The staleness bound in the response; 0 for a linearizable page. */
   readonly stalenessMs: number

@@ -1,4 +1,6 @@
-/** The port through which the broker selector sees and changes a process's broker. NATS and the simulator implement it. */
+/**
+ * The port through which the broker selector sees and changes a process's broker. NATS and the simulator implement it.
+ */
 import type { Wire } from '../wire.ts'
 
 export interface BrokerPort {

@@ -1,6 +1,4 @@
-/**
- * What lies beside records: side rows and due rows go where their keys go, and nobody who reads a range of keys meets them. On every engine, and as properties of the keys alone.
- */
+/** Metadata rows and expiry index entries move with their keys and are invisible to range reads. */
 import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'
 import fc from 'fast-check'
@@ -18,20 +16,20 @@ import type { DataEngine, DataKey, DataStore, KeyRange } from '../../../src/stor
 import { DATA_RANGE, dataKeyOf, engineKey, engineRange, userPart } from '../../../src/storage/layout.ts'
 import { bytes, engines, openKv, openStore, text } from './support.ts'
 
-/** Keys that are the beginnings of one another, with the bytes that escaping is about. */
+/** Keys that are prefixes of each other and contain escaped bytes. */
 const key = fc.string({ unit: fc.constantFrom('\0', '\u0001', 'a', '\u00fe', '\u00ff'), minLength: 1, maxLength: 4 })
 const bound = fc.oneof(fc.constant(''), key)
 const range = fc.record({ start: bound, end: fc.option(bound, { nil: undefined }) })
 const kind = fc.integer({ min: 1, max: 254 })
 
-/** A side row as whoever keeps one would name it. */
+/** The key of a metadata row. */
 function sideRow(owner: DataKey, kind = 1, id = ''): DataKey {
   return sideRowKey(`${owner.replaceAll('\0', '\0\u00ff')}\0${String.fromCharCode(kind)}${id}`)
 }
 
 const has = (row: DataKey, { start, end }: KeyRange): boolean => row >= start && (end === undefined || row < end)
 
-test('side rows lie between the bounds of a range exactly where their keys do', () => {
+test('a metadata row is in a range exactly if its key is', () => {
   fc.assert(
     fc.property(key, kind, bound, range, (owner, kind, id, range) => {
       const row = sideRow(owner, kind, id)
@@ -44,7 +42,7 @@ test('side rows lie between the bounds of a range exactly where their keys do', 
   )
 })
 
-test('due rows lie in the order of time, and belong to the range of their keys', () => {
+test('expiry index entries are ordered by time and belong to their key’s range', () => {
   const moment = fc.oneof(fc.nat(), fc.integer({ min: 0, max: 2 ** 48 - 1 }))
   fc.assert(
     fc.property(key, fc.boolean(), moment, moment, range, (owner, isBeside, dueMs, otherMs, range) => {
@@ -60,7 +58,7 @@ test('due rows lie in the order of time, and belong to the range of their keys',
   )
 })
 
-test('what is lost in the engine concerns at least the keys that had something there', () => {
+test('a lost engine range maps to at least the affected user keys', () => {
   const row = fc.oneof(
     key,
     key.map((owner) => sideRow(owner)),
@@ -121,7 +119,7 @@ async function transfer(from: DataStore, to: DataStore, group: number, range: Ke
 }
 
 for (const engine of engines) {
-  describe(`rows beside records on ${engine.name}`, { skip: engine.missing ?? false }, () => {
+  describe(`metadata rows on ${engine.name}`, { skip: engine.missing ?? false }, () => {
     const open = async (t: TestContext, place: DataEngine = engine.place()): Promise<DataStore> => {
       const store = await openStore(place)
       t.after(() => store.close().catch(() => {}))
@@ -154,7 +152,7 @@ for (const engine of engines) {
       fill(store, 7, ['a', 'b', 'b\0'])
       fill(store, 8, ['c', 'd'])
       await store.flush()
-      // Of these only memory knows.
+      // These are still in the overlay.
       fill(store, 7, ['ab', 'bb'])
       fill(store, 8, ['cc'])
       await store.destroyGroup(7, { start: '', end: 'c' })
@@ -173,7 +171,7 @@ for (const engine of engines) {
       await check(await open(t, place))
     })
 
-    test('memory knows soon which of them the engine does not have, and never denies one that it has', async (t) => {
+    test('the Bloom filter excludes absent rows and has no false negatives', async (t) => {
       const place = engine.place()
       const before = await open(t, place)
       const rows = Array.from({ length: 3000 }, (_, i) => sideRow(`owner ${i % 7}`, 2, `id ${i}`))
@@ -225,10 +223,10 @@ for (const engine of engines) {
       await isThere([absent(0)])
     })
 
-    test('a snapshot brings side rows along, and makes due rows anew', async (t) => {
+    test('a snapshot carries metadata rows and rebuilds the expiry index', async (t) => {
       const from = await open(t)
       fill(from, 7, ['a', 'k', 'k\0', 'l', 'm'])
-      // An index may name what has another lifetime by now: that is not handed on.
+      // Stale index entries are not transferred.
       from.put(7, 'k', limited(5000, 'k'))
       const outcome = sideRow('l', 2, 'id')
       from.put(7, outcome, limited(6000, 'what became of a write'))
@@ -261,7 +259,7 @@ for (const engine of engines) {
       await check(await open(t, place))
     })
 
-    test('where nobody uses them nothing of them is on the disk, nor in a snapshot', async (t) => {
+    test('they take no space on disk or in snapshots if unused', async (t) => {
       const place = engine.place()
       const store = await open(t, place)
       for (const owner of ['a', 'b']) store.put(7, owner, bytes(`\u0001 ${owner}`))
@@ -283,7 +281,7 @@ for (const engine of engines) {
       await kv.close()
     })
 
-    test('says once when the next record is to go', async (t) => {
+    test('reports the earliest expiry time once', async (t) => {
       const store = await open(t)
       store.put(7, 'a', bytes('stays'))
       assert.equal(store.takeEarliestDue(), Number.POSITIVE_INFINITY)

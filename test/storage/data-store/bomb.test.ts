@@ -1,4 +1,7 @@
-/** A chunk of a snapshot that would inflate to far more than a chunk may hold ends as damage, and never fills the memory. */
+/**
+ * A chunk of a snapshot that would inflate to far more than a chunk may hold ends as damage, and never fills the
+ * memory.
+ */
 // Runs in a process of its own: it looks at how much memory the process has.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,6 @@
 /**
- * Crashes of the memory engine at every durable write: flushes, installs, destructions. The disk is cut off after each possible number of commits, and the
- * store that opens next must find each group at a state of its own. Real processes are killed in `kill.test.ts`.
+ * Crashes the memory engine after each durable write of a flush, installation or destruction. Every group must recover
+ * to one of its earlier states.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,5 @@
 /**
- * Damage in an engine that does not notice it: whatever is changed in a stored record, and whichever of the last writes is missing, a read answers what was written
- * or says DAMAGED, and opening names the groups that lost something.
+ * Silent engine corruption: a read returns the written value or DAMAGED, and opening reports the groups that lost data.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -29,7 +28,7 @@ async function exported(store: DataStore): Promise<void> {
   for (let chunk = await snapshot.next(); chunk !== undefined; chunk = await snapshot.next());
 }
 
-test('no changed bit of a stored value is ever answered, counted or handed on', async () => {
+test('a flipped bit in a value is never served, counted or exported', async () => {
   const disk = new MemoryDisk()
   const store = await filled(disk)
   const key = engineKey('b')
@@ -83,7 +82,7 @@ test('a damaged or missing state record costs its group, not the others', async 
   }
 })
 
-test('a group whose replica has ended for damage stays damaged, also when the engine loses that, until it is made anew', async () => {
+test('a quarantined group stays quarantined until rebuilt, even if the engine loses that write', async () => {
   const disk = new MemoryDisk({ losableWrites: 10 })
   await (await filled(disk)).close()
   let store = await openStore({ kind: 'memory', disk })
@@ -242,7 +241,7 @@ async function snapshotOf(group: number, round: number): Promise<Uint8Array[]> {
   return chunks
 }
 
-test('whichever write is missing from the middle, a group is whole at a state of its own, or is named', async () => {
+test('after any lost batch, a group is consistent or reported as corrupt', async () => {
   let named = 0
   await fc.assert(
     fc.asyncProperty(
@@ -320,7 +319,7 @@ async function handOver(losable: MemoryDisk, hadBefore: boolean): Promise<number
   return first
 }
 
-test('whichever write is missing, a group has the records that it took over from another one, or is named', async () => {
+test('after any lost batch, a group has its transferred records or is reported as corrupt', async () => {
   for (const hadBefore of [false, true]) {
     for (let lost = 0; lost < 5; lost++) {
       const disk = new MemoryDisk({ losableWrites: 100 })
@@ -335,7 +334,7 @@ test('whichever write is missing, a group has the records that it took over from
   }
 })
 
-test('damage in the index of what is due keeps nobody from reading it', async () => {
+test('corruption in the expiry index does not prevent reading it', async () => {
   const disk = new MemoryDisk()
   const store = await openStore({ kind: 'memory', disk })
   const rows = [dueRowKey(5, 'a'), dueRowKey(6, 'b')]

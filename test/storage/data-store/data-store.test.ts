@@ -1,4 +1,7 @@
-/** The conformance suite of the `DataStore` port, on every engine: reads, writes, state records, flushes, scans. Snapshots have their own suite. */
+/**
+ * The conformance suite of the `DataStore` port, on every engine: reads, writes, state records, flushes, scans.
+ * Snapshots have their own suite.
+ */
 import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'
 import type { DataEngine, DataStore, ScanOptions } from '../../../src/storage/index.ts'
@@ -77,7 +80,7 @@ for (const engine of engines) {
       assert.equal(store.peek('d'), undefined)
     })
 
-    test('memory forgets what was flushed when it becomes much, and where the engine loses it', async (t) => {
+    test('cached generations are evicted by size and when their range is dropped', async (t) => {
       const store = await open(t)
       const write = async (key: string, value: string): Promise<void> => {
         store.peek(key)
@@ -107,7 +110,7 @@ for (const engine of engines) {
       assert.deepEqual((await store.getMany(['a', 'b'])).map(text), [undefined, undefined])
     })
 
-    test('memory keeps nothing that was flushed where much is written and little read', async (t) => {
+    test('flushed writes are not cached under a write-heavy load', async (t) => {
       const store = await open(t)
       const write = async (keys: readonly string[]): Promise<void> => {
         for (const key of keys) store.put(7, key, bytes('1'))
@@ -325,7 +328,7 @@ for (const engine of engines) {
       assert.deepEqual(await store.surveySize({ start: 'x', end: 'a' }, 6, 500), { bytes: 0, keys: 0, isSettled: true })
     })
 
-    test('a range from which most was deleted is soon as small as what is left of it, whatever it was', async (t) => {
+    test('the size of a mostly deleted range converges to its live data', async (t) => {
       const store = await open(t)
       const range = { start: 'k', end: 'l' }
       const value = Buffer.alloc(64 * 1024)

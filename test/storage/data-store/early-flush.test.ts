@@ -1,4 +1,6 @@
-/** The overlay is flushed early at 4 MiB, and later where keys are written again, but never so late that it fills up. */
+/**
+ * The overlay is flushed early at 4 MiB, and later where keys are written again, but never so late that it fills up.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SIDE_ROW_STAGED, sideRowOf } from '../../../src/base/index.ts'

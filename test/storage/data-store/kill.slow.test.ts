@@ -1,6 +1,7 @@
 /**
- * Real processes killed with SIGKILL in the middle of writes, flushes and installs, and copies of their directory taken while they were stopped: whatever is
- * found afterwards must be a state that each group really had, and not older than what the process was told is durable.
+ * Real processes killed with SIGKILL in the middle of writes, flushes and installs, and copies of their directory taken
+ * while they were stopped: whatever is found afterwards must be a state that each group really had, and not older than
+ * what the process was told is durable.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'

@@ -1,4 +1,4 @@
-/** Staged rows that are put lazily: nobody can tell them from plain ones, and they are built only when somebody needs them. */
+/** Lazy write intents behave like ordinary rows and are encoded only on demand. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'

@@ -1,6 +1,6 @@
 /**
- * Damage in the files that LevelDB writes, on real directories: whatever byte is changed in whatever file, and whichever file is cut short or gone, the next opening comes back with an engine that
- * works, and each group has what was written, or an earlier state of its own that its log goes on from, or is named as damaged.
+ * Alters, truncates and deletes real LevelDB files. The next open must yield a working engine in which each group is
+ * current, at an earlier valid state, or reported as corrupt.
  */
 import assert from 'node:assert/strict'
 import {
@@ -153,7 +153,7 @@ async function judge(store: DataStore, ended: Ended): Promise<Map<number, number
   return found
 }
 
-/** Opens what is left, waits until everything was looked at, and shows that the engine works: every damaged group can be rebuilt. */
+/** Opens the directory, waits for a full scrub, and rebuilds every corrupt group. */
 async function reopen(
   directory: string,
 ): Promise<{ readonly found: Map<number, number | 'damaged'>; readonly reasons: string[] }> {
@@ -180,7 +180,7 @@ function places(size: number): number[] {
   return Array.from({ length: count }, (_, i) => Math.floor(((i + 0.5) * size) / count))
 }
 
-test('what nobody has damaged is whole', async () => {
+test('an unmodified directory is intact', async () => {
   const { found, reasons } = await reopen(copy())
   assert.deepEqual([...found.values()], [ROUNDS, ROUNDS, ROUNDS])
   assert.deepEqual(reasons, [])
@@ -224,7 +224,7 @@ for (const kind of [/\.ldb$/, /\.log$/, /MANIFEST/, /CURRENT/, /LOCK$/, /LOG$/])
   })
 }
 
-test('an engine that does not open is put aside whole, and the next one knows that it is not the first', async () => {
+test('an engine that cannot open is moved aside, and the loss is recorded', async () => {
   const directory = copy()
   rmSync(path.join(directory, 'level', 'CURRENT'))
   const names = readdirSync(path.join(directory, 'level'))
@@ -254,7 +254,7 @@ test('an engine that is gone although there are logs is one that was lost', asyn
   await store.close()
 })
 
-test('a table that is new waits for some minutes before it is looked at, because most are soon merged', async (t) => {
+test('a new table is scrubbed only after some minutes', async (t) => {
   let aheadMs = 0
   const store = await open(copy(), { ...testClock, nowMs: () => testClock.nowMs() + aheadMs })
   t.after(() => store.close())
@@ -319,7 +319,7 @@ async function largeStore(directory: string): Promise<string[]> {
 }
 
 const LARGE_KEYS = 200
-/** Asked for, it is looked at without pauses. */
+/** Requests an urgent, unpaced scrub. */
 const ALL: KeyRange = { start: '', end: undefined }
 
 function largeValue(group: number, i: number): Buffer {
@@ -340,7 +340,7 @@ function flipAt(file: string, place: number): void {
   writeFileSync(file, content)
 }
 
-test('a table that has only keys of users costs those who have some there, and nobody else', async () => {
+test('a corrupt table of user keys affects only the groups with keys in it', async () => {
   const large = path.join(temporaryDirectory(), 'store')
   const tables = await largeStore(large)
   assert.ok(tables.length >= 2, `${tables.length} tables`)
@@ -372,7 +372,7 @@ test('a table that has only keys of users costs those who have some there, and n
     }
     await poll('nothing is noted any more', 10_000, async () => !existsSync(path.join(directory, 'damage.json')))
     await store.close()
-    // Mended is mended.
+    // The excised table stays valid.
     const again = await open(directory)
     const quiet = new Ended()
     again.setScrubRate(2 ** 40)
@@ -385,7 +385,7 @@ test('a table that has only keys of users costs those who have some there, and n
   }
 })
 
-test('what is settled does not depend on the write-ahead file any more, and anything else does', async () => {
+test('only settled data is independent of the write-ahead log', async () => {
   for (const isSettled of [true, false]) {
     const directory = temporaryDirectory()
     const engine = await LevelKvStore.open({ directory, cacheBytes: 1 << 20, writeBufferBytes: 1 << 20 })

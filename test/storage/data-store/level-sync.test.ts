@@ -1,6 +1,6 @@
 /**
- * Each batch asks LevelDB to sync before it reports. Killing processes cannot tell: what they wrote outlives them in the kernel, and only lost power
- * would show it. So this looks at what LevelDB is asked for.
+ * Each batch asks LevelDB to sync before it reports. Killing processes cannot tell: what they wrote outlives them in
+ * the kernel, and only lost power would show it. So this looks at what LevelDB is asked for.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -1,6 +1,6 @@
 /**
- * The loop of the main thread while 64 MiB of snapshot are exported, received and installed by workers, with foreground writes going on. The delays are
- * printed, not asserted: correctness must not depend on how busy a machine is.
+ * The loop of the main thread while 64 MiB of snapshot are exported, received and installed by workers, with foreground
+ * writes going on. The delays are printed, not asserted: correctness must not depend on how busy a machine is.
  */
 import assert from 'node:assert/strict'
 import { monitorEventLoopDelay } from 'node:perf_hooks'

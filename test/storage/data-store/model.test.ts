@@ -1,6 +1,6 @@
 /**
- * Random histories against a plain sorted map: every read must agree at every moment, whatever is in the overlay, being flushed, or in the engine; and after a
- * crash the store must be where the model was at the last flush.
+ * Random histories against a plain sorted map: every read must agree at every moment, whatever is in the overlay, being
+ * flushed, or in the engine; and after a crash the store must be where the model was at the last flush.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -263,7 +263,7 @@ test('the lazily sorted keys of the overlay are sorted, complete, and few runs',
   )
 })
 
-/** Plays the steps on one staged row, once the store knows that its engine has none. */
+/** Applies the steps to one write intent, once the Bloom filter is built. */
 async function afterSteps(...kinds: readonly ('put' | 'delete' | 'state' | 'flush' | 'commit')[]): Promise<Pair> {
   const pair = new Pair()
   await pair.open()
@@ -273,13 +273,13 @@ async function afterSteps(...kinds: readonly ('put' | 'delete' | 'state' | 'flus
   return pair
 }
 
-test('a staged row that comes and goes between two flushes leaves nothing in memory', async () => {
+test('an intent written and deleted between flushes leaves nothing in memory', async () => {
   const [without, { store }] = [(await afterSteps()).store, await afterSteps('put', 'state', 'delete')]
   for (const each of [without, store]) each.setState(GROUP, bytes('state'))
   assert.equal(store.overlayBytes, without.overlayBytes)
 })
 
-test('a staged row that a flush has taken stays deleted', async () => {
+test('a flushed intent stays deleted', async () => {
   const histories = [
     ['put', 'state', 'delete', 'flush', 'commit', 'state'],
     ['put', 'state', 'flush', 'put', 'delete', 'state', 'commit'],
@@ -292,7 +292,7 @@ test('a staged row that a flush has taken stays deleted', async () => {
   }
 })
 
-test('so does one that a flush has taken and not looked at yet', async () => {
+test('an intent that is frozen but not yet flushed stays deleted', async () => {
   const [key = ''] = STAGED_ROWS
   const pair = await afterSteps('put', 'state')
   // In one turn: a flush goes through its rows in slices.

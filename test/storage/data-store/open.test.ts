@@ -1,4 +1,4 @@
-/** What opening refuses, with which code and cure; and the snapshot format's refusal of versions it does not know. */
+/** Errors when opening a data store or reading an unknown snapshot format. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -25,7 +25,7 @@ test('a directory that another process has open is refused, and opens once that 
   await (await openStore(engine)).close()
 })
 
-test('a directory of another format version, or of somebody else, is refused', async () => {
+test('a directory of another format or program is rejected', async () => {
   for (const [key, value] of [
     [FORMAT_KEY, Buffer.from([0, 99])],
     [FORMAT_KEY, Buffer.from([1])],
@@ -40,7 +40,7 @@ test('a directory of another format version, or of somebody else, is refused', a
   }
 })
 
-test('an engine that is not installed is refused with a cure', async () => {
+test('a missing engine is rejected with a hint', async () => {
   const directory = temporaryDirectory()
   const opening = openRocksKvStore(`${directory}/rocks`, directory)
   await assert.rejects(opening, (error: unknown) => {

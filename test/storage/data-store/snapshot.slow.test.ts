@@ -1,4 +1,7 @@
-/** Snapshots on every engine: round trips, damage, cancellation, one moment under concurrent writes, interrupted installs. */
+/**
+ * Snapshots on every engine: round trips, damage, cancellation, one moment under concurrent writes, interrupted
+ * installs.
+ */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import path from 'node:path'
@@ -204,7 +207,7 @@ for (const engine of engines) {
       await assert.rejects(snapshot.state, withCode('NO_STATE'))
     })
 
-    test('an export under concurrent writes is of one moment', async (t) => {
+    test('an export under concurrent writes is consistent', async (t) => {
       const store = await open(t)
       const write = (round: number): void => {
         for (let i = 0; i < 400; i++) store.put(7, `k${i}`, bytes(`${round} ${'x'.repeat(i)}`))
@@ -216,7 +219,7 @@ for (const engine of engines) {
         for (let round = 1; !stop; round++) {
           write(round)
           await store.flush()
-          // The memory engine flushes without leaving this turn of the loop; everybody else needs one.
+          // The memory engine flushes without yielding, so yield to other tasks here.
           await new Promise(setImmediate)
         }
       })()

@@ -1,4 +1,7 @@
-/** What the data store's tests share: a clock on the real loop, one entry per engine, and small helpers. Each test gets a directory of its own. */
+/**
+ * What the data store's tests share: a clock on the real loop, one entry per engine, and small helpers. Each test gets
+ * a directory of its own.
+ */
 import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
@@ -27,7 +30,8 @@ export interface EngineUnderTest {
 }
 
 const directories: string[] = []
-// Not after each test: its hooks run in the order they were registered, so the directory would go before the store in it is closed.
+// Not after each test: its hooks run in the order they were registered, so the directory would go before the store in
+// it is closed.
 process.on('exit', () => {
   for (const directory of directories) rmSync(directory, { recursive: true, force: true })
 })

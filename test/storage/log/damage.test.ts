@@ -22,15 +22,17 @@ import {
 } from './support.ts'
 
 /**
- * What recovery makes of torn tails and of damage. The rule under test: what was acknowledged is either there or reported as
- * damaged, never silently cut; what was not acknowledged may go, but only as a whole batch.
+ * What recovery makes of torn tails and of damage. The rule under test: what was acknowledged is either there or
+ * reported as damaged, never silently cut; what was not acknowledged may go, but only as a whole batch.
  */
 interface Batch {
   readonly offset: number
   readonly end: number
 }
 
-/** Writes `rounds` batches for three groups into one segment; says where each batch stands and what the log was then. */
+/**
+ * Writes `rounds` batches for three groups into one segment; says where each batch stands and what the log was then.
+ */
 async function threeGroups(files: MemoryFiles, rounds: number) {
   const log = openLog(files, 1024 * 1024)
   const batches: Batch[] = []
@@ -217,7 +219,7 @@ test('an idle collectGarbage writes that proof too, once', async () => {
   assert.equal(log.dirty, false)
 })
 
-test('damage nobody can be blamed for is blamed on everybody known by then', async () => {
+test('unattributable corruption affects every group seen before it', async () => {
   const files = memoryFiles(1)
   const { log, batches } = await threeGroups(files, 4)
   log.create(4, 40, { index: 0, term: 0 })
@@ -373,7 +375,7 @@ test('an entry that holds a copy of the log itself does not confuse recovery', a
   }
 })
 
-test('a record that rots while the log is open is noticed when it is read', async () => {
+test('corruption of an open log is detected on read', async () => {
   const files = memoryFiles(1)
   const log = openLog(files, 64 * 1024, 0)
   const one = log.create(1, 1, { index: 0, term: 0 })

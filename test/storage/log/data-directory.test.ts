@@ -12,7 +12,7 @@ import { acquireDataDirectory, LogStoreError, type LogStoreErrorCode } from '../
 import { program } from '../../support/places.ts'
 import { temporaryDirectory } from './support.ts'
 
-/** Whose a data directory is, and that only one process has it. */
+/** The identity and the exclusive lock of a data directory. */
 const HOLDER = program('test/storage/log/holding-process')
 
 const failsWith =
@@ -156,7 +156,7 @@ test('of many processes that start at once, one gets it', async (context) => {
 /** What a release before the kernel's lock would have written. */
 const OLD_HOLDER = { kernelLock: undefined }
 
-test('a holder without the kernel lock is judged by what can be seen of it', async (context) => {
+test('a holder without the kernel lock is checked by its process information', async (context) => {
   const dead = spawnSync(process.execPath, ['-e', '0'])
   const cases: readonly (readonly [change: Record<string, unknown>, outcome: 'taken' | RegExp])[] = [
     [{ ...OLD_HOLDER, pid: dead.pid }, 'taken'],
@@ -176,7 +176,7 @@ test('a holder without the kernel lock is judged by what can be seen of it', asy
   }
 })
 
-test('a holder without the kernel lock, on a host that nobody knows, is in the way while it has the data open', async (context) => {
+test('a holder without the kernel lock on an unknown host blocks while its engine is open', async (context) => {
   const directory = temporaryDirectory(context)
   await (await acquireDataDirectory(directory, { storeId: 's1' }, () => 'x')).release()
   plantLock(directory, {
@@ -254,7 +254,7 @@ test('a container that comes back under another name takes its volume again, but
   }
 })
 
-test('a damaged lock keeps nobody out', async (context) => {
+test('a corrupt lock does not block start-up', async (context) => {
   const directory = temporaryDirectory(context)
   await (await acquireDataDirectory(directory, { storeId: 's1' }, () => 'x')).release()
   fs.writeFileSync(path.join(directory, 'lock', 'CURRENT'), 'nonsense')
@@ -286,7 +286,7 @@ test('a directory belongs to the cluster that a process joined with it first', a
   )
 })
 
-test('who may not write is named by id where the system has no name for it', async (context) => {
+test('a permission error gives the user id if there is no user name', async (context) => {
   const file = path.join(temporaryDirectory(context), 'file')
   fs.writeFileSync(file, '')
   context.mock.method(os, 'userInfo', () => {

@@ -1,6 +1,6 @@
 /**
- * After a write or sync that failed, the page cache shows bytes that the disk never got, and calls them clean. What a log accepts at opening survives a power cut all the same,
- * whether or not anybody heard of the failure.
+ * After a failed write or sync, the page cache holds clean pages that are not on disk. Whatever recovery accepts must
+ * still survive power loss, even if the failure was never reported.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -13,7 +13,10 @@ interface Failure {
   readonly running: string
 }
 
-/** Opens a log, writes, fails, and ends the process. Segments are full after the first batch where `isNew`, so that the failing write begins one. */
+/**
+ * Opens a log, writes, fails, and ends the process. Segments are full after the first batch where `isNew`, so that the
+ * failing write begins one.
+ */
 async function failOnce(
   files: MemoryFiles,
   operation: 'write' | 'sync',

@@ -1,6 +1,6 @@
 /**
- * The same on a real file system, with the real errors of its disk: an ext4 in a file that takes more room than there is. What Linux keeps of a write that failed differs from one file
- * system and release to another; what a log that was opened again holds must not.
+ * Failed writes on a real ext4 image that is larger than its backing storage. Kernel behaviour varies, but the
+ * recovered log must always be durable.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -92,7 +92,7 @@ test('ext4: what is read back after a failed write is durable once the log is op
     assert.match(failing.stdout, /^(DISK_FULL|IO_ERROR)$/, failing.stderr)
     disk.free()
 
-    // Nobody tells its successor anything.
+    // The next process is not told about the failure.
     const second = openLog(new NodeFiles(disk.directory), 64 * MiB)
     const group = second.groups().get(1)
     assert(group !== undefined)

@@ -1,4 +1,7 @@
-/** Run by `failing-disk.test.ts` as a process of its own: writes more than the disk has room for, prints the code of the error, and dies on the spot. */
+/**
+ * Run by `failing-disk.test.ts` as a process of its own: writes more than the disk has room for, prints the code of the
+ * error, and dies on the spot.
+ */
 import fs from 'node:fs'
 import { NodeFiles } from '../../../src/storage/index.ts'
 import { entriesOf, openLog, syncOutcome } from './support.ts'

@@ -3,7 +3,7 @@ import test from 'node:test'
 import { LogStoreError } from '../../../src/storage/index.ts'
 import { entriesOf, memoryFiles, openLog, pictures, sync, syncOutcome } from './support.ts'
 
-/** A write or an fdatasync that fails ends the log for good, says why, and takes nothing with it that was acknowledged. */
+/** A failed write or fdatasync is fatal for the log, and loses no acknowledged data. */
 const cases = [
   { operation: 'write', code: 'EIO', expected: 'IO_ERROR' },
   { operation: 'write', code: 'ENOSPC', expected: 'DISK_FULL' },

@@ -6,7 +6,10 @@ import { LogStoreError, type MemoryFiles, openSegmentLog } from '../../../src/st
 import { encodeSegmentHeader } from '../../../src/storage/segment-log/layout.ts'
 import { entriesOf, hardState, memoryFiles, pictures, segmentFiles, sync } from './support.ts'
 
-/** Any bytes in a segment give a typed result: a log, a report of damage, or a LogStoreError. Never a crash, never a hang. */
+/**
+ * Any bytes in a segment give a typed result: a log, a report of damage, or a LogStoreError. Never a crash, never a
+ * hang.
+ */
 const LOG_ID = 99
 
 function open(files: MemoryFiles) {

@@ -199,7 +199,7 @@ test('segments from before the first record of a damaged log go, and what recove
   assert(gone > 20, `only ${gone} segments went while a log was damaged: the test proves nothing`)
 })
 
-test('what only older records prove to be damaged is not found whole once those are garbage', async () => {
+test('segments that prove a log corrupt are retained', async () => {
   const files = memoryFiles(1)
   const log = openLog(files, 4096, 0)
   const busy = log.create(1, 1, { index: 0, term: 0 })
@@ -261,7 +261,7 @@ test('a collection while a sync runs leaves alone what is being written', async 
   assert(log.stats().segments <= 5, `${log.stats().segments} segments`)
 })
 
-test('where every group is busy nothing is copied: what is live dies by itself', async () => {
+test('nothing is copied while all groups compact their own records', async () => {
   const written: number[] = []
   for (const collects of [false, true]) {
     const log = openLog(memoryFiles(1), SEGMENT_BYTES, 0)
@@ -280,7 +280,7 @@ test('where every group is busy nothing is copied: what is live dies by itself',
   assert.equal(written[1], written[0])
 })
 
-test('thousands of small records leave an old segment in several goes', async () => {
+test('thousands of small records are moved over several calls', async () => {
   const files = memoryFiles(1)
   const log = openLog(files, SEGMENT_BYTES * 16, 0)
   const idle = log.create(1, 1, { index: 0, term: 0 })

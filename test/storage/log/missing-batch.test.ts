@@ -1,4 +1,4 @@
-/** A batch that is gone without a trace: neighbours that fit each other's bytes and not each other's numbers. See `damage.test.ts` for all other damage. */
+/** A missing batch that only a gap in the sequence numbers reveals. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { UNKNOWN_GROUP } from '../../../src/storage/index.ts'

@@ -6,8 +6,8 @@ import { type LogStore, MemoryFiles } from '../../../src/storage/index.ts'
 import { describeEntry, entriesOf, hardState, type LogPicture, ManualClock, openLog, pictures } from './support.ts'
 
 /**
- * The segment log against a model of a few lines, under random work, crashes, torn writes and restarts. After a crash the log
- * must be what it was at the last sync that reported, or at the one that was running: nothing in between.
+ * The segment log against a model of a few lines, under random work, crashes, torn writes and restarts. After a crash
+ * the log must be what it was at the last sync that reported, or at the one that was running: nothing in between.
  */
 interface ModelLog {
   replica: number

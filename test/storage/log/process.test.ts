@@ -100,8 +100,8 @@ test('a copy of the newest segment taken in the middle of writing holds what was
       await appender.untilTurns(copies * 3)
       const acknowledged = appender.acknowledged()
       const copy = temporaryDirectory(context)
-      // Files are copied from old to new, so the copy is what a crash might leave. Not with copyFileSync: it spins for ever
-      // when its source is cut meanwhile, as happens to the unused room of a segment that is full.
+      // Files are copied from old to new, so the copy is what a crash might leave. Not with copyFileSync: it spins for
+      // ever when its source is cut meanwhile, as happens to the unused room of a segment that is full.
       fs.mkdirSync(path.join(copy, 'log'))
       for (const name of fs.readdirSync(path.join(directory, 'log')).sort()) {
         fs.writeFileSync(path.join(copy, 'log', name), fs.readFileSync(path.join(directory, 'log', name)))

@@ -1,4 +1,7 @@
-/** Where runs stand, against a list of single entries; and that putting moved runs back costs what they are, not what the log is. */
+/**
+ * Where runs stand, against a list of single entries; and that putting moved runs back costs what they are, not what
+ * the log is.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'

@@ -1,4 +1,4 @@
-/** The log that stands for those that nobody knows: its beginning makes damage before it harmless and lets it go; damage behind it is found. */
+/** Creating the log of `UNKNOWN_GROUP` clears earlier unattributable corruption, but not later. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LogStore, type MemoryFiles, UNKNOWN_GROUP } from '../../../src/storage/index.ts'
@@ -7,7 +7,7 @@ import { damagedGroups, entriesOf, memoryFiles, openLog, segmentFiles, sync } fr
 const SEGMENT_BYTES = 4_096
 const FENCE = 77
 
-/** Segments of one group's entries, and a hole of which nobody knows whose it was. The group is begun anew, as when it is rebuilt from its peers. */
+/** One group's segments with an unattributable gap. The group is then recreated, as in a rebuild. */
 async function damagedFiles(): Promise<{ files: MemoryFiles; hole: string }> {
   const files = memoryFiles(5)
   const log = openLog(files, SEGMENT_BYTES)
@@ -40,7 +40,7 @@ async function rebuildAndFill(log: LogStore): Promise<void> {
   }
 }
 
-test('damage without a name keeps every segment behind it, until the replicas that it can concern are known', async () => {
+test('unattributable corruption pins later segments until the affected replicas are known', async () => {
   const { files, hole } = await damagedFiles()
   const log = openLog(files, SEGMENT_BYTES)
   assert.deepEqual(damagedGroups(log), [UNKNOWN_GROUP, 1])
@@ -65,7 +65,7 @@ test('damage without a name keeps every segment behind it, until the replicas th
   assert.equal(again.groups().get(UNKNOWN_GROUP)?.replica, FENCE, 'it outlives the segment that it began in')
 })
 
-test('damage of its own record is its own, and nobody else’s', async () => {
+test('corruption of its own record affects no other group', async () => {
   const { files } = await damagedFiles()
   const log = openLog(files, SEGMENT_BYTES)
   log.destroy(UNKNOWN_GROUP)

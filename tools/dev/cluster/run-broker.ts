@@ -1,4 +1,7 @@
-/** Runs the embedded broker in a process of its own, so that it survives the stores that a test kills: `run-broker.ts PORT`. */
+/**
+ * Runs the embedded broker in a process of its own, so that it survives the stores that a test kills: `run-broker.ts
+ * PORT`.
+ */
 import { startBroker } from '../../../src/broker/index.ts'
 
 const broker = await startBroker({ host: '127.0.0.1', port: Number(process.argv[2]) })

@@ -1,6 +1,6 @@
 /**
- * Runs one program to its end or to a limit, and keeps the end of what it printed. The whole process group goes when the limit is reached. Limits are
- * processor time, and time in which this process was awake: stopping the machine's work for minutes (SIGSTOP) ends nothing.
+ * Runs a program within a time limit and keeps the end of its output. The limit counts CPU time and excludes machine
+ * pauses. Exceeding it kills the process group.
  */
 import { spawn } from 'node:child_process'
 import { groupProcessorMs } from './processor-time.ts'
@@ -8,22 +8,22 @@ import { groupProcessorMs } from './processor-time.ts'
 export interface ChildResult {
   readonly kind: 'passed' | 'failed' | 'hung'
   readonly output: string
-  /** Processor time where the system tells it, else awake time. */
+  /** CPU time if available, otherwise elapsed time without pauses. */
   readonly spentMs: number
-  /** It, or who watched it, stood still meanwhile: a time limit of its own may have failed for nothing. */
+  /** The processes were paused, so the program's own timeouts may have fired spuriously. */
   readonly wasStopped: boolean
 }
 
 const OUTPUT_CHARS_MAX = 200_000
 const LOOK_EVERY_MS = 500
-/** A look that comes later than this: the processes were stopped, or the machine was. */
+/** A longer gap between polls indicates a pause. */
 const STOPPED_AFTER_MS = 15_000
-/** How much longer than its processor time a program may take awake: other work shares the cores, and a program that waits for good uses none. */
+/** The elapsed-time limit as a multiple of the CPU limit. It allows for shared cores and catches idle hangs. */
 const AWAKE_PER_PROCESSOR_TIME = 6
 
 export function runChild(words: readonly string[], directory: string, processorMsMax: number): Promise<ChildResult> {
   return new Promise((resolve, reject) => {
-    // A group of its own, so that what it starts ends with it; and no word of the runner that started us.
+    // Use a separate process group, and hide the parent's test runner context.
     const env = { ...process.env, NODE_TEST_CONTEXT: undefined }
     const child = spawn(process.execPath, words, {
       cwd: directory,
@@ -47,7 +47,7 @@ export function runChild(words: readonly string[], directory: string, processorM
       lookedMs += passedMs
       if (passedMs > STOPPED_AFTER_MS) wasStopped = true
       awakeMs += Math.min(passedMs, STOPPED_AFTER_MS)
-      // What a look misses of members that ended meanwhile must not make it less.
+      // A poll can miss exited members, so never decrease the total.
       if (child.pid !== undefined) processorMs = larger(processorMs, groupProcessorMs(child.pid))
       const isOver = (processorMs ?? awakeMs) > processorMsMax || awakeMs > processorMsMax * AWAKE_PER_PROCESSOR_TIME
       if (!isOver || hung) return
@@ -82,7 +82,7 @@ function endGroup(pid: number | undefined): void {
   try {
     process.kill(-pid, 'SIGKILL')
   } catch (error) {
-    // Nobody of the group is left, which is what was wanted.
+    // The group has already exited.
     if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
   }
 }

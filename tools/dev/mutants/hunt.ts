@@ -1,12 +1,12 @@
 /**
- * Who notices a planted bug: the simulator, and the tests of its area, file by file, each until the first that fails. A test file counts only if it fails
- * twice with the bug, so that chance does not earn a kill, and a check that notices must pass without the bug.
+ * Tries to kill a mutant with the simulator and the tests of its area. A test file counts only if it fails twice with
+ * the mutant and passes without it.
  */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { type ChildResult, runChild } from './child.ts'
 
-/** All in processor time where the system tells it, and per copy of the sources. */
+/** Limits per working copy, in CPU time if available. */
 export interface HuntLimits {
   /** Seeds 1 to this are played. */
   readonly seeds: number
@@ -17,17 +17,17 @@ export interface HuntLimits {
   readonly testsMs: number
 }
 
-/** Undefined: nobody noticed within the limits. */
+/** Undefined if the mutant survived. */
 export type Catch = string | undefined
 
 export interface Catches {
   readonly simulation: Catch
   readonly tests: Catch
-  /** Time ran out before everybody was asked: that nobody noticed says nothing. */
+  /** The budget ran out before all checks ran, so survival is inconclusive. */
   readonly isCutShort?: boolean | undefined
 }
 
-/** Where the bug is, and who says whether a check passes without it. */
+/** The mutated copy, and the baseline check. */
 export interface Scene {
   /** The copy with the bug. */
   readonly directory: string
@@ -40,7 +40,7 @@ export interface SoundSources {
   passesSeed(seed: number): Promise<boolean>
 }
 
-/** What test files take, as far as somebody has waited for them. */
+/** The measured durations of test files. */
 export interface Costs {
   get(file: string): number | undefined
   set(file: string, ms: number): void
@@ -50,13 +50,13 @@ const SEED_SECONDS_MAX = 60
 const FILE_MS_MAX = 120_000
 /** What two or three seeds of the simulator take. */
 const QUICK_MS_MAX = 15_000
-/** Of a file that nobody has timed yet: more than most take. */
+/** A high estimate for an unmeasured file. */
 const UNKNOWN_MS = 2_000
 const SIMULATOR = 'tools/dev/sim/main.ts'
 /** No test file has such a name. */
 const TIME_IS_OVER = 'time is over'
 
-/** Asks both. */
+/** Runs both the simulator and the tests. */
 export async function huntWithBoth(scene: Scene, files: readonly string[], limits: HuntLimits): Promise<Catches> {
   const simulation = await huntWithSimulation(scene, limits)
   const tests = await huntWithTests(scene, byCost(files, scene.costs), limits)
@@ -64,8 +64,8 @@ export async function huntWithBoth(scene: Scene, files: readonly string[], limit
 }
 
 /**
- * Asks who is likeliest first, and stops at the first who notices: test files that name the module with the bug, those that are not known to be slow, the
- * simulator, the slow ones. Within each, the cheapest comes first.
+ * Stops at the first kill. The order is: tests that name the mutated module, other fast tests, the simulator, slow
+ * tests. Within each class, the cheapest runs first.
  */
 export async function huntLikeliestFirst(
   scene: Scene,
@@ -88,7 +88,7 @@ export async function huntLikeliestFirst(
   return tests === TIME_IS_OVER ? { simulation, tests: undefined, isCutShort: true } : { simulation, tests }
 }
 
-/** Asks only those who noticed before. Undefined where they do not any more, or nobody had. */
+/** Reruns only the checks that killed it before. Undefined if there were none or they no longer do. */
 export async function huntAgain(scene: Scene, known: Catches, limits: HuntLimits): Promise<Catches | undefined> {
   const { directory } = scene
   if (known.tests !== undefined) {
@@ -109,21 +109,21 @@ export function huntWithSimulation(scene: Scene, limits: HuntLimits): Promise<Ca
 
 async function playSeeds(scene: Scene, first: number, count: number, limits: HuntLimits): Promise<Catch> {
   const { kind, output } = await simulate(scene.directory, first, count, limits)
-  // It took too long for its time, which proves nothing; a seed that does not end is a failure of its own.
+  // Exhausting the budget is inconclusive. A hung seed reports its own failure.
   if (kind !== 'failed') return undefined
   const seed = /FAILURE of seed (\d+)/.exec(output)?.[1]
   if (!(await scene.sound.passesSeed(Number(seed ?? first)))) return undefined
   return seed === undefined ? `before any seed: ${reasonOf(output)}` : `seed ${seed}: ${reasonOf(output)}`
 }
 
-/** A seed repeats itself, so it is played once; its only clock is virtual, but for the limit of a seed, which is processor time. */
+/** A seed is deterministic, so one failure suffices. */
 export function simulate(directory: string, first: number, count: number, limits: HuntLimits): Promise<ChildResult> {
   const many = ['--from', `${first}`, '--count', `${count}`, '--ticks', `${limits.ticks}`, '--jobs', '1', '--first']
   const words = ['--import', 'tsx', SIMULATOR, ...many, '--seed-seconds', `${SEED_SECONDS_MAX}`]
   return runChild(words, directory, limits.simulationMs)
 }
 
-/** The first file that notices, `TIME_IS_OVER` where some were not asked any more. */
+/** Returns the first file that kills the mutant, or `TIME_IS_OVER`. */
 export async function huntWithTests(scene: Scene, files: readonly string[], limits: HuntLimits): Promise<Catch> {
   let leftMs = limits.testsMs
   for (const file of files) {
@@ -136,7 +136,7 @@ export async function huntWithTests(scene: Scene, files: readonly string[], limi
   return undefined
 }
 
-/** Whether a test file fails, certainly and not by chance, nor because somebody stopped it. */
+/** Whether a test file fails reproducibly, and not because of a pause. */
 export async function fails(directory: string, file: string): Promise<{ isFailing: boolean; spentMs: number }> {
   let spentMs = 0
   let failures = 0
@@ -145,7 +145,7 @@ export async function fails(directory: string, file: string): Promise<{ isFailin
     const result = await runChild(['--import', 'tsx', '--test', '--test-force-exit', file], directory, FILE_MS_MAX)
     spentMs += result.spentMs
     if (result.kind === 'passed') return { isFailing: false, spentMs: result.spentMs }
-    // Nothing uses up so much processor time by chance.
+    // Exceeding the CPU limit needs no confirmation.
     if (result.kind === 'hung') failures++
     if (!result.wasStopped) failures++
   }
@@ -171,7 +171,7 @@ function costOf(file: string, costs: Costs): number {
   return costs.get(file) ?? UNKNOWN_MS
 }
 
-/** The sentence of a failed simulation that says most. */
+/** Extracts the failure message from a simulation's output. */
 function reasonOf(output: string): string {
   const lines = output.split('\n').map((line) => line.trim())
   const failure = lines.findIndex((line) => line.startsWith('FAILURE of seed'))

@@ -1,7 +1,7 @@
 /**
- * The file that keeps verdicts between runs, outside of the repository: one JSON object a line, later lines win. A verdict stands as long as its evidence does:
- * the planted bug, the file it is planted in, and who caught it (a test file with what it imports under `test/`, or the simulator). Where nobody noticed, that is
- * the whole of the sources. A change elsewhere could blind a check without being seen here; a run without `--resume` asks everybody again.
+ * Caches verdicts between runs as JSON lines outside the repository. A verdict stays valid while the mutant, its source
+ * file and the killing check (with its imports under `test/`) are unchanged. A survival depends on all sources. Other
+ * changes could still disable a check, so a run without `--resume` ignores the cache.
  */
 import { createHash } from 'node:crypto'
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ import type { Workshop } from './workshop.ts'
 
 export interface Verdict extends Catches {
   readonly id: string
-  /** Names what the verdict rests on. Absent in verdicts of older lists, which are hints and no more. */
+  /** A hash of the verdict's inputs. Entries without one are only hints. */
   readonly evidence?: string | undefined
 }
 
@@ -36,7 +36,7 @@ export class KeptVerdicts implements Costs {
     mkdirSync(path.dirname(file), { recursive: true })
   }
 
-  /** The last verdict, whether it stands or not. */
+  /** The last verdict, even if outdated. */
   verdict(id: string): Verdict | undefined {
     return this.#verdicts.get(id)
   }
@@ -46,7 +46,7 @@ export class KeptVerdicts implements Costs {
     appendFileSync(this.#file, formatVerdict(verdict))
   }
 
-  /** Whether the verdict would be the same, as far as its evidence says. */
+  /** Whether the verdict's inputs are unchanged. */
   stands(mutant: Mutant, workshop: Workshop): boolean {
     const verdict = this.#verdicts.get(mutant.id)
     if (verdict?.evidence === undefined || !countsFor(mutant, verdict)) return false
@@ -64,12 +64,12 @@ export class KeptVerdicts implements Costs {
   }
 }
 
-/** False where the test that noticed does not answer for the area that the bug has now. */
+/** False if the killing test is not in the mutant's current area. */
 export function countsFor({ area }: Mutant, { tests }: Catches): boolean {
   return tests === undefined || AREA_TESTS[area].some((each) => tests === each || tests.startsWith(`${each}/`))
 }
 
-/** Names what a verdict rests on. The workshop must hold the sources without the bug. */
+/** Hashes a verdict's inputs. The working copy must be unmutated. */
 export function evidenceOf(mutant: Mutant, { simulation, tests }: Catches, workshop: Workshop): string {
   const files = tests === undefined ? new Set<string>() : importedByTest(workshop, tests)
   const folders = simulation === undefined ? [] : SIMULATOR_SOURCES

@@ -1,7 +1,4 @@
-/**
- * The entry point of `npm run mutants`: plants each bug of the list in a private copy of the sources and sees whether the simulator and the tests of its
- * area notice. `npm run mutants -- --help` explains the rest.
- */
+/** `npm run mutants`: applies each mutant to a copy of the sources and checks that the simulator or a test kills it. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -49,7 +46,7 @@ const FAST_MEANS =
 
 class UsageError extends Error {}
 
-// Copies of the sources and running checks go when the process ends, whatever ends it.
+// Exit hooks remove the copies and kill running checks.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(EXIT_INTERRUPTED))
 
 try {
@@ -119,14 +116,14 @@ async function main(words: readonly string[]): Promise<number> {
 
 interface Inquiry {
   readonly kept: KeptVerdicts
-  /** Hints where nothing is kept. */
+  /** Hints for mutants without a cached verdict. */
   readonly published: ReadonlyMap<string, Catches>
   readonly sound: SoundSources
   readonly limits: HuntLimits
   readonly isFast: boolean
 }
 
-/** Takes bugs from the queue until it is empty, in a copy of its own. */
+/** Processes the queue in its own working copy. */
 async function judgeQueue(queue: Mutant[], { kept, published, sound, limits, isFast }: Inquiry): Promise<void> {
   const workshop = new Workshop(ROOT)
   try {
@@ -156,7 +153,7 @@ async function judgeQueue(queue: Mutant[], { kept, published, sound, limits, isF
   }
 }
 
-/** Nobody noticed, or nobody was asked, and no reason is known. */
+/** The mutant survived or was not tested, without a documented reason. */
 function isLost({ survives }: Mutant, verdict: Verdict | undefined): boolean {
   return survives === undefined && verdict?.simulation === undefined && verdict?.tests === undefined
 }

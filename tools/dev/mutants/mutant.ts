@@ -1,7 +1,4 @@
-/**
- * A planted bug: one exact place in the sources, what stands there, and what a mistaken program would say instead. Data only; `workshop.ts` plants it
- * in a copy, `hunt.ts` sees who notices.
- */
+/** A mutant: an exact text replacement that breaks one safety rule. */
 export interface Mutant {
   /** Short, unique, in words. */
   readonly id: string
@@ -10,9 +7,9 @@ export interface Mutant {
   /** Occurs exactly once in the file. */
   readonly before: string
   readonly after: string
-  /** The promise that it breaks, in half a sentence. */
+  /** The rule that it breaks. */
   readonly breaks: string
-  /** Why nobody can be expected to notice it, where that is so. */
+  /** Why it is expected to survive, if so. */
   readonly survives?: string
 }
 
@@ -38,12 +35,12 @@ export type Area =
   | 'transfer'
   | 'feeds'
 
-/** Which tests answer for an area: files, or folders of them, tried in this order. */
+/** The test files or folders of each area, in the order tried. */
 export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   core: ['test/raft', 'test/store', 'test/cluster'],
   reads: ['test/raft', 'test/store', 'test/cluster'],
   liveness: ['test/raft', 'test/store'],
-  // What makes a lease safe has to show in a whole cluster, so unit tests do not count.
+  // Lease mutants must be killed on a whole cluster, so unit tests do not count.
   leases: ['test/sim/leases.slow.test.ts'],
   'segment log': ['test/storage/log', 'test/fuzz'],
   'data store': ['test/storage/data-store', 'test/fuzz'],

@@ -1,4 +1,7 @@
-/** Bugs planted in writes that may be repeated: what is remembered of them, for how long, and what counts as an answer. See `mutant.ts`. */
+/**
+ * Bugs planted in writes that may be repeated: what is remembered of them, for how long, and what counts as an answer.
+ * See `mutant.ts`.
+ */
 import type { Mutant } from './mutant.ts'
 
 const PUT_OUTCOME = 'data.putMetadata(row, encodeDedupRecord(fingerprint, outcome, clockMs + RETENTION_MS))'

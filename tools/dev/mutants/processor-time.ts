@@ -1,16 +1,16 @@
 /**
- * The processor time that a process group has used, ended members included. Budgets are counted in it, so that a busy machine, or one that
- * stands still for minutes, takes nothing away from them. Only where the kernel tells (`/proc`, Linux); elsewhere undefined.
+ * Reads the CPU time of a process group from `/proc`, so that budgets are independent of machine load. Undefined
+ * outside Linux.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 
 /** What `/proc` counts in: a hundredth of a second on every machine that Node runs on. */
 const MS_PER_TICK = 10
-/** Fields of `/proc/PID/stat` behind the name, which stands in brackets and may hold anything. */
+/** Field positions in `/proc/PID/stat`, counted after the parenthesised name. */
 const GROUP_FIELD = 2
 const TIME_FIELDS = [11, 12, 13, 14]
 
-/** Milliseconds of processor time of the group that `leader` leads. Members that nobody has waited for yet are missed when they have ended. */
+/** The group's CPU time in milliseconds. Exited members count only once they are reaped. */
 export function groupProcessorMs(leader: number): number | undefined {
   let names: readonly string[]
   try {
@@ -34,7 +34,7 @@ function statFields(pid: string): string[] | undefined {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
     return stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   } catch {
-    // It ended between the listing and the look.
+    // The process exited after it was listed.
     return undefined
   }
 }

@@ -1,4 +1,4 @@
-/** What a hunt found, as words and as the table of `test/sim/RESULTS.md`. */
+/** Formats mutation results for the terminal and for `test/sim/RESULTS.md`. */
 import type { Catch, Catches } from './hunt.ts'
 import type { Verdict } from './kept.ts'
 import type { Mutant } from './mutant.ts'
@@ -23,7 +23,7 @@ export function summary(mutants: readonly Mutant[], verdicts: ReadonlyMap<string
   )
 }
 
-/** The section of the results, without its heading. `earlier`: the rows of the table before, which stay for bugs without a verdict that stands. */
+/** The results section. Rows in `earlier` are kept for mutants without a current verdict. */
 export function resultsTable(
   mutants: readonly Mutant[],
   verdicts: ReadonlyMap<string, Verdict>,
@@ -56,7 +56,7 @@ export function resultsTable(
   ].join('\n')
 }
 
-/** Who caught which bug, by the rows that `resultsTable` wrote. A fresh clone has no other record of that. */
+/** Parses the killing checks from the table, the only record in a fresh clone. */
 export function catchesInResults(text: string): ReadonlyMap<string, Catches> {
   const caught = (cell: string | undefined): Catch => (cell === '-' ? undefined : cell)
   const rows = text.split('\n').flatMap((line) => (line.startsWith('| ') ? [line.slice(2, -2).split(' | ')] : []))

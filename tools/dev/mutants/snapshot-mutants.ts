@@ -1,4 +1,6 @@
-/** Bugs planted in snapshots across shards: what makes several views one moment, and what a view shows. See `mutant.ts`. */
+/**
+ * Bugs planted in snapshots across shards: what makes several views one moment, and what a view shows. See `mutant.ts`.
+ */
 import type { Mutant } from './mutant.ts'
 
 export const SNAPSHOT_MUTANTS: readonly Mutant[] = [

@@ -1,6 +1,6 @@
 /**
- * A copy of the sources without any bug. A check that noticed a bug is asked here too: what fails without the bug has noticed nothing. Each check is asked once,
- * and only when it is accused.
+ * A copy of the sources without any bug. A check that noticed a bug is asked here too: what fails without the bug has
+ * noticed nothing. Each check is asked once, and only when it is accused.
  */
 import { fails, type HuntLimits, type SoundSources, simulate } from './hunt.ts'
 import type { Workshop } from './workshop.ts'

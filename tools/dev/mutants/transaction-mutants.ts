@@ -1,4 +1,7 @@
-/** Bugs planted in transactions over several shards: what they hold, who decides, and what becomes of those whose router has died. See `mutant.ts`. */
+/**
+ * Bugs planted in transactions over several shards: what they hold, who decides, and what becomes of those whose router
+ * has died. See `mutant.ts`.
+ */
 import type { Mutant } from './mutant.ts'
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [

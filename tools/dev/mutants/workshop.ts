@@ -1,6 +1,6 @@
 /**
- * A private copy of the sources in which one bug at a time is planted and taken out again. The sources themselves are only read. The copy has the
- * repository's packages by a link, and goes when the workshop closes or the process ends.
+ * A temporary copy of the sources to which one mutant at a time is applied. It links to the repository's packages and
+ * is removed on close or exit.
  */
 import { createHash } from 'node:crypto'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -21,7 +21,7 @@ export class Workshop {
     symlinkSync(path.join(root, 'node_modules'), path.join(this.directory, 'node_modules'))
   }
 
-  /** Names the sources, or those of them that are asked for: what was found in others says nothing about these. */
+  /** Hashes all sources, or the selected ones. */
   fingerprint(isAsked: (file: string) => boolean = () => true): string {
     const hash = createHash('sha256')
     for (const file of this.#files())
@@ -44,7 +44,7 @@ export class Workshop {
     return this.edit(mutant.file, (source) => plant(mutant, source), work)
   }
 
-  /** Runs `work` while a file of the copy says something else. */
+  /** Runs `work` with one file temporarily replaced. */
   async edit<T>(file: string, change: (source: string) => string, work: () => T | Promise<T>): Promise<T> {
     const full = path.join(this.directory, file)
     const original = readFileSync(full, 'utf8')
@@ -62,12 +62,12 @@ export class Workshop {
   }
 }
 
-/** How often the text that a bug replaces occurs; a list that is up to date says 1. */
+/** Counts the occurrences of a mutant's anchor, which must be 1. */
 export function placesOf(mutant: Mutant, source: string): number {
   return source.split(mutant.before).length - 1
 }
 
-/** The source with the bug in it. Throws when it is not clear where. */
+/** Returns the mutated source. Throws unless the anchor is unique. */
 export function plant(mutant: Mutant, source: string): string {
   const places = placesOf(mutant, source)
   if (places !== 1) throw new Error(`${mutant.id}: its text occurs ${places} times in ${mutant.file}`)

@@ -1,6 +1,6 @@
 /**
- * The entry point of `npm run sim`: plays simulated clusters from seeds. One seed runs in this process and can be read line by line; many run in
- * child processes, one per core. `npm run sim -- --help` explains the rest.
+ * The entry point of `npm run sim`: plays simulated clusters from seeds. One seed runs in this process and can be read
+ * line by line; many run in child processes, one per core. `npm run sim -- --help` explains the rest.
  */
 import { parseArgs } from 'node:util'
 import { FAULT_FAMILIES, type FaultFamily, simulate } from '../../../src/testing/index.ts'

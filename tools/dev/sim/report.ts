@@ -1,4 +1,6 @@
-/** Results of single seeds in words: a run, a failure with the command that replays it. Whole campaigns are `totals.ts`. */
+/**
+ * Results of single seeds in words: a run, a failure with the command that replays it. Whole campaigns are `totals.ts`.
+ */
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { SimulationFailure, SimulationResult } from '../../../src/testing/index.ts'

@@ -1,9 +1,9 @@
-/** The child's side of playing many seeds: takes one job after the other from its parent and answers with results. */
+/** A child process that runs the seeds that its parent sends. */
 import process from 'node:process'
 import { type SimulationResult, simulate } from '../../../src/testing/index.ts'
 import type { SeedJob } from './seed-job.ts'
 
-/** What a child tells: loading the program takes its time, and is no part of the seed's. */
+/** Messages to the parent. Start-up is reported separately, so that it does not count towards a seed's time. */
 export type SeedWord =
   | { readonly kind: 'begun' }
   /** `processorMs`: of all threads of the child, for this seed. */
@@ -11,7 +11,7 @@ export type SeedWord =
 
 const MARK = 'FLOTILLA_SIM_CHILD'
 
-/** What the parent puts into a child's environment, by which the child knows itself. */
+/** The environment that marks a process as a child. */
 export const CHILD_ENVIRONMENT: Readonly<Record<string, string>> = { [MARK]: '1' }
 
 export function isSeedChild(): boolean {
@@ -24,7 +24,7 @@ export function serveSeeds(): void {
   }
   process.on('message', (job: SeedJob) => {
     tell({ kind: 'begun' })
-    // What is to be said leaves before a simulation that may never give the loop back.
+    // Send first, because a hung simulation never yields.
     setImmediate(() => play(job, tell))
   })
   process.on('disconnect', () => process.exit(0))

@@ -1,6 +1,6 @@
 /**
- * When a seed has taken too long: by the processor time of its process where the system tells it, because a busy machine is no reason to call a
- * seed broken. A process that uses none for as long waits for something that never comes. Used by `seed-pool.ts`, for one child at a time.
+ * Limits a seed by CPU time if available, so that a busy machine causes no false failures. A process that stays idle
+ * for as long is considered hung.
  */
 import { readFileSync } from 'node:fs'
 
@@ -9,7 +9,7 @@ const PROC_TICK_MS = 10
 /** Fields of /proc/PID/stat behind the name of the program, from 0: time in user mode and in the kernel. */
 const USER_FIELD = 11
 const SYSTEM_FIELD = 12
-/** Less than this in a whole span of real time is no progress, only a process that was woken now and then. */
+/** Less CPU time than this in a full interval counts as idle. */
 const PROGRESS_MS_MIN = 20
 const CHECK_MS_MIN = 100
 
@@ -52,13 +52,13 @@ export class SeedDeadline {
   }
 }
 
-/** Milliseconds of processor time that a process has used; undefined where the system does not tell, and when it has ended. */
+/** A process's CPU time in milliseconds; undefined if unavailable. */
 export function processorMsOf(pid: number): number | undefined {
   let text: string
   try {
     text = readFileSync(`/proc/${pid}/stat`, 'utf8')
   } catch {
-    // Not Linux, or nobody there any more.
+    // Not Linux, or the process has exited.
     return undefined
   }
   // The name of the program may hold anything, and ends with the last parenthesis.

@@ -1,4 +1,4 @@
-/** Plays seeds in child processes, one seed at a time in each: a simulation closes the real world of its process, and cores are several. */
+/** Runs seeds in parallel child processes, because a process can run only one simulation at a time. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
@@ -8,7 +8,7 @@ import { CHILD_ENVIRONMENT, type SeedWord } from './seed-child.ts'
 import { SeedDeadline } from './seed-deadline.ts'
 import type { SeedJob } from './seed-job.ts'
 
-/** What became of a seed. One that ends its process, or does not end itself, is a finding too and must not end the others. */
+/** A seed's result. A crash or hang is reported without stopping the other seeds. */
 export type SeedEnd =
   | { readonly kind: 'played'; readonly result: SimulationResult; readonly processorMs: number }
   | { readonly kind: 'lost'; readonly seed: number; readonly reason: string }
@@ -38,7 +38,10 @@ export async function runSeeds(
   )
 }
 
-/** Plays seeds in one child, from `first` on. Resolves with the seed to go on with in a new one, undefined when none is left. */
+/**
+ * Plays seeds in one child, from `first` on. Resolves with the seed to go on with in a new one, undefined when none is
+ * left.
+ */
 function serve(
   first: number,
   campaign: Campaign,

@@ -109,7 +109,9 @@ export async function runMigration(
   }
 }
 
-/** Returns the header to resume from, or undefined to start afresh. Rejects if the target has keys of unknown origin. */
+/**
+ * Returns the header to resume from, or undefined to start afresh. Rejects if the target has keys of unknown origin.
+ */
 async function resumePoint(
   session: Session,
   span: KeySpan,

@@ -1,4 +1,6 @@
-/** Asynchronous replication between two clusters: runs the transfer engine and checkpoints its progress in the target. */
+/**
+ * Asynchronous replication between two clusters: runs the transfer engine and checkpoints its progress in the target.
+ */
 import { utf8Encode } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenRevision } from '../../../src/router/index.ts'

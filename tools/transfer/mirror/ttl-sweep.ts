@@ -1,4 +1,6 @@
-/** Finds TTLs that were added or changed by `touch`, which no watch reports, by repeatedly scanning the source's keys. */
+/**
+ * Finds TTLs that were added or changed by `touch`, which no watch reports, by repeatedly scanning the source's keys.
+ */
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { type ClusterConnection, expiryTime } from '../cluster-connection.ts'
 import type { Transfer } from '../engine.ts'

@@ -1,6 +1,6 @@
 /**
- * The `KvStore` port in memory: deterministic, without timers or threads, durable on a `MemoryDisk` that can crash. For tests, the
- * simulator, and processes that want no files.
+ * The `KvStore` port in memory: deterministic, without timers or threads, durable on a `MemoryDisk` that can crash. For
+ * tests, the simulator, and processes that want no files.
  */
 import { assert } from '../../../base/index.ts'
 import type {

@@ -1,6 +1,6 @@
 /**
- * An immutable ordered map from engine key to value: a change makes a new table that shares all untouched leaves with the old one, so that a
- * snapshot is a reference. Pure; used by the memory engine only.
+ * An immutable ordered map from engine key to value: a change makes a new table that shares all untouched leaves with
+ * the old one, so that a snapshot is a reference. Pure; used by the memory engine only.
  */
 import type { EngineEntry, EngineKey, EngineRange } from '../../kv-store.ts'
 

@@ -21,7 +21,9 @@ import { loadRocks, type RocksBatch, type RocksDatabase, type RocksIterator } fr
 const CACHE_BYTES = 64 * 1024 * 1024
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024
 
-/** Rejects with ENGINE_UNAVAILABLE when the package is missing or does not survive its probe, STORE_LOCKED, or IO_ERROR. */
+/**
+ * Rejects with ENGINE_UNAVAILABLE when the package is missing or does not survive its probe, STORE_LOCKED, or IO_ERROR.
+ */
 export async function openRocksKvStore(directory: string, moduleDirectory: string | undefined): Promise<KvStore> {
   const factory = await loadRocks(moduleDirectory)
   const database = factory(directory)
