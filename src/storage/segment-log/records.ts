@@ -19,8 +19,7 @@ import { getUint64, putUint64, viewOf } from './layout.ts'
  *
  * Types and bodies:
  *
- *   1  entries   a run of consecutive entries of one term. First cuts every entry of the group from the first index on,
- *   so
+ *   1  entries   a run of consecutive entries of one term. It first truncates the group's log at its first index, so
  *                a conflict needs no record of its own. Index of the first (u64), term (u64), hard state if flagged
  *                (term, votedFor, commitIndex: u64 each), then per entry: u32 = data length + 2^30 * type, data
  *   2  moved     the same shape; a copy of entries whose older place will be deleted. Cuts nothing

@@ -1,6 +1,6 @@
 /**
- * The bytes of a snapshot: a sequence of chunks, the same on the wire and in the staging file. It neither reads engines
- * nor files. Numbers are big endian.
+ * The Raft snapshot format: a sequence of chunks, identical on the wire and in the staging file. Numbers are
+ * big-endian.
  *
  * Chunk, at most LIMITS.snapshotChunkBytesMax:
  *
@@ -17,17 +17,18 @@
  *
  * Order: one header, any number of state chunks, any number of record chunks, any number of side chunks, one trailer.
  *
- * Header payload: magic `FLOTSNAP` (8), format version (2), zero (2), length of the state record (4), group (8). State
- * payloads, concatenated: the state record.
- * Records payloads, concatenated: key length (4), value length (4), key, value, and again. A record may cross chunks.
- * Side payloads: the same for side rows, whose keys are given without their first code unit (see `data-keys.ts`).
- * Releases that know no side rows know no such chunk; there is one only where there is a side row. Due rows are not
- * sent: the installation of a record that has one makes it. Trailer payload: CRC-32 of the first fields of all chunks
- * before it (4), zero (4), number of records and side rows (8), their bytes before compression (8).
+ * Payloads, with sizes in bytes:
+ * - Header: magic `FLOTSNAP` (8), format version (2), zero (2), length of the state record (4), group (8).
+ * - State, concatenated: the state record.
+ * - Records, concatenated: key length (4), value length (4), key, value, repeated. A record may span chunks.
+ * - Side: metadata rows, encoded like records but without the key's first character (see `data-keys.ts`). These chunks
+ *   are omitted if there are no such rows, so older releases can read the snapshot. The expiry index is not sent; the
+ *   installation rebuilds it.
+ * - Trailer: CRC-32 of the checksums of all earlier chunks (4), zero (4), number of records and metadata rows (8), their
+ *   uncompressed size (8).
  *
- * Brotli of quality 1 measured 570 MB/s on JSON (ratio 0.17) and gave up at once on random bytes (3,300 MB/s), where
- * deflate of level 1 did
- * 300 MB/s (0.21) and 75 MB/s.
+ * Brotli at quality 1 compressed JSON at 570 MB/s (ratio 0.17) and skipped random bytes at 3,300 MB/s. Deflate at
+ * level 1 reached 300 MB/s (ratio 0.21) and 75 MB/s.
  */
 import { brotliCompressSync, brotliDecompressSync, constants, crc32 } from 'node:zlib'
 import { assert, LIMITS } from '../../base/index.ts'

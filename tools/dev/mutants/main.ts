@@ -42,7 +42,7 @@ const EXIT_INTERRUPTED = 130
 const HEADING = '## Mutation proof'
 const COMMAND = 'npm run mutants -- --results'
 const FAST_MEANS =
-  'It stops at the first who notices, who noticed last time and quick tests first: an empty column says that nobody was asked there any more, not that nobody would have noticed.'
+  'It stops at the first kill, trying the previous killer and fast tests first. An empty column means that the check was not run.'
 
 class UsageError extends Error {}
 
