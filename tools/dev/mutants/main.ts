@@ -21,19 +21,19 @@ import { Workshop } from './workshop.ts'
 
 const HELP = `Usage: npm run mutants -- [options]
 
-  --only PART       only bugs whose name or area contains this; may be repeated
-  --jobs J          bugs hunted at the same time (2)
-  --seeds N         simulated seeds per bug, from 1 (24)
-  --ticks T         how long faults go on in each, in ticks of 50 virtual ms (600)
-  --budget S        seconds of processor time per bug for the simulator, four times as many for the tests (150)
-  --fast            ask who noticed last time (here, or by test/sim/RESULTS.md), then quick tests, and stop at the first who notices
-  --resume          skip bugs whose kept verdict stands: nothing that it rests on has changed
-  --at-most N       hunt so many bugs and end; --resume goes on after them
+  --only PART       only mutants whose name or area contains this; may be repeated
+  --jobs J          mutants tested in parallel (2)
+  --seeds N         simulated seeds per mutant, from 1 (24)
+  --ticks T         duration of the fault phase, in ticks of 50 virtual ms (600)
+  --budget S        seconds of processor time per mutant for the simulator, four times as many for the tests (150)
+  --fast            stop at the first kill, trying the previous killer and fast tests first
+  --resume          skip mutants whose cached verdict is still valid
+  --at-most N       stop after this many mutants; continue with --resume
   --keep FILE       append each verdict to this file (.artifacts/mutants.jsonl)
-  --results         write the table into test/sim/RESULTS.md, of all verdicts that stand; other rows stay, marked as earlier
+  --results         update the table in test/sim/RESULTS.md, marking rows without a current verdict as earlier
 
-A run may be stopped (SIGSTOP) or ended at any time: what was judged is kept.
-Exit codes: 0 every bug was caught or is known to survive, 1 one was not, 2 usage.`
+A run may be paused or interrupted at any time. Completed verdicts are kept.
+Exit codes: 0 every mutant was killed or is known to survive, 1 one was not, 2 usage.`
 
 const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../../..')
 const RESULTS = 'test/sim/RESULTS.md'
