@@ -49,7 +49,7 @@ async function withStore(run: (scene: Scene) => Promise<void>): Promise<void> {
     loop: {
       wake: () => {},
       writeSoon: () => {},
-      liveness: { mayHavePledged: () => false, membershipChanged: () => {} },
+      liveness: { mayHaveFortified: () => false, membershipChanged: () => {} },
       retention: { resume: () => {} },
     },
     options: {
