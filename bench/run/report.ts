@@ -35,7 +35,7 @@ export function describeMeasurement(measurement: Measurement): string[] {
   ]
   if (load.putLatency.count > 0) lines.push(line('put latency', latencyText(load.putLatency)))
   if (load.getLatency.count > 0) lines.push(line('get latency', latencyText(load.getLatency)))
-  if (load.conflicts > 0) lines.push(line('conflicts', `${load.conflicts} attempts had to begin anew`))
+  if (load.conflicts > 0) lines.push(line('conflicts', `${load.conflicts} attempts were retried`))
   if (load.absent > 0) lines.push(line('absent', `${load.absent} gets found no value`))
   if (load.unstarted > 0)
     lines.push(line('unstarted', `${load.unstarted} operations were due and never found a free lane`))

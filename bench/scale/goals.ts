@@ -89,7 +89,7 @@ export function failoverVerdicts({ loadedMs, elections, outagesMs }: FailoverFig
   })
   return [
     {
-      what: `${elections} elections that nobody asked for in ${loadedMs / 1000} s of full load (goal: none)`,
+      what: `${elections} spurious elections in ${loadedMs / 1000} s of full load (goal: none)`,
       reached: loadedMs > 0 && elections === 0,
     },
     outage(sorted[Math.floor(sorted.length / 2)], 'the median', OUTAGE_MEDIAN_MS_MAX),

@@ -102,7 +102,7 @@ async function measurePart(
 ): Promise<Part> {
   const baseline = new FlotillaSystem(children, { name: 'baseline' })
   if (part === 'idle') {
-    print(`${options.idleShards} shards that nobody uses`)
+    print(`${options.idleShards} idle shards`)
     const figures = await measureIdle(children, options.directory, options.idleShards, clock)
     return withVerdicts(part, figures, idleVerdicts(figures), print)
   }

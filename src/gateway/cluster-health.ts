@@ -27,7 +27,7 @@ const HEALTHY = 'healthy: every store answers and every shard has a leader'
 const FEED_LAG_SECONDS_MAX = 60
 const NAMED_MAX = 8
 /** Advice for permanent quorum loss. */
-const LOST_FOR_GOOD = 'If they are lost for good, docs/operations/recovery.md leads on: `flotilla recover plan`.'
+const LOST_FOR_GOOD = 'If they are permanently lost, see docs/operations/recovery.md and run `flotilla recover plan`.'
 
 /** `leaderless` holds shard ids, and may include the placement driver's. */
 export function judgeCluster(
@@ -102,15 +102,15 @@ function adviceFor(map: ShardMap, { missing, present, leaderless, short }: Troub
   if (leaderless.length > 0)
     return `An election takes a few seconds: look again. If it lasts, \`flotilla shard show ${shard}\` and the events of its stores say why.`
   if (missing.length > 0)
-    return `Everything is served, with fewer copies. ${startAgain(listed(missing))} A store that is lost for good is replaced: join a new one under a new id, then \`flotilla store decommission ${missing[0]} -y\`.`
+    return `Everything is served, with fewer copies. ${startAgain(listed(missing))} To replace a permanently lost store, join a new one under a new id, then \`flotilla store decommission ${missing[0]} -y\`.`
   if (short.length > 0)
-    return `The placement driver adds what is missing where a store has room: \`flotilla operator ls\` shows it, \`flotilla explain ${short[0]}\` says what hinders it.`
+    return `The placement driver adds the missing replicas if a store has space. \`flotilla operator ls\` shows progress, and \`flotilla explain ${short[0]}\` shows any obstacle.`
   return 'Reads and writes go on. Look again in a few seconds; if it lasts, see whether the stores that hold shard 1 reach each other.'
 }
 
 /** The shared advice for one or more unreachable stores. */
 export function startAgain(stores: string): string {
-  return `Start ${stores} again, with the data that was there; the end of its log says why a store stopped.`
+  return `Start ${stores} again, with the existing data; the end of a store's log shows why it stopped.`
 }
 
 /** How many of the missing stores, chosen arbitrarily, guarantee this shard a majority. */

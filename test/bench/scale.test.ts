@@ -52,8 +52,8 @@ test('failover goals detect slow failover and spurious elections', () => {
     failoverVerdicts({ ...good, ...changes }).flatMap(({ what, reached }) => (reached ? [] : [what]))
   assert.deepEqual(missed({}), [])
   for (const [changes, named] of [
-    [{ elections: 1 }, /^1 elections that nobody asked for in 40 s/],
-    [{ loadedMs: 0 }, /^0 elections that nobody asked for in 0 s/],
+    [{ elections: 1 }, /^1 spurious elections in 40 s/],
+    [{ loadedMs: 0 }, /^0 spurious elections in 0 s/],
     [{ outagesMs: [1_000, 90, 510, 400, 600] }, /^0\.51 s .* the median of 5 /],
     [{ outagesMs: [1_010, 90, 500, 400, 600] }, /^1\.01 s .* the worst of 5 /],
   ] as const) {

@@ -145,7 +145,7 @@ export class PinnedViews {
   #pinAtOnce(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
     const unready = replicas.find((replica) => !showsAllWrites(replica))
     if (unready !== undefined) {
-      answerError(call, notReady(unready.group, `shard ${unready.group} is busy with what it has to show`))
+      answerError(call, notReady(unready.group, `shard ${unready.group} has not applied all committed writes`))
       return
     }
     const view = this.#take(replicas, request, undefined)
@@ -180,7 +180,7 @@ export class PinnedViews {
       },
       over: (unsettled) => {
         if (!this.#rests.delete(rest) || unsettled === undefined) return
-        const what = isDraining ? 'has transactions that do not end' : 'does not come to rest: its writes take long'
+        const what = isDraining ? 'has unfinished transactions' : 'did not reach the write barrier: its writes are slow'
         answerError(call, notReady(unsettled.group, `shard ${unsettled.group} ${what}`))
       },
     })
@@ -228,13 +228,13 @@ export class PinnedViews {
       return
     }
     if (view === undefined) {
-      const why = this.#reasons.get(request.view) ?? 'it was restarted, or gave it up long ago'
+      const why = this.#reasons.get(request.view) ?? 'it was restarted, or released the snapshot long ago'
       answerError(call, snapshotLost(this.#options.store.id, why))
       return
     }
     view.usedMs = this.#options.clock.nowMs()
     if (request.kind === 'view' && request.step === 'release') this.#release(call, view)
-    else if (!view.isSound) answerError(call, snapshotLost(this.#options.store.id, 'nobody has released it'))
+    else if (!view.isSound) answerError(call, snapshotLost(this.#options.store.id, 'its creation was not completed'))
     else if (request.kind === 'view') call.answer(pinnedReply(view))
     else this.#read(call, view, request)
   }
@@ -256,7 +256,7 @@ export class PinnedViews {
   }
 
   #refuse(call: Call, view: View, { replica: { group } }: Mark): void {
-    this.#giveUp(view, 'one of its shards did not rest')
+    this.#giveUp(view, 'one of its shards changed during its creation')
     answerError(call, notReady(group, `shard ${group} has changed while it was pinned`))
   }
 
@@ -307,8 +307,8 @@ export class PinnedViews {
     const isShort = isShortOfRoom(this.#options.diskState())
     for (const view of this.#views.values()) {
       const idleMs = nowMs - view.usedMs
-      if (!view.isSound && idleMs > UNRELEASED_MS_MAX) this.#giveUp(view, 'nobody has released it')
-      else if (idleMs > LIMITS.pinnedViewIdleMsMax) this.#giveUp(view, 'nobody had read it for a minute')
+      if (!view.isSound && idleMs > UNRELEASED_MS_MAX) this.#giveUp(view, 'its creation was not completed')
+      else if (idleMs > LIMITS.pinnedViewIdleMsMax) this.#giveUp(view, 'it was not read for a minute')
       else if (nowMs - view.takenMs > LIMITS.pinnedViewAgeMsMax) this.#giveUp(view, 'it was a day old')
       else if (isShort) this.#giveUp(view, 'its disk is nearly full, and the snapshot keeps what is overwritten')
     }
