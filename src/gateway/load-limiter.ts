@@ -70,7 +70,7 @@ export class LoadLimiter {
 
   /** Returns true if the request is admitted. The caller must then call `leave`. */
   enter(): boolean {
-    this.#look(this.#clock.nowMs())
+    this.#adjustLimit(this.#clock.nowMs())
     if (this.#inflight >= this.limit) {
       this.#refused++
       return false
@@ -94,7 +94,7 @@ export class LoadLimiter {
     this.#inflight--
   }
 
-  #look(nowMs: number): void {
+  #adjustLimit(nowMs: number): void {
     const elapsedMs = nowMs - this.#intervalStartMs
     if (elapsedMs < INTERVAL_MS) return
     this.#intervalStartMs = nowMs

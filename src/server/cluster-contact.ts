@@ -55,7 +55,7 @@ export class ClusterContact {
   /** Polls immediately, and then every second. */
   start(admin: AdminRouter, settings: SettingsCache): void {
     const look = async (): Promise<void> => {
-      await this.#look(admin, settings)
+      await this.#poll(admin, settings)
       if (!this.#isOver) this.#timer = this.#options.clock.after(LOOK_MS, () => void look())
     }
     void look()
@@ -88,7 +88,7 @@ export class ClusterContact {
     this.#frames = framesReceived
   }
 
-  async #look(admin: AdminRouter, settings: SettingsCache): Promise<void> {
+  async #poll(admin: AdminRouter, settings: SettingsCache): Promise<void> {
     const { clock, transport } = this.#options
     this.#listen(clock.nowMs())
     if (transport.state !== 'open') return

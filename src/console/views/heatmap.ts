@@ -71,7 +71,7 @@ class HeatmapPage implements Page {
     this.#context.rename(link('heatmap', '', { of: this.#heat === 'both' ? undefined : this.#heat, ...query }))
   }
 
-  #look(window: Window | undefined): void {
+  #showWindow(window: Window | undefined): void {
     this.#window = window
     this.#isGone = false
     this.#rename()
@@ -107,7 +107,7 @@ class HeatmapPage implements Page {
         ),
         this.#window !== undefined &&
           button('Show all', () => {
-            this.#look(undefined)
+            this.#showWindow(undefined)
             void this.#grid.load()
           }),
       ),
@@ -221,7 +221,7 @@ class HeatmapPage implements Page {
     this.#dragTo = undefined
     if (from === undefined || to === undefined) return
     if (from.step === to.step && from.row === to.row) this.#choose(from)
-    else this.#look(clamped(between(from, to), grid.whole))
+    else this.#showWindow(clamped(between(from, to), grid.whole))
   }
 
   #key(event: KeyboardEvent, grid: HeatGrid, window: Window): void {
@@ -233,8 +233,8 @@ class HeatmapPage implements Page {
         step: Math.max(window.fromStep, Math.min(window.toStep - 1, cell.step + steps)),
         row: Math.max(window.fromRow, Math.min(window.toRow - 1, cell.row + rows)),
       })
-    } else if (event.key === 'Enter') this.#look(closer(window, cell, grid.whole))
-    else if (event.key === 'Escape') this.#look(undefined)
+    } else if (event.key === 'Enter') this.#showWindow(closer(window, cell, grid.whole))
+    else if (event.key === 'Escape') this.#showWindow(undefined)
     else return
     event.preventDefault()
   }
@@ -255,7 +255,7 @@ class HeatmapPage implements Page {
       h(
         'div.row.under-facts',
         button('Zoom in', () => {
-          this.#look(closer(clamped(this.#window ?? grid.whole, grid.whole), cell, grid.whole))
+          this.#showWindow(closer(clamped(this.#window ?? grid.whole, grid.whole), cell, grid.whole))
         }),
         button('Split here …', () => void this.#split(start), { disabled: start === '' }),
       ),

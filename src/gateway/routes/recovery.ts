@@ -13,7 +13,7 @@ const STORES_MAX = 1_000
 
 export async function showRecovery(exchange: Exchange): Promise<void> {
   const lost = (exchange.query.text('lost') ?? '').split(',').filter((store) => store !== '')
-  exchange.sendJson(200, await look(exchange, lost))
+  exchange.sendJson(200, await fetchPlan(exchange, lost))
 }
 
 export async function recover(exchange: Exchange): Promise<void> {
@@ -22,7 +22,7 @@ export async function recover(exchange: Exchange): Promise<void> {
   if (!isNames(lost)) throw fields.refuse('lost', 'a list of store ids')
   const beginEmpty = fields.boolean('beginEmpty')
   if (exchange.query.boolean('dry_run')) {
-    exchange.sendJson(200, await look(exchange, lost))
+    exchange.sendJson(200, await fetchPlan(exchange, lost))
     return
   }
   exchange.mayHaveWritten = true
@@ -31,7 +31,7 @@ export async function recover(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, documentOf(view, lost, exchange.services.clock.wallMs()))
 }
 
-async function look(exchange: Exchange, lost: readonly string[]): Promise<RecoveryDocument> {
+async function fetchPlan(exchange: Exchange, lost: readonly string[]): Promise<RecoveryDocument> {
   const { router, clock } = exchange.services
   return documentOf(await router.admin.surveyLosses(lost), lost, clock.wallMs())
 }

@@ -64,7 +64,7 @@ export class SizeSurvey {
    * Counts up to `itemsMax` more records. `asOf` applies if this call starts a pass. Calls for one range must not
    * overlap.
    */
-  async look(range: KeyRange, itemsMax: number, asOf: number | undefined): Promise<Survey> {
+  async advance(range: KeyRange, itemsMax: number, asOf: number | undefined): Promise<Survey> {
     const isLarge = (await this.#kv.approximateBytes(engineRange(range))) > COUNTED_BYTES_MAX
     const pass = this.#passOf(range, asOf)
     const isThrough = await this.#walk(pass, range, itemsMax, isLarge ? LARGE_LOOK_BYTES_MAX : LOOK_BYTES_MAX)

@@ -67,7 +67,7 @@ export class RecordScrubber implements Scrubber {
       this.#after(IDLE_MS, hooks)
       return
     }
-    this.#work = this.#look(hooks).then(
+    this.#work = this.#scrubPage(hooks).then(
       (bytes) => this.#after((1000 * bytes) / Math.max(1, this.#bytesPerSecond), hooks),
       (error: unknown) => {
         if (!(error instanceof DataStoreError)) throw error
@@ -83,7 +83,7 @@ export class RecordScrubber implements Scrubber {
     )
   }
 
-  async #look(hooks: ScrubberHooks): Promise<number> {
+  async #scrubPage(hooks: ScrubberHooks): Promise<number> {
     const range = { start: this.#next, end: DATA_RANGE.end }
     const iterator = this.#kv().iterate(range, { reverse: false, keysOnly: false, pageBytes: PAGE_BYTES })
     const entries = await iterator.next(PAGE_ITEMS).finally(() => iterator.close())

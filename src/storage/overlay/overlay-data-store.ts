@@ -371,7 +371,7 @@ export class OverlayDataStore implements DataStore {
     const pending = estimateOverlay(this.#overlay, range)
     // Unflushed writes could land behind the scan position, so the count is final only without them.
     const asOf = pending.keys === 0 ? version : undefined
-    const survey = await this.#survey.look(range, itemsMax, asOf)
+    const survey = await this.#survey.advance(range, itemsMax, asOf)
     const compaction = this.#compactor.consider(survey.walked)
     if (compaction !== undefined) this.#track(compaction)
     if (survey.isWhole && !survey.isLarge) {

@@ -37,7 +37,7 @@ export class ReplicaMonitor implements ReplicaView {
 
   /** To be called after every event, before `hasChanged`. */
   lookAtState(): void {
-    this.#state?.look()
+    this.#state?.poll()
   }
 
   /** Whether the replica has changed since this last returned true. */

@@ -34,7 +34,7 @@ export class ResourceMonitor {
     this.#judge = judge
   }
 
-  look(node: Node): void {
+  poll(node: Node): void {
     const { cluster, clients } = this.#settings
     this.#observe('overlay bytes', node.data.overlayBytes, cluster.overlayBytes + OVERLAY_SLACK_BYTES)
     if (this.#looks++ % LOOKS_PER_MEASUREMENT !== 0) return

@@ -60,7 +60,7 @@ export class StateMonitor {
   }
 
   /** Instruments a new machine or range. Cheap if neither has changed. */
-  look(): void {
+  poll(): void {
     const { machine, installing, shard } = this.#replica
     this.#report()
     if (installing || (machine === this.#machine && shard.start === this.#start && shard.end === this.#end)) return

@@ -58,7 +58,7 @@ export class StoreMonitor {
   }
 
   /** `isWriting` reports whether a log write is in flight. */
-  look(store: string, node: Node, isWriting: () => boolean): void {
+  poll(store: string, node: Node, isWriting: () => boolean): void {
     let seen = this.#seen.get(store)
     if (seen === undefined) {
       const resources = new ResourceMonitor(store, this.#settings, (resource) =>
@@ -85,10 +85,10 @@ export class StoreMonitor {
       seen.map = map
       if (map.version > 0) this.#judge(this.checks.observeMap(mapView(map)), undefined)
     }
-    seen.resources.look(node)
+    seen.resources.poll(node)
   }
 
-  /** Call after `look`: an event on one store can invalidate a lease on another. */
+  /** Call after `poll`: an event on one store can invalidate a lease on another. */
   lookAtLeases(stores: readonly RunningStore[]): void {
     for (const lease of leasesOf(stores)) this.#judge(this.checks.observeLease(lease), lease.group)
   }

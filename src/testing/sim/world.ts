@@ -403,7 +403,7 @@ export class World {
     if (store?.node === undefined || store.isLost || store.process?.isAlive !== true) return
     const { disk, id, node } = store
     // An unreadable log would appear to have holes, and reading it would reveal latent corruption to the store.
-    if (isSound(disk)) this.#watch.look(id, node, () => disk.isWriting)
+    if (isSound(disk)) this.#watch.poll(id, node, () => disk.isWriting)
     else this.#watch.lookAway(id)
     this.#watch.lookAtLeases(this.#running())
   }

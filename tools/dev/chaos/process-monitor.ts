@@ -18,15 +18,15 @@ export class ProcessMonitor {
 
   constructor(scene: ChaosCluster) {
     this.#scene = scene
-    this.#timer = setInterval(() => this.#look(), LOOK_EVERY_MS)
+    this.#timer = setInterval(() => this.#poll(), LOOK_EVERY_MS)
   }
 
   stop(): void {
     clearInterval(this.#timer)
-    this.#look()
+    this.#poll()
   }
 
-  #look(): void {
+  #poll(): void {
     const { cluster } = this.#scene
     for (const id of cluster.running) {
       const mib = residentMib(cluster.process(id).pid)

@@ -178,7 +178,7 @@ export class TableScrubber implements Scrubber {
         await this.#rest(alignedDelayMs(this.#options.clock, IDLE_MS))
         continue
       }
-      await this.#look(table, hooks).catch((error: unknown) => {
+      await this.#scrubTable(table, hooks).catch((error: unknown) => {
         if (!(error instanceof DataStoreError) || error.code === 'DAMAGED' || this.#stopped) throw error
         // A transient error, such as too many open files. The table stays due.
         return this.#rest(IDLE_MS)
@@ -217,7 +217,7 @@ export class TableScrubber implements Scrubber {
     return tables.find(({ number }) => this.#seen.get(number) === oldest)
   }
 
-  async #look(table: LiveTable, hooks: ScrubberHooks): Promise<void> {
+  async #scrubTable(table: LiveTable, hooks: ScrubberHooks): Promise<void> {
     const isUrgent = this.#urgent.has(table.number)
     const records = isUrgent || !this.#seen.has(table.number) ? new RecordCheck(hooks.mayBeOld) : undefined
     const weight = records === undefined ? 1 : RECORDS_WEIGHT
