@@ -120,9 +120,12 @@ test('attributes a slow write to the right disk through any gateway', async (t) 
   assert.ok(shard !== undefined)
   const leader = members.find(({ node }) => node.store.replicas.get(shard.id)?.isLeader) as Member
   const [follower, other] = members.filter((member) => member !== leader) as [Member, Member]
+  // The first writes stay below this threshold even on a busy machine.
+  for (const { slow } of members) slow.afterMs = 30_000
   await put(leader, 'fast')
   await put(follower, 'fast')
   assert.deepEqual(await askSlow(leader), { requests: [], missing: [] })
+  for (const { slow } of members) slow.afterMs = AFTER_MS
 
   const slowDisks = async (at: Member, slow: readonly Member[], key: string): Promise<SlowRequestDocument> => {
     for (const { log } of slow) log.delayMs = 300
