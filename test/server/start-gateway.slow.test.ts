@@ -76,7 +76,7 @@ test('identifies itself, shows its settings, and refers store-only queries to a 
   assert.equal(inside.store, 's1')
   assert.equal((await ask('/debug/raft/99')).status, 404)
   const calls = await document('/rpc-log')
-  assert.deepEqual([calls.code, calls.hint], ['ROUTE_NOT_FOUND', 'Ask the gateway of a store.'])
+  assert.deepEqual([calls.code, calls.hint], ['ROUTE_NOT_FOUND', 'Use the gateway of a store.'])
   const { events } = (await document('/events?type=node_starting')) as { events: { store: string }[] }
   assert.deepEqual(
     events.map((event) => event.store),
