@@ -69,7 +69,7 @@ test('after losing two of three stores, the survivor keeps its data and a lost s
     assert.deepEqual(await left(cluster), values)
     const early = await flotilla(cluster, 'recover', 'apply', '-y')
     assert.equal(early.exitCode, 1)
-    assert.match(early.stderr, /stores s2, s3 do not answer, and may come back/)
+    assert.match(early.stderr, /OPERATOR_CONFLICT.*--lost s2,s3/s)
 
     const applied = await flotilla(cluster, 'recover', 'apply', '--lost', 's2,s3', '-y')
     assert.equal(applied.exitCode, 0, applied.stderr)
