@@ -39,6 +39,8 @@ export const FORMAT_TRANSACTIONS = 5
 export const FORMAT_LOCKS = 6
 /** Adds the command that raises a shard's revision. */
 export const FORMAT_REVISIONS = 7
+/** Adds increments, puts that keep a TTL, and large atomic batches. */
+export const FORMAT_EXTENDED = 8
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
 export const FORMAT_READ = Math.max(
   FORMAT_LIFETIMES,
@@ -47,4 +49,5 @@ export const FORMAT_READ = Math.max(
   FORMAT_TRANSACTIONS,
   FORMAT_LOCKS,
   FORMAT_REVISIONS,
+  FORMAT_EXTENDED,
 )

@@ -14,6 +14,7 @@ export { abortSignalOf, Cancellation, type CancelSignal } from './cancellation.t
 export { alignedDelayMs, type Clock, type Random, type Timer } from './clock.ts'
 export {
   type ClusterTime,
+  FORMAT_EXTENDED,
   FORMAT_FIRST,
   FORMAT_LIFETIMES,
   FORMAT_LOCKS,
@@ -41,6 +42,7 @@ export { FIGURE_NAMES, FIGURES, type FigureDefinition, type FigureName, type Fig
 export { fileFailure, fileFailureCode } from './file-failure.ts'
 export { fnv1a } from './fnv.ts'
 export { Histogram, quantileOf, SECONDS_BOUNDS } from './histogram.ts'
+export { INCREMENT_FAILURES, type Increment, type IncrementFailure, incremented, integerBytes } from './increment.ts'
 export { KeyMap } from './key-map.ts'
 export type { KeyRange } from './key-range.ts'
 export { LIMITS } from './limits.ts'

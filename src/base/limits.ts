@@ -13,6 +13,8 @@ export const LIMITS = {
   /** The decoded keys and values of one batch. This is also the largest log entry. */
   batchBytesMax: 4 * MiB,
   batchOpsMax: 1000,
+  /** An atomic batch cannot be divided, so it may be longer. At most `batchOpsMax` of its operations may be gets. */
+  atomicBatchOpsMax: 50_000,
   /** Keys in a transaction's read set. Every replica reads them again during validation. */
   transactionChecksMax: 1000,
   /** Total keys returned by a transaction's range reads, which are validated in the same way. */
@@ -23,6 +25,8 @@ export const LIMITS = {
   transactionShardsMax: 64,
   /** The lock table of one shard. It is written in every turn that applies an entry, and copied on a split. */
   lockBytesMax: 256 * KiB,
+  /** A separate budget for the locks of large transactions, so that they cannot starve small ones. Fits any batch. */
+  largeLockBytesMax: 5 * MiB,
   /** Values in one store response: well below `messageBytesMax`, and quick to encode. Larger reads are split up. */
   answerValuesBytesMax: 8 * MiB,
   /** Total values returned by one batch. Bounds the memory of the router that assembles the response. */
@@ -88,7 +92,7 @@ export const LIMITS = {
    */
   snapshotChunkBytes: 56 * KiB,
   /** Open read snapshots per store. Each makes the engine retain overwritten and deleted data. */
-  pinnedViewsMax: 8,
+  pinnedViewsMax: 1024,
   /** Further snapshots that only backups may take: one for a running backup, one left by a killed backup. */
   backupViewsReserved: 2,
   /** A snapshot that is not read for this long is considered abandoned, and released. */

@@ -77,5 +77,6 @@ export function toRange(options: Pick<ScanOptions, 'prefix' | 'start' | 'end'>):
     if (first > start) start = first
     if (beyond !== undefined && (end === undefined || beyond < end)) end = beyond
   }
-  return { start, end }
+  // A longer bound selects the same keys as its first bytes, and would not fit in a request.
+  return { start: start.slice(0, LIMITS.keyBytesMax + 1), end: end?.slice(0, LIMITS.keyBytesMax + 1) }
 }

@@ -21,6 +21,8 @@ export interface ScanRange {
   readonly end: Key | undefined
   readonly reverse: boolean
   readonly limit: number
+  /** Returns entries with empty values. */
+  readonly keysOnly?: boolean
 }
 
 /** The reads that live data and snapshots have in common. */
@@ -39,8 +41,11 @@ export interface Backend extends Reader {
   get(key: Key, call: CallContext): Promise<Uint8Array | undefined>
   getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined>
   put(operation: Operation<'put'>, call: CallContext): Promise<{ readonly revision: number }>
+  increment(operation: Operation<'increment'>, call: CallContext): Promise<number>
   touch(operation: Operation<'touch'>, call: CallContext): Promise<boolean>
   delete(operation: Operation<'delete'>, call: CallContext): Promise<boolean>
+  count(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number>
+  deleteRange(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number>
   batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]>
   txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult>
   snapshot(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader>

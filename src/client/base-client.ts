@@ -1,9 +1,9 @@
 /** The implementation of `Client`. It validates arguments and adds locks and transactions on top of a `Backend`. */
 import { LIMITS, present } from '../base/index.ts'
-import { invalid, toKey, toList, toOneRange, toRange, toValue, toWatchedRange } from './arguments.ts'
+import { invalid, toKey, toList, toOneRange, toRange, toWatchedRange } from './arguments.ts'
 import type { Backend, CallContext, Reader, SnapshotReader } from './backend.ts'
 import { Locks } from './locks.ts'
-import { toCondition, toOperations, toTtl } from './operations.ts'
+import { toCondition, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
 import { type Call, throwIfAborted, toCallOptions } from './options.ts'
 import { type ClientWorld, Transactions } from './transactions.ts'
 import { supportsIdempotencyKey, toTxn } from './txn.ts'
@@ -12,7 +12,10 @@ import type {
   BatchResult,
   Bytes,
   Client,
+  CountOptions,
+  DeleteRangeOptions,
   EntryOf,
+  IncrementOptions,
   Lock,
   LockOptions,
   PutOptions,
@@ -69,10 +72,12 @@ export class BaseClient implements Client {
 
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<{ readonly revision: number }> {
     const call = this.#begin('put', options, true)
-    return await this.#backend.put(
-      { kind: 'put', key: toKey(key), value: toValue(value), condition: toCondition(options), ttlSeconds: options.ttl },
-      call,
-    )
+    return await this.#backend.put(toPut(key, value, options), call)
+  }
+
+  async increment(key: Bytes, delta = 1, options: IncrementOptions = {}): Promise<number> {
+    const call = this.#begin('increment', options, true)
+    return await this.#backend.increment(toIncrement(key, delta, options), call)
   }
 
   async touch(key: Bytes, options: TouchOptions): Promise<boolean> {
@@ -93,7 +98,7 @@ export class BaseClient implements Client {
     options: RepeatableOptions & { readonly atomic?: boolean } = {},
   ): Promise<BatchResult[]> {
     const call = this.#begin('batch', options, true)
-    return await this.#backend.batch(toOperations(operations), options.atomic ?? false, call)
+    return await this.#backend.batch(toOperations(operations, options.atomic), options.atomic ?? false, call)
   }
 
   async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
@@ -110,6 +115,28 @@ export class BaseClient implements Client {
 
   scan(options: ScanOptions = {}): AsyncIterableIterator<EntryOf> {
     return scan(this.#backend, options, () => this.#begin('scan', options))
+  }
+
+  async *keys(options: ScanOptions = {}): AsyncIterableIterator<Uint8Array> {
+    for await (const { key } of scan(this.#backend, options, () => this.#begin('keys', options), true)) yield key
+  }
+
+  async count(options: CountOptions = {}): Promise<number> {
+    const call = this.#begin('count', options)
+    return await this.#backend.count(toRange(options), call)
+  }
+
+  async deleteRange(options: DeleteRangeOptions): Promise<number> {
+    const call = this.#begin('deleteRange', options, true)
+    if (options.prefix === undefined && options.start === undefined && options.end === undefined)
+      throw invalid(
+        'INVALID_ARGUMENT',
+        'deleteRange must have a prefix, start or end',
+        "to delete all keys, pass prefix: ''",
+      )
+    const { start, end } = toRange(options)
+    // Gateways require a non-empty bound, and the zero byte is the lowest key.
+    return await this.#backend.deleteRange({ start: start || '\0', end }, call)
   }
 
   async snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
@@ -187,10 +214,15 @@ async function getMany(reader: Reader, keys: readonly Bytes[], call: CallContext
   return names.length === 0 ? [] : await reader.getMany(names, call)
 }
 
-async function* scan(reader: Reader, options: ScanOptions, begin: () => CallContext): AsyncGenerator<EntryOf, void> {
+async function* scan(
+  reader: Reader,
+  options: ScanOptions,
+  begin: () => CallContext,
+  keysOnly = false,
+): AsyncGenerator<EntryOf, void> {
   const call = begin()
   const { reverse = false, limit = Number.POSITIVE_INFINITY } = options
-  for await (const page of reader.scan({ ...toRange(options), reverse, limit }, call)) {
+  for await (const page of reader.scan({ ...toRange(options), reverse, limit, keysOnly }, call)) {
     for (const entry of page) {
       yield entry
       throwIfAborted(call.limits.signal)

@@ -1,8 +1,9 @@
 import { LIMITS, unreachable } from '../base/index.ts'
 import type { KvCondition, KvOperation } from '../machine/index.ts'
 import { invalid, toKey, toList, toValue } from './arguments.ts'
+import type { Operation } from './backend.ts'
 import { checkOperation } from './options.ts'
-import type { BatchOperation, WriteOptions } from './types.ts'
+import type { BatchOperation, Bytes, IncrementOptions, PutOptions, WriteOptions } from './types.ts'
 
 /** Converts public batch operations and conditions to those of the key-value state machine. */
 
@@ -23,9 +24,39 @@ export function toTtl({ ttl }: { readonly ttl?: number }): number {
   return ttl
 }
 
+/** Converts a put whose options are type-checked. */
+export function toPut(key: Bytes, value: Bytes, options: PutOptions): Operation<'put'> {
+  const { ttl, keepTtl } = options
+  const put = {
+    kind: 'put',
+    key: toKey(key),
+    value: toValue(value),
+    condition: toCondition(options),
+    ttlSeconds: ttl,
+  } as const
+  if (keepTtl !== true) return put
+  if (ttl !== undefined) throw invalid('INVALID_ARGUMENT', 'ttl and keepTtl must not be combined')
+  return { ...put, keepTtl }
+}
+
+/** Converts an increment whose options are type-checked. */
+export function toIncrement(key: Bytes, delta: number, { ttl, min, max }: IncrementOptions): Operation<'increment'> {
+  if (!Number.isSafeInteger(delta)) throw invalid('INVALID_ARGUMENT', 'delta must be a safe integer')
+  if (min !== undefined && max !== undefined && min > max) throw invalid('INVALID_ARGUMENT', 'min must not exceed max')
+  return { kind: 'increment', key: toKey(key), condition: { kind: 'none' }, delta, min, max, ttlSeconds: ttl }
+}
+
 /** Converts a batch. One invalid operation rejects all of it. */
-export function toOperations(operations: readonly BatchOperation[]): KvOperation[] {
-  const parsed = toList(operations, 'operations', LIMITS.batchOpsMax).map(toOperation)
+export function toOperations(operations: readonly BatchOperation[], isAtomic = false): KvOperation[] {
+  const parsed = toList(operations, 'operations', isAtomic ? LIMITS.atomicBatchOpsMax : LIMITS.batchOpsMax).map(
+    toOperation,
+  )
+  if (parsed.length > LIMITS.batchOpsMax)
+    toList(
+      parsed.filter(({ kind }) => kind === 'get'),
+      'gets',
+      LIMITS.batchOpsMax,
+    )
   let bytes = 0
   for (const operation of parsed)
     bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0)
@@ -34,24 +65,20 @@ export function toOperations(operations: readonly BatchOperation[]): KvOperation
   throw invalid('BATCH_TOO_LARGE', `${most}, but total ${bytes}`)
 }
 
-function toOperation(operation: BatchOperation): KvOperation {
+export function toOperation(operation: BatchOperation): KvOperation {
   checkOperation(operation)
-  const key = toKey(operation.key)
+  const { key } = operation
   switch (operation.op) {
     case 'put':
-      return {
-        kind: 'put',
-        key,
-        value: toValue(operation.value),
-        condition: toCondition(operation),
-        ttlSeconds: operation.ttl,
-      }
+      return toPut(key, operation.value, operation)
+    case 'increment':
+      return toIncrement(key, operation.delta ?? 1, operation)
     case 'touch':
-      return { kind: 'touch', key, condition: toCondition(operation), ttlSeconds: toTtl(operation) }
+      return { kind: 'touch', key: toKey(key), condition: toCondition(operation), ttlSeconds: toTtl(operation) }
     case 'delete':
-      return { kind: 'delete', key, condition: toCondition(operation) }
+      return { kind: 'delete', key: toKey(key), condition: toCondition(operation) }
     case 'get':
-      return { kind: 'get', key }
+      return { kind: 'get', key: toKey(key) }
     default:
       return unreachable(operation)
   }

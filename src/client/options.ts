@@ -13,6 +13,10 @@ export type Call =
   | 'getMany'
   | 'put'
   | 'touch'
+  | 'increment'
+  | 'keys'
+  | 'count'
+  | 'deleteRange'
   | 'del'
   | 'batch'
   | 'txn'
@@ -35,7 +39,12 @@ const isBytes = (value: unknown): boolean => typeof value === 'string' || value 
 const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0
 
 const FLAG = { is: 'true or false', accepts: isBoolean }
-const BOUND: Rule = { is: 'a string or a Uint8Array', accepts: isBytes, calls: ['scan', 'snapshot', 'watch'] }
+const BOUND: Rule = {
+  is: 'a string or a Uint8Array',
+  accepts: isBytes,
+  calls: ['scan', 'keys', 'count', 'deleteRange', 'snapshot', 'watch'],
+}
+const INTEGER = { is: 'a safe integer', accepts: Number.isSafeInteger }
 const CONDITIONS = {
   ifRevision: { is: 'a non-negative safe integer (0 for a key that does not exist)', accepts: isCount },
   ifAbsent: FLAG,
@@ -60,14 +69,17 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
   consistency: { is: 'linearizable or stale', accepts: (value) => value === 'linearizable' || value === 'stale' },
   ifRevision: { ...CONDITIONS.ifRevision, calls: ['put', 'touch', 'del'] },
   ifAbsent: { ...CONDITIONS.ifAbsent, calls: ['put', 'del'] },
-  ttl: { ...TTL, calls: ['put', 'touch', 'lock'] },
+  ttl: { ...TTL, calls: ['put', 'touch', 'increment', 'lock'] },
+  keepTtl: { ...FLAG, calls: ['put'] },
+  min: { ...INTEGER, calls: ['increment'] },
+  max: { ...INTEGER, calls: ['increment'] },
   idempotencyKey: {
     is: `a string of 1 to ${LIMITS.idempotencyKeyCharsMax} printable ASCII characters, without leading or trailing spaces`,
     accepts: (value) =>
       typeof value === 'string' &&
       value.length <= LIMITS.idempotencyKeyCharsMax &&
       /^[\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?$/.test(value),
-    calls: ['put', 'touch', 'del', 'batch', 'txn'],
+    calls: ['put', 'touch', 'increment', 'del', 'deleteRange', 'batch', 'txn'],
   },
   revisions: { ...FLAG, calls: ['txn'] },
   attempts: {
@@ -89,7 +101,7 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
   prefix: BOUND,
   start: BOUND,
   end: BOUND,
-  reverse: { ...FLAG, calls: ['scan'] },
+  reverse: { ...FLAG, calls: ['scan', 'keys'] },
   key: { ...BOUND, calls: ['watch'] },
   from: { is: 'the token of an event', accepts: (value) => typeof value === 'string', calls: ['watch'] },
   initial: { ...FLAG, calls: ['watch'] },
@@ -97,7 +109,7 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
   limit: {
     is: 'a non-negative integer',
     accepts: (value) => value === Number.POSITIVE_INFINITY || isCount(value),
-    calls: ['scan'],
+    calls: ['scan', 'keys'],
   },
 }
 
@@ -105,7 +117,8 @@ const NAMED: Rule = { is: 'anything', accepts: () => true }
 /** These fields are validated when they are converted. */
 const TARGET = { op: NAMED, key: NAMED }
 const OPERATIONS: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
-  put: { ...TARGET, value: NAMED, ...CONDITIONS, ttl: TTL },
+  put: { ...TARGET, value: NAMED, ...CONDITIONS, ttl: TTL, keepTtl: FLAG },
+  increment: { ...TARGET, delta: INTEGER, min: INTEGER, max: INTEGER, ttl: TTL },
   touch: { ...TARGET, ttl: TTL, ifRevision: CONDITIONS.ifRevision },
   delete: { ...TARGET, ...CONDITIONS },
   get: TARGET,
@@ -133,13 +146,22 @@ export function checkOperation(operation: object): void {
   const op = String((operation as { readonly op?: unknown }).op)
   const rules = Object.hasOwn(OPERATIONS, op) ? OPERATIONS[op] : undefined
   if (rules === undefined) {
-    throw invalid('INVALID_ARGUMENT', `op must be put, touch, delete or get, not ${op.slice(0, SHOWN_CHARS_MAX)}`)
+    throw invalid(
+      'INVALID_ARGUMENT',
+      `op must be put, increment, touch, delete or get, not ${op.slice(0, SHOWN_CHARS_MAX)}`,
+    )
   }
   for (const name in operation) {
     const rule = Object.hasOwn(rules, name) ? rules[name] : undefined
     const known = rule ?? OPERATIONS.put?.[name]
     const value = operation[name as keyof typeof operation]
-    checkValue(name, value, known, rule !== undefined, () => `a ${op} takes ${Object.keys(rules).join(', ')}`)
+    checkValue(
+      name,
+      value,
+      known,
+      rule !== undefined,
+      () => `${op === 'increment' ? 'an' : 'a'} ${op} takes ${Object.keys(rules).join(', ')}`,
+    )
   }
 }
 

@@ -1,6 +1,6 @@
 /** The client over a router, which sends requests directly to the stores. Used in-process and over NATS. */
 import type { Key, ShardId } from '../../shard-map/index.ts'
-import { LIMITS, type TraceContext } from '../base/index.ts'
+import { integerBytes, LIMITS, present, type TraceContext } from '../base/index.ts'
 import type { KvOperation, KvOperationResult } from '../machine/index.ts'
 import { FlotillaError, type Found } from '../protocol/index.ts'
 import type {
@@ -61,13 +61,25 @@ class RouterBackend implements Backend {
     return found.map(copyValue)
   }
 
-  async put({ key, value, condition, ttlSeconds }: Operation<'put'>, call: CallContext): Promise<{ revision: number }> {
+  async put(
+    { key, value, condition, ttlSeconds, keepTtl }: Operation<'put'>,
+    call: CallContext,
+  ): Promise<{ revision: number }> {
     const { limits, idempotencyKey } = call
     const { result, served } = await this.#traced('put', call, (trace) =>
-      this.#router.put(key, value, condition, { ...limits, ...trace, idempotencyKey, ttlSeconds }),
+      this.#router.put(key, value, condition, { ...limits, ...trace, idempotencyKey, ttlSeconds, keepTtl }),
     )
     if (result.kind === 'put') return { revision: result.revision }
     throw preconditionFailed(result, served.shard)
+  }
+
+  async increment(operation: Operation<'increment'>, call: CallContext): Promise<number> {
+    const { limits, idempotencyKey } = call
+    const [answer] = await this.#traced('increment', call, (trace) =>
+      this.#router.batch([operation], { ...limits, ...trace, idempotencyKey, atomic: false }),
+    )
+    if (answer?.ok === false) throw new FlotillaError(answer.error)
+    return present(answer?.result.kind === 'increment' ? answer.result.sum : undefined, 'the result of an increment')
   }
 
   async touch({ key, ttlSeconds, condition }: Operation<'touch'>, call: CallContext): Promise<boolean> {
@@ -86,6 +98,26 @@ class RouterBackend implements Backend {
     )
     if (result.kind === 'delete') return result.deleted
     throw preconditionFailed(result, served.shard)
+  }
+
+  count({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
+    const { limits, consistency } = call
+    return this.#traced('count', call, async (trace) => {
+      for (let total = 0, from = start; ; ) {
+        const { count, next } = await this.#router.count({ start: from, end, consistency }, { ...limits, ...trace })
+        total += count
+        if (next === undefined) return total
+        from = next
+      }
+    })
+  }
+
+  async deleteRange({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
+    const { limits, idempotencyKey } = call
+    const { deleted } = await this.#traced('deleteRange', call, (trace) =>
+      this.#router.deleteRange(start, end, { ...limits, ...trace, idempotencyKey, shouldContinue: () => true }),
+    )
+    return deleted
   }
 
   async batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]> {
@@ -152,10 +184,10 @@ async function* pages(
   range: ScanRange,
   read: (page: Omit<ScanRequest, 'consistency'>) => Promise<ScanAnswer>,
 ): AsyncGenerator<EntryOf[]> {
-  const { reverse } = range
+  const { reverse, keysOnly = false } = range
   let { start, end, limit: left } = range
   while (left > 0) {
-    const page = await read({ start, end, reverse, keysOnly: false, itemsMax: Math.min(left, LIMITS.scanPageItemsMax) })
+    const page = await read({ start, end, reverse, keysOnly, itemsMax: Math.min(left, LIMITS.scanPageItemsMax) })
     yield page.items.map((item) => entryOf(item.key, item))
     left -= page.items.length
     if (page.next === undefined) return
@@ -178,6 +210,8 @@ function fromResult(result: KvOperationResult): TxnResult['results'][number] {
   switch (result.kind) {
     case 'put':
       return { ok: true, revision: result.revision }
+    case 'increment':
+      return { ok: true, revision: result.revision, value: integerBytes(result.sum), number: result.sum }
     case 'delete':
       return { ok: true, deleted: result.deleted ? 1 : 0, revision: result.revision }
     case 'touch':

@@ -1,12 +1,14 @@
 /** One attempt of an optimistic transaction: its read set and its buffered writes. */
-import type { Key } from '../../shard-map/index.ts'
-import { bytesToLatin1, extended, LIMITS, latin1ToBytes, present } from '../base/index.ts'
-import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
-import { checkOperation, rejectUnknownFields, throwIfAborted, toCallOptions } from './options.ts'
-import { SeenRange } from './seen-range.ts'
-import type { BatchOperation, Bytes, Client, RequestOptions, ScanOptions, Tx, TxnCondition } from './types.ts'
 
-type Write = Extract<BatchOperation, { readonly op: 'put' | 'delete' }>
+import type { Key } from '../../shard-map/index.ts'
+import { bytesToLatin1, LIMITS, latin1ToBytes, present } from '../base/index.ts'
+import { FlotillaError } from '../protocol/index.ts'
+import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
+import { bytesOf, isIncrement, needsStoredValue, valueAfter, type Write, withWrite } from './buffered-writes.ts'
+import { toOperation } from './operations.ts'
+import { rejectUnknownFields, throwIfAborted, toCallOptions } from './options.ts'
+import { SeenRange } from './seen-range.ts'
+import type { Bytes, Client, RequestOptions, ScanOptions, Tx, TxnCondition } from './types.ts'
 
 /** The first read of a key, which later reads reuse. */
 interface CachedRead {
@@ -20,7 +22,8 @@ export class Attempt implements Tx {
   readonly #options: () => RequestOptions
   readonly #reads = new Map<Key, CachedRead>()
   readonly #ranges: SeenRange[] = []
-  readonly #writes = new Map<Key, Write>()
+  readonly #writes = new Map<Key, readonly Write[]>()
+  #writeCount = 0
   #bytesWritten = 0
   #foundLeft: number = LIMITS.transactionFoundMax
   #bytesLeft: number = LIMITS.batchAnswerBytesMax
@@ -41,12 +44,15 @@ export class Attempt implements Tx {
     return (await this.getMany([key]))[0]
   }
 
-  getMany(keys: readonly Bytes[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#trackFailure(async () => {
+  async getMany(keys: readonly Bytes[]): Promise<(Uint8Array | undefined)[]> {
+    const wanted = await this.#trackFailure(async () => {
       const names = toList(keys, 'keys', LIMITS.batchOpsMax).map(toKey)
-      await this.#read([...new Set(names)].filter((name) => !this.#writes.has(name) && !this.#reads.has(name)))
-      return names.map((name) => this.#now(name))
+      await this.#read(
+        [...new Set(names)].filter((name) => needsStoredValue(this.#writes.get(name)) && !this.#reads.has(name)),
+      )
+      return names
     })
+    return wanted.map((name) => this.#now(name))
   }
 
   async *scan(options: Parameters<Tx['scan']>[0] = {}): ReturnType<Tx['scan']> {
@@ -77,13 +83,20 @@ export class Attempt implements Tx {
     range.reachEnd()
   }
 
-  put(key: Bytes, value: Bytes, options: { readonly ttl?: number } = {}): void {
-    rejectUnknownFields(options, 'a put in a transaction', ['ttl'])
-    const { ttl } = options
+  put(key: Bytes, value: Bytes, options: Parameters<Tx['put']>[2] = {}): void {
+    rejectUnknownFields(options, 'a put in a transaction', ['ttl', 'keepTtl'])
+    const { ttl, keepTtl } = options
     // Copy the value, because the caller may reuse its buffer before the commit.
     const name = toKey(key)
     const put = { op: 'put', key: latin1ToBytes(name), value: new Uint8Array(toValue(value)) } as const
-    this.#write(name, ttl === undefined ? put : extended(put, { ttl }))
+    this.#write(name, { ...put, ttl, keepTtl } as Write)
+  }
+
+  increment(key: Bytes, delta = 1, options: Parameters<Tx['increment']>[2] = {}): void {
+    rejectUnknownFields(options, 'an increment in a transaction', ['ttl', 'min', 'max'])
+    const { ttl, min, max } = options
+    const name = toKey(key)
+    this.#write(name, { op: 'increment', key: latin1ToBytes(name), delta, ttl, min, max } as Write)
   }
 
   del(key: Bytes): void {
@@ -98,8 +111,18 @@ export class Attempt implements Tx {
 
   /** Returns false, with nothing written, if validation of the read set fails. */
   async commit(): Promise<boolean> {
+    // The shard of the first key takes no locks, so counters, which are often hot, go first.
     const writes = [...this.#writes.values()]
-    return (writes.length === 0 && this.#isSingleRead) || (await this.#send(writes))
+      .sort((a, b) => Number(b.some(isIncrement)) - Number(a.some(isIncrement)))
+      .flat()
+    try {
+      return (writes.length === 0 && this.#isSingleRead) || (await this.#send(writes))
+    } catch (error) {
+      // An increment may have failed only because its delta was computed from an inconsistent view.
+      const isFailedIncrement = error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED'
+      if (isFailedIncrement && !(await this.#send([]).catch(() => true))) return false
+      throw error
+    }
   }
 
   /**
@@ -155,8 +178,7 @@ export class Attempt implements Tx {
 
   /** Returns a copy of the key's buffered write or cached read. */
   #now(name: Key): Uint8Array | undefined {
-    const write = this.#writes.get(name)
-    const value = write === undefined ? this.#reads.get(name)?.value : writtenValue(write)
+    const value = valueAfter(this.#writes.get(name) ?? [], this.#reads.get(name)?.value)
     return value && new Uint8Array(value)
   }
 
@@ -171,7 +193,7 @@ export class Attempt implements Tx {
     const own = [...this.#writes]
       .filter(([name]) => range.covers(name))
       .sort(([a], [b]) => (range.isBefore(a, b) ? -1 : 1))
-    const hidden = own.filter(([, { op }]) => op === 'delete').length
+    const hidden = own.filter(([, writes]) => writes.at(-1)?.op === 'delete').length
     const bounds = {
       ...(prefix === undefined ? {} : { prefix }),
       ...(start === undefined ? {} : { start }),
@@ -187,27 +209,30 @@ export class Attempt implements Tx {
     })) {
       const name = bytesToLatin1(key)
       for (let mine = own[next]; mine !== undefined && range.isBefore(mine[0], name); mine = own[++next])
-        yield [mine[0], writtenValue(mine[1])]
+        yield [mine[0], valueAfter(mine[1])]
       if (--this.#foundLeft < 0)
         throw tooLarge(`the scans of a transaction must return at most ${LIMITS.transactionFoundMax} keys`)
       range.found(key, revision)
       const mine = own[next]
       if (mine?.[0] === name) {
         next++
-        yield [name, writtenValue(mine[1])]
+        yield [name, valueAfter(mine[1], value)]
       } else yield [name, value]
     }
-    for (const [name, write] of own.slice(next)) yield [name, writtenValue(write)]
+    for (const [name, writes] of own.slice(next)) yield [name, valueAfter(writes)]
   }
 
   #write(name: Key, write: Write): void {
     this.#check()
-    checkOperation(write)
-    const before = this.#writes.get(name)
-    this.#bytesWritten += bytesOf(name, write) - (before === undefined ? 0 : bytesOf(name, before))
-    this.#writes.set(name, write)
-    if (this.#writes.size > LIMITS.batchOpsMax)
-      throw tooLarge(`a transaction must write at most ${LIMITS.batchOpsMax} keys`)
+    // Validate now, so that the error is thrown at the call that caused it.
+    toOperation(write)
+    const before = this.#writes.get(name) ?? []
+    const after = withWrite(before, write)
+    this.#bytesWritten += bytesOf(after) - bytesOf(before)
+    this.#writeCount += after.length - before.length
+    this.#writes.set(name, after)
+    if (this.#writeCount > LIMITS.batchOpsMax)
+      throw tooLarge(`a transaction must write at most ${LIMITS.batchOpsMax} keys, counting each increment`)
     if (this.#bytesWritten > LIMITS.batchBytesMax)
       throw tooLarge(`a transaction must write at most ${LIMITS.batchBytesMax} bytes of keys and values`)
   }
@@ -218,14 +243,6 @@ export class Attempt implements Tx {
     if (this.#bytesLeft < 0)
       throw tooLarge(`the point reads of a transaction must total at most ${LIMITS.batchAnswerBytesMax} bytes`)
   }
-}
-
-function writtenValue(write: Write): Uint8Array | undefined {
-  return write.op === 'put' ? toValue(write.value) : undefined
-}
-
-function bytesOf(name: Key, write: Write): number {
-  return name.length + (writtenValue(write)?.length ?? 0)
 }
 
 function tooLarge(message: string): Error {

@@ -42,6 +42,17 @@ export interface WriteOptions extends RepeatableOptions {
 export interface PutOptions extends WriteOptions {
   /** Seconds until the key expires, from 1 to 1,000,000,000. A put without a TTL removes any existing one. */
   readonly ttl?: number
+  /** Keeps the key's existing TTL. Cannot be combined with `ttl`. */
+  readonly keepTtl?: boolean
+}
+
+export interface IncrementOptions extends RepeatableOptions {
+  /** Seconds until the key expires. Applies only if the key has no TTL yet. */
+  readonly ttl?: number
+  /** The lowest allowed result. */
+  readonly min?: number
+  /** The highest allowed result. */
+  readonly max?: number
 }
 
 export interface TouchOptions extends RepeatableOptions {
@@ -88,6 +99,10 @@ export interface ScanOptions extends ReadOptions {
   /** The maximum number of entries. Unlimited by default. */
   readonly limit?: number
 }
+
+export type CountOptions = Omit<ScanOptions, 'reverse' | 'limit'>
+
+export type DeleteRangeOptions = RepeatableOptions & Pick<ScanOptions, 'prefix' | 'start' | 'end'>
 
 export interface SnapshotOptions extends RequestOptions {
   readonly prefix?: Bytes
@@ -172,6 +187,16 @@ export type BatchOperation =
       readonly ifRevision?: number
       readonly ifAbsent?: boolean
       readonly ttl?: number
+      readonly keepTtl?: boolean
+    }
+  | {
+      readonly op: 'increment'
+      readonly key: Bytes
+      /** Defaults to 1. */
+      readonly delta?: number
+      readonly ttl?: number
+      readonly min?: number
+      readonly max?: number
     }
   | { readonly op: 'touch'; readonly key: Bytes; readonly ttl: number; readonly ifRevision?: number }
   | { readonly op: 'delete'; readonly key: Bytes; readonly ifRevision?: number; readonly ifAbsent?: boolean }
@@ -184,6 +209,8 @@ export type BatchResult =
       readonly value?: Uint8Array
       readonly found?: boolean
       readonly deleted?: 0 | 1
+      /** The result of an increment, which `value` holds as decimal text. */
+      readonly number?: number
     }
   | { readonly ok: false; readonly error: FlotillaError }
 
@@ -237,7 +264,12 @@ export interface Tx {
   scan(
     options?: Pick<ScanOptions, 'prefix' | 'start' | 'end' | 'reverse' | 'limit'>,
   ): AsyncIterableIterator<{ readonly key: Uint8Array; readonly value: Uint8Array }>
-  put(key: Bytes, value: Bytes, options?: { readonly ttl?: number }): void
+  put(key: Bytes, value: Bytes, options?: Pick<PutOptions, 'ttl' | 'keepTtl'>): void
+  /**
+   * Increments the key at commit without adding it to the read set, so other writes to it cause no retry. If the
+   * increment fails, the transaction rejects with PRECONDITION_FAILED and writes nothing.
+   */
+  increment(key: Bytes, delta?: number, options?: Pick<IncrementOptions, 'ttl' | 'min' | 'max'>): void
   del(key: Bytes): void
 }
 
@@ -269,6 +301,14 @@ export interface Client extends AsyncDisposable {
    */
   put(key: Bytes, value: Bytes, options?: PutOptions): Promise<{ readonly revision: number }>
   /**
+   * Atomically adds `delta` (by default 1) to a decimal safe integer and returns the new value. A missing key counts as
+   * 0, and an existing TTL is kept. Rejects with PRECONDITION_FAILED and the `reason` `not-an-integer` or
+   * `out-of-range`, without changing the key.
+   * @example
+   * const requests = await db.increment('rate/ada', 1, { ttl: 60 })
+   */
+  increment(key: Bytes, delta?: number, options?: IncrementOptions): Promise<number>
+  /**
    * Sets a new TTL without changing the value or revision. Returns false if the key does not exist.
    * @example
    * await db.touch('session/7', { ttl: 60 })
@@ -282,7 +322,7 @@ export interface Client extends AsyncDisposable {
   del(key: Bytes, options?: WriteOptions): Promise<boolean>
   /**
    * Runs up to 1,000 operations, with up to 4 MiB of keys and values, and returns one result for each. With `atomic`,
-   * all or none are applied, even across shards.
+   * all or none are applied, even across shards, and the limit is 50,000 operations, of which 1,000 may be gets.
    * @example
    * await db.batch([{ op: 'put', key: 'new', value: 'x' }, { op: 'delete', key: 'old' }], { atomic: true })
    */
@@ -329,9 +369,29 @@ export interface Client extends AsyncDisposable {
    */
   scan(options?: ScanOptions): AsyncIterableIterator<EntryOf>
   /**
+   * Like `scan`, but returns only the keys and transfers no values.
+   * @example
+   * for await (const key of db.keys({ prefix: 'user/' })) console.log(key)
+   */
+  keys(options?: ScanOptions): AsyncIterableIterator<Uint8Array>
+  /**
+   * Counts the keys of a range on the stores. As with `scan`, the result is not a snapshot, and `timeout` applies to
+   * each page.
+   * @example
+   * const users = await db.count({ prefix: 'user/' })
+   */
+  count(options?: CountOptions): Promise<number>
+  /**
+   * Deletes a range of any size in key order and returns the number of keys deleted. It is not atomic, and `timeout`
+   * applies to each step; use `signal` to limit the whole call. Requires `prefix`, `start` or `end`.
+   * @example
+   * const deleted = await db.deleteRange({ prefix: 'session/' })
+   */
+  deleteRange(options: DeleteRangeOptions): Promise<number>
+  /**
    * Takes a point-in-time snapshot of a range, by default of all keys. If it contains a write, it contains every write
    * acknowledged before that one began. Taking it delays writes by a few milliseconds; reading it does not block them.
-   * Close it promptly, because a store keeps at most eight.
+   * Close it promptly, because a store keeps at most 1,024.
    * @example
    * await using snapshot = await db.snapshot({ prefix: 'account/' })
    * const [a, b] = await snapshot.getMany(['account/a', 'account/b'])

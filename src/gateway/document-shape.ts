@@ -2,12 +2,13 @@
  * Bounds the depth and element count of a document before parsing. A few bytes can declare thousands of elements, which
  * a parser would allocate before failing.
  */
+import { LIMITS } from '../base/index.ts'
 import { invalidArgument } from './failures.ts'
 
 /** Well above the depth of any valid request. */
 const DEPTH_MAX = 16
-/** Far above what any batch needs, yet small enough to fit in memory. */
-const CONTAINERS_MAX = 16_384
+/** Above what any batch needs, yet small enough to fit in memory. */
+const CONTAINERS_MAX = LIMITS.atomicBatchOpsMax + 1024
 /** Documents up to this size are harmless and skip the check. */
 const HARMLESS_CHARS = 4096
 

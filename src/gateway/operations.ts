@@ -3,7 +3,7 @@
  * before anything runs.
  */
 import type { Key } from '../../shard-map/index.ts'
-import { LIMITS, unreachable } from '../base/index.ts'
+import { integerBytes, LIMITS, unreachable } from '../base/index.ts'
 import { type Grant, outOfScope } from './access.ts'
 import { type DocumentType, Fields } from './document.ts'
 import { conditionFailed, invalidArgument, refusal } from './failures.ts'
@@ -13,25 +13,36 @@ import type { KvCondition, KvOperation, KvOperationResult } from './router-types
 import { keyField, valueBytes, valueTooLarge } from './values.ts'
 
 const FIELDS_OF = {
-  put: ['op', 'key', 'keyEncoding', 'value', 'encoding', 'ttl', 'ifRevision', 'ifAbsent'],
+  put: ['op', 'key', 'keyEncoding', 'value', 'encoding', 'ttl', 'keepTtl', 'ifRevision', 'ifAbsent'],
+  increment: ['op', 'key', 'keyEncoding', 'delta', 'min', 'max', 'ttl'],
   touch: ['op', 'key', 'keyEncoding', 'ttl', 'ifRevision'],
   delete: ['op', 'key', 'keyEncoding', 'ifRevision', 'ifAbsent'],
   get: ['op', 'key', 'keyEncoding'],
 } as const
-const ALL_FIELDS: readonly string[] = FIELDS_OF.put
+const ALL_FIELDS: readonly string[] = [...new Set(Object.values(FIELDS_OF).flat())]
 
 /** Parses the list of operations in the field `name`. */
-export function operationsField(fields: Fields, name: string, valueBytesMax: number): readonly KvOperation[] {
+export function operationsField(
+  fields: Fields,
+  name: string,
+  valueBytesMax: number,
+  isAtomic = false,
+): readonly KvOperation[] {
   const ops = fields.get(name)
   if (!Array.isArray(ops)) throw fields.wrongType(name, 'a list of operations')
-  if (ops.length > LIMITS.batchOpsMax)
-    throw refusal('BATCH_TOO_LARGE', `${name} has ${ops.length} operations; at most ${LIMITS.batchOpsMax} are allowed`)
+  const opsMax = isAtomic ? LIMITS.atomicBatchOpsMax : LIMITS.batchOpsMax
+  if (ops.length > opsMax)
+    throw refusal('BATCH_TOO_LARGE', `${name} has ${ops.length} operations; at most ${opsMax} are allowed`)
   let bytes = 0
+  let gets = 0
   const operations = ops.map((op: unknown, index): KvOperation => {
     const operation = parseOperation(new Fields(op, name, undefined, index), valueBytesMax)
     bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0)
+    if (operation.kind === 'get') gets++
     return operation
   })
+  if (gets > LIMITS.batchOpsMax)
+    throw refusal('BATCH_TOO_LARGE', `${name} has ${gets} gets; at most ${LIMITS.batchOpsMax} are allowed`)
   if (bytes <= LIMITS.batchBytesMax) return operations
   throw refusal(
     'BATCH_TOO_LARGE',
@@ -64,7 +75,19 @@ function parseOperation(fields: Fields, valueBytesMax: number): KvOperation {
       const key = keyOf(fields, FIELDS_OF.put, 'a put')
       const value = valueBytes(fields)
       if (value.length > valueBytesMax) throw valueTooLarge(valueBytesMax)
-      return { kind, key, value, condition: parseCondition(fields), ttlSeconds: parseTtl(fields) }
+      const condition = parseCondition(fields)
+      const ttlSeconds = parseTtl(fields)
+      if (!fields.asBoolean('keepTtl', fields.all.keepTtl)) return { kind, key, value, condition, ttlSeconds }
+      if (ttlSeconds !== undefined) throw invalidArgument('ttl and keepTtl cannot be used together')
+      return { kind, key, value, condition, keepTtl: true }
+    }
+    case 'increment': {
+      const key = keyOf(fields, FIELDS_OF.increment, 'an increment')
+      const delta = parseInteger(fields, 'delta') ?? 1
+      const min = parseInteger(fields, 'min')
+      const max = parseInteger(fields, 'max')
+      if (min !== undefined && max !== undefined && min > max) throw fields.refuse('min', 'at most max')
+      return { kind, key, condition: { kind: 'none' }, delta, min, max, ttlSeconds: parseTtl(fields) }
     }
     case 'touch': {
       const key = keyOf(fields, FIELDS_OF.touch, 'a touch')
@@ -74,7 +97,7 @@ function parseOperation(fields: Fields, valueBytesMax: number): KvOperation {
     }
     default:
       fields.allowOnly(ALL_FIELDS)
-      throw fields.refuse('op', 'put, touch, delete or get')
+      throw fields.refuse('op', 'put, increment, touch, delete or get')
   }
 }
 
@@ -82,6 +105,12 @@ function parseOperation(fields: Fields, valueBytesMax: number): KvOperation {
 function keyOf(fields: Fields, known: readonly string[], kind: string): Key {
   fields.allowOnly(known, kind)
   return keyField(fields)
+}
+
+function parseInteger(fields: Fields, name: string): number | undefined {
+  const value = fields.all[name]
+  if (value === undefined || Number.isSafeInteger(value)) return value as number | undefined
+  throw fields.refuse(name, 'an integer of magnitude below 2^53')
 }
 
 function parseTtl(fields: Fields): number | undefined {
@@ -111,6 +140,7 @@ export type OperationResult =
       readonly encoding?: string
       readonly deleted?: 0 | 1
       readonly found?: boolean
+      readonly number?: number
       readonly expiresIn?: number
     }
   | { readonly ok: false; readonly error: Problem }
@@ -119,6 +149,11 @@ export function resultOf(result: KvOperationResult, type: DocumentType, requestI
   switch (result.kind) {
     case 'put':
       return { ok: true, revision: result.revision }
+    case 'increment': {
+      const { revision, sum } = result
+      if (type !== 'json') return { ok: true, revision, value: integerBytes(sum), number: sum }
+      return { ok: true, revision, value: String(sum), encoding: 'utf8', number: sum }
+    }
     case 'delete':
       return { ok: true, revision: result.revision, deleted: result.deleted ? 1 : 0 }
     case 'touch':

@@ -75,6 +75,12 @@ export class Query {
     return count
   }
 
+  keepsTtl(): boolean {
+    const keeps = this.boolean('keep_ttl')
+    if (keeps && this.has('ttl')) throw invalidArgument('ttl and keep_ttl cannot be used together')
+    return keeps
+  }
+
   /** The TTL in seconds, if any. */
   ttl(): number | undefined {
     return this.count('ttl', LIMITS.ttlSecondsMax)

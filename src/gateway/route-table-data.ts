@@ -40,6 +40,24 @@ const ifNoneMatch: ParameterDefinition = {
   name: 'If-None-Match',
   description: '* when the key must not exist',
 }
+const flag = z.enum(['true', 'false'])
+const keepTtl: ParameterDefinition = {
+  in: 'query',
+  name: 'keep_ttl',
+  description: "Keep the key's existing TTL; cannot be combined with `ttl`",
+  schema: flag,
+}
+const partial: ParameterDefinition = {
+  in: 'query',
+  name: 'partial',
+  description: 'End a count or range delete after about a second, and return the cursor `next` if keys remain',
+  schema: flag,
+}
+const cursor: ParameterDefinition = {
+  in: 'query',
+  name: 'cursor',
+  description: '`next` from the previous response to the same query',
+}
 const ttl: ParameterDefinition = {
   in: 'query',
   name: 'ttl',
@@ -107,7 +125,7 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
   return [
     {
       ...write,
-      parameters: [key, ttl, ifMatch, ifNoneMatch, idempotencyKey, timeout],
+      parameters: [key, ttl, keepTtl, ifMatch, ifNoneMatch, idempotencyKey, timeout],
       method: 'PUT',
       handler: putKey,
       operationId: `putKey${suffix}`,
@@ -117,7 +135,7 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
     },
     {
       ...write,
-      parameters: [key, ttl, ifMatch, ifNoneMatch, idempotencyKey, timeout],
+      parameters: [key, ttl, keepTtl, ifMatch, ifNoneMatch, idempotencyKey, timeout],
       method: 'POST',
       handler: postKey,
       operationId: `postKey${suffix}`,
@@ -193,7 +211,6 @@ const bounds: readonly ParameterDefinition[] = [
   { in: 'query', name: 'start', description: 'The start of the range (inclusive)' },
   { in: 'query', name: 'end', description: 'The end of the range (exclusive)' },
 ]
-const flag = z.enum(['true', 'false'])
 
 export function watchRoutes(): RouteDefinition[] {
   return [
@@ -327,7 +344,9 @@ export function rangeRoutes(): RouteDefinition[] {
         },
         { in: 'query', name: 'reverse', description: 'List in descending order', schema: flag },
         { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
-        { in: 'query', name: 'cursor', description: '`next` from the previous page of the same query' },
+        { in: 'query', name: 'count', description: 'Return `{ count, next }` instead of the keys', schema: flag },
+        partial,
+        cursor,
         consistency,
         { in: 'query', name: 'snapshot', description: 'The id of a snapshot to read from' },
         timeout,
@@ -339,7 +358,7 @@ export function rangeRoutes(): RouteDefinition[] {
           description: 'A page or a stream of lines; a failed stream ends with an error line',
           headers: ['Flotilla-Staleness-Ms', 'Flotilla-Warning'],
           content: [
-            { type: JSON_TYPE, schema: schemas.page },
+            { type: JSON_TYPE, schema: z.union([schemas.page, schemas.countAnswer]) },
             { type: LINES_TYPE, schema: schemas.streamLine },
           ],
         },
@@ -354,7 +373,7 @@ export function rangeRoutes(): RouteDefinition[] {
       checksKeys: true,
       operationId: 'deleteKeys',
       summary: 'Delete a range; requires at least one bound; not atomic across shards',
-      parameters: [...bounds, idempotencyKey, timeout],
+      parameters: [...bounds, partial, cursor, idempotencyKey, timeout],
       responses: [
         {
           status: 200,
@@ -378,7 +397,7 @@ export function rangeRoutes(): RouteDefinition[] {
       parameters: [idempotencyKey, timeout],
       body: {
         description:
-          'At most 1000 operations and 4 MiB of keys and values; in MessagePack, keys and values are bin or str',
+          'At most 1000 operations (50,000 if atomic) and 4 MiB of keys and values; in MessagePack, keys and values are bin or str',
         content: [{ type: JSON_TYPE, schema: schemas.batchRequest }, { type: MSGPACK_TYPE }],
       },
       responses: [

@@ -93,6 +93,14 @@ export class ByteReader {
     return joinWords(high, this.#u32At(at + 4))
   }
 
+  /** Reads a sign flag and a magnitude. Negative zero is invalid. */
+  i53(): number {
+    const isNegative = this.flag()
+    const magnitude = this.u53()
+    if (isNegative && magnitude === 0) this.fail()
+    return isNegative ? -magnitude : magnitude
+  }
+
   /** Reads an IEEE 754 double. Fails unless it is finite and non-negative. */
   duration(): number {
     const at = this.#take(8)

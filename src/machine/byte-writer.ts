@@ -58,6 +58,11 @@ export class ByteWriter {
     return this
   }
 
+  /** Writes a signed safe integer in nine bytes: a sign flag and the magnitude. */
+  i53(value: number): this {
+    return this.flag(value < 0).u53(Math.abs(value))
+  }
+
   /** Writes a finite, non-negative IEEE 754 double. */
   duration(value: number): this {
     if (value < 0 || !Number.isFinite(value)) misfit(value, 'a duration')

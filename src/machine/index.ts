@@ -13,9 +13,11 @@ export { KvMachine, type KvShard } from './kv/kv-machine.ts'
 export { decodeRecord, encodeRecord, RECORD_HEAD_BYTES, recordRevision } from './kv/record.ts'
 export {
   rangeResultBytes,
+  readFailedIncrement,
   readRangeResult,
   readWireResults,
   wireResultsBytes,
+  writeFailedIncrement,
   writeRangeResult,
   writeWireResults,
 } from './kv/result-codec.ts'

@@ -139,7 +139,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     4,
     'final',
     'Precondition failed',
-    'The key does not have the required revision or state. Nothing was written.',
+    'The key does not have the required revision or state, or an increment failed with the `reason` `not-an-integer` or `out-of-range`. Nothing was written.',
     'Read the key again with `flotilla get KEY`, then retry if the write is still needed.',
   ),
   KEY_TOO_LARGE: meaning(
@@ -163,7 +163,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'Batch too large',
-    'A batch is limited to 1,000 operations, 4 MiB of keys and values, and a 64 MiB response.',
+    'A batch is limited to 1,000 operations (50,000 if it is atomic, of which 1,000 may be gets), 4 MiB of keys and values, and a 64 MiB response.',
     'Send several smaller batches.',
   ),
   CROSS_SHARD: meaning(

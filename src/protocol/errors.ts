@@ -48,8 +48,17 @@ export type ErrorCode =
  *
  * - `upgrade-required`: a store does not support the request because it runs an older release.
  * - `too-many-shards`: the resume token of a watch does not fit in an HTTP event id.
+ * - `format-pending`: the request needs a cluster format that not all stores have adopted yet.
+ * - `not-an-integer`: an increment found a value that is not a decimal safe integer.
+ * - `out-of-range`: the result of an increment would violate `min` or `max`, or not be a safe integer.
  */
-export const ERROR_REASONS = ['upgrade-required', 'too-many-shards'] as const
+export const ERROR_REASONS = [
+  'upgrade-required',
+  'too-many-shards',
+  'format-pending',
+  'not-an-integer',
+  'out-of-range',
+] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]
 

@@ -16,6 +16,7 @@ export {
 } from './error-values.ts'
 export { type ErrorCode, type ErrorValue, FlotillaError, type Outcome } from './errors.ts'
 export { FieldReader } from './field-reader.ts'
+export { incrementFailed } from './increment-error.ts'
 export type { Item } from './item.ts'
 export type { CommittedPart, LockResolver } from './lock-resolver.ts'
 export { MapCache } from './map-cache.ts'

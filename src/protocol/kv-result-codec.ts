@@ -17,6 +17,7 @@
  *   12  busy           2 length, key, holder
  *   13  locks-full
  *   14  locked         2 length, key, holder
+ *   15  aborted by an increment: 2 index, 8 revision or 0, 1 reason
  */
 import { appended, unreachable } from '../base/index.ts'
 import {
@@ -26,10 +27,12 @@ import {
   type KvCheck,
   type KvResult,
   rangeResultBytes,
+  readFailedIncrement,
   readHolder,
   readRangeResult,
   readWireResults,
   wireResultsBytes,
+  writeFailedIncrement,
   writeHolder,
   writeRangeResult,
   writeWireResults,
@@ -79,6 +82,10 @@ export function writeKvResult(writer: ByteWriter, result: KvResult): void {
       writeWireResults(writer.u8(0), result.results)
       return
     case 'aborted':
+      if (result.reason !== undefined) {
+        writeFailedIncrement(writer.u8(15).u16(result.index), result.revision, result.reason)
+        return
+      }
       writer
         .u8(1)
         .u16(result.index)
@@ -191,6 +198,8 @@ export function readKvResult(reader: ByteReader): KvResult {
       return { kind: 'locks-full' }
     case 14:
       return { kind: 'locked', key: reader.latin1(reader.u16()), holder: readHolder(reader) }
+    case 15:
+      return { kind: 'aborted', index: reader.u16(), ...readFailedIncrement(reader) }
     default:
       reader.fail()
       return { kind: 'stale-epoch' }

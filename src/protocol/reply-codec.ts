@@ -23,6 +23,7 @@
  *
  * Remaining TTLs are sent only on request. In a get, `found` is then 2 for a key with a TTL, and 4 bytes of seconds
  * follow its value. In a scan, `more` has 2 added if any item has a TTL, and the TTLs follow the items.
+ * If a counting scan omits items, `more` has 4 added, and the reply ends with their number in 4 bytes.
  */
 import { mapFromPlain, mapToPlain, shardToPlain } from '../../shard-map/index.ts'
 import { appended, unreachable } from '../base/index.ts'
@@ -93,6 +94,7 @@ const FOUND = 1
 const FOUND_LIMITED = 2
 const HAS_MORE = 1
 const HAS_LIFETIMES = 2
+const HAS_OMITTED = 4
 
 export function encodeReply(reply: Reply): Uint8Array {
   switch (reply.kind) {
@@ -186,11 +188,13 @@ function encodeGet(reply: Reply & { kind: 'get' }): Uint8Array {
 function encodeScan(reply: Reply & { kind: 'scan' }): Uint8Array {
   const isLimited = reply.items.some((item) => item.expiresInSeconds !== undefined)
   const lifetimeBytes = isLimited ? LIFETIME_BYTES * reply.items.length : 0
-  const writer = hot(reply, 9 + itemsBytes(reply.items) + lifetimeBytes)
+  const { omitted } = reply
+  const writer = hot(reply, 9 + itemsBytes(reply.items) + lifetimeBytes + (omitted === undefined ? 0 : 4))
     .duration(reply.stalenessMs)
-    .u8((reply.more ? HAS_MORE : 0) | (isLimited ? HAS_LIFETIMES : 0))
+    .u8((reply.more ? HAS_MORE : 0) | (isLimited ? HAS_LIFETIMES : 0) | (omitted === undefined ? 0 : HAS_OMITTED))
   writeItems(writer, reply.items)
   if (isLimited) writeLifetimes(writer, reply.items)
+  if (omitted !== undefined) writer.u32(omitted)
   return writer.finish()
 }
 
@@ -255,10 +259,11 @@ function readHot(kind: 'write' | 'get' | 'scan', reader: ByteReader): Reply {
     case 'scan': {
       const stalenessMs = reader.duration()
       const flags = reader.u8()
-      if (flags > (HAS_MORE | HAS_LIFETIMES)) reader.fail()
+      if (flags > (HAS_MORE | HAS_LIFETIMES | HAS_OMITTED)) reader.fail()
       const items = readItems(reader)
       if ((flags & HAS_LIFETIMES) !== 0) readLifetimes(reader, items)
-      return { kind, items, more: (flags & HAS_MORE) !== 0, timing, epoch, stalenessMs }
+      const reply = { kind, items, more: (flags & HAS_MORE) !== 0, timing, epoch, stalenessMs }
+      return (flags & HAS_OMITTED) === 0 ? reply : { ...reply, omitted: reader.u32() }
     }
     default:
       return unreachable(kind)

@@ -112,6 +112,7 @@ export function encodeVouched(request: Request, vouched: Voucher | undefined): U
     precedence: request.kind === 'get' ? request.precedence : undefined,
     withPlace: request.kind === 'write' ? request.withPlace : undefined,
     isDeferrable: request.kind === 'write' ? request.isDeferrable : undefined,
+    countOnly: request.kind === 'scan' ? request.countOnly : undefined,
   }
   const added = extensionBytes(extensions)
   if (added === 0) return bytes
@@ -145,9 +146,10 @@ type Extensible = Request & { readonly kind: 'write' | 'get' | 'scan' }
 
 /** Adds the extensions in place. The request must not be shared yet. */
 function extend(request: Extensible, extensions: Extensions): Request {
-  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable } = extensions
+  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly } = extensions
   const open: { -readonly [name in keyof Extensions]: Extensions[name] } = request
   if (trace !== undefined) open.trace = trace
+  if (countOnly !== undefined) open.countOnly = countOnly
   if (voucher !== undefined) open.voucher = voucher
   if (withLifetimes !== undefined) open.withLifetimes = withLifetimes
   if (precedence !== undefined) open.precedence = precedence
@@ -284,12 +286,12 @@ export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   const request = decodeFields(reader, first - EXTENDED)
   if (!request.ok) return request
   const { value } = request
-  const { trace, withLifetimes, withPlace, isDeferrable } = extensions
+  const { trace, withLifetimes, withPlace, isDeferrable, countOnly } = extensions
   const voucher = isLinearizableRead(value) ? extensions.voucher : undefined
   if (value.kind === 'write') extend(value, { trace, withPlace, isDeferrable })
   else if (value.kind === 'get')
     extend(value, { trace, voucher, withLifetimes, precedence: ofOneKey(value) ? extensions.precedence : undefined })
-  else if (value.kind === 'scan') extend(value, { trace, voucher, withLifetimes })
+  else if (value.kind === 'scan') extend(value, { trace, voucher, withLifetimes, countOnly })
   return request
 }
 

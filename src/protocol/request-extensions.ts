@@ -13,6 +13,7 @@
  *   5    14      hot-key wait queue ticket of a get: 6 transaction id, 8 revision
  *   6    0       return the resume key of a range delete
  *   7    0       the write may be deferred until the store's next write
+ *   8    0       a scan may return only its last item and the number of others
  */
 import type { TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
@@ -31,6 +32,7 @@ const TAG_PRECEDENCE = 5
 const PRECEDENCE_BYTES = 14
 const TAG_PLACE = 6
 const TAG_DEFERRABLE = 7
+const TAG_COUNT = 8
 const TAG_ESSENTIAL = 0x80
 
 export interface Extensions {
@@ -40,11 +42,12 @@ export interface Extensions {
   readonly precedence?: Precedence | undefined
   readonly withPlace?: true | undefined
   readonly isDeferrable?: true | undefined
+  readonly countOnly?: true | undefined
 }
 
 /** The encoded size, or 0 without extensions. */
 export function extensionBytes(extensions: Extensions): number {
-  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable } = extensions
+  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly } = extensions
   const bytes =
     (trace === undefined ? 0 : ITEM_HEADER_BYTES + TRACE_CONTEXT_BYTES) +
     (voucher === undefined ? 0 : ITEM_HEADER_BYTES + VOUCHER_BYTES) +
@@ -52,12 +55,13 @@ export function extensionBytes(extensions: Extensions): number {
     (withLifetimes === true ? ITEM_HEADER_BYTES : 0) +
     (precedence === undefined ? 0 : ITEM_HEADER_BYTES + PRECEDENCE_BYTES) +
     (withPlace === true ? ITEM_HEADER_BYTES : 0) +
+    (countOnly === true ? ITEM_HEADER_BYTES : 0) +
     (isDeferrable === true ? ITEM_HEADER_BYTES : 0)
   return bytes === 0 ? 0 : LENGTH_BYTES + bytes
 }
 
 export function writeExtensions(writer: ByteWriter, extensions: Extensions): ByteWriter {
-  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable } = extensions
+  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly } = extensions
   writer.u16(extensionBytes(extensions) - LENGTH_BYTES)
   if (trace !== undefined) writeTraceContext(writer.u8(TAG_TRACE).u8(TRACE_CONTEXT_BYTES), trace)
   if (voucher !== undefined) writer.u8(TAG_VOUCHER).u8(VOUCHER_BYTES).u48(voucher.replica).u53(voucher.term)
@@ -67,6 +71,7 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions): Byt
     writer.u8(TAG_PRECEDENCE).u8(PRECEDENCE_BYTES).u48(precedence.name).u53(precedence.revision)
   if (withPlace === true) writer.u8(TAG_PLACE).u8(0)
   if (isDeferrable === true) writer.u8(TAG_DEFERRABLE).u8(0)
+  if (countOnly === true) writer.u8(TAG_COUNT).u8(0)
   return writer
 }
 
@@ -80,6 +85,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
   let precedence: Precedence | undefined
   let withPlace: true | undefined
   let isDeferrable: true | undefined
+  let countOnly: true | undefined
   while (items.remaining > 0) {
     const tag = items.u8()
     const bytes = items.bytes(items.u8())
@@ -92,10 +98,11 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     if (tag === TAG_PRECEDENCE && bytes.length === PRECEDENCE_BYTES) precedence = readPrecedence(new ByteReader(bytes))
     if (tag === TAG_PLACE && bytes.length === 0) withPlace = true
     if (tag === TAG_DEFERRABLE && bytes.length === 0) isDeferrable = true
+    if (tag === TAG_COUNT && bytes.length === 0) countOnly = true
   }
   if (reader.failed || items.failed) return 'malformed extensions'
   if (voucher !== undefined && unseen !== undefined) voucher = { replica: voucher.replica, term: voucher.term, unseen }
-  return { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable }
+  return { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly }
 }
 
 function readVoucher(reader: ByteReader): Voucher | undefined {

@@ -189,6 +189,8 @@ export type Request =
       readonly end: Key | undefined
       readonly reverse: boolean
       readonly keysOnly: boolean
+      /** Allows the reply to omit all items but the last. Older stores ignore it. */
+      readonly countOnly?: true | undefined
       readonly itemsMax: number
       readonly bytesMax: number
       readonly trace?: TraceContext
@@ -305,6 +307,8 @@ export type Reply =
   | {
       readonly kind: 'scan'
       readonly items: readonly Item[]
+      /** With `countOnly`, the number of keys before `items`. */
+      readonly omitted?: number
       readonly more: boolean
       readonly timing: RequestTiming
       readonly epoch: Epoch

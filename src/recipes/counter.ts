@@ -1,14 +1,21 @@
+import { LIMITS } from '../base/index.ts'
 import type { Bytes, Client, RequestOptions } from '../client/index.ts'
+import { webTimers } from '../http/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 
+/** How long a counter keeps using compare-and-set before it tries `increment` again. */
+const FALLBACK_MS = 10_000
+
 /**
- * An atomic counter, updated by compare-and-swap and stored as decimal text.
+ * An atomic counter, stored as decimal text. It uses `increment`, or compare-and-set while the cluster is not fully
+ * upgraded.
  * @example
  * const visits = await new Counter(db, 'visits').add(1)
  */
 export class Counter {
   readonly #client: Client
   readonly #key: Bytes
+  #fallbackUntilMs = 0
 
   constructor(client: Client, key: Bytes) {
     this.#client = client
@@ -21,18 +28,39 @@ export class Counter {
   }
 
   /**
-   * Atomically adds an integer and returns the new value. After an error with outcome `unknown`, a retry could count
-   * twice.
+   * Atomically adds an integer and returns the new value. The key keeps its TTL, and `timeout` covers the whole call.
+   * After an error with outcome `unknown`, a retry could count twice.
    */
   async add(amount = 1, options: RequestOptions = {}): Promise<number> {
     if (!Number.isSafeInteger(amount)) throw new RangeError(`amount must be a safe integer, but is ${amount}`)
-    for (;;) {
-      const entry = await this.#client.getEntry(this.#key, options)
-      const sum = numberOf(entry?.value) + amount
-      if (!Number.isSafeInteger(sum))
-        throw new RangeError(`the counter must remain a safe integer, but would be ${sum}`)
+    const startedMs = webTimers.nowMs()
+    if (startedMs >= this.#fallbackUntilMs) {
       try {
-        await this.#client.put(this.#key, String(sum), { ...options, ifRevision: entry?.revision ?? 0 })
+        return await this.#client.increment(this.#key, amount, options)
+      } catch (error) {
+        if (!(error instanceof FlotillaError) || error.outcome !== 'none') throw error
+        if (error.reason === 'out-of-range') throw new RangeError('the counter must remain a safe integer')
+        if (isUnsupported(error)) this.#fallbackUntilMs = webTimers.nowMs() + FALLBACK_MS
+        // Compare-and-set accepts and normalises other spellings of an integer, such as one with a trailing newline.
+        else if (error.reason !== 'not-an-integer') throw error
+      }
+    }
+    return await this.#compareAndSet(amount, options, startedMs)
+  }
+
+  async #compareAndSet(amount: number, options: RequestOptions, startedMs: number): Promise<number> {
+    for (;;) {
+      const entry = await this.#client.getEntry(this.#key, remaining(options, startedMs))
+      const sum = numberOf(entry?.value) + amount
+      if (!Number.isSafeInteger(sum)) throw new RangeError('the counter must remain a safe integer')
+      // `keepTtl` needs the same cluster format as `increment`, so write the remaining TTL back.
+      const ttl = entry?.expiresIn === undefined ? {} : { ttl: Math.max(1, entry.expiresIn) }
+      try {
+        await this.#client.put(this.#key, String(sum), {
+          ...remaining(options, startedMs),
+          ...ttl,
+          ifRevision: entry?.revision ?? 0,
+        })
         return sum
       } catch (error) {
         // Retry after a concurrent update.
@@ -40,6 +68,21 @@ export class Counter {
       }
     }
   }
+}
+
+/** An older gateway rejects the operation as invalid. If an argument really is invalid, the fallback reports it too. */
+function isUnsupported({ code, reason }: FlotillaError): boolean {
+  return code === 'INVALID_ARGUMENT' || reason === 'upgrade-required' || reason === 'format-pending'
+}
+
+/** Reduces the timeout to the time left, or throws TIMEOUT. An invalid timeout is left for the client to reject. */
+function remaining(options: RequestOptions, startedMs: number): RequestOptions {
+  const { timeout = LIMITS.requestTimeoutMsDefault } = options
+  if (!(Number.isFinite(timeout) && timeout >= 1 && timeout <= LIMITS.requestTimeoutMsMax)) return options
+  const leftMs = startedMs + timeout - webTimers.nowMs()
+  if (leftMs >= 1) return { ...options, timeout: leftMs }
+  const message = `the counter could not be updated within ${timeout} ms`
+  throw new FlotillaError({ code: 'TIMEOUT', message, outcome: 'none', retryable: true })
 }
 
 function numberOf(value: Uint8Array | undefined): number {

@@ -1,5 +1,7 @@
 /** Evaluates the gets of an atomic request at the router. They are read first, and merged with the write results. */
+
 import type { Key } from '../../shard-map/index.ts'
+import { integerBytes } from '../base/index.ts'
 import type { KvOperation, KvOperationResult } from '../machine/index.ts'
 import type { Found } from '../protocol/index.ts'
 
@@ -10,7 +12,7 @@ export function unwrittenReads(operations: readonly KvOperation[]): readonly Key
   for (const { kind, key } of operations) {
     if (kind === 'get' && !written.has(key)) read.add(key)
     // A touch does not change the value.
-    else if (kind === 'put' || kind === 'delete') written.add(key)
+    else if (kind === 'put' || kind === 'delete' || kind === 'increment') written.add(key)
   }
   return [...read]
 }
@@ -32,6 +34,8 @@ export function withReads(
     if (operation.kind === 'delete') now.set(operation.key, undefined)
     else if (operation.kind === 'put' && result.kind === 'put')
       now.set(operation.key, { value: operation.value, revision: result.revision })
+    else if (result.kind === 'increment')
+      now.set(operation.key, { value: integerBytes(result.sum), revision: result.revision })
     return result
   })
 }

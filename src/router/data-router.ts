@@ -1,5 +1,5 @@
 import type { Key, Shard, StoreId } from '../../shard-map/index.ts'
-import { assert, extended, LIMITS, present } from '../base/index.ts'
+import { assert, LIMITS, present } from '../base/index.ts'
 import { type KvCondition, type KvOperation, type KvRepeatable, transactionExcess } from '../machine/index.ts'
 import {
   type Consistency,
@@ -14,6 +14,7 @@ import { ClusterAdmin } from './cluster-admin.ts'
 import { commit } from './commit.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
 import { raiseRevisions } from './raise-revisions.ts'
+import { countPage, deleteRange } from './range-operations.ts'
 import { deadlineOf, route, until } from './route.ts'
 import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
@@ -26,6 +27,10 @@ import type {
   CallOptions,
   CommitAnswer,
   CommitRequest,
+  CountAnswer,
+  CountRequest,
+  DeleteRangeAnswer,
+  DeleteRangeOptions,
   GetAnswer,
   Router,
   RouterStats,
@@ -47,7 +52,6 @@ import {
   asBatchItem,
   fingerprintOf,
   keyReused,
-  requestOf,
   transactionTooLarge,
   writeRequest,
   writeResults,
@@ -123,9 +127,12 @@ export class DataRouter implements Router {
     key: Key,
     value: Uint8Array,
     condition: KvCondition,
-    options: WriteCallOptions & { readonly ttlSeconds?: number | undefined },
+    options: WriteCallOptions & { readonly ttlSeconds?: number | undefined; readonly keepTtl?: boolean | undefined },
   ): Promise<WriteAnswer> {
-    return this.#write({ kind: 'put', key, value, condition, ttlSeconds: options.ttlSeconds }, options)
+    return this.#write(
+      { kind: 'put', key, value, condition, ttlSeconds: options.ttlSeconds, keepTtl: options.keepTtl },
+      options,
+    )
   }
 
   touch(key: Key, ttlSeconds: number, condition: KvCondition, options: WriteCallOptions): Promise<WriteAnswer> {
@@ -262,58 +269,12 @@ export class DataRouter implements Router {
     }
   }
 
-  async deleteRange(
-    start: Key,
-    end: Key | undefined,
-    options: WriteCallOptions,
-  ): Promise<{ readonly deleted: number }> {
-    let deleted = 0
-    let from: Key | undefined = start
-    const deadlineMs = deadlineOf(this.#context, options)
-    const keysMax = LIMITS.rangeDeleteKeysMax
-    const { idempotencyKey } = options
-    const whole =
-      idempotencyKey === undefined
-        ? undefined
-        : this.#repetition(idempotencyKey, { kind: 'delete-range', rangeEpoch: 0, start, end, keysMax })
-    while (from !== undefined && (end === undefined || from < end)) {
-      const slice: Key = from
-      const repetition = whole?.part()
-      const { reply, shard } = await this.#routeSlice(
-        deleted,
-        {
-          shard: () => this.#context.view.locate(slice),
-          request: (shard) => {
-            const rangeEpoch = shard.epoch.range
-            const command = {
-              kind: 'delete-range',
-              rangeEpoch,
-              start: slice,
-              end: earlier(end, shard.end),
-              keysMax,
-            } as const
-            return extended(requestOf(shard, command, repetition?.once()), { withPlace: true } as const)
-          },
-          // A blind retry would report a wrong count, so without an idempotency key a lost reply has an unknown
-          // outcome.
-          isRead: false,
-          anyReplica: false,
-          repetition,
-        },
-        until(this.#context, options, deadlineMs),
-      )
-      assert(reply.kind === 'write', `unexpected reply ${reply.kind} to range delete`)
-      const { result } = reply
-      if (result.kind === 'key-reused') throw keyReused(deleted === 0 ? 'none' : 'unknown')
-      assert(
-        result.kind === 'delete-range' || result.kind === 'range-deleted',
-        `unexpected reply ${result.kind} to range delete`,
-      )
-      deleted += result.deleted
-      if (result.kind === 'range-deleted') from = result.next
-      else if (!result.more) from = shard.end
-    }
-    return { deleted }
+  count(request: CountRequest, options: CallOptions): Promise<CountAnswer> {
+    return countPage(this.#context, request, options)
+  }
+
+  deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeAnswer> {
+    return deleteRange(this.#context, start, end, options)
   }
 
   raiseRevisions(revision: number, options: CallOptions = {}): Promise<void> {
@@ -344,18 +305,6 @@ export class DataRouter implements Router {
   close(): Promise<void> {
     this.#watches.close()
     return this.#close()
-  }
-
-  /** Routes one slice of a range delete. Once keys have been deleted, a failure must not report the outcome `none`. */
-  async #routeSlice(deleted: number, target: CallTarget, options: CallOptions) {
-    try {
-      return await route(this.#context, target, options)
-    } catch (error) {
-      // Routing rejects only with FlotillaError. Any other error is a bug.
-      if (!(error instanceof FlotillaError) || deleted === 0 || error.outcome !== 'none') throw error
-      const message = `${error.message}; ${deleted} keys of the range were already deleted`
-      throw new FlotillaError({ ...error, message, outcome: 'unknown', retryable: false })
-    }
   }
 
   /** Creates the retry state of an idempotent request. */
@@ -470,10 +419,4 @@ function refuseReused(answers: readonly BatchItemAnswer[]): void {
   const isReused = answers.some((answer) => !answer.ok && answer.error.code === 'IDEMPOTENCY_KEY_REUSED')
   if (!isReused) return
   throw keyReused(answers.every((answer) => !answer.ok && answer.error.outcome === 'none') ? 'none' : 'unknown')
-}
-
-function earlier(left: Key | undefined, right: Key | undefined): Key | undefined {
-  if (left === undefined) return right
-  if (right === undefined) return left
-  return left < right ? left : right
 }

@@ -26,6 +26,7 @@ export type {
   CallWitness,
   CommitAnswer,
   CommitRequest,
+  DeleteRangeAnswer,
   Detour,
   GetAnswer,
   Router,

@@ -309,6 +309,10 @@ export class RoutedCall implements CallAccount {
           this.#fail(error)
           return
         }
+        if (this.#stopsWaitingForFormat(error)) {
+          this.#fail(error)
+          return
+        }
         if (error.lock !== undefined) this.#context.meet(error.lock)
         if (error.leader !== undefined) {
           // Stay with this leader, which will recover or redirect. Another store may be dead, causing an unknown
@@ -330,6 +334,12 @@ export class RoutedCall implements CallAccount {
       default:
         this.#fail(namingOlderStore(error, store))
     }
+  }
+
+  /** A format upgrade gets half of the timeout, which leaves the caller time for a fallback. */
+  #stopsWaitingForFormat({ reason }: ErrorValue): boolean {
+    if (reason !== 'format-pending') return reason === 'upgrade-required'
+    return this.#context.clock.nowMs() + BACKOFF_MS_MAX >= (this.startedMs + this.#deadlineMs) / 2
   }
 
   #retry(): void {

@@ -147,6 +147,30 @@ export interface ScanAnswer {
   readonly stalenessMs: number
 }
 
+export type CountRequest = Pick<ScanRequest, 'start' | 'end' | 'consistency'>
+
+export interface CountAnswer {
+  readonly count: number
+  /** The start of the uncounted remainder, if any. */
+  readonly next: Key | undefined
+}
+
+export interface DeleteRangeOptions extends WriteCallOptions {
+  /** Resumes at the `next` of an earlier call for the same range. */
+  readonly from?: Key | undefined
+  /**
+   * Called between slices; returning false ends the call early. If it is set, `timeoutMs` applies to each slice instead
+   * of the whole call.
+   */
+  readonly shouldContinue?: (() => boolean) | undefined
+}
+
+export interface DeleteRangeAnswer {
+  readonly deleted: number
+  /** The start of the remainder, if `shouldContinue` ended the call. */
+  readonly next?: Key
+}
+
 /** Cluster-wide views for status pages, tables and debugging. */
 export interface AdminRouter {
   /**
@@ -252,7 +276,7 @@ export interface Router {
     key: Key,
     value: Uint8Array,
     condition: KvCondition,
-    options: WriteCallOptions & { readonly ttlSeconds?: number | undefined },
+    options: WriteCallOptions & { readonly ttlSeconds?: number | undefined; readonly keepTtl?: boolean | undefined },
   ): Promise<WriteAnswer>
   /** Sets a new TTL, starting now. */
   touch(key: Key, ttlSeconds: number, condition: KvCondition, options: WriteCallOptions): Promise<WriteAnswer>
@@ -293,7 +317,10 @@ export interface Router {
   findSnapshot(id: string, options?: CallOptions): Promise<Snapshot>
   /** The number of active watches. */
   readonly watchers: number
-  deleteRange(start: Key, end: Key | undefined, options: WriteCallOptions): Promise<{ readonly deleted: number }>
+  /** Counts the first few thousand keys of a range on their store. The caller continues at `next`. */
+  count(request: CountRequest, options: CallOptions): Promise<CountAnswer>
+  /** Deletes a range in key order, one atomic slice at a time. */
+  deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeAnswer>
   /** Makes all later writes take revisions above `revision`, which must not exceed `LIMITS.raisedRevisionMax`. */
   raiseRevisions(revision: number, options?: CallOptions): Promise<void>
   /** The shard that contains a key, according to the placement driver. */

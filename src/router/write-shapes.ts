@@ -8,7 +8,7 @@ import {
   type KvRepeatable,
   type KvResult,
 } from '../machine/index.ts'
-import { type ErrorValue, errorValue, FlotillaError, type Reply } from '../protocol/index.ts'
+import { type ErrorValue, errorValue, FlotillaError, incrementFailed, type Reply } from '../protocol/index.ts'
 import type { BatchItemAnswer } from './types.ts'
 
 /** Builds write requests, and converts shard replies into results and errors. */
@@ -51,6 +51,7 @@ export function resultsOf(result: KvResult): readonly KvOperationResult[] {
 export function asBatchItem(result: KvOperationResult, lost?: ErrorValue): BatchItemAnswer {
   if (result.kind !== 'condition-failed') return { ok: true, result }
   if (lost !== undefined) return { ok: false, error: lost }
+  if (result.reason !== undefined) return { ok: false, error: incrementFailed(result.reason, result.revision ?? null) }
   return {
     ok: false,
     error: {
@@ -114,6 +115,8 @@ export function conflict(at: { readonly shard?: number; readonly index?: number 
 export function refusalOf(result: KvResult & { readonly kind: 'aborted' | 'conflict' }, shard: Shard): FlotillaError {
   const { index } = result
   if (result.kind === 'conflict') return conflict({ shard: shard.id, index })
+  if (result.reason !== undefined)
+    return new FlotillaError({ ...incrementFailed(result.reason, result.revision ?? null), shard: shard.id, index })
   return new FlotillaError({
     code: 'PRECONDITION_FAILED',
     message: `the condition of operation ${index} does not hold; nothing was changed`,

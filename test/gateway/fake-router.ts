@@ -253,6 +253,11 @@ export class FakeRouter implements Router {
     })
   }
 
+  async count(request: Parameters<Router['count']>[0], options: CallOptions): ReturnType<Router['count']> {
+    const { items, next } = await this.scan({ ...request, reverse: false, keysOnly: true, itemsMax: 1000 }, options)
+    return { count: items.length, next }
+  }
+
   deleteRange(start: Key, end: Key | undefined, options: CallOptions): Promise<{ readonly deleted: number }> {
     return this.#call('deleteRange', options, () => {
       const keys = this.#keysIn(start, end)

@@ -299,6 +299,7 @@ function shown(result: KvResult): unknown {
     if (r.kind === 'put') return r.revision
     if (r.kind === 'delete') return { deleted: r.deleted ? r.revision : null }
     if (r.kind === 'condition-failed') return { failed: r.revision }
+    if (r.kind === 'increment') return { sum: r.sum }
     if (r.kind === 'touch') return { found: r.found }
     return r.found ? { revision: r.revision, value: Buffer.from(r.value).toString('hex') } : 'absent'
   })

@@ -60,7 +60,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   /** The `abstract-level` adapter. No other component imports it. */
   level: { uses: ['base', 'protocol', 'server'], types: ['client'] },
   /** Application helpers built on `Client`. No other component imports them. */
-  recipes: { uses: ['protocol', 'client'] },
+  recipes: { uses: ['base', 'http', 'protocol', 'client'] },
   /** The checkers need only `base`. The simulator is a composition root and also decodes state machine records. */
   testing: {
     uses: ['base', 'shard-map', 'machine', 'storage', 'protocol', 'transport', 'store', 'router', 'server'],

@@ -11,7 +11,7 @@ import { type ErrorCode, FlotillaError } from '../../protocol/index.ts'
 import type { CallContext, Operation } from '../backend.ts'
 import type { BatchResult } from '../types.ts'
 
-export type Coalescable = Operation<'get' | 'put' | 'delete'>
+export type Coalescable = Operation<'get' | 'put' | 'increment' | 'delete'>
 export type Success = Extract<BatchResult, { readonly ok: true }>
 
 interface Sender {
@@ -175,7 +175,8 @@ class Pending {
  * disk rejects puts but not deletes, and TTLs need a newer cluster format.
  */
 function groupOf(operation: Coalescable): string {
-  return operation.kind === 'put' && operation.ttlSeconds !== undefined ? 'put-with-ttl' : operation.kind
+  if (operation.kind === 'put' && operation.keepTtl === true) return 'put-keeping-ttl'
+  return 'ttlSeconds' in operation && operation.ttlSeconds !== undefined ? `${operation.kind}-with-ttl` : operation.kind
 }
 
 function takeBatch(queue: Set<Pending>): Pending[] {

@@ -37,7 +37,17 @@ export function toJsonOperation(operation: KvOperation): object {
   // `JSON.stringify` omits an undefined TTL.
   const lifetime = { ttl: operation.ttlSeconds }
   if (operation.kind === 'touch') return { op, ...key, ...lifetime, ...when }
-  return { op, ...key, value: base64(operation.value), encoding: 'base64', ...lifetime, ...when }
+  if (operation.kind === 'increment')
+    return { op, ...key, delta: operation.delta, min: operation.min, max: operation.max, ...lifetime }
+  return {
+    op,
+    ...key,
+    value: base64(operation.value),
+    encoding: 'base64',
+    keepTtl: operation.keepTtl,
+    ...lifetime,
+    ...when,
+  }
 }
 
 export function toJsonTxn({ conditions, whenTrue, whenFalse }: TxnRequest): object {
@@ -81,12 +91,13 @@ export type JsonResult = Record<string, unknown> & { readonly ok: boolean }
 
 export function fromJsonResult(result: JsonResult): BatchResult {
   if (!result.ok) return { ok: false, error: problemError(result.error) }
-  const { revision, value, encoding, found, deleted } = result as {
+  const { revision, value, encoding, found, deleted, number } = result as {
     revision?: number
     value?: string
     encoding?: string
     found?: boolean
     deleted?: 0 | 1
+    number?: number
   }
   return {
     ok: true,
@@ -94,5 +105,6 @@ export function fromJsonResult(result: JsonResult): BatchResult {
     ...(value === undefined ? {} : { value: bytesOf(value, encoding) }),
     ...(found === undefined ? {} : { found }),
     ...(deleted === undefined ? {} : { deleted }),
+    ...(number === undefined ? {} : { number }),
   }
 }

@@ -106,12 +106,41 @@ class HttpBackend implements Backend {
     return { revision: present((await this.#coalescer.run(operation, call)).revision, 'the revision of a put') }
   }
 
+  async increment(operation: Operation<'increment'>, call: CallContext): Promise<number> {
+    return present((await this.#coalescer.run(operation, call)).number, 'the result of an increment')
+  }
+
   async touch(operation: Operation<'touch'>, call: CallContext): Promise<boolean> {
     return (await this.batch([operation], false, call)).every((result) => unwrap(result).found)
   }
 
   async delete(operation: Operation<'delete'>, call: CallContext): Promise<boolean> {
     return (await this.#coalescer.run(operation, call)).deleted === 1
+  }
+
+  async count({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
+    if (end !== undefined && start >= end) return 0
+    const path = `/kv?${rangeQuery(start, end)}&count=true&consistency=${call.consistency}`
+    try {
+      return await this.#sumPages({ method: 'GET', path, isWrite: false }, 'count', call)
+    } catch (error) {
+      if (!mayBeOlderGateway(error)) throw error
+      const range = { start, end, reverse: false, limit: Number.POSITIVE_INFINITY, keysOnly: true }
+      let count = 0
+      for await (const page of this.scan(range, call)) count += page.length
+      return count
+    }
+  }
+
+  async deleteRange({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
+    if (end !== undefined && start >= end) return 0
+    const request = { method: 'DELETE', path: `/kv?${rangeQuery(start, end)}`, isWrite: true }
+    try {
+      return await this.#sumPages(request, 'deleted', call)
+    } catch (error) {
+      if (!mayBeOlderGateway(error)) throw error
+      return numberOf((await this.#send(request, call)).response, 'deleted', true)
+    }
   }
 
   async batch(
@@ -142,13 +171,13 @@ class HttpBackend implements Backend {
   }
 
   async *scan(
-    { start, end, reverse, limit }: ScanRange,
+    { start, end, reverse, limit, keysOnly }: ScanRange,
     call: CallContext,
     snapshot?: string,
   ): AsyncGenerator<EntryOf[]> {
     // In a query, an empty end would mean an unbounded range.
     if (end === '') return
-    let query = rangeQuery(start, end) + (reverse ? '&reverse=true' : '')
+    let query = rangeQuery(start, end) + (reverse ? '&reverse=true' : '') + (keysOnly ? '&keys_only=true' : '')
     if (snapshot !== undefined) query += `&snapshot=${snapshot}`
     else if (call.consistency === 'stale') query += '&consistency=stale'
     const headers = { accept: 'application/json' }
@@ -198,8 +227,28 @@ class HttpBackend implements Backend {
     this.#transport.close()
   }
 
+  /** Runs a range operation as a series of short requests, so that no timeout depends on the size of the range. */
+  async #sumPages(request: Request, field: 'count' | 'deleted', call: CallContext): Promise<number> {
+    let total = 0
+    try {
+      for (let cursor = ''; ; ) {
+        const { response } = await this.#send({ ...request, path: `${request.path}&partial=true${cursor}` }, call)
+        total += numberOf(response, field, request.isWrite)
+        const next = response.json?.next
+        if (typeof next !== 'string') return total
+        cursor = `&cursor=${encodeURIComponent(next)}`
+      }
+    } catch (error) {
+      if (!(error instanceof FlotillaError) || !request.isWrite || total === 0) throw error
+      const message = `${error.message}; earlier requests deleted ${total} keys of the range`
+      throw new FlotillaError({ ...error, message, outcome: 'unknown', retryable: false })
+    }
+  }
+
   async #sendOne(operation: Coalescable, call: CallContext): Promise<Success> {
     if (operation.kind === 'get') return { ok: true, ...(await this.getEntry(operation.key, call)) }
+    if (operation.kind === 'increment' || (operation.kind === 'put' && operation.keepTtl === true))
+      return unwrap(present((await this.batch([operation], false, call))[0], 'a result'))
     const path = keyPath(operation.key)
     const headers = conditionHeaders(operation.condition)
     if (operation.kind === 'delete') {
@@ -242,6 +291,17 @@ function classifyBatch({ json }: HttpResponse): Verdict {
 function unwrap(result: BatchResult): Success {
   if (!result.ok) throw result.error
   return result
+}
+
+/** Gateways up to 0.2.0 reject the query parameters `count` and `partial`. */
+function mayBeOlderGateway(error: unknown): boolean {
+  return error instanceof FlotillaError && error.code === 'INVALID_ARGUMENT' && error.outcome === 'none'
+}
+
+function numberOf(response: HttpResponse, field: string, isWrite: boolean): number {
+  const value = response.json?.[field]
+  if (typeof value !== 'number') throw responseError(response, isWrite)
+  return value
 }
 
 function listOf<Item>(response: HttpResponse, field: string, isWrite: boolean): Item[] {

@@ -102,26 +102,40 @@ export const watchEvent = z
   .describe('The data of one event. Empty unless the event is a change.')
   .meta({ id: 'WatchEvent' })
 
-export const rangeDeleteAnswer = z.object({ deleted: z.int() }).meta({ id: 'RangeDeleteAnswer' })
+const remainder = z.string().nullable().describe('With `partial=true`, the cursor of the rest of the range.')
 
-const operations = z
-  .array(
-    z.object({
-      op: z.enum(['put', 'touch', 'delete', 'get']),
-      key: z.string(),
-      keyEncoding: encoding.optional(),
-      value: z.string().optional(),
-      encoding: encoding.optional(),
-      ifRevision: revision.optional(),
-      ifAbsent: z.boolean().optional(),
-      ttl: z.int().min(1).max(1_000_000_000).optional().describe('The TTL in seconds, for a put or touch.'),
-    }),
-  )
-  .max(1000)
+export const countAnswer = z.object({ count: z.int(), next: remainder }).meta({ id: 'CountAnswer' })
+
+export const rangeDeleteAnswer = z
+  .object({ deleted: z.int(), next: remainder.optional() })
+  .meta({ id: 'RangeDeleteAnswer' })
+
+const operationList = z.array(
+  z.object({
+    op: z.enum(['put', 'increment', 'touch', 'delete', 'get']),
+    key: z.string(),
+    keyEncoding: encoding.optional(),
+    value: z.string().optional(),
+    encoding: encoding.optional(),
+    ifRevision: revision.optional(),
+    ifAbsent: z.boolean().optional(),
+    ttl: z
+      .int()
+      .min(1)
+      .max(1_000_000_000)
+      .optional()
+      .describe('The TTL in seconds, for a put or touch. An increment applies it only if the key has none.'),
+    keepTtl: z.boolean().optional().describe('A put keeps the existing TTL.'),
+    delta: z.int().optional().describe('The amount of an increment; by default 1.'),
+    min: z.int().optional().describe('The lowest allowed result of an increment.'),
+    max: z.int().optional().describe('The highest allowed result of an increment.'),
+  }),
+)
+const operations = operationList.max(1000)
 
 export const batchRequest = z
   .object({
-    ops: operations,
+    ops: operationList.max(50_000).describe('At most 1,000, unless the batch is atomic.'),
     atomic: z.boolean().optional(),
     snapshot: z.string().optional().describe('The id of a snapshot to read from. Requires a read-only batch.'),
     lifetimes: z.boolean().optional().describe('Return the remaining TTL of each key. Requires a read-only batch.'),
@@ -135,6 +149,7 @@ const done = z.object({
   encoding: encoding.optional(),
   deleted: z.union([z.literal(0), z.literal(1)]).optional(),
   found: z.boolean().optional(),
+  number: z.int().optional().describe('The result of an increment.'),
   expiresIn,
 })
 

@@ -101,7 +101,7 @@ export function parseBatch(document: unknown, valueBytesMax: number): Batch {
   const fields = new Fields(document, 'the batch', ['ops', 'atomic', 'snapshot', 'lifetimes'])
   const atomic = fields.asBoolean('atomic', fields.all.atomic)
   const snapshot = fields.all.snapshot === undefined ? undefined : fields.text('snapshot')
-  const operations = operationsField(fields, 'ops', valueBytesMax)
+  const operations = operationsField(fields, 'ops', valueBytesMax, atomic)
   return { operations, atomic, snapshot, lifetimes: fields.asBoolean('lifetimes', fields.all.lifetimes) }
 }
 

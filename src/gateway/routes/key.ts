@@ -173,10 +173,12 @@ function write(
   ttlSeconds: number | undefined,
   idempotencyKey: string | undefined,
 ): Promise<WriteAnswer> {
+  const keepTtl = exchange.query.keepsTtl()
   exchange.mayHaveWritten = true
   // Avoids object spread, which is slow in V8 when fields are added.
   return exchange.services.router.put(key, value, condition, {
     ttlSeconds,
+    keepTtl,
     idempotencyKey,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,

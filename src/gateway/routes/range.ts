@@ -1,12 +1,12 @@
 /**
- * The routes of key ranges: `GET /kv` as one JSON page or as a stream of lines, and `DELETE /kv`.
+ * The routes of key ranges: `GET /kv` as one JSON page, a stream of lines or a count, and `DELETE /kv`.
  */
 
 import type { Key } from '../../../shard-map/index.ts'
 import { bytesToLatin1, type KeyRange, LIMITS, latin1ToBytes, prefixEnd } from '../../base/index.ts'
 import type { Consistency } from '../../protocol/index.ts'
 import { commonSpan, FlotillaError } from '../../protocol/index.ts'
-import type { CallOptions, ScanAnswer, ScanRequest } from '../../router/index.ts'
+import type { CallOptions, DeleteRangeAnswer, ScanAnswer, ScanRequest } from '../../router/index.ts'
 import { refuseConditions } from '../conditions.ts'
 import { decodeCursor, encodeCursor } from '../cursor.ts'
 import type { Exchange } from '../exchange.ts'
@@ -23,6 +23,9 @@ const LINES_TYPE = 'application/x-ndjson'
 /** Lines gathered before they are written: enough to make writes rare, little enough to keep memory small. */
 const STREAM_CHUNK_CHARS = 64 * 1024
 
+/** The longest that a request with `partial=true` keeps working before it returns a cursor. */
+const PARTIAL_MS_MAX = 1_000
+
 interface Listing {
   readonly range: KeyRange
   readonly reverse: boolean
@@ -36,6 +39,8 @@ interface Listing {
 }
 
 export async function listKeys(exchange: Exchange): Promise<void> {
+  if (exchange.query.boolean('count')) return await countKeys(exchange)
+  if (exchange.query.has('partial')) throw invalidArgument('partial requires count=true')
   const listing = listingOf(exchange.query)
   warnOfPlus(exchange)
   const isScopedSnapshot = listing.snapshot !== undefined && exchange.grant?.isScoped === true
@@ -53,6 +58,43 @@ async function withinSnapshot(exchange: Exchange, id: string, range: KeyRange): 
   return commonSpan(await services.router.findSnapshot(id, { timeoutMs, signal }), range) ?? range
 }
 
+async function countKeys(exchange: Exchange): Promise<void> {
+  const { query, signal } = exchange
+  for (const name of ['limit', 'reverse', 'snapshot'])
+    if (query.has(name)) throw invalidArgument(`count and ${name} cannot be used together`)
+  const range = rangeOf(query)
+  const consistency = query.consistency()
+  warnOfPlus(exchange)
+  if (!isEmptyRange(range)) exchange.grant?.requireRange(range.start, range.end)
+  const identity = JSON.stringify([range.start, range.end ?? null, 'count'])
+  const shouldContinue = pacingOf(exchange)
+  let next: Key | undefined = resume({ range, reverse: false, identity }, query).start
+  let count = 0
+  do {
+    const options = { timeoutMs: exchange.remainingMs, trace: exchange.span?.context, signal }
+    const page = await exchange.services.router.count({ start: next, end: range.end, consistency }, options)
+    count += page.count
+    next = page.next
+  } while (next !== undefined && shouldContinue?.() !== false)
+  exchange.sendJson(200, { count, next: next === undefined ? null : encodeCursor(identity, next) })
+}
+
+/**
+ * Returns the check between the steps of a count or range delete. Each step renews the deadline, so that a request does
+ * not fail because of its size. Returns undefined if the caller has set a deadline for the whole range.
+ */
+function pacingOf(exchange: Exchange): (() => boolean) | undefined {
+  const isPartial = exchange.query.boolean('partial')
+  if (!isPartial && exchange.requestHeaders['flotilla-timeout-ms'] !== undefined) return undefined
+  const { clock } = exchange.services
+  const stepMs = exchange.remainingMs
+  const untilMs = clock.nowMs() + Math.min(PARTIAL_MS_MAX, stepMs / 10)
+  return () => {
+    exchange.deadlineMs = clock.nowMs() + stepMs
+    return !isPartial || clock.nowMs() < untilMs
+  }
+}
+
 export async function deleteKeys(exchange: Exchange): Promise<void> {
   const idempotencyKey = idempotencyKeyOf(exchange)
   refuseConditions(exchange, 'a range delete')
@@ -66,15 +108,20 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
     const other = rangeOf(spaced)
     await rejectAmbiguousDelete(exchange, other.start, other.end)
   }
-  let deleted = 0
+  const identity = JSON.stringify([start, end ?? null, 'delete'])
+  const from = resume({ range: { start, end }, reverse: false, identity }, query).start
+  const shouldContinue = pacingOf(exchange)
+  let answer: DeleteRangeAnswer = { deleted: 0 }
   if (!isEmptyRange({ start, end })) {
     exchange.grant?.requireRange(start, end)
     exchange.mayHaveWritten = true
     const { remainingMs: timeoutMs, signal } = exchange
     const options = { timeoutMs, trace: exchange.span?.context, witness: exchange, signal, idempotencyKey }
-    deleted = (await exchange.services.router.deleteRange(start, end, options)).deleted
+    answer = await exchange.services.router.deleteRange(start, end, { ...options, from, shouldContinue })
   }
-  exchange.sendJson(200, { deleted })
+  const { deleted } = answer
+  const next = answer.next === undefined ? null : encodeCursor(identity, answer.next)
+  exchange.sendJson(200, query.boolean('partial') ? { deleted, next } : { deleted })
 }
 
 function listingOf(query: Query): Listing {
@@ -118,7 +165,7 @@ export function isEmptyRange({ start, end }: KeyRange): boolean {
 }
 
 /** The remainder of the range after the cursor. */
-function resume({ range, reverse, identity }: Listing, query: Query): KeyRange {
+function resume({ range, reverse, identity }: Pick<Listing, 'range' | 'reverse' | 'identity'>, query: Query): KeyRange {
   const cursor = query.text('cursor')
   if (cursor === undefined) return range
   const position = decodeCursor(identity, cursor)

@@ -20,9 +20,11 @@
  *   6   2  0
  *   8   8  revision
  */
+
 import { assert, LIMITS } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
+import { flagsOf } from './extended-commands.ts'
 import { limitExceeded, operationBytes, readOperation, writeOperation } from './operation-codec.ts'
 import { dataBytesOf, needsRecord, ttlOf } from './operation-table.ts'
 import type { KvCommand, KvOperation } from './types.ts'
@@ -42,9 +44,13 @@ const DELETE_RANGE_HEADER_BYTES = 12
 /** A bound may be the successor of the longest key. */
 const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 
+function operationsMax(atomic: boolean): number {
+  return atomic ? LIMITS.atomicBatchOpsMax : LIMITS.batchOpsMax
+}
+
 export function encodeOperations(command: KvCommand & { kind: 'operations' }): Uint8Array {
   const { operations } = command
-  if (operations.length > LIMITS.batchOpsMax) limitExceeded(`${operations.length} operations`)
+  if (operations.length > operationsMax(command.atomic)) limitExceeded(`${operations.length} operations`)
   let bytes = HEADER_BYTES
   let dataBytes = 0
   let reads = false
@@ -67,13 +73,14 @@ export function encodeOperations(command: KvCommand & { kind: 'operations' }): U
 }
 
 export function decodeOperations(bytes: Uint8Array, isTtlFormat: boolean): KvCommand | string {
-  const flags = bytes[1] as number
+  const flags = flagsOf(bytes)
   if (flags > (FLAG_ATOMIC | FLAG_READS)) return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const count = reader.u16()
   const lifetimesFromMs = isTtlFormat ? reader.u48() : undefined
-  if (count > LIMITS.batchOpsMax) return `${count} operations, at most ${LIMITS.batchOpsMax}`
+  const atomic = (flags & FLAG_ATOMIC) !== 0
+  if (count > operationsMax(atomic)) return `${count} operations, at most ${operationsMax(atomic)}`
   const operations: KvOperation[] = []
   let dataBytes = 0
   let reads = false
@@ -90,7 +97,6 @@ export function decodeOperations(bytes: Uint8Array, isTtlFormat: boolean): KvCom
   if (dataBytes > LIMITS.batchBytesMax) return `${dataBytes} bytes of keys and values`
   if (reads !== ((flags & FLAG_READS) !== 0)) return 'the reads flag does not match the operations'
   if (hasTtl !== isTtlFormat) return 'format 3 requires a TTL'
-  const atomic = (flags & FLAG_ATOMIC) !== 0
   if (lifetimesFromMs === undefined) return { kind: 'operations', rangeEpoch, atomic, operations }
   return { kind: 'operations', rangeEpoch, atomic, operations, lifetimesFromMs }
 }

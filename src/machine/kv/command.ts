@@ -3,13 +3,15 @@
  * and the log, except for its time field, and every replica decodes it. All commands share this header:
  *
  *   0  1  format, the index into `COMMANDS`
- *   1  1  flags
+ *   1  1  flags, which depend on the format; 128 marks an extended command (`extended-commands.ts`)
  *   2  4  range epoch
  *   6  2  depends on the format
  *   8  6  if the command needs it: cluster time, set by the leader
  */
+
 import {
   extended,
+  FORMAT_EXTENDED,
   FORMAT_FIRST,
   FORMAT_LIFETIMES,
   FORMAT_LOCKS,
@@ -43,8 +45,9 @@ import {
   TIME_BYTES,
 } from './basic-commands.ts'
 import { decodeExpire, encodeExpire, FLAG_METADATA, FORMAT_EXPIRE } from './expire-command.ts'
+import { FLAG_EXTENDED, flagsOf, hasExtendedFlag, needsExtendedFlag } from './extended-commands.ts'
 import { decodeIdempotent, encodeIdempotent, FLAG_TRANSACTION, FORMAT_IDEMPOTENT } from './idempotency/envelope.ts'
-import { isWrite, specOf } from './operation-table.ts'
+import { addsData, isWrite } from './operation-table.ts'
 import { decodeTransaction, encodeTransaction, FLAG_TTL, FORMAT_TRANSACTION } from './txn/transaction-command.ts'
 import {
   decodeDecide,
@@ -66,6 +69,8 @@ const TIME_OFFSET = 8
 interface CommandSpec {
   /** Higher flag values come from a newer release. */
   readonly flagsMax: number
+  /** Set if this release defines the extended flag for the format. */
+  readonly isExtensible?: true
   /** The cluster format version that must be enabled before the command is proposed. */
   readonly clusterFormat: (flags: number) => number
   readonly needsTime: (flags: number) => boolean
@@ -80,6 +85,7 @@ const never = (): boolean => false
 
 const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_OPERATIONS]: {
+    isExtensible: true,
     flagsMax: FLAG_ATOMIC | FLAG_READS,
     clusterFormat: () => FORMAT_FIRST,
     needsTime: never,
@@ -87,6 +93,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
     decode: (bytes) => decodeOperations(bytes, false),
   },
   [FORMAT_TTL_OPERATIONS]: {
+    isExtensible: true,
     flagsMax: FLAG_ATOMIC | FLAG_READS,
     clusterFormat: () => FORMAT_LIFETIMES,
     needsTime: always,
@@ -108,6 +115,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
     decode: decodeExpire,
   },
   [FORMAT_PREPARE]: {
+    isExtensible: true,
     flagsMax: 0,
     clusterFormat: () => FORMAT_LOCKS,
     needsTime: always,
@@ -115,6 +123,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
     decode: decodePrepare,
   },
   [FORMAT_DECIDE]: {
+    isExtensible: true,
     flagsMax: FLAG_COMMIT | FLAG_DECIDE_ONCE,
     clusterFormat: () => FORMAT_LOCKS,
     needsTime: (flags) => flags !== 0,
@@ -136,6 +145,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
     decode: decodeWatched,
   },
   [FORMAT_IDEMPOTENT]: {
+    isExtensible: true,
     flagsMax: FLAG_TRANSACTION,
     clusterFormat: (flags) => (flags === FLAG_TRANSACTION ? FORMAT_TRANSACTIONS : FORMAT_OUTCOMES),
     needsTime: always,
@@ -143,6 +153,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
     decode: decodeWrapped,
   },
   [FORMAT_TRANSACTION]: {
+    isExtensible: true,
     flagsMax: FLAG_TTL,
     clusterFormat: () => FORMAT_TRANSACTIONS,
     needsTime: (flags) => flags === FLAG_TTL,
@@ -165,6 +176,12 @@ export interface MalformedCommand {
 
 /** Asserts the limits, which the sender must have validated. */
 export function encodeKvCommand(command: KvCommand): Uint8Array {
+  const bytes = encodeByKind(command)
+  if (needsExtendedFlag(command)) bytes[1] = flagsOf(bytes) | FLAG_EXTENDED
+  return bytes
+}
+
+function encodeByKind(command: KvCommand): Uint8Array {
   switch (command.kind) {
     case 'operations':
       return encodeOperations(command)
@@ -201,7 +218,9 @@ function encodeInner(command: KvRepeatable): Uint8Array {
 export function decodeKvCommand(bytes: Uint8Array): KvCommand | MalformedCommand {
   if (bytes.length < HEADER_BYTES) return { kind: 'malformed', reason: `truncated header of ${bytes.length} bytes` }
   const command = COMMANDS[bytes[0] as number]?.decode(bytes) ?? `unknown format ${bytes[0]}`
-  return typeof command === 'string' ? { kind: 'malformed', reason: command } : command
+  if (typeof command === 'string') return { kind: 'malformed', reason: command }
+  if (needsExtendedFlag(command) === hasExtendedFlag(bytes)) return command
+  return { kind: 'malformed', reason: 'the extended flag does not match the contents' }
 }
 
 function decodeWrapped(bytes: Uint8Array): KvCommand | string {
@@ -228,17 +247,18 @@ function decodeWrapped(bytes: Uint8Array): KvCommand | string {
 export function isForeignCommand(bytes: Uint8Array): boolean {
   if (bytes.length < HEADER_BYTES) return false
   const spec = COMMANDS[bytes[0] as number]
-  return spec === undefined || (bytes[1] as number) > spec.flagsMax
+  return spec === undefined || flagsOf(bytes) > spec.flagsMax || (hasExtendedFlag(bytes) && spec.isExtensible !== true)
 }
 
 /** The cluster format version that must be enabled before the command is proposed. */
 export function commandFormat(command: Uint8Array): number {
+  if (hasExtendedFlag(command)) return FORMAT_EXTENDED
   return COMMANDS[command[0] as number]?.clusterFormat(command[1] as number) ?? FORMAT_FIRST
 }
 
 /** Whether the leader must add cluster time to the command. */
 export function commandNeedsTime(command: Uint8Array): boolean {
-  return COMMANDS[command[0] as number]?.needsTime(command[1] as number) ?? false
+  return COMMANDS[command[0] as number]?.needsTime(flagsOf(command)) ?? false
 }
 
 /** Sets the time in a copy, because a retry of the original buffer must not modify an entry that is in the log. */
@@ -253,7 +273,7 @@ export function withClusterTime(command: Uint8Array, timeMs: number): Uint8Array
 export function commandPuts(command: Uint8Array): boolean {
   if (COMMANDS[command[0] as number]?.mayPut === false) return false
   const decoded = decodeKvCommand(command)
-  return decoded.kind === 'malformed' || operationsOf(decoded).some((operation) => specOf(operation).hasValue)
+  return decoded.kind === 'malformed' || operationsOf(decoded).some(addsData)
 }
 
 /** False for a batch of unconditional puts, which then needs no decoding before it is applied. */

@@ -6,9 +6,10 @@
  *   4  length of the value, if the operation has one
  *   4  TTL in seconds, for a TTL opcode
  *   8  revision, for condition 3
+ *      for an increment: 9 delta (1 negative, 8 magnitude), then for min and max: 1 present, 9 bound if present
  *      key, value
  */
-import { AssertionFailure, EMPTY_BYTES, LIMITS, unreachable } from '../../base/index.ts'
+import { AssertionFailure, EMPTY_BYTES, type Increment, LIMITS, unreachable } from '../../base/index.ts'
 import type { ByteReader } from '../byte-reader.ts'
 import type { ByteWriter } from '../byte-writer.ts'
 import { OPERATIONS, type OperationFields, specOf, ttlOf } from './operation-table.ts'
@@ -17,6 +18,7 @@ import type { KvCondition, KvOperation } from './types.ts'
 const CONDITION_NONE: KvCondition = { kind: 'none' }
 const CONDITION_ABSENT: KvCondition = { kind: 'absent' }
 const CONDITION_EXISTS: KvCondition = { kind: 'exists' }
+const NO_INCREMENT: Increment = { delta: 0 }
 
 const SPEC_BY_OPCODE = Array.from({ length: 16 }, (_, opcode) =>
   Object.values(OPERATIONS).find(({ code, ttlCode }) => opcode !== 0 && (code === opcode || ttlCode === opcode)),
@@ -35,6 +37,7 @@ export function operationBytes(operation: OperationFields): number {
   }
   if (ttlOf(operation) !== undefined) bytes += 4
   if (spec.isWrite && operation.condition?.kind === 'revision') bytes += 8
+  if (spec.hasDelta) bytes += 11 + (operation.min === undefined ? 0 : 9) + (operation.max === undefined ? 0 : 9)
   return bytes
 }
 
@@ -53,8 +56,23 @@ export function writeOperation(writer: ByteWriter, operation: OperationFields): 
   if (value !== undefined) writer.u32(value.length)
   if (ttlSeconds !== undefined) writer.u32(ttlSeconds)
   if (condition.kind === 'revision') writer.u53(condition.revision)
+  if (spec.hasDelta) writeIncrement(writer, operation as Increment)
   writer.latin1(operation.key)
   if (value !== undefined) writer.bytes(value)
+}
+
+function writeIncrement(writer: ByteWriter, { delta, min, max }: Increment): void {
+  writer.i53(delta).flag(min !== undefined)
+  if (min !== undefined) writer.i53(min)
+  writer.flag(max !== undefined)
+  if (max !== undefined) writer.i53(max)
+}
+
+function readIncrement(reader: ByteReader): Increment {
+  const delta = reader.i53()
+  const min = reader.flag() ? reader.i53() : undefined
+  const max = reader.flag() ? reader.i53() : undefined
+  return { delta, min, max }
 }
 
 function conditionCode(condition: KvCondition): number {
@@ -88,9 +106,10 @@ export function readOperation(reader: ByteReader, allowsTtl: boolean, likelyKey?
   if (hasTtl && (ttlSeconds < 1 || ttlSeconds > LIMITS.ttlSecondsMax)) return `a ttl of ${ttlSeconds} s`
   const condition = readCondition(reader, code >>> 4)
   if (condition === undefined) return `unknown condition ${code >>> 4}`
+  const increment = spec.hasDelta ? readIncrement(reader) : NO_INCREMENT
   const key = reader.latin1(keyBytes, likelyKey)
   const value = spec.hasValue ? reader.bytes(valueBytes) : EMPTY_BYTES
-  return reader.failed ? 'truncated input' : spec.create(key, condition, value, ttlSeconds)
+  return reader.failed ? 'truncated input' : spec.create(key, condition, value, ttlSeconds, increment)
 }
 
 function readCondition(reader: ByteReader, code: number): KvCondition | undefined {

@@ -2,16 +2,19 @@
  * The single-key operations. The codec, prefetching and the disk-full check are driven by this table, so a new
  * operation needs a row here, its semantics in `record-writer.ts`, and its result in `result-codec.ts`.
  */
+
 import type { Key } from '../../../shard-map/index.ts'
+import type { Increment } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from './types.ts'
 
 /** The fields that any operation may have. Its `OperationSpec` says which of them are meaningful. */
-export interface OperationFields {
+export interface OperationFields extends Partial<Increment> {
   readonly kind: KvOperation['kind']
   readonly key: Key
   readonly condition?: KvCondition
   readonly value?: Uint8Array
   readonly ttlSeconds?: number | undefined
+  readonly keepTtl?: boolean | undefined
 }
 
 export interface OperationSpec {
@@ -21,20 +24,31 @@ export interface OperationSpec {
   readonly ttlCode: number
   /** Writes take a condition and conflict with read locks. */
   readonly isWrite: boolean
-  /** An operation with a value can add data, and is rejected on a full disk. */
   readonly hasValue: boolean
+  /** Whether it has a delta and bounds. With a delta or a value it can add data, and is rejected on a full disk. */
+  readonly hasDelta: boolean
+  /** Whether it requires the extended flag; see `extended-commands.ts`. */
+  readonly isExtended: boolean
   /** How much of the current record an unconditional operation reads. A condition needs at least the header. */
   readonly reads: 'nothing' | 'header' | 'record'
   /** Builds a decoded operation. `ttlSeconds` is 0 if there is no TTL. */
-  readonly create: (key: Key, condition: KvCondition, value: Uint8Array, ttlSeconds: number) => KvOperation
+  readonly create: (
+    key: Key,
+    condition: KvCondition,
+    value: Uint8Array,
+    ttlSeconds: number,
+    increment: Increment,
+  ) => KvOperation
 }
 
-export const OPERATIONS: Readonly<Record<KvOperation['kind'], OperationSpec>> = {
+export const OPERATIONS: Readonly<Record<KvOperation['kind'] | 'putKeepingTtl', OperationSpec>> = {
   put: {
     code: 1,
     ttlCode: 5,
     isWrite: true,
     hasValue: true,
+    hasDelta: false,
+    isExtended: false,
     reads: 'nothing',
     create: (key, condition, value, ttlSeconds) =>
       ttlSeconds === 0 ? { kind: 'put', key, value, condition } : { kind: 'put', key, value, condition, ttlSeconds },
@@ -44,6 +58,8 @@ export const OPERATIONS: Readonly<Record<KvOperation['kind'], OperationSpec>> = 
     ttlCode: 0,
     isWrite: true,
     hasValue: false,
+    hasDelta: false,
+    isExtended: false,
     reads: 'header',
     create: (key, condition) => ({ kind: 'delete', key, condition }),
   },
@@ -52,6 +68,8 @@ export const OPERATIONS: Readonly<Record<KvOperation['kind'], OperationSpec>> = 
     ttlCode: 0,
     isWrite: false,
     hasValue: false,
+    hasDelta: false,
+    isExtended: false,
     reads: 'record',
     create: (key) => ({ kind: 'get', key }),
   },
@@ -60,21 +78,62 @@ export const OPERATIONS: Readonly<Record<KvOperation['kind'], OperationSpec>> = 
     ttlCode: 4,
     isWrite: true,
     hasValue: false,
+    hasDelta: false,
+    isExtended: false,
     reads: 'record',
     create: (key, condition, _value, ttlSeconds) => ({ kind: 'touch', key, condition, ttlSeconds }),
   },
+  putKeepingTtl: {
+    code: 6,
+    ttlCode: 0,
+    isWrite: true,
+    hasValue: true,
+    hasDelta: false,
+    isExtended: true,
+    reads: 'header',
+    create: (key, condition, value) => ({ kind: 'put', key, value, condition, keepTtl: true }),
+  },
+  increment: {
+    code: 7,
+    ttlCode: 8,
+    isWrite: true,
+    hasValue: false,
+    hasDelta: true,
+    isExtended: true,
+    reads: 'record',
+    create: (key, condition, _value, ttlSeconds, { delta, min, max }) => ({
+      kind: 'increment',
+      key,
+      condition,
+      delta,
+      min,
+      max,
+      ttlSeconds: ttlSeconds === 0 ? undefined : ttlSeconds,
+    }),
+  },
 }
 
-export function specOf({ kind }: OperationFields): OperationSpec {
+export function specOf({ kind, keepTtl }: OperationFields): OperationSpec {
   // Puts dominate the log, and a string comparison is cheaper than a lookup by a variable key.
-  return kind === 'put' ? OPERATIONS.put : OPERATIONS[kind]
+  if (kind !== 'put') return OPERATIONS[kind]
+  return keepTtl === true ? OPERATIONS.putKeepingTtl : OPERATIONS.put
+}
+
+export function addsData(operation: OperationFields): boolean {
+  const { hasValue, hasDelta } = specOf(operation)
+  return hasValue || hasDelta
+}
+
+/** Whether the operation can abort an atomic command. */
+export function canFail(operation: OperationFields): boolean {
+  return isConditional(operation) || operation.kind === 'increment'
 }
 
 export function isWrite(operation: OperationFields): boolean {
   return specOf(operation).isWrite
 }
 
-export function isConditional(operation: OperationFields): boolean {
+function isConditional(operation: OperationFields): boolean {
   return operation.condition !== undefined && operation.condition.kind !== 'none' && isWrite(operation)
 }
 

@@ -1,7 +1,7 @@
 /** Executes single-key operations and assigns revisions. The caller checks the range epoch and locks. */
-import { appended, assert, KeyMap, present, unreachable } from '../../base/index.ts'
+import { appended, assert, incremented, integerBytes, KeyMap, present, unreachable } from '../../base/index.ts'
 import type { MachineData } from '../machine.ts'
-import { isConditional } from './operation-table.ts'
+import { canFail } from './operation-table.ts'
 import { currentRevision, decodeRecord, encodeExpiringRecord, encodeRecord, recordExpiry } from './record.ts'
 import type { KvCondition, KvDue, KvOperation, KvOperationResult, KvResult } from './types.ts'
 
@@ -42,8 +42,8 @@ export class RecordWriter {
 
   /** Executes all operations, or none if a condition fails. */
   atomic(operations: readonly KvOperation[], data: MachineData): KvResult {
-    // Only a condition can abort the command, so without conditions no buffer is needed.
-    if (!operations.some(isConditional)) return this.each(operations, data)
+    // A command that cannot abort needs no buffer.
+    if (!operations.some(canFail)) return this.each(operations, data)
     const draft = this.draft(operations, data)
     if (draft.kind === 'aborted') return draft
     this.revision = draft.revision
@@ -65,7 +65,7 @@ export class RecordWriter {
       const result = this.operation(present(operations[index], 'an operation'), view)
       if (result.kind === 'condition-failed') {
         this.revision = revisionBefore
-        return { kind: 'aborted', index, revision: result.revision }
+        return { kind: 'aborted', index, revision: result.revision, ...(result.reason && { reason: result.reason }) }
       }
       results = appended(results, result)
     }
@@ -76,7 +76,10 @@ export class RecordWriter {
 
   operation(operation: KvOperation, data: MachineData): KvOperationResult {
     switch (operation.kind) {
+      case 'increment':
+        return this.#increment(operation, data)
       case 'put': {
+        if (operation.keepTtl === true) return this.#putKeepingTtl(operation, data)
         if (operation.condition.kind !== 'none') {
           const stored = data.get(operation.key)
           const current = currentRevision(stored)
@@ -122,6 +125,37 @@ export class RecordWriter {
     const revision = this.revision + 1
     if (!Number.isSafeInteger(revision)) assert(false, `the revision counter overflowed at ${revision}`)
     this.revision = revision
+    return revision
+  }
+
+  #increment(operation: KvOperation & { kind: 'increment' }, data: MachineData): KvOperationResult {
+    const { key, condition, ttlSeconds } = operation
+    const stored = data.get(key)
+    const record = stored && present(decodeRecord(stored), 'a record in a supported format')
+    if (!holds(condition, record?.revision)) return { kind: 'condition-failed', revision: record?.revision }
+    const sum = incremented(record?.value, operation)
+    if (typeof sum === 'string') return { kind: 'condition-failed', revision: record?.revision, reason: sum }
+    return { kind: 'increment', sum, revision: this.#replace(key, integerBytes(sum), record?.dueMs, ttlSeconds, data) }
+  }
+
+  #putKeepingTtl({ key, value, condition }: KvOperation & { kind: 'put' }, data: MachineData): KvOperationResult {
+    const stored = data.get(key)
+    const current = currentRevision(stored)
+    if (!holds(condition, current)) return { kind: 'condition-failed', revision: current }
+    return { kind: 'put', revision: this.#replace(key, value, stored && recordExpiry(stored), undefined, data) }
+  }
+
+  /** Writes a value that keeps the expiry time `dueMs`, if there is one, and returns its revision. */
+  #replace(
+    key: string,
+    value: Uint8Array,
+    dueMs: number | undefined,
+    ttlSeconds: number | undefined,
+    data: MachineData,
+  ): number {
+    const revision = this.nextRevision()
+    if (dueMs === undefined) data.put(key, this.#record(revision, value, ttlSeconds))
+    else data.put(key, encodeExpiringRecord(revision, value, dueMs))
     return revision
   }
 

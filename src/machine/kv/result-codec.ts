@@ -7,13 +7,16 @@
  *              3 get, found                 8 revision, 4 length, value
  *              4 condition failed, absent
  *              5 condition failed           8 revision
+ *              8 increment failed           8 revision or 0, 1 reason
  *   stored   in deduplication records: 2 count, then for each result 1 code, 1 key existed, 8 revision
  *   summary  in `decide` commands: 1 code, without a revision
+ *
+ * In all three, the result of an increment ends with its sum: 1 negative, 8 magnitude.
  *
  * The stored and summary forms omit values, and never contain a failed condition. Readers fail their `ByteReader` on
  * invalid input, and their result is then meaningless.
  */
-import { appended, assert } from '../../base/index.ts'
+import { appended, assert, INCREMENT_FAILURES, type IncrementFailure } from '../../base/index.ts'
 import type { ByteReader } from '../byte-reader.ts'
 import type { ByteWriter } from '../byte-writer.ts'
 import type { KvOperationResult, KvResult, KvWrite } from './types.ts'
@@ -27,7 +30,8 @@ interface WriteResultSpec {
   readonly summaryCode: number
   /** Whether the result reports if the key existed. */
   readonly hasFlag: boolean
-  readonly create: (existed: boolean, revision: number) => WriteResult
+  /** Reads any trailing fields from `reader`. */
+  readonly create: (existed: boolean, revision: number, reader: ByteReader) => WriteResult
 }
 
 const WRITE_RESULTS: Readonly<Record<KvWrite['kind'], WriteResultSpec>> = {
@@ -52,12 +56,21 @@ const WRITE_RESULTS: Readonly<Record<KvWrite['kind'], WriteResultSpec>> = {
     hasFlag: true,
     create: (found, revision) => ({ kind: 'touch', found, revision }),
   },
+  increment: {
+    wireCode: 7,
+    storedCode: 4,
+    summaryCode: 7,
+    hasFlag: false,
+    create: (_, revision, reader) => ({ kind: 'increment', sum: reader.i53(), revision }),
+  },
 }
 
 const WIRE_GET_ABSENT = 2
 const WIRE_GET_FOUND = 3
 const WIRE_FAILED_ABSENT = 4
 const WIRE_FAILED = 5
+const WIRE_INCREMENT_FAILED = 8
+const SUM_BYTES = 9
 const STORED_GET = 3
 const STORED_RESULT_BYTES = 10
 /** An operation that the `decide` command itself applies, whose result is not yet known. */
@@ -67,13 +80,12 @@ const ABSENT: KvOperationResult = { kind: 'get', found: false }
 
 const BY_WIRE_CODE: WriteResultSpec[] = []
 const BY_STORED_CODE: WriteResultSpec[] = []
-const BY_SUMMARY_CODE: KvOperationResult[] = []
-BY_SUMMARY_CODE[SUMMARY_GET] = ABSENT
+const BY_SUMMARY_CODE: WriteResultSpec[] = []
 for (const spec of Object.values(WRITE_RESULTS)) {
   BY_WIRE_CODE[spec.wireCode] = spec
   BY_STORED_CODE[spec.storedCode] = spec
-  BY_SUMMARY_CODE[spec.summaryCode] = spec.create(true, 0)
-  if (spec.hasFlag) BY_SUMMARY_CODE[spec.summaryCode + 1] = spec.create(false, 0)
+  BY_SUMMARY_CODE[spec.summaryCode] = spec
+  if (spec.hasFlag) BY_SUMMARY_CODE[spec.summaryCode + 1] = spec
 }
 
 function specOf({ kind }: WriteResult): WriteResultSpec {
@@ -82,15 +94,37 @@ function specOf({ kind }: WriteResult): WriteResultSpec {
 }
 
 function flagOf(result: WriteResult): boolean {
-  return result.kind === 'put' || (result.kind === 'delete' ? result.deleted : result.found)
+  if (result.kind === 'delete') return result.deleted
+  return result.kind !== 'touch' || result.found
+}
+
+function sumBytes(result: KvOperationResult | undefined): number {
+  return result?.kind === 'increment' ? SUM_BYTES : 0
+}
+
+interface FailedIncrement {
+  readonly revision: number | undefined
+  readonly reason: IncrementFailure
+}
+
+export function writeFailedIncrement(writer: ByteWriter, revision: number | undefined, reason: IncrementFailure): void {
+  writer.u53(revision ?? 0).u8(INCREMENT_FAILURES.indexOf(reason))
+}
+
+export function readFailedIncrement(reader: ByteReader): FailedIncrement {
+  const revision = reader.u53()
+  const reason = INCREMENT_FAILURES[reader.u8()]
+  if (reason === undefined) reader.fail()
+  return { revision: revision === 0 ? undefined : revision, reason: reason ?? 'out-of-range' }
 }
 
 export function wireResultsBytes(results: readonly KvOperationResult[]): number {
   let bytes = 2
   for (const result of results) {
     if (result.kind === 'get') bytes += result.found ? 13 + result.value.length : 1
-    else if (result.kind === 'condition-failed') bytes += result.revision === undefined ? 1 : 9
-    else bytes += specOf(result).hasFlag ? 10 : 9
+    else if (result.kind !== 'condition-failed') bytes += (specOf(result).hasFlag ? 10 : 9) + sumBytes(result)
+    else if (result.reason !== undefined) bytes += 10
+    else bytes += result.revision === undefined ? 1 : 9
   }
   return bytes
 }
@@ -105,13 +139,16 @@ function writeWireResult(writer: ByteWriter, result: KvOperationResult): void {
     if (result.found) writer.u8(WIRE_GET_FOUND).u53(result.revision).u32(result.value.length).bytes(result.value)
     else writer.u8(WIRE_GET_ABSENT)
   } else if (result.kind === 'condition-failed') {
-    if (result.revision === undefined) writer.u8(WIRE_FAILED_ABSENT)
+    if (result.reason !== undefined)
+      writeFailedIncrement(writer.u8(WIRE_INCREMENT_FAILED), result.revision, result.reason)
+    else if (result.revision === undefined) writer.u8(WIRE_FAILED_ABSENT)
     else writer.u8(WIRE_FAILED).u53(result.revision)
   } else {
     const { wireCode, hasFlag } = specOf(result)
     writer.u8(wireCode)
     if (hasFlag) writer.flag(flagOf(result))
     writer.u53(result.revision)
+    if (result.kind === 'increment') writer.i53(result.sum)
   }
 }
 
@@ -125,7 +162,7 @@ export function readWireResults(reader: ByteReader): readonly KvOperationResult[
 function readWireResult(reader: ByteReader): KvOperationResult {
   const code = reader.u8()
   const spec = BY_WIRE_CODE[code]
-  if (spec !== undefined) return spec.create(!spec.hasFlag || reader.flag(), reader.u53())
+  if (spec !== undefined) return spec.create(!spec.hasFlag || reader.flag(), reader.u53(), reader)
   switch (code) {
     case WIRE_GET_ABSENT:
       return ABSENT
@@ -137,6 +174,8 @@ function readWireResult(reader: ByteReader): KvOperationResult {
       return { kind: 'condition-failed', revision: undefined }
     case WIRE_FAILED:
       return { kind: 'condition-failed', revision: reader.u53() }
+    case WIRE_INCREMENT_FAILED:
+      return { kind: 'condition-failed', ...readFailedIncrement(reader) }
     default:
       reader.fail()
       return ABSENT
@@ -144,7 +183,7 @@ function readWireResult(reader: ByteReader): KvOperationResult {
 }
 
 export function storedResultsBytes(results: readonly KvOperationResult[]): number {
-  return 2 + results.length * STORED_RESULT_BYTES
+  return results.reduce((bytes, result) => bytes + STORED_RESULT_BYTES + sumBytes(result), 2)
 }
 
 export function writeStoredResults(writer: ByteWriter, results: readonly KvOperationResult[]): void {
@@ -153,6 +192,7 @@ export function writeStoredResults(writer: ByteWriter, results: readonly KvOpera
     assert(result.kind !== 'condition-failed', 'a failed condition must not be stored')
     if (result.kind === 'get') writer.u8(STORED_GET).flag(false).u53(0)
     else writer.u8(specOf(result).storedCode).flag(flagOf(result)).u53(result.revision)
+    if (result.kind === 'increment') writer.i53(result.sum)
   }
 }
 
@@ -165,9 +205,18 @@ export function readStoredResults(reader: ByteReader): readonly KvOperationResul
     const revision = reader.u53()
     const spec = BY_STORED_CODE[code]
     if (spec === undefined && code !== STORED_GET) reader.fail()
-    results.push(spec?.create(existed, revision) ?? ABSENT)
+    results.push(spec?.create(existed, revision, reader) ?? ABSENT)
   }
   return results
+}
+
+export function summariesBytes(results: readonly (KvOperationResult | undefined)[]): number {
+  return results.reduce((bytes, result) => bytes + 1 + sumBytes(result), 0)
+}
+
+export function writeSummary(writer: ByteWriter, result: KvOperationResult | undefined): void {
+  writer.u8(summaryCodeOf(result))
+  if (result?.kind === 'increment') writer.i53(result.sum)
 }
 
 export function summaryCodeOf(result: KvOperationResult | undefined): number {
@@ -178,9 +227,10 @@ export function summaryCodeOf(result: KvOperationResult | undefined): number {
 
 export function readSummary(reader: ByteReader): KvOperationResult | undefined {
   const code = reader.u8()
-  const result = BY_SUMMARY_CODE[code]
-  if (result === undefined && code !== SUMMARY_PENDING) reader.fail()
-  return result
+  if (code === SUMMARY_GET) return ABSENT
+  const spec = BY_SUMMARY_CODE[code]
+  if (spec === undefined && code !== SUMMARY_PENDING) reader.fail()
+  return spec?.create(code === spec.summaryCode, 0, reader)
 }
 
 type RangeDeleted = KvResult & { readonly kind: 'range-deleted' }

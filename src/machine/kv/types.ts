@@ -1,4 +1,5 @@
 import type { Key } from '../../../shard-map/index.ts'
+import type { Increment, IncrementFailure } from '../../base/index.ts'
 import type { KvAttempt, KvHolder, ParticipantId, PreparedParticipant } from './txn/lock-types.ts'
 
 /** The operations, commands and results of the key-value state machine. */
@@ -16,7 +17,16 @@ export type KvOperation =
       readonly condition: KvCondition
       /** Seconds until the key expires. Without it, the key does not expire. */
       readonly ttlSeconds?: number | undefined
+      /** Keeps the key's expiry time, if it has one. Excludes `ttlSeconds`. */
+      readonly keepTtl?: boolean | undefined
     }
+  /** Adds to a decimal integer and keeps its expiry time. `ttlSeconds` applies only if the key has none. */
+  | ({
+      readonly kind: 'increment'
+      readonly key: Key
+      readonly condition: KvCondition
+      readonly ttlSeconds?: number | undefined
+    } & Increment)
   /** Sets a new TTL without changing the value or revision. */
   | { readonly kind: 'touch'; readonly key: Key; readonly condition: KvCondition; readonly ttlSeconds: number }
   | { readonly kind: 'delete'; readonly key: Key; readonly condition: KvCondition }
@@ -152,18 +162,24 @@ export interface KvDue {
 
 export type KvOperationResult =
   | { readonly kind: 'put'; readonly revision: number }
+  | { readonly kind: 'increment'; readonly sum: number; readonly revision: number }
   | { readonly kind: 'delete'; readonly deleted: boolean; readonly revision: number }
   /** `revision` is the record's unchanged revision, or 0 if the key is absent. */
   | { readonly kind: 'touch'; readonly found: boolean; readonly revision: number }
   | { readonly kind: 'get'; readonly found: false }
   | { readonly kind: 'get'; readonly found: true; readonly value: Uint8Array; readonly revision: number }
-  /** `revision` is the key's current revision, or undefined if it is absent. */
-  | { readonly kind: 'condition-failed'; readonly revision: number | undefined }
+  /** `revision` is the key's current revision, or undefined if it is absent. A failed increment has a `reason`. */
+  | { readonly kind: 'condition-failed'; readonly revision: number | undefined; readonly reason?: IncrementFailure }
 
 export type KvResult =
   | { readonly kind: 'operations'; readonly results: readonly KvOperationResult[] }
   /** The condition of operation `index` failed in an atomic command. Nothing was changed. */
-  | { readonly kind: 'aborted'; readonly index: number; readonly revision: number | undefined }
+  | {
+      readonly kind: 'aborted'
+      readonly index: number
+      readonly revision: number | undefined
+      readonly reason?: IncrementFailure
+    }
   /** Validation failed, and nothing was changed. `index` counts the keys of the read set, then its ranges. */
   | { readonly kind: 'conflict'; readonly index: number }
   /** Also the result of `expire`. `next` is the resume key, which crosses the wire only in `range-deleted`. */

@@ -129,12 +129,5 @@ async function pauseAfter(
 function excessOf(pieces: readonly Piece[]): string | undefined {
   if (pieces.length > LIMITS.transactionShardsMax)
     return `a transaction over ${pieces.length} shards; the limit is ${LIMITS.transactionShardsMax}`
-  for (const { transaction: piece } of pieces) {
-    let bytes = 0
-    for (const { key } of piece.checks) bytes += key.length
-    for (const { key } of piece.operations) bytes += key.length
-    if (2 * bytes > LIMITS.lockBytesMax)
-      return `${bytes} bytes of keys in one shard; the limit for a cross-shard transaction is ${LIMITS.lockBytesMax / 2}`
-  }
   return undefined
 }

@@ -1,5 +1,5 @@
 import type { Shard, StoreId } from '../../../shard-map/index.ts'
-import { LIMITS } from '../../base/index.ts'
+import { FORMAT_EXTENDED, LIMITS } from '../../base/index.ts'
 import type { LockConflict } from '../../machine/index.ts'
 import { draining, type ErrorValue, errorValue, overloaded as overloadedError, timeout } from '../../protocol/index.ts'
 
@@ -56,8 +56,12 @@ export function notReady(shard: number, what: string): ErrorValue {
 }
 
 /** The command needs a cluster format upgrade. Naming `leader` keeps the router from trying other replicas. */
-export function formatNotInUse(shard: number, leader: StoreId, why: string): ErrorValue {
-  return { ...notReady(shard, why), leader }
+export function formatNotInUse(shard: number, leader: StoreId, why: string, format: number): ErrorValue {
+  const error = { ...notReady(shard, why), leader }
+  // A reason makes routers stop waiting early. Requests for earlier formats keep waiting until their deadline.
+  if (format < FORMAT_EXTENDED) return error
+  // The placement driver may run an older release, which describes the obstacle only in text.
+  return { ...error, reason: why.endsWith('; upgrade that store') ? 'upgrade-required' : 'format-pending' }
 }
 
 /** The store cannot timestamp a TTL or a deduplication record. */

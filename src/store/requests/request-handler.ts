@@ -352,7 +352,7 @@ export class RequestHandler {
     const format = machine.format?.(command) ?? FORMAT_FIRST
     if (format === FORMAT_FIRST) return undefined
     const why = this.#store.formats.whyNotYet(format)
-    return why === undefined ? undefined : formatNotInUse(group, this.#store.id, why)
+    return why === undefined ? undefined : formatNotInUse(group, this.#store.id, why, format)
   }
 
   #readShard(call: Call, shard: number): void {

@@ -185,7 +185,8 @@ export class ReadServer {
         this.#locked(replica, call, met)
         return
       }
-      const items: Item[] = page.items.map(({ key, value }) => {
+      const returned = request.countOnly === true ? page.items.slice(-1) : page.items
+      const items: Item[] = returned.map(({ key, value }) => {
         const record = readRecord(value)
         const item = { key, value: request.keysOnly ? EMPTY_BYTES : record.value, revision: record.revision }
         const isLimited = record.dueMs !== undefined && request.withLifetimes === true
@@ -199,6 +200,7 @@ export class ReadServer {
         timing: { raftMs: confirmedMs - call.arrivedMs, applyMs: this.#clock.nowMs() - confirmedMs },
         epoch: replica.shard.epoch,
         stalenessMs: this.#staleness(call, met === undefined ? asOfMs : Number.NEGATIVE_INFINITY),
+        ...(request.countOnly && { omitted: page.items.length - items.length }),
       })
     })
   }

@@ -58,7 +58,8 @@ function outcomeOf(result: KvOperationResult, returnedMs = 0): Outcome {
     case 'condition-failed':
       return { kind: 'refused', revision: result.revision }
     case 'touch':
-      throw new Error('lifetimes have a history of their own')
+    case 'increment':
+      throw new Error(`${result.kind} belongs to another workload`)
   }
 }
 

@@ -20,6 +20,7 @@ interface PutFlags {
   readonly ifRevision?: string
   readonly ifAbsent?: true
   readonly ttl?: string
+  readonly keepTtl?: true
 }
 
 interface Written extends JsonKey {
@@ -36,6 +37,7 @@ export function addPut(parent: Command, registry: Registry): void {
     .option('--if-revision <n>', 'write only if the key has this revision (0: does not exist)')
     .option('--if-absent', 'write only if the key does not exist')
     .option('--ttl <seconds>', 'expire the key after this many seconds')
+    .option('--keep-ttl', 'keep the existing TTL instead of removing it')
     .option('--key-base64', 'decode the key from base64')
     .addHelpText(
       'after',
@@ -52,9 +54,11 @@ export function addPut(parent: Command, registry: Registry): void {
       const keyBytes = keyArgument(key, flags.keyBase64 === true)
       const condition = conditionHeader(flags)
       const ttl = flags.ttl === undefined ? undefined : ttlOf(flags.ttl)
+      const keepTtl = flags.keepTtl === true
+      if (keepTtl && ttl !== undefined) throw new UsageError('--ttl and --keep-ttl cannot be used together')
       return withSession(registry, command, async (session) => {
         const body = value === '-' ? await readValue(registry.context.stdin) : Buffer.from(value, 'utf8')
-        await put(session, keyBytes, body, condition, ttl)
+        await put(session, keyBytes, body, condition, ttl, keepTtl)
       })
     })
 }
@@ -98,10 +102,12 @@ async function put(
   body: Uint8Array,
   condition: Record<string, string>,
   ttl: number | undefined,
+  keepTtl: boolean,
 ): Promise<void> {
+  const query = ttl === undefined ? '' : `?ttl=${ttl}`
   const answer = await session.client.send({
     method: 'PUT',
-    path: ttl === undefined ? keyPath(key) : `${keyPath(key)}?ttl=${ttl}`,
+    path: keyPath(key) + (keepTtl ? '?keep_ttl=true' : query),
     headers: { 'Content-Type': 'application/octet-stream', ...condition },
     body,
   })

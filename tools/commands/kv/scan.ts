@@ -1,6 +1,6 @@
 /**
- * `flotilla scan [PREFIX]`: lists entries in key order. NDJSON, CSV and raw output are streamed page by page; table and
- * JSON output are buffered.
+ * `flotilla scan [PREFIX]` and `flotilla keys [PREFIX]`: list entries in key order. NDJSON, CSV and raw output are
+ * streamed page by page; table and JSON output are buffered.
  */
 
 import type { Command } from 'commander'
@@ -19,7 +19,7 @@ import { scanPages } from '../../transfer/scan.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { entryColumns, entryTableColumns } from './entry-columns.ts'
 
-interface ScanFlags {
+export interface ScanFlags {
   readonly limit?: string
   readonly reverse?: true
   readonly start?: string
@@ -29,16 +29,11 @@ interface ScanFlags {
 }
 
 export function addScan(parent: Command, registry: Registry): void {
-  parent
-    .command('scan')
+  withRange(parent.command('scan'), 'list')
     .description('list keys and values in key order')
-    .argument('[prefix]', 'list only keys with this prefix')
-    .option('--start <key>', 'start key (inclusive)')
-    .option('--end <key>', 'end key (exclusive)')
     .option('--limit <n>', 'maximum number of keys (default: all)')
     .option('--reverse', 'list in descending order')
     .option('--keys-only', 'omit values')
-    .option('--key-base64', 'decode the prefix and bounds from base64')
     .addHelpText(
       'after',
       `${examples(
@@ -48,17 +43,39 @@ export function addScan(parent: Command, registry: Registry): void {
         'flotilla scan -o ndjson > backup        stream a result of any size',
       )}\n\nEach page is linearizable, but the scan is not a snapshot: it may or may not include concurrent writes.`,
     )
-    .action((prefix: string | undefined, flags: ScanFlags, command: Command) => {
-      const parameters = scanParameters(prefix, flags)
-      const limit =
-        flags.limit === undefined
-          ? Number.POSITIVE_INFINITY
-          : parseWhole('--limit', flags.limit, 1, Number.MAX_SAFE_INTEGER)
-      return withSession(registry, command, (session) => scan(session, parameters, limit, flags.keysOnly === true))
-    })
+    .action((prefix: string | undefined, flags: ScanFlags, command: Command) => list(registry, command, prefix, flags))
 }
 
-function scanParameters(prefix: string | undefined, flags: ScanFlags): readonly string[] {
+export function addKeys(parent: Command, registry: Registry): void {
+  withRange(parent.command('keys'), 'list')
+    .description('list keys without their values')
+    .option('--limit <n>', 'maximum number of keys (default: all)')
+    .option('--reverse', 'list in descending order')
+    .addHelpText('after', examples('flotilla keys user:', 'flotilla keys user: --limit 10 --reverse'))
+    .action((prefix: string | undefined, flags: ScanFlags, command: Command) =>
+      list(registry, command, prefix, { ...flags, keysOnly: true }),
+    )
+}
+
+/** Adds the argument and options that select a key range. */
+export function withRange(command: Command, verb: string): Command {
+  return command
+    .argument('[prefix]', `${verb} only keys with this prefix`)
+    .option('--start <key>', 'start key (inclusive)')
+    .option('--end <key>', 'end key (exclusive)')
+    .option('--key-base64', 'decode the prefix and bounds from base64')
+}
+
+function list(registry: Registry, command: Command, prefix: string | undefined, flags: ScanFlags): Promise<void> {
+  const parameters = scanParameters(prefix, flags)
+  const limit =
+    flags.limit === undefined
+      ? Number.POSITIVE_INFINITY
+      : parseWhole('--limit', flags.limit, 1, Number.MAX_SAFE_INTEGER)
+  return withSession(registry, command, (session) => scan(session, parameters, limit, flags.keysOnly === true))
+}
+
+export function scanParameters(prefix: string | undefined, flags: ScanFlags): readonly string[] {
   const bounds = [
     ['prefix', prefix],
     ['start', flags.start],

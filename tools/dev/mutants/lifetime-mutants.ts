@@ -46,7 +46,7 @@ export const LIFETIME_MUTANTS: readonly Mutant[] = [
     id: 'take lifetimes while a store does not know them',
     area: 'store',
     file: 'src/store/requests/request-handler.ts',
-    before: 'return why === undefined ? undefined : formatNotInUse(group, this.#store.id, why)',
+    before: 'return why === undefined ? undefined : formatNotInUse(group, this.#store.id, why, format)',
     after: 'return undefined',
     breaks: 'nothing is in a log that a store of the cluster cannot read',
   },

@@ -12,9 +12,11 @@
  *          positions, 2 bytes each, ascending; see `KvOnce.positions`
  *          the inner command, of format 1, 2, 3 or 10, with the same range epoch
  */
+
 import { assert, LIMITS } from '../../../base/index.ts'
 import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
+import { flagsOf } from '../extended-commands.ts'
 import { FORMAT_TRANSACTION } from '../txn/transaction-command.ts'
 import type { KvOnce } from '../types.ts'
 
@@ -49,7 +51,7 @@ export interface IdempotentEnvelope {
 
 /** Returns the envelope or an error message. Does not decode the inner command. */
 export function decodeIdempotent(bytes: Uint8Array): IdempotentEnvelope | string {
-  const flags = bytes[1] as number
+  const flags = flagsOf(bytes)
   if (flags > FLAG_TRANSACTION) return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()

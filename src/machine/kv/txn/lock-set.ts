@@ -1,6 +1,7 @@
 /** The locks of one participant, held from `prepare` to `finish`. See `lock-table.ts` and `lock-codec.ts`. */
+
 import type { Key } from '../../../../shard-map/index.ts'
-import { appended, type KeyMap, sortBy } from '../../../base/index.ts'
+import { appended, type KeyMap, LIMITS, sortBy } from '../../../base/index.ts'
 import type { KeyRange } from '../../../storage/index.ts'
 import type { CachedIntent } from './cached-intent.ts'
 import type { KvHolder, LockMode } from './lock-types.ts'
@@ -32,4 +33,15 @@ export function newLockSet(holder: KvHolder, keys: KeyMap<LockMode>, ranges: rea
 
 function keyOf({ key }: WrittenKey): Key {
   return key
+}
+
+/** Before cluster format 8, coordinators sent a participant at most this many bytes of keys. */
+export const LARGE_KEY_BYTES = LIMITS.lockBytesMax / 2
+
+/** Whether the lock set counts towards `LIMITS.largeLockBytesMax`. Only an extended command can create one. */
+export function isLarge({ keys, written }: LockSet): boolean {
+  if (written.length > LIMITS.batchOpsMax) return true
+  let bytes = 0
+  for (const key of keys.keys) bytes += key.length
+  return bytes > LARGE_KEY_BYTES
 }

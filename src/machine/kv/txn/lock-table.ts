@@ -3,10 +3,10 @@
  * and exists only while it is non-empty.
  */
 import type { Key } from '../../../../shard-map/index.ts'
-import { assert, KeyMap, present, removeAt } from '../../../base/index.ts'
+import { assert, KeyMap, LIMITS, present, removeAt } from '../../../base/index.ts'
 import type { KeyRange } from '../../../storage/index.ts'
 import { lockSetBytes, TABLE_BYTES } from './lock-codec.ts'
-import { type LockSet, newLockSet } from './lock-set.ts'
+import { isLarge, type LockSet, newLockSet } from './lock-set.ts'
 import type { KvHolder, LockMode, ParticipantId } from './lock-types.ts'
 
 /** A locked key that blocks a request, and the holder of its lock. */
@@ -24,6 +24,8 @@ export class LockTable {
   readonly #ranged = new Set<LockSet>()
   /** The encoded size of the table. */
   #bytes = TABLE_BYTES
+  /** The share of large lock sets in `#bytes`. */
+  #largeBytes = 0
 
   constructor(holds: Iterable<LockSet> = []) {
     for (const lockSet of holds) this.add(lockSet)
@@ -35,6 +37,10 @@ export class LockTable {
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  get largeBytes(): number {
+    return this.#largeBytes
   }
 
   /** A shallow copy, oldest first. Lock sets are immutable. */
@@ -58,6 +64,7 @@ export class LockTable {
     if (joined.ranges.length > 0) this.#ranged.add(joined)
     this.#lockSets.push(joined)
     this.#bytes += lockSetBytes(joined)
+    if (isLarge(joined)) this.#largeBytes += lockSetBytes(joined)
     enter(this.#byAttempt, joined.holder.id, joined)
     for (const key of joined.keys.keys) enter(this.#byKey, key, joined)
   }
@@ -132,9 +139,17 @@ export class LockTable {
     assert(place >= 0, 'the lock set is not in the table')
     removeAt(this.#lockSets, place)
     this.#bytes -= lockSetBytes(lockSet)
+    if (isLarge(lockSet)) this.#largeBytes -= lockSetBytes(lockSet)
     leave(this.#byAttempt, lockSet.holder.id, lockSet)
     for (const key of lockSet.keys.keys) leave(this.#byKey, key, lockSet)
   }
+}
+
+/** Whether the lock set fits in the budget for its size class. */
+export function hasRoomFor(lockSet: LockSet, table: LockTable | undefined): boolean {
+  const largeBytes = table?.largeBytes ?? 0
+  if (isLarge(lockSet)) return largeBytes + lockSetBytes(lockSet) <= LIMITS.largeLockBytesMax
+  return (table?.bytes ?? 0) - largeBytes + lockSetBytes(lockSet) <= LIMITS.lockBytesMax
 }
 
 /** Clips a lock set to a shard's range. Returns undefined if nothing remains. */

@@ -12,7 +12,7 @@
  *    that expires the record.
  */
 import type { Key } from '../../../../shard-map/index.ts'
-import { appended, LIMITS, NONE } from '../../../base/index.ts'
+import { appended, NONE } from '../../../base/index.ts'
 import type { MachineData, Needs } from '../../machine.ts'
 import { RETENTION_MS as DEDUP_RETENTION_MS, isInRetryWindow } from '../idempotency/apply.ts'
 import { decodeDedupRecord, dedupRow, encodeDedupRecord } from '../idempotency/dedup-record.ts'
@@ -20,10 +20,9 @@ import { currentRevision, recordExpiry, withRevision } from '../record.ts'
 import { forgetDue, type RecordWriter } from '../record-writer.ts'
 import type { KvCheck, KvCommand, KvCommit, KvOperationResult, KvResult, KvTransaction } from '../types.ts'
 import { CachedIntent } from './cached-intent.ts'
-import { lockSetBytes } from './lock-codec.ts'
 import { modesOf, transactionConflict } from './lock-conflicts.ts'
 import { type LockSet, newLockSet } from './lock-set.ts'
-import { LockTable } from './lock-table.ts'
+import { hasRoomFor, LockTable } from './lock-table.ts'
 import type { KvAttempt, KvHolder, ParticipantId } from './lock-types.ts'
 import { firstInvalidRead } from './read-set.ts'
 import { decodeTransactionRecord, encodeTransactionRecord, transactionRecordRow } from './transaction-record.ts'
@@ -69,7 +68,7 @@ export class Participant {
     const { id, home, deadlineMs } = attempt
     const holder: KvHolder = { id, home, deadlineMs, part, number: before + 1 }
     const lockSet = lockSetFor(holder, transaction)
-    if ((this.locks?.bytes ?? 0) + lockSetBytes(lockSet) > LIMITS.lockBytesMax) return { kind: 'locks-full' }
+    if (!hasRoomFor(lockSet, this.locks)) return { kind: 'locks-full' }
     this.#writer.nextRevision()
     this.locks ??= new LockTable()
     this.locks.add(lockSet)
@@ -90,7 +89,8 @@ export class Participant {
     const row = transactionRecordRow(attempt)
     const stored = data.get(row)
     const known = stored && decodeTransactionRecord(stored)
-    if (known !== undefined) return { kind: 'decided', isCommitted: known.isCommitted, clockMs, results: [] }
+    if (known !== undefined)
+      return { kind: 'decided', isCommitted: known.isCommitted, clockMs, results: known.results ?? [] }
     const isOver = clockMs >= attempt.deadlineMs
     if (commit === undefined || isOver) {
       if (!isOver) data.putMetadata(row, encodeTransactionRecord({ isCommitted: false }, attempt.deadlineMs))
@@ -106,7 +106,9 @@ export class Participant {
     if (broken !== undefined) return { kind: 'conflict', index: broken }
     const result = this.#writer.atomic(transaction.operations, data)
     if (result.kind !== 'operations') return result
-    data.putMetadata(row, encodeTransactionRecord({ isCommitted: true, parts }, attempt.deadlineMs))
+    // A coordinator that misses this reply has no other way to learn the sums.
+    const kept = result.results.some(({ kind }) => kind === 'increment') ? result.results : undefined
+    data.putMetadata(row, encodeTransactionRecord({ isCommitted: true, parts }, attempt.deadlineMs, kept))
     if (once !== undefined) {
       const own = result.results.values()
       const results = once.results.map((known) => known ?? own.next().value ?? NOTHING_READ)
@@ -239,5 +241,6 @@ function lockSetFor(holder: KvHolder, transaction: KvTransaction): LockSet {
 /** Revisions are assigned by `finish`, so prepare results have none. */
 function withoutRevision(result: KvOperationResult): KvOperationResult {
   if (result.kind === 'put') return WRITTEN
+  if (result.kind === 'increment') return { kind: 'increment', sum: result.sum, revision: 0 }
   return result.kind === 'delete' ? { kind: 'delete', deleted: result.deleted, revision: 0 } : result
 }

@@ -21,7 +21,7 @@ const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 
 /** The encoded size. Asserts the limits, which the sender must have validated. */
 export function transactionBytes(transaction: KvTransaction): number {
-  const reason = excessOf(transaction)
+  const reason = excessOf(transaction, LIMITS.atomicBatchOpsMax)
   if (reason !== undefined) limitExceeded(reason)
   let bytes = HEADER_BYTES
   for (const { key } of transaction.checks) bytes += CHECK_BYTES + key.length
@@ -34,10 +34,13 @@ export function transactionBytes(transaction: KvTransaction): number {
 }
 
 /** Describes the first transaction limit that is exceeded, if any. */
-export function excessOf({ checks, ranges, operations }: KvTransaction): string | undefined {
+export function excessOf(
+  { checks, ranges, operations }: KvTransaction,
+  operationsMax: number = LIMITS.batchOpsMax,
+): string | undefined {
   if (checks.length > LIMITS.transactionChecksMax) return `${checks.length} keys that were read`
   if (ranges.length > LIMITS.transactionRangesMax) return `${ranges.length} ranges`
-  if (operations.length > LIMITS.batchOpsMax) return `${operations.length} operations`
+  if (operations.length > operationsMax) return `${operations.length} operations`
   let found = 0
   let dataBytes = 0
   for (const { key } of checks) dataBytes += key.length
@@ -90,7 +93,7 @@ export function readTransaction(reader: ByteReader): KvTransaction | string {
     operations = appended(operations, operation)
   }
   const transaction = { checks, ranges, operations }
-  return excessOf(transaction) ?? transaction
+  return excessOf(transaction, LIMITS.atomicBatchOpsMax) ?? transaction
 }
 
 function writeCheck(writer: ByteWriter, { key, revision }: KvCheck): void {

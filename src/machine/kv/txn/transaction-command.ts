@@ -8,8 +8,10 @@
  *   8   6  with flag 1: the start time of the TTLs, set by the leader; otherwise 0
  *   14     read and write sets, see `transaction-codec.ts`
  */
+
 import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
+import { flagsOf } from '../extended-commands.ts'
 import { ttlOf } from '../operation-table.ts'
 import type { KvCommand, KvWrite } from '../types.ts'
 import { readTransaction, transactionBytes, writeTransaction } from './transaction-codec.ts'
@@ -34,7 +36,7 @@ export function encodeTransaction(command: Transaction): Uint8Array {
 
 /** Returns the command or an error message. */
 export function decodeTransaction(bytes: Uint8Array): Transaction | string {
-  const flags = bytes[1] as number
+  const flags = flagsOf(bytes)
   if (flags > FLAG_TTL) return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()

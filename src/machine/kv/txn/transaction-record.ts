@@ -6,14 +6,18 @@
  *   value   14  header of a record with a TTL: revision 1 and the expiry time
  *           1   committed
  *           2   number of participants, followed by the participants (`two-phase-commands.ts`)
+ *               if the primary shard applied an increment: its results, in the stored form of `result-codec.ts`
  *
  * An abort is kept until the attempt's deadline, after which `decide` rejects any commit. A commit is kept for another
  * `COMMITTED_KEPT_MS`, and the shard leader deletes it only after all participants have released their locks.
  */
-import { ownerOfRow, present, SIDE_ROW_DECISION, sideRowOf } from '../../../base/index.ts'
+
+import { assert, ownerOfRow, present, SIDE_ROW_DECISION, sideRowOf } from '../../../base/index.ts'
 import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
 import { decodeRecord, encodeExpiringRecord } from '../record.ts'
+import { readStoredResults, storedResultsBytes, writeStoredResults } from '../result-codec.ts'
+import type { KvOperationResult } from '../types.ts'
 import { ATTEMPT_ID_CHARS, type KvAttempt, type TransactionRecord } from './lock-types.ts'
 import { partsBytes, readParts, writeParts } from './two-phase-commands.ts'
 
@@ -33,20 +37,28 @@ export function attemptOfRow(row: string): Pick<KvAttempt, 'id' | 'home'> {
   return { id: row.slice(-ATTEMPT_ID_CHARS), home: ownerOfRow(row) }
 }
 
-export function encodeTransactionRecord(decision: TransactionRecord, deadlineMs: number): Uint8Array {
+export function encodeTransactionRecord(
+  decision: TransactionRecord,
+  deadlineMs: number,
+  results?: readonly KvOperationResult[],
+): Uint8Array {
   const parts = decision.isCommitted ? decision.parts : []
-  const writer = new ByteWriter(HEADER_BYTES + partsBytes(parts)).flag(decision.isCommitted).u16(parts.length)
+  const bytes = HEADER_BYTES + partsBytes(parts) + (results === undefined ? 0 : storedResultsBytes(results))
+  const writer = new ByteWriter(bytes).flag(decision.isCommitted).u16(parts.length)
   writeParts(writer, parts)
+  if (results !== undefined) writeStoredResults(writer, results)
   return encodeExpiringRecord(1, writer.finish(), deadlineMs + (decision.isCommitted ? COMMIT_RETENTION_MS : 0))
 }
 
 /** Decodes a transaction record. Asserts on undetected corruption, because continuing would make replicas diverge. */
-export function decodeTransactionRecord(row: Uint8Array): TransactionRecord {
+export function decodeTransactionRecord(
+  row: Uint8Array,
+): TransactionRecord & { readonly results?: readonly KvOperationResult[] } {
   const reader = new ByteReader(present(decodeRecord(row), 'a transaction record in a supported format').value)
   const isCommitted = reader.flag()
   const parts = readParts(reader, reader.u16())
-  return present(
-    reader.isComplete ? (isCommitted ? { isCommitted, parts } : { isCommitted }) : undefined,
-    'a transaction record in a supported format',
-  )
+  const results = reader.remaining > 0 ? readStoredResults(reader) : undefined
+  assert(reader.isComplete, 'expected a transaction record in a supported format')
+  if (!isCommitted) return { isCommitted }
+  return results === undefined ? { isCommitted, parts } : { isCommitted, parts, results }
 }

@@ -17,7 +17,7 @@
  *   14      attempt. A commit continues with:
  *           each participant: 2 index, 8 prepare revision, span
  *           with flag 2: 6 time of the first attempt, 8 fingerprint, 2 length, idempotency key,
- *                        2 number of operations, 1 result summary each (`result-codec.ts`)
+ *                        2 number of operations, a result summary each (`result-codec.ts`)
  *           the primary shard's read and write sets
  *
  *   finish
@@ -25,10 +25,12 @@
  *   8   8   prepare revision
  *   16  16  attempt id
  */
+
 import { LIMITS } from '../../../base/index.ts'
 import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
-import { readSummary, summaryCodeOf } from '../result-codec.ts'
+import { flagsOf } from '../extended-commands.ts'
+import { readSummary, summariesBytes, writeSummary } from '../result-codec.ts'
 import type { KvCommand, KvCommit, KvOperationResult } from '../types.ts'
 import { attemptBytes, readAttempt, readSpan, spanBytes, writeAttempt, writeSpan } from './lock-codec.ts'
 import { ATTEMPT_ID_CHARS, type PreparedParticipant } from './lock-types.ts'
@@ -62,7 +64,7 @@ export function encodePrepare({ rangeEpoch, part, proposedMs, attempt, transacti
 
 /** Like the other decoders in this file, returns the command or an error message. */
 export function decodePrepare(bytes: Uint8Array): Prepare | string {
-  if (bytes[1] !== 0) return `unknown flags ${bytes[1]}`
+  if (flagsOf(bytes) !== 0) return `unknown flags ${bytes[1]}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const part = reader.u16()
@@ -76,7 +78,7 @@ export function decodePrepare(bytes: Uint8Array): Prepare | string {
 
 export function encodeDecide({ rangeEpoch, proposedMs, attempt, commit }: Decide): Uint8Array {
   const once = commit?.once
-  const onceBytes = once === undefined ? 0 : ONCE_BYTES + once.key.length + once.results.length
+  const onceBytes = once === undefined ? 0 : ONCE_BYTES + once.key.length + summariesBytes(once.results)
   const committed =
     commit === undefined ? 0 : partsBytes(commit.parts) + onceBytes + transactionBytes(commit.transaction)
   const writer = new ByteWriter(HEADER_BYTES + attemptBytes(attempt) + committed)
@@ -94,7 +96,7 @@ export function encodeDecide({ rangeEpoch, proposedMs, attempt, commit }: Decide
 }
 
 export function decodeDecide(bytes: Uint8Array): Decide | string {
-  const flags = bytes[1] as number
+  const flags = flagsOf(bytes)
   if (flags > (FLAG_COMMIT | FLAG_ONCE) || flags === FLAG_ONCE) return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
@@ -141,7 +143,7 @@ type Once = NonNullable<KvCommit['once']>
 
 function writeOnce(writer: ByteWriter, { askedMs, fingerprint, key, results }: Once): void {
   writer.u48(askedMs).u53(fingerprint).u16(key.length).latin1(key).u16(results.length)
-  for (const result of results) writer.u8(summaryCodeOf(result))
+  for (const result of results) writeSummary(writer, result)
 }
 
 function readOnce(reader: ByteReader): Once {

@@ -1,0 +1,52 @@
+/**
+ * The extended flag marks a command that needs cluster format 8: it has an operation or a size that older releases
+ * cannot decode. They recognise the flag as unknown and stop. Without it, they would skip the command as malformed and
+ * diverge. For the same reason, such a command without the flag is malformed in this release too.
+ */
+import { LIMITS } from '../../base/index.ts'
+import { specOf } from './operation-table.ts'
+import { LARGE_KEY_BYTES } from './txn/lock-set.ts'
+import type { KvCommand, KvCommit, KvOperation, KvTransaction } from './types.ts'
+
+export const FLAG_EXTENDED = 0x80
+
+/** The flags that the command's own format defines. */
+export function flagsOf(command: Uint8Array): number {
+  return (command[1] as number) & ~FLAG_EXTENDED
+}
+
+export function hasExtendedFlag(command: Uint8Array): boolean {
+  return ((command[1] as number) & FLAG_EXTENDED) !== 0
+}
+
+export function needsExtendedFlag(command: KvCommand): boolean {
+  switch (command.kind) {
+    case 'operations':
+    case 'transaction':
+      return areExtended(command.operations)
+    case 'once':
+      return needsExtendedFlag(command.command)
+    case 'prepare':
+      return areExtended(command.transaction.operations) || keyBytesOf(command.transaction) > LARGE_KEY_BYTES
+    case 'decide':
+      return command.commit !== undefined && isExtendedCommit(command.commit)
+    default:
+      return false
+  }
+}
+
+function areExtended(operations: readonly KvOperation[]): boolean {
+  for (const operation of operations) if (specOf(operation).isExtended) return true
+  return operations.length > LIMITS.batchOpsMax
+}
+
+function isExtendedCommit({ transaction, once }: KvCommit): boolean {
+  return areExtended(transaction.operations) || once?.results.some((result) => result?.kind === 'increment') === true
+}
+
+function keyBytesOf({ checks, operations }: KvTransaction): number {
+  let bytes = 0
+  for (const { key } of checks) bytes += key.length
+  for (const { key } of operations) bytes += key.length
+  return bytes
+}

@@ -1,0 +1,115 @@
+/** Counts and deletes key ranges in bounded steps, so that memory and the time per turn do not depend on their size. */
+import type { Key } from '../../shard-map/index.ts'
+import { assert, extended, LIMITS } from '../base/index.ts'
+import { FlotillaError } from '../protocol/index.ts'
+import { IdempotentRetry } from './idempotent-retry.ts'
+import { deadlineOf, route, until } from './route.ts'
+import type { CallTarget } from './routed-call.ts'
+import type { RoutingContext } from './routing-context.ts'
+import type { CallOptions, CountAnswer, CountRequest, DeleteRangeAnswer, DeleteRangeOptions } from './types.ts'
+import { fingerprintOf, keyReused, requestOf } from './write-shapes.ts'
+
+const COUNT_PAGE_KEYS = 4096
+
+export async function countPage(
+  context: RoutingContext,
+  { start, end, consistency }: CountRequest,
+  options: CallOptions,
+): Promise<CountAnswer> {
+  if (!isBefore(start, end)) return { count: 0, next: undefined }
+  const target: CallTarget = {
+    shard: () => context.view.locate(start),
+    request: (shard) => ({
+      kind: 'scan',
+      shard: shard.id,
+      rangeEpoch: shard.epoch.range,
+      consistency,
+      start,
+      end,
+      reverse: false,
+      keysOnly: true,
+      countOnly: true,
+      itemsMax: COUNT_PAGE_KEYS,
+      bytesMax: LIMITS.scanPageBytesMax,
+    }),
+    isRead: true,
+    anyReplica: consistency === 'stale',
+  }
+  const { reply, shard } = await route(context, target, options)
+  assert(reply.kind === 'scan', `unexpected reply ${reply.kind} to count`)
+  const last = reply.items.at(-1)
+  const next = reply.more && last !== undefined ? `${last.key}\0` : shard.end
+  return { count: reply.items.length + (reply.omitted ?? 0), next: isBefore(next, end) ? next : undefined }
+}
+
+export async function deleteRange(
+  context: RoutingContext,
+  start: Key,
+  end: Key | undefined,
+  options: DeleteRangeOptions,
+): Promise<DeleteRangeAnswer> {
+  const { idempotencyKey, shouldContinue } = options
+  const deadlineMs = deadlineOf(context, options)
+  const whole =
+    idempotencyKey === undefined
+      ? undefined
+      : new IdempotentRetry(idempotencyKey, fingerprintOf(sliceCommand(0, start, end)), context.time)
+  let deleted = 0
+  let from: Key | undefined = options.from ?? start
+  try {
+    while (isBefore(from, end)) {
+      const left = shouldContinue === undefined ? until(context, options, deadlineMs) : options
+      const slice: Slice = await deleteSlice(context, from, end, whole?.part(), left)
+      deleted += slice.deleted
+      from = slice.next
+      if (isBefore(from, end) && shouldContinue?.() === false) return { deleted, next: from }
+    }
+  } catch (error) {
+    // Once keys have been deleted, a failure must not report the outcome `none`.
+    if (!(error instanceof FlotillaError) || deleted === 0 || error.outcome !== 'none') throw error
+    const message = `${error.message}; ${deleted} keys of the range were already deleted`
+    throw new FlotillaError({ ...error, message, outcome: 'unknown', retryable: false })
+  }
+  return { deleted }
+}
+
+interface Slice {
+  readonly deleted: number
+  readonly next: Key | undefined
+}
+
+async function deleteSlice(
+  context: RoutingContext,
+  from: Key,
+  end: Key | undefined,
+  repetition: IdempotentRetry | undefined,
+  options: CallOptions,
+): Promise<Slice> {
+  const target: CallTarget = {
+    shard: () => context.view.locate(from),
+    request: (shard) => {
+      const command = sliceCommand(shard.epoch.range, from, isBefore(shard.end, end) ? shard.end : end)
+      return extended(requestOf(shard, command, repetition?.once()), { withPlace: true } as const)
+    },
+    // A blind retry would report a wrong count, so without an idempotency key a lost reply has an unknown outcome.
+    isRead: false,
+    anyReplica: false,
+    repetition,
+  }
+  const { reply, shard } = await route(context, target, options)
+  assert(reply.kind === 'write', `unexpected reply ${reply.kind} to range delete`)
+  const { result } = reply
+  if (result.kind === 'key-reused') throw keyReused('none')
+  if (result.kind === 'range-deleted') return result
+  assert(result.kind === 'delete-range', `unexpected reply ${result.kind} to range delete`)
+  return { deleted: result.deleted, next: result.more ? from : shard.end }
+}
+
+function sliceCommand(rangeEpoch: number, start: Key, end: Key | undefined) {
+  return { kind: 'delete-range', rangeEpoch, start, end, keysMax: LIMITS.rangeDeleteKeysMax } as const
+}
+
+/** Undefined stands for the end of the key space. */
+function isBefore(key: Key | undefined, end: Key | undefined): key is Key {
+  return key !== undefined && (end === undefined || key < end)
+}

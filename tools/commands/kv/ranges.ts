@@ -1,0 +1,57 @@
+/** `flotilla count` and `flotilla delete-range`. Both send a series of short requests, so a range can have any size. */
+import type { Command } from 'commander'
+import { parseAnswer, type Session, UsageError } from '../../cli/index.ts'
+import { examples, type Registry, withSession } from '../registry.ts'
+import { type ScanFlags, scanParameters, withRange } from './scan.ts'
+
+export function addCount(parent: Command, registry: Registry): void {
+  withRange(parent.command('count'), 'count')
+    .description('count the keys in a range')
+    .addHelpText('after', examples('flotilla count user:', 'flotilla count --start a --end b -o json'))
+    .action((prefix: string | undefined, flags: ScanFlags, command: Command) => {
+      const parameters = [...scanParameters(prefix, flags), 'count=true']
+      return withSession(registry, command, (session) => run(session, 'count', parameters))
+    })
+}
+
+export function addDeleteRange(parent: Command, registry: Registry): void {
+  withRange(parent.command('delete-range'), 'delete')
+    .description('delete the keys in a range')
+    .addHelpText(
+      'after',
+      `${examples('flotilla delete-range session:', 'flotilla delete-range --start log:2024 --end log:2025')}\n\nThe delete is not atomic. After a failure, run it again.`,
+    )
+    .action((prefix: string | undefined, flags: ScanFlags, command: Command) => {
+      const bounds = [prefix, flags.start, flags.end].filter((bound) => bound !== undefined)
+      // An empty bound is usually an unset shell variable, and would widen the range.
+      if (bounds.length === 0 || bounds.includes(''))
+        throw new UsageError('delete-range must have a prefix, --start or --end, and none of them may be empty')
+      const parameters = scanParameters(prefix, flags)
+      return withSession(registry, command, (session) => run(session, 'deleted', parameters))
+    })
+}
+
+async function run(session: Session, field: 'count' | 'deleted', parameters: readonly string[]): Promise<void> {
+  const isDelete = field === 'deleted'
+  const startedMs = performance.now()
+  let total = 0
+  for (let cursor = ''; ; ) {
+    const path = `/kv?${parameters.join('&')}&partial=true${cursor}`
+    const { body } = await session.client.send({ method: isDelete ? 'DELETE' : 'GET', path })
+    const page = parseAnswer<Record<typeof field, number> & { next: string | null }>(body.toString())
+    total += page[field]
+    if (page.next === null) break
+    cursor = `&cursor=${encodeURIComponent(page.next)}`
+    const rate = Math.round((1000 * total) / (performance.now() - startedMs))
+    if (isDelete && session.format === 'table')
+      session.context.stderr.write(`deleted ${total} keys so far (${rate} keys/s)\n`)
+  }
+  const document = { [field]: total }
+  await session.print({
+    document,
+    items: [document],
+    columns: [{ name: field, value: () => total }],
+    table: () => (isDelete ? `deleted ${total} ${total === 1 ? 'key' : 'keys'}` : `${total}`),
+    raw: `${JSON.stringify(document)}\n`,
+  })
+}
