@@ -1,100 +1,72 @@
 /**
- * Registers the routes with Hono. Handlers respond through their exchange, so the Response that Hono passes around is
- * only a marker. Requests for single keys bypass Hono: a router must not interpret their path, which may hold any
- * bytes, and they are the hot path. So do those for a path without parameters, which need no search.
+ * The gateway's Hono application. Handlers respond through their exchange, which lets the fast path share them and lets
+ * a deadline respond before they have finished. Each Hono handler returns the `Response` that the exchange produces.
  */
-import { Hono } from 'hono'
+import { type Handler, Hono, type MiddlewareHandler } from 'hono'
 import type { Exchange } from './exchange.ts'
 import { refusal } from './failures.ts'
-import { checkQueryNames } from './query-names.ts'
-import type { Handler, Method, RouteDefinition } from './route-definition.ts'
+import type { Middleware } from './middleware/chain.ts'
+import type { Method, RouteDefinition } from './route-definition.ts'
 
-interface GatewayEnvironment {
-  readonly Bindings: { readonly exchange: Exchange }
+interface Environment {
+  readonly Bindings: { readonly exchange: Exchange; readonly response: Promise<Response> }
 }
 
-/** Signals to Hono that the handler has responded. */
-const ANSWERED = new Response(null)
+export type GatewayApp = Hono<Environment>
 
-/** Paths of single keys as the route table names them. */
-const KEY_PATHS: readonly string[] = ['/kv/{key}', '/kv64/{key}']
-
-export class GatewayApp {
-  readonly #app: Hono<GatewayEnvironment>
-  readonly #keyRoutes: ReadonlyMap<string, RouteDefinition>
-  readonly #keyMethods: string
-  /** Routes without parameters, by path and method. */
-  readonly #plainRoutes = new Map<string, Map<string, RouteDefinition>>()
-  readonly #admit: (exchange: Exchange, route: RouteDefinition) => boolean
-
-  /** `admit` runs before each handler. To reject a request it throws, or returns false if it responds itself. */
-  constructor(routes: readonly RouteDefinition[], admit: (exchange: Exchange, route: RouteDefinition) => boolean) {
-    this.#admit = admit
-    this.#app = new Hono<GatewayEnvironment>({ getPath: (request) => request.url })
-    const keyRoutes = routes.filter((route) => route.path === KEY_PATHS[0])
-    this.#keyRoutes = new Map(keyRoutes.map((route) => [route.method, route]))
-    this.#keyMethods = allowedMethods(keyRoutes)
-    const pathRoutes = routes.filter((route) => !KEY_PATHS.includes(route.path))
-    for (const route of pathRoutes) this.#register(route)
-    for (const path of new Set(pathRoutes.map((route) => route.path))) {
-      this.#refuseOtherMethods(path, allowedMethods(pathRoutes.filter((route) => route.path === path)))
-    }
-    this.#app.notFound((context) => {
-      throw routeNotFound(context.env.exchange)
-    })
-    this.#app.onError((error, context) => {
-      context.env.exchange.fail(error)
-      return ANSWERED
-    })
+export function createApp(
+  routes: readonly RouteDefinition[],
+  { beforeRouting, beforeHandler }: Middleware,
+): GatewayApp {
+  // Routes by the raw path, because URL normalisation would turn the key `a/../b` into `b`.
+  const app = new Hono<Environment>({ getPath: (_request, options) => options?.env?.exchange.path ?? '/' })
+  app.onError((error, { env }) => {
+    env.exchange.fail(error)
+    return env.response
+  })
+  for (const step of beforeRouting) app.use(toHono(step))
+  // Hono serves HEAD with the GET route.
+  for (const route of routes.filter(({ method }) => method !== 'HEAD')) {
+    const steps = beforeHandler.map((step) => toHono((exchange) => step(exchange, route)))
+    app.on(route.method, honoPaths(route.path), identify(route), ...steps, handle(route))
   }
-
-  /** Dispatches an exchange. Throws or rejects only with errors that were not passed to the exchange. */
-  run(exchange: Exchange): Promise<unknown> | unknown {
-    const { target } = exchange
-    if (target.kind === 'key') {
-      const route = this.#keyRoutes.get(exchange.method)
-      if (route === undefined) throw methodNotAllowed(exchange, this.#keyMethods)
-      return this.#enter(exchange, route)
-    }
-    const method = exchange.isHead ? 'GET' : exchange.method
-    const plain = this.#plainRoutes.get(target.path)?.get(method)
-    if (plain !== undefined) return this.#enter(exchange, plain)
-    // Hono looks at method and path only; a real Request would cost more than most handlers.
-    const request = { method, url: target.path } as unknown as Request
-    return this.#app.fetch(request, { exchange })
+  for (const path of new Set(routes.map((route) => route.path))) {
+    const allowed = allowedMethods(routes.filter((route) => route.path === path))
+    for (const pattern of honoPaths(path)) app.all(pattern, ({ env }) => rejectMethod(env.exchange, allowed))
   }
+  app.notFound(({ env: { exchange } }) => {
+    if (exchange.path === '*') return rejectMethod(exchange, 'DELETE, GET, HEAD, POST, PUT')
+    throw refusal('ROUTE_NOT_FOUND', 'there is no such route', 'GET /openapi.json lists the routes.')
+  })
+  return app
+}
 
-  #enter(exchange: Exchange, route: RouteDefinition): ReturnType<Handler> {
-    exchange.route = route.path
-    if (!this.#admit(exchange, route)) return undefined
-    checkQueryNames(exchange, route)
-    return route.handler(exchange)
-  }
+function toHono(step: (exchange: Exchange) => boolean): MiddlewareHandler<Environment> {
+  return ({ env }, next) => (step(env.exchange) ? next() : env.response)
+}
 
-  #register(route: RouteDefinition): void {
-    if (route.method === 'HEAD') return
-    if (!route.path.includes('{')) {
-      const methods = this.#plainRoutes.get(route.path) ?? new Map<string, RouteDefinition>()
-      this.#plainRoutes.set(route.path, methods.set(route.method, route))
-      return
-    }
-    this.#app.on(route.method, honoPath(route.path), async (context) => {
-      const { exchange } = context.env
-      exchange.pathParameters = context.req.param()
-      await this.#enter(exchange, route)
-      return ANSWERED
-    })
-  }
-
-  #refuseOtherMethods(path: string, allowed: string): void {
-    this.#app.all(honoPath(path), (context) => {
-      throw methodNotAllowed(context.env.exchange, allowed)
-    })
+function identify({ path }: RouteDefinition): MiddlewareHandler<Environment> {
+  // Both key encodings share one metric label.
+  const label = path.replace('/kv64/', '/kv/')
+  return ({ env: { exchange }, req }, next) => {
+    exchange.route = label
+    exchange.pathParameters = req.param()
+    return next()
   }
 }
 
-function honoPath(path: string): string {
-  return path.replace(/\{(\w+)\}/g, ':$1')
+function handle({ handler }: RouteDefinition): Handler<Environment> {
+  return ({ env: { exchange, response } }) => {
+    // Not awaited, because a streaming handler continues after its response has begun.
+    handler(exchange)?.catch((error: unknown) => exchange.fail(error))
+    return response
+  }
+}
+
+/** A key is the rest of the path. An empty one reaches the handler, which explains the mistake. */
+function honoPaths(path: string): string[] {
+  const pattern = path.replace(/\{(\w+)\}/g, ':$1')
+  return pattern.endsWith('/:key') ? [`${pattern}{.+}`, pattern.slice(0, -':key'.length)] : [pattern]
 }
 
 /** GET implies HEAD. */
@@ -104,14 +76,7 @@ function allowedMethods(routes: readonly RouteDefinition[]): string {
   return [...methods].sort().join(', ')
 }
 
-function methodNotAllowed(exchange: Exchange, allowed: string): Error {
+function rejectMethod(exchange: Exchange, allowed: string): never {
   exchange.header('Allow', allowed)
-  return refusal('METHOD_NOT_ALLOWED', `the method must be one of ${allowed}`)
-}
-
-function routeNotFound(exchange: Exchange): Error {
-  if (exchange.target.kind === 'path' && exchange.target.path === '*') {
-    return methodNotAllowed(exchange, 'DELETE, GET, HEAD, POST, PUT')
-  }
-  return refusal('ROUTE_NOT_FOUND', 'there is no such route', 'GET /openapi.json lists the routes.')
+  throw refusal('METHOD_NOT_ALLOWED', `the method must be one of ${allowed}`)
 }

@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import { EMPTY_BYTES } from '../base/index.ts'
+import type { FlotillaError } from '../protocol/index.ts'
 
 export const NO_BODY = Buffer.from(EMPTY_BYTES)
 
@@ -14,22 +15,29 @@ export interface BodySink {
   takeBytes(bytes: number): boolean
   /** Called with the complete body. */
   endBody(body: Buffer): void
+  failBody(error: FlotillaError): void
 }
 
 /** `declaredBytes` is undefined for a chunked body. */
 export function collectBody(incoming: IncomingMessage, declaredBytes: number | undefined, sink: BodySink): void {
-  let body: Buffer = NO_BODY
-  let buffer: Buffer | undefined
+  const body = new BodyBuffer()
   incoming.on('data', (chunk: Buffer) => {
     if (!sink.takeBytes(chunk.length)) return
-    if (body.length === 0) body = chunk
-    else {
-      buffer = appended(buffer ?? body, body.length, chunk)
-      body = buffer.subarray(0, body.length + chunk.length)
-    }
-    if (body.length === declaredBytes) sink.endBody(body)
+    body.append(chunk)
+    if (body.bytes.length === declaredBytes) sink.endBody(body.bytes)
   })
-  if (declaredBytes === undefined) incoming.on('end', () => sink.endBody(body))
+  if (declaredBytes === undefined) incoming.on('end', () => sink.endBody(body.bytes))
+}
+
+export class BodyBuffer {
+  bytes: Buffer = NO_BODY
+  #buffer: Buffer | undefined
+
+  append(chunk: Buffer): void {
+    const used = this.bytes.length
+    this.#buffer = used === 0 ? chunk : appended(this.#buffer ?? this.bytes, used, chunk)
+    this.bytes = used === 0 ? chunk : this.#buffer.subarray(0, used + chunk.length)
+  }
 }
 
 /** Appends `chunk` after the first `used` bytes of `buffer`, reallocating if necessary. */

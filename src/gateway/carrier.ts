@@ -1,6 +1,6 @@
 /**
- * The interface between an exchange and its connection. Implemented by `node-carrier.ts` for any request, and by
- * `fast-path/` for ordinary data requests.
+ * The interface between an exchange and the source of its request: Node's HTTP server, the fast path, or an application
+ * that has mounted the gateway.
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
@@ -19,7 +19,10 @@ export interface Carrier {
   readonly url: string
   /** By lower-case name. */
   readonly headers: Readonly<IncomingHttpHeaders>
-  readonly socket: Socket
+  /** Undefined for a mounted gateway. */
+  readonly socket: Socket | undefined
+  /** Set if the request may have a body that no header announces. */
+  readonly hasBody?: boolean
   /** The client sent `Expect: 100-continue`. */
   readonly expectsContinue: boolean
   /** The whole request has arrived. */
@@ -36,6 +39,8 @@ export interface Carrier {
   stream(status: number, headers: string[], isLast: boolean): ResponseStream
   /** Calls `run` when the client leaves before the response, and possibly after it. One listener. */
   whenClosed(run: () => void): void
+  /** Called instead of a response, or of the end of a stream, if the client has left. */
+  abandon?(): void
 }
 
 export interface ResponseStream {

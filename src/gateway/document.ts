@@ -130,7 +130,7 @@ export class Fields {
   }
 }
 
-function describeType(value: unknown): string {
+export function describeType(value: unknown): string {
   if (value === undefined) return 'missing'
   if (value === null) return 'null'
   if (Array.isArray(value)) return 'a list'

@@ -85,8 +85,11 @@ export class ExchangeSet {
     if (this.size === 0) this.#whenEmpty?.()
   }
 
-  /** The pending requests of a connection, oldest first. Scans all requests, so avoid it on hot paths. */
-  openOn(socket: Duplex): Exchange[] {
+  /**
+   * The pending requests of a connection, oldest first; without a socket, the mounted ones.
+   * Scans all requests, so avoid it on hot paths.
+   */
+  openOn(socket: Duplex | undefined): Exchange[] {
     const isOn = (exchange: Exchange): boolean => exchange.carrier.socket === socket
     const open = [...this.#open.filter(isOn), ...this.#streaming.filter(isOn)]
     return open.sort((left, right) => left.number - right.number)

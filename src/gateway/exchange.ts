@@ -1,7 +1,6 @@
 /**
- * One HTTP request and its response. Reads and writes through its carrier, because creating a Request and a Response
- * object for each operation would cost more than the operation. Handlers see HTTP only through this class. Only the
- * first response is sent: when the deadline has already answered, what the handler sends later is ignored.
+ * The state of one HTTP request: its deadline, grant, body accounting, trace and metrics. Handlers use it both under
+ * Hono and on the fast path. Only the first response is sent, so a handler's response after the deadline is ignored.
  */
 import { validateHeaderValue } from 'node:http'
 import { AssertionFailure, Cancellation, type CancelSignal, present } from '../base/index.ts'
@@ -45,6 +44,7 @@ const CALLS_MAX = 1_000
 
 /** Tracks in-flight requests and their memory. */
 interface ExchangeOwner {
+  add(exchange: Exchange): void
   /** False when all bodies together would hold too much memory. */
   reserveBytes(bytes: number): boolean
   releaseBytes(bytes: number): void
@@ -109,10 +109,12 @@ export class Exchange implements BodySink, CallWitness {
     const ownId = headers['request-id']
     this.requestId = typeof ownId === 'string' && isSaneRequestId(ownId) ? ownId : services.nextRequestId()
     this.#headers = ['Request-Id', this.requestId]
-    this.#bodyIsComing = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
+    this.#bodyIsComing =
+      carrier.hasBody === true || headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
     const { traceparent } = headers
     if (traceparent !== undefined || services.tracer.isOn)
       this.span = beginRequestSpan(services, traceparent, this.#headers)
+    owner.add(this)
   }
 
   /** Applies the caller's timeout header. Throws INVALID_ARGUMENT if it is malformed. */
@@ -125,8 +127,19 @@ export class Exchange implements BodySink, CallWitness {
     return this.method === 'HEAD'
   }
 
+  get isMounted(): boolean {
+    return this.carrier.socket === undefined
+  }
+
+  /** The path as it arrived, without decoding or normalisation. */
+  get path(): string {
+    const { target } = this
+    if (target.kind === 'path') return target.path
+    return `${target.encoding === 'percent' ? '/kv/' : '/kv64/'}${target.encodedKey}`
+  }
+
   get remoteAddress(): string {
-    return this.carrier.socket.remoteAddress ?? ''
+    return this.carrier.socket?.remoteAddress ?? ''
   }
 
   /** Called by the router for each shard call. */
@@ -239,6 +252,12 @@ export class Exchange implements BodySink, CallWitness {
   header(name: string, value: string): void {
     validateHeaderValue(name, value)
     this.#headers.push(name, value)
+  }
+
+  /** Adds a Location header. A mounted gateway does not know its base path, and sends a relative one. */
+  location(path: string): void {
+    const root = this.isMounted ? `.${'/..'.repeat(this.path.split('/').length - 2)}` : ''
+    this.header('Location', root + path)
   }
 
   /**
@@ -383,17 +402,18 @@ export class Exchange implements BodySink, CallWitness {
   abandon(): void {
     if (this.phase === 'done') return
     this.#done(499)
+    this.carrier.abandon?.()
     this.#wanted?.reject(clientGone())
   }
 
   /** Closes the connection of a completed exchange whose body is still incomplete. */
   destroyIfUnread(): void {
-    if (this.hasUnreadBody) this.carrier.socket.destroy()
+    if (this.hasUnreadBody) this.carrier.socket?.destroy()
   }
 
   /** The client has announced a body and not sent all of it. */
   get hasUnreadBody(): boolean {
-    return this.#bodyIsComing && !this.carrier.isComplete && !this.carrier.socket.destroyed
+    return this.#bodyIsComing && !this.carrier.isComplete && this.carrier.socket?.destroyed === false
   }
 
   #send(status: number, body: ResponseBody | undefined): void {

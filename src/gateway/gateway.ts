@@ -1,25 +1,18 @@
-/**
- * Creates the HTTP server with its routes, access checks and limits, and closes it in order. `startNode` calls
- * `startGateway` once per store process.
- */
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { silentEvents, silentTracer } from '../base/index.ts'
+import { draining } from '../protocol/index.ts'
 import type { AccessToken } from './access.ts'
-import { Admission } from './admission.ts'
-import { GatewayApp } from './app.ts'
-import type { Carrier } from './carrier.ts'
-import { drain } from './drain.ts'
+import { createApp, type GatewayApp } from './app.ts'
 import { Exchange } from './exchange.ts'
 import { ExchangeSet } from './exchange-set.ts'
-import { FastPath } from './fast-path/fast-path.ts'
-import { createHttpServer, type Expectation, exchangeCertificates } from './http-server.ts'
+import { HotRoutes } from './fast-path/hot-routes.ts'
+import { Listener } from './http/listener.ts'
+import { MountedCarrier } from './http/mounted-carrier.ts'
+import { exchangeCertificates } from './http-server.ts'
 import { GATEWAY_LIMITS } from './limits.ts'
 import { LoadLimiter } from './load-limiter.ts'
-import { faultOf } from './message-faults.ts'
-import { NodeCarrier } from './node-carrier.ts'
+import { Authentication } from './middleware/authentication.ts'
+import { createMiddleware } from './middleware/chain.ts'
 import type { GatewayLimits, GatewayOptions, GatewayTls } from './options.ts'
-import { Pipelines } from './pipelines.ts'
 import { routeTable } from './route-table.ts'
 import type { Services } from './services.ts'
 import type { SlowPort } from './slow-request.ts'
@@ -27,9 +20,11 @@ import type { SlowPort } from './slow-request.ts'
 export interface Gateway {
   readonly host: string
   readonly port: number
-  /** `host:port`, as others reach it. */
+  /** `host:port`, as others reach it. Empty without a listener. */
   readonly address: string
   readonly inflight: number
+  /** Serves a request whose path is relative to the gateway's root. */
+  fetch(request: Request): Promise<Response>
   /** Applies to new requests. The header timeout keeps its initial value. */
   setLimits(limits: Partial<GatewayLimits>): void
   /** Applies to new requests. Open streams continue. */
@@ -51,11 +46,9 @@ class RunningGateway implements Gateway {
   readonly #services: Services
   readonly #set: ExchangeSet
   readonly #app: GatewayApp
-  readonly #admission: Admission
-  readonly #pipelines: Pipelines
-  readonly #server: Server
+  readonly #authentication: Authentication
+  readonly #listener: Listener | undefined
   readonly #limits: GatewayLimits
-  readonly #fastPath: FastPath
   #draining = false
   #closed: Promise<void> | undefined
   host = ''
@@ -73,32 +66,35 @@ class RunningGateway implements Gateway {
       tracer: options.tracer ?? silentTracer,
       limits,
       metrics: options.metrics,
-      slow: options.slow ?? NOBODY_ASKS,
+      slow: options.slow ?? NO_SLOW_LOG,
       nextRequestId: requestIds(options),
       nextSpanId: () => hexWord(options) + hexWord(options),
       isDraining: () => this.#draining,
       drains: new Set(),
     }
     this.#set = new ExchangeSet(options.clock, limits)
-    this.#pipelines = new Pipelines(limits)
+    const [services, set] = [this.#services, this.#set]
     const limiter = new LoadLimiter(options.clock, limits)
-    this.#admission = new Admission(this.#services, limiter, options)
-    this.#app = new GatewayApp(routeTable(options, this.#set, limiter), (exchange, route) =>
-      this.#admission.admit(exchange, route),
-    )
-    this.#server = createHttpServer(this.#services, this.#set, options.tls, (incoming, outgoing, expectation) =>
-      this.#onRequest(incoming, outgoing, expectation),
-    )
-    this.#fastPath = new FastPath(this.#server, {
-      clock: options.clock,
-      limits,
-      unread: this.#set.unread,
-      serve: (request) => this.#run(this.#begin(request), undefined),
-    })
+    const routes = routeTable(options, set, limiter)
+    this.#authentication = new Authentication(services, options)
+    const middleware = createMiddleware(services, limiter, this.#authentication, options.cors?.origins)
+    this.#app = createApp(routes, middleware)
+    const hot = options.fastPath === false ? undefined : new HotRoutes(routes, middleware)
+    this.#listener = options.listen && new Listener({ services, set, app: this.#app, hot, tls: options.tls })
   }
 
   get address(): string {
+    if (this.#listener === undefined) return ''
     return this.host.includes(':') ? `[${this.host}]:${this.port}` : `${this.host}:${this.port}`
+  }
+
+  async fetch(request: Request): Promise<Response> {
+    const carrier = new MountedCarrier(request)
+    const exchange = new Exchange(this.#services, this.#set, carrier)
+    const { response } = carrier.builder
+    if (!this.#draining) return await this.#app.fetch(request, { exchange, response })
+    exchange.sendError(draining())
+    return await response
   }
 
   get inflight(): number {
@@ -106,17 +102,8 @@ class RunningGateway implements Gateway {
   }
 
   async listen(listen: GatewayOptions['listen']): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', reject)
-      this.#server.listen(listen.port, listen.host ?? '127.0.0.1', () => {
-        this.#server.off('error', reject)
-        resolve()
-      })
-    })
-    this.#server.on('error', (error) => {
-      this.#services.logger.log('error', 'the gateway cannot accept a connection', { error: error.message })
-    })
-    const address = this.#server.address() as AddressInfo
+    const address = listen && (await this.#listener?.listen(listen))
+    if (address === undefined) return
     this.host = address.address
     this.port = address.port
     this.#services.events.emit({ type: 'gateway_listening', data: { address: this.address } })
@@ -124,15 +111,15 @@ class RunningGateway implements Gateway {
 
   setLimits(limits: Partial<GatewayLimits>): void {
     Object.assign(this.#limits, limits)
-    this.#server.keepAliveTimeout = this.#limits.keepAliveMs
+    if (this.#listener !== undefined) this.#listener.server.keepAliveTimeout = this.#limits.keepAliveMs
   }
 
   setTokens(tokens: readonly AccessToken[]): void {
-    this.#admission.setTokens(tokens)
+    this.#authentication.setTokens(tokens)
   }
 
   setTls(tls: GatewayTls): void {
-    exchangeCertificates(this.#server, tls)
+    if (this.#listener !== undefined) exchangeCertificates(this.#listener.server, tls)
   }
 
   close(): Promise<void> {
@@ -147,35 +134,25 @@ class RunningGateway implements Gateway {
       this.#draining = true
       for (const end of [...this.#services.drains]) end()
     }
-    await drain({ server: this.#server, set: this.#set, connections: this.#fastPath, clock, limits, sendClientsAway })
+    const untilMs = clock.nowMs() + limits.drainMsMax
+    if (this.#listener === undefined) sendClientsAway()
+    else await this.#listener.drain(sendClientsAway)
+    await this.#drainMounted(untilMs)
     this.#set.stop()
     events.emit({ type: 'gateway_closed' })
   }
 
-  #onRequest(incoming: IncomingMessage, outgoing: ServerResponse, expectation: Expectation): void {
-    const exchange = this.#begin(new NodeCarrier(incoming, outgoing, expectation === 'continue', this.#set.unread))
-    this.#pipelines.enter(exchange, incoming, outgoing, () => this.#run(exchange, faultOf(incoming, expectation)))
-  }
-
-  #begin(carrier: Carrier): Exchange {
-    const exchange = new Exchange(this.#services, this.#set, carrier)
-    this.#set.add(exchange)
-    return exchange
-  }
-
-  #run(exchange: Exchange, fault: string | undefined): void {
-    try {
-      if (this.#admission.greet(exchange, fault)) return
-      const pending = this.#app.run(exchange)
-      if (pending instanceof Promise) pending.catch((error: unknown) => exchange.fail(error))
-    } catch (error) {
-      // Responds to the client, and logs unexpected errors.
-      exchange.fail(error)
-    }
+  async #drainMounted(untilMs: number): Promise<void> {
+    const { clock } = this.#services
+    while (this.#set.openOn(undefined).length > 0 && clock.nowMs() < untilMs)
+      await new Promise<void>((resolve) => void clock.after(DRAIN_POLL_MS, resolve))
+    for (const exchange of this.#set.openOn(undefined))
+      exchange.sendError(draining(exchange.mayHaveWritten ? 'unknown' : 'none'))
   }
 }
 
-const NOBODY_ASKS: SlowPort = { afterMs: Number.POSITIVE_INFINITY, keepsKeys: false, take() {} }
+const DRAIN_POLL_MS = 10
+const NO_SLOW_LOG: SlowPort = { afterMs: Number.POSITIVE_INFINITY, keepsKeys: false, take() {} }
 
 /** A random prefix and a counter: cheap, and almost certainly unique in the cluster. */
 function requestIds(options: GatewayOptions): () => string {

@@ -15,9 +15,9 @@ import { LIMITS } from '../base/index.ts'
 import { ERROR_TABLE, type FlotillaError } from '../protocol/index.ts'
 import type { ExchangeSet } from './exchange-set.ts'
 import { invalidArgument, refusal } from './failures.ts'
+import { CasedResponse } from './http/cased-response.ts'
 import { jsonText } from './json-text.ts'
 import { SWEEP_INTERVAL_MS } from './limits.ts'
-import { NodeCarrier } from './node-carrier.ts'
 import type { GatewayTls } from './options.ts'
 import { percentEncode } from './percent.ts'
 import { PROBLEM_CONTENT_TYPE, problemOf } from './problem.ts'
@@ -42,6 +42,7 @@ export function createHttpServer(
   onRequest: OnRequest,
 ): Server {
   const settings: ServerOptions = {
+    ServerResponse: CasedResponse,
     maxHeaderSize: LIMITS.httpHeadBytesMax,
     // Measured from the first byte of the head, so it does not limit idle time.
     headersTimeout: services.limits.stallMsMax,
@@ -57,9 +58,14 @@ export function createHttpServer(
   // anyway.
   server.maxHeadersCount = 0
   server.maxConnections = services.limits.connectionsMax
-  server.on('request', (incoming, outgoing) => onRequest(incoming, outgoing, 'none'))
-  server.on('checkContinue', (incoming, outgoing) => onRequest(incoming, outgoing, 'continue'))
-  server.on('checkExpectation', (incoming, outgoing) => onRequest(incoming, outgoing, 'unknown'))
+  const lastResponses = new WeakMap<Duplex, ServerResponse>()
+  const accept = (expectation: Expectation) => (incoming: IncomingMessage, outgoing: ServerResponse) => {
+    lastResponses.set(incoming.socket, outgoing)
+    onRequest(incoming, outgoing, expectation)
+  }
+  server.on('request', accept('none'))
+  server.on('checkContinue', accept('continue'))
+  server.on('checkExpectation', accept('unknown'))
   server.on('connect', (_incoming: IncomingMessage, socket: Duplex) => {
     answerRaw(
       services,
@@ -68,7 +74,9 @@ export function createHttpServer(
       'Allow: DELETE, GET, HEAD, POST, PUT\r\n',
     )
   })
-  server.on('clientError', (error: ParserError, socket: Duplex) => onClientError(services, set, error, socket))
+  server.on('clientError', (error: ParserError, socket: Duplex) =>
+    onClientError(services, set, error, socket, lastResponses.get(socket)),
+  )
   return server
 }
 
@@ -100,17 +108,23 @@ export function exchangeCertificates(server: Server, tls: GatewayTls): void {
  * Handles a parse error. Earlier requests get their responses in order, followed by the error, before the connection
  * closes.
  */
-function onClientError(services: Services, set: ExchangeSet, error: ParserError, socket: Duplex): void {
+function onClientError(
+  services: Services,
+  set: ExchangeSet,
+  error: ParserError,
+  socket: Duplex,
+  lastResponse: ServerResponse | undefined,
+): void {
   if (error.code === 'ECONNRESET' || !socket.writable) {
     socket.destroy()
     return
   }
   const last = set.openOn(socket).at(-1)
-  if (last === undefined) answerRaw(services, socket, failureOf(error))
-  else if (last.phase === 'reading' && !last.carrier.isComplete)
+  const reject = (): void => answerRaw(services, socket, failureOf(error))
+  if (last?.phase === 'reading' && !last.carrier.isComplete)
     last.failBody(invalidArgument('the request body is malformed'))
-  else if (last.carrier instanceof NodeCarrier)
-    last.carrier.whenFinished(() => answerRaw(services, socket, failureOf(error)))
+  else if (lastResponse === undefined || lastResponse.writableFinished) reject()
+  else lastResponse.once('finish', reject)
 }
 
 function failureOf(error: ParserError): FlotillaError {

@@ -1,10 +1,13 @@
-/** The carrier for a request parsed by Node's HTTP server. */
+/**
+ * The carrier for a request parsed by Node's HTTP server. It supplies what a web-standard `Request` lacks: the raw
+ * target, `Expect: 100-continue` and the socket. Without a `builder`, as on the fast path, it also writes the response.
+ */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { Writable } from 'node:stream'
-import { bytesToLatin1, type Clock } from '../base/index.ts'
+import { bytesToLatin1, present } from '../base/index.ts'
 import { type BodySink, collectBody } from './body.ts'
 import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
+import type { ResponseBuilder } from './http/response-builder.ts'
 import type { UnreadAnswers } from './unread-answers.ts'
 
 export class NodeCarrier implements Carrier {
@@ -16,8 +19,16 @@ export class NodeCarrier implements Carrier {
   readonly #incoming: IncomingMessage
   readonly #outgoing: ServerResponse
   readonly #unread: UnreadAnswers
+  readonly #builder: ResponseBuilder | undefined
 
-  constructor(incoming: IncomingMessage, outgoing: ServerResponse, expectsContinue: boolean, unread: UnreadAnswers) {
+  constructor(
+    incoming: IncomingMessage,
+    outgoing: ServerResponse,
+    expectsContinue: boolean,
+    unread: UnreadAnswers,
+    builder: ResponseBuilder | undefined,
+  ) {
+    this.#builder = builder
     this.method = incoming.method ?? 'GET'
     this.url = incoming.url ?? '/'
     this.headers = incoming.headers
@@ -42,7 +53,12 @@ export class NodeCarrier implements Carrier {
   }
 
   send(status: number, headers: string[], body: ResponseBody | undefined, isLast: boolean): void {
-    const outgoing = this.#writeHead(status, headers, isLast)
+    if (isLast) headers.push('Connection', 'close')
+    if (this.#builder !== undefined) {
+      this.#builder.send(status, headers, body)
+      return
+    }
+    const outgoing = this.#outgoing.writeHead(status, headers)
     if (body === undefined) {
       outgoing.end()
       return
@@ -54,73 +70,15 @@ export class NodeCarrier implements Carrier {
   }
 
   stream(status: number, headers: string[], isLast: boolean): ResponseStream {
-    return new NodeStream(this.#writeHead(status, headers, isLast))
+    if (isLast) headers.push('Connection', 'close')
+    return present(this.#builder, 'the Hono response of a streaming route').stream(status, headers)
   }
 
   whenClosed(run: () => void): void {
     this.#outgoing.once('close', run)
   }
 
-  /** Calls `run` when the response has been handed to the connection. */
-  whenFinished(run: () => void): void {
-    this.#outgoing.once('finish', run)
-  }
-
-  #writeHead(status: number, headers: string[], isLast: boolean): ServerResponse {
-    if (isLast) headers.push('Connection', 'close')
-    return this.#outgoing.writeHead(status, headers)
-  }
-}
-
-class NodeStream implements ResponseStream {
-  readonly #outgoing: ServerResponse
-  /** Chunked encoding is done here, because Node makes four socket writes per chunk. */
-  readonly #cutsChunks: boolean
-  #hasHeadLeft = false
-
-  constructor(outgoing: ServerResponse) {
-    this.#outgoing = outgoing
-    this.#cutsChunks = outgoing.chunkedEncoding
-    outgoing.chunkedEncoding = false
-  }
-
-  get status(): number {
-    return this.#outgoing.statusCode
-  }
-
-  /**
-   * Bypasses the per-write overhead of Node's response where possible. A response without a socket is still queued
-   * behind earlier ones.
-   */
-  get #sink(): Writable {
-    return (this.#hasHeadLeft ? this.#outgoing.socket : null) ?? this.#outgoing
-  }
-
-  write(text: string): boolean {
-    // An empty chunk would terminate the stream.
-    const chunk = this.#cutsChunks && text !== '' ? `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n` : text
-    const sink = this.#sink
-    this.#hasHeadLeft = true
-    return sink.write(chunk)
-  }
-
-  drained(clock: Clock, stallMsMax: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      const sink = this.#sink
-      const stalled = clock.after(stallMsMax, () => this.#outgoing.destroy())
-      const settle = (): void => {
-        stalled.cancel()
-        sink.off('drain', settle)
-        sink.off('close', settle)
-        resolve(!sink.destroyed)
-      }
-      sink.on('drain', settle)
-      sink.on('close', settle)
-    })
-  }
-
-  end(): void {
-    if (this.#cutsChunks) this.#outgoing.end('0\r\n\r\n')
-    else this.#outgoing.end()
+  abandon(): void {
+    this.#builder?.abandon()
   }
 }

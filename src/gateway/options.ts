@@ -61,8 +61,12 @@ export interface GatewayLimits {
 }
 
 export interface GatewayOptions {
-  /** Loopback by default. */
-  readonly listen: { readonly host?: string; readonly port: number }
+  /** The host defaults to loopback. If undefined, the gateway serves only through `Gateway.fetch`. */
+  readonly listen: { readonly host?: string; readonly port: number } | undefined
+  /** Defaults to true. */
+  readonly fastPath?: boolean
+  /** Lets `Gateway.fetch` serve requests although no tokens are configured. */
+  readonly allowAnonymous?: boolean
   readonly router: Router
   /** The id of the local store, or the name of a standalone gateway. */
   readonly storeId: string

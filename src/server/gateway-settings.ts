@@ -5,11 +5,15 @@ import { type Config, digestOf } from './config/index.ts'
 import { loadGatewayTls } from './gateway-tls.ts'
 
 /** Reads the TLS files. Throws an error that names the setting if one is unusable. */
-export function gatewaySettings(config: Config): Pick<GatewayOptions, 'listen' | 'tokens' | 'cors' | 'tls'> {
-  const { listen, cors } = config.gateway
+export function gatewaySettings(
+  config: Config,
+): Pick<GatewayOptions, 'listen' | 'tokens' | 'cors' | 'tls' | 'fastPath' | 'allowAnonymous'> {
+  const { listen, cors, fastPath, allowAnonymous } = config.gateway
   const tls = loadGatewayTls(config)
   return {
     listen: { host: listen.host, port: listen.port },
+    fastPath,
+    allowAnonymous,
     tokens: accessTokens(config),
     ...(cors.origins.length === 0 ? {} : { cors }),
     ...(tls === undefined ? {} : { tls }),

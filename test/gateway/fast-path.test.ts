@@ -83,7 +83,6 @@ const ORDINARY = [
   request('POST /kv/a', '{"value":"v"}'),
   request('POST /batch', '{"ops":[{"op":"get","key":"a"}]}'),
   request('POST /txn', '{"then":[{"op":"put","key":"a","value":"w"}]}'),
-  request('GET /txn'),
   request('GET /kv/%zz'),
   request('GET /kv/large'),
   request('DELETE /kv/a'),

@@ -21,6 +21,9 @@ export const realClock: Clock = {
   soon: (run) => void setImmediate(run),
 }
 
+/** Options for every gateway of this process; see `without-fast-path.slow.test.ts`. */
+export const HARNESS_DEFAULTS = { fastPath: true }
+
 export interface Answer {
   readonly status: number
   readonly headers: http.IncomingHttpHeaders
@@ -149,6 +152,7 @@ export async function startHarness(
     },
     logger,
     metrics: { observe: (route, method, status) => void observed.push(`${method} ${route} ${status}`) },
+    ...HARNESS_DEFAULTS,
     ...options,
   })
   context.after(() => gateway.close())

@@ -97,6 +97,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   'abstract-level': ['storage', 'level'], // storage: the LevelDB engine; level: the adapter
   piscina: ['storage'],
   'eventsource-parser': ['http'],
+  '@hono/node-server': ['gateway'],
   hono: ['gateway'],
   zod: ['server', 'gateway'], // the schema of the configuration; the schemas of the OpenAPI document
   yaml: ['server', 'tools'], // reading the configuration; writing the demo's

@@ -1,10 +1,10 @@
 /** Lists the stores' gateways, for commands that contact every store. */
-import type { Session } from './index.ts'
+import { CliError, parseAnswer, type Session } from './index.ts'
 
 export interface Member {
   readonly store: string
-  /** `http://host:port` or `https://host:port`. */
-  readonly endpoint: string
+  /** The URL of its gateway. Undefined for an embedded store without a port, unless `--endpoint` lists it. */
+  readonly endpoint: string | undefined
 }
 
 /** Returns the stores that have joined and not left, sorted by id. They may be unreachable. */
@@ -14,8 +14,28 @@ export async function clusterMembers(session: Session): Promise<readonly Member[
   }>('/admin/stores')
   // Assume that all gateways use the scheme of the configured one.
   const scheme = session.endpoints[0]?.startsWith('https:') === true ? 'https' : 'http'
-  return document.stores
-    .filter(({ state }) => state !== 'gone' && state !== 'registered')
-    .map(({ id, address }) => ({ store: id, endpoint: `${scheme}://${address}` }))
+  const stores = document.stores.filter(({ state }) => state !== 'gone' && state !== 'registered')
+  const given = stores.some(({ address }) => address === '') ? await identifyEndpoints(session) : undefined
+  return stores
+    .map(({ id, address }) => ({ store: id, endpoint: address === '' ? given?.get(id) : `${scheme}://${address}` }))
     .sort((left, right) => (left.store < right.store ? -1 : 1))
+}
+
+/** Maps store ids to the configured endpoints that they serve. */
+async function identifyEndpoints(session: Session): Promise<ReadonlyMap<string | null, string>> {
+  const endpoints = new Map<string | null, string>()
+  for (const endpoint of session.endpoints) {
+    try {
+      const { body } = await session.clientAt(endpoint).send({ method: 'GET', path: '/health' })
+      endpoints.set(parseAnswer<{ readonly store: string | null }>(body.toString('utf8')).store, endpoint)
+    } catch (error) {
+      // The store behind an unavailable endpoint remains without one, which callers report.
+      if (!(error instanceof CliError)) throw error
+    }
+  }
+  return endpoints
+}
+
+export function unreachableMember(store: string): string {
+  return `${store} was not checked, because it has no address; add the URL of its mounted gateway to --endpoint`
 }

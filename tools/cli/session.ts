@@ -209,8 +209,7 @@ function parseEndpoint(name: string, text: string): string {
   }
   const isTls = url.protocol === 'https:'
   if (!isTls && url.protocol !== 'http:') throw refused('is not supported; expected http:// or https://host:port')
-  if (url.pathname !== '/' || url.search !== '' || url.hash !== '') {
-    throw refused('has a path; expected http://host:port')
-  }
-  return url.origin
+  if (url.search !== '' || url.hash !== '') throw refused('has a query or fragment; expected http://host:port')
+  // A path is the base of a gateway that an application has mounted.
+  return url.origin + url.pathname.replace(/\/+$/, '')
 }

@@ -69,7 +69,8 @@ export class Client {
       answer = await fetch(path, {
         method: ask.method ?? 'GET',
         headers,
-        credentials: 'omit',
+        // An application that mounts the console may authenticate it with cookies or HTTP Basic.
+        credentials: 'same-origin',
         ...(body === undefined ? {} : { body }),
         signal: ask.signal ?? AbortSignal.timeout(REQUEST_MS_MAX),
       })

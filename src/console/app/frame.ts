@@ -73,7 +73,7 @@ export class Frame {
       get answers() {
         return answers()
       },
-      endpoint: location.origin,
+      endpoint: new URL('.', location.href).href.slice(0, -1),
       redraw,
       go: (target) => {
         location.hash = target

@@ -122,7 +122,7 @@ class StorePage implements Page {
   #facts(store: Store): VirtualNode {
     return facts(
       ['State', storeState(store.state)],
-      ['Address', h('code', visible(store.address))],
+      ['Address', store.address === '' ? 'None (embedded)' : h('code', visible(store.address))],
       ['Labels', labelList(store.labels)],
       ['Version', visible(store.version)],
       store.answers

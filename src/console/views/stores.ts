@@ -46,7 +46,7 @@ function columns(palette: Palette): readonly Column<Store>[] {
   return [
     { name: 'Store', cell: ({ id }) => [palette.swatch(id), storeLink(id)], sort: ({ id }) => id },
     { name: 'State', cell: ({ state }) => storeState(state), sort: ({ state }) => state },
-    { name: 'Address', cell: ({ address }) => h('code', visible(address)) },
+    { name: 'Address', cell: ({ address }) => (address === '' ? 'None (embedded)' : h('code', visible(address))) },
     { name: 'Labels', cell: ({ labels }) => labelList(labels) },
     {
       name: 'Leaders',

@@ -1,6 +1,6 @@
 /**
- * Request and response schemas. They are descriptive only: handlers validate by hand, for speed and better errors. This
- * file must not import Flotilla code, because the browser console takes its types from it.
+ * Request and response schemas, which generate the OpenAPI document. Admin routes also validate with them; data routes
+ * validate by hand, for speed. This file must not import Flotilla code, because the console takes its types from it.
  */
 import { z } from 'zod'
 
@@ -302,31 +302,58 @@ export const operator = z
 
 export const operators = z.object({ operators: z.array(operator) }).meta({ id: 'Operators' })
 
+const shardId = z.int().min(0)
+
 export const handRequests = {
-  'transfer-leader': z.object({ store: z.string() }).meta({ id: 'TransferLeaderRequest' }),
-  move: z.object({ from: z.string(), to: z.string() }).meta({ id: 'MoveRequest' }),
+  'transfer-leader': z.strictObject({ store: z.string() }).meta({ id: 'TransferLeaderRequest' }),
+  move: z.strictObject({ from: z.string(), to: z.string() }).meta({ id: 'MoveRequest' }),
   'add-replica': z
-    .object({ store: z.string(), role: z.enum(['voter', 'learner']).optional() })
+    .strictObject({ store: z.string(), role: z.enum(['voter', 'learner']).nullish() })
     .meta({ id: 'AddReplicaRequest' }),
-  'remove-replica': z.object({ store: z.string() }).meta({ id: 'RemoveReplicaRequest' }),
+  'remove-replica': z.strictObject({ store: z.string() }).meta({ id: 'RemoveReplicaRequest' }),
   split: z
-    .object({
-      key: z.string().optional(),
+    .strictObject({
+      // MessagePack can carry the key as bytes.
+      key: z
+        .unknown()
+        .refine((key) => typeof key === 'string' || key instanceof Uint8Array, 'a string')
+        .meta({ type: 'string' })
+        .optional(),
       keyEncoding: encoding.optional(),
       policy: z.enum(['size', 'load']).optional(),
     })
     .meta({ id: 'SplitRequest' }),
-  merge: z.object({ with: z.int().optional() }).meta({ id: 'MergeRequest' }),
+  merge: z.strictObject({ with: shardId.optional() }).meta({ id: 'MergeRequest' }),
 } as const
 
-const labels = z.record(z.string(), z.string())
+export const emptyRequest = z.strictObject({})
+
+function labelMap<Value extends z.ZodType>(value: Value) {
+  return z
+    .record(z.string().regex(/^[\w.-]{1,63}$/, '1 to 63 letters, digits, ".", "_" or "-"'), value)
+    .refine((labels) => Object.keys(labels).length <= 32, 'a map with at most 32 entries')
+    .meta({ maxProperties: 32 })
+    .optional()
+}
+
+const label = z.string().max(200)
 
 export const registerRequest = z
-  .object({ id: z.string(), address: z.string(), labels: labels.optional() })
+  .strictObject({
+    id: z.string().regex(/^[\w.-]{1,64}$/, '1 to 64 letters, digits, ".", "_" or "-"'),
+    address: z
+      .string()
+      .max(300)
+      .refine((address) => {
+        const port = Number(/^\S+:([0-9]{1,5})$/.exec(address)?.[1] ?? 0)
+        return port >= 1 && port <= 65_535
+      }, 'a host:port'),
+    labels: labelMap(label),
+  })
   .meta({ id: 'RegisterStoreRequest' })
 
 export const storePatch = z
-  .object({ labels: z.record(z.string(), z.string().nullable()).optional(), weight: z.number().nullable().optional() })
+  .strictObject({ labels: labelMap(label.nullable()), weight: z.number().min(0).max(1000).nullish() })
   .meta({ id: 'StorePatch' })
 
 export const scheduler = z
@@ -340,10 +367,10 @@ export const scheduler = z
 
 export const schedulers = z.object({ schedulers: z.array(scheduler) }).meta({ id: 'Schedulers' })
 
-export const snapshotRequest = z.object({ shard: z.int().optional() }).meta({ id: 'SnapshotRequest' })
+export const snapshotRequest = z.strictObject({ shard: shardId.optional() }).meta({ id: 'SnapshotRequest' })
 
 export const revisionsRequest = z
-  .object({
+  .strictObject({
     above: z
       .int()
       .min(0)
@@ -355,7 +382,7 @@ export const identity = z
   .looseObject({ incarnations: z.array(z.string()).describe("The random id of each store's data directory.") })
   .meta({ id: 'Identity' })
 
-export const pauseRequest = z.object({ seconds: z.int().min(1).max(86_400) }).meta({ id: 'PauseRequest' })
+export const pauseRequest = z.strictObject({ seconds: z.int().min(1).max(86_400) }).meta({ id: 'PauseRequest' })
 
 export const explanation = z
   .looseObject({
@@ -375,8 +402,8 @@ export const explanation = z
 const lostStores = z.array(z.string()).describe('Stores that are permanently lost.')
 
 export const recoveryRequest = z
-  .object({
-    lost: lostStores,
+  .strictObject({
+    lost: lostStores.max(1000),
     beginEmpty: z.boolean().optional().describe('Recreate shards with no surviving replica as empty shards.'),
   })
   .meta({ id: 'RecoveryRequest' })

@@ -25,7 +25,11 @@ export interface ConnectionHost {
   readonly limits: Pick<GatewayLimits, 'keepAliveMs'>
   readonly heads: ResponseHeads
   readonly unread: UnreadAnswers
-  serve(request: Carrier): void
+  /**
+   * Undefined if the fast path is disabled. Connections then wait here only for their first byte, because Node would
+   * apply its header timeout to one that is merely idle.
+   */
+  readonly serve: ((request: Carrier) => void) | undefined
   /** Node's server takes the socket as if it had just been accepted. */
   handOver(socket: Socket): void
   forget(connection: FastConnection): void
@@ -124,11 +128,11 @@ export class FastConnection implements Responder {
 
   /** `bytes` must start at a request boundary. */
   #begin(bytes: Buffer): void {
-    const head = this.#recogniser.recognise(bytes)
+    const head = this.#host.serve && this.#recogniser.recognise(bytes)
     const wantedBytes = head === undefined ? 0 : head.bytes + head.section.bodyBytes
     if (head !== undefined && wantedBytes === bytes.length) {
       this.#state = 'serving'
-      this.#host.serve(new FastRequest(this, head, bytes))
+      this.#host.serve?.(new FastRequest(this, head, bytes))
       return
     }
     this.#keep(bytes)

@@ -5,7 +5,7 @@ import type { BodySink } from '../body.ts'
 import type { Carrier, ResponseBody } from '../carrier.ts'
 import type { RequestHead } from './request-head.ts'
 
-export type Responder = Pick<Carrier, 'socket' | 'send' | 'whenClosed'>
+export type Responder = Pick<Carrier, 'send' | 'whenClosed'> & { readonly socket: Socket }
 
 export class FastRequest implements Carrier {
   readonly #connection: Responder

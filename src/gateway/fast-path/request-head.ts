@@ -13,8 +13,9 @@ export const REQUEST_BYTES_MAX = 32 * 1024
 /** The head must end within so many bytes. */
 const HEAD_BYTES_MAX = 2 * 1024
 
-/** Only non-streaming routes and RFC 3986 characters. */
-const REQUEST_LINE = /(?:GET|PUT|POST|DELETE|HEAD) \/(?:kv(?:64)?\/[\w\-.~%!$&'()*+,;=:@/?]*|batch|txn) HTTP\/1\.1\r\n/y
+/** Only requests that satisfy `isHotRoute`, and only RFC 3986 characters. */
+const REQUEST_LINE =
+  /(?:(?:(?:GET|PUT|POST|DELETE|HEAD) \/kv(?:64)?|POST \/machines\/[\w.-]+)\/[\w\-.~%!$&'()*+,;=:@/?]*|POST \/(?:batch|txn)) HTTP\/1\.1\r\n/y
 const VERSION_CHARS = ' HTTP/1.1\r\n'.length
 const FIELD = /^([A-Za-z][A-Za-z0-9-]*): ([!-~](?:[ -~]*[!-~])?)$/
 const LENGTH = /^(?:0|[1-9][0-9]{0,8})$/

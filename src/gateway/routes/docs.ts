@@ -60,7 +60,7 @@ const show = (api) => {
     details.appendChild(make('pre', JSON.stringify(schema, null, 2)))
   }
 }
-fetch('/openapi.json').then((answer) => answer.json()).then(show, (error) => document.body.appendChild(make('p', 'openapi.json could not be loaded: ' + error)))
+fetch('openapi.json').then((answer) => answer.json()).then(show, (error) => document.body.appendChild(make('p', 'openapi.json could not be loaded: ' + error)))
 `
 
 const PAGE = `<!doctype html>

@@ -1,22 +1,16 @@
 /** Placement driver routes: schedulers, decisions, hot spots and store registration. */
 import { type Key, SCHEDULERS, type SchedulerName } from '../../../shard-map/index.ts'
-import { LIMITS } from '../../base/index.ts'
 import type { Load } from '../../protocol/index.ts'
 import { ask } from '../ask-driver.ts'
 import { viewCluster, viewStore } from '../cluster-view.ts'
-import type { Fields } from '../document.ts'
+import * as schemas from '../documents/schemas.ts'
 import type { Exchange } from '../exchange.ts'
 import { invalidArgument, refusal } from '../failures.ts'
 import { jsonKey } from '../json-bytes.ts'
 import { percentEncode } from '../percent.ts'
 import type { Handler } from '../route-definition.ts'
-import { bodyFields } from './operator.ts'
+import { validatedBody } from '../validated-body.ts'
 import { tryForget, tryPause, tryStoreChange } from './trial.ts'
-
-const PAUSE_SECONDS_MAX = 86_400
-const LABEL_CHARS_MAX = 200
-const ADDRESS_CHARS_MAX = 300
-const PORT_MAX = 65_535
 
 export async function listSchedulers(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, await ask(exchange, { what: 'list-schedulers' }))
@@ -24,16 +18,12 @@ export async function listSchedulers(exchange: Exchange): Promise<void> {
 
 export async function pauseScheduler(exchange: Exchange): Promise<void> {
   const scheduler = schedulerOf(exchange)
-  const fields = await bodyFields(exchange, ['seconds'], false)
-  const seconds = fields.get('seconds')
-  if (!Number.isSafeInteger(seconds) || (seconds as number) < 1 || (seconds as number) > PAUSE_SECONDS_MAX) {
-    throw fields.refuse('seconds', `a whole number from 1 to ${PAUSE_SECONDS_MAX}`)
-  }
+  const { seconds } = await validatedBody(exchange, schemas.pauseRequest)
   if (exchange.query.boolean('dry_run')) {
-    return tryPause(exchange, scheduler, exchange.services.clock.wallMs() + (seconds as number) * 1000)
+    return tryPause(exchange, scheduler, exchange.services.clock.wallMs() + seconds * 1000)
   }
   exchange.mayHaveWritten = true
-  exchange.sendJson(200, await ask(exchange, { what: 'pause-scheduler', scheduler, seconds: seconds as number }))
+  exchange.sendJson(200, await ask(exchange, { what: 'pause-scheduler', scheduler, seconds }))
 }
 
 export async function resumeScheduler(exchange: Exchange): Promise<void> {
@@ -45,17 +35,14 @@ export async function resumeScheduler(exchange: Exchange): Promise<void> {
 
 /** Used by restore, so that new revisions exceed any that clients remember from the original cluster. */
 export async function raiseRevisions(exchange: Exchange): Promise<void> {
-  const fields = await bodyFields(exchange, ['above'], false)
-  const revision = fields.get('above')
-  if (!Number.isSafeInteger(revision) || (revision as number) < 0 || (revision as number) > LIMITS.raisedRevisionMax)
-    throw fields.refuse('above', `a whole number up to ${LIMITS.raisedRevisionMax}`)
+  const { above } = await validatedBody(exchange, schemas.revisionsRequest)
   if (exchange.query.boolean('dry_run')) {
     exchange.sendEmpty(204)
     return
   }
   const { remainingMs: timeoutMs, signal, services } = exchange
   exchange.mayHaveWritten = true
-  await services.router.raiseRevisions(revision as number, { timeoutMs, signal })
+  await services.router.raiseRevisions(above, { timeoutMs, signal })
   exchange.sendEmpty(204)
 }
 
@@ -99,15 +86,7 @@ export async function showHeatMap(exchange: Exchange): Promise<void> {
 }
 
 export async function registerStore(exchange: Exchange): Promise<void> {
-  const fields = await bodyFields(exchange, ['id', 'address', 'labels'], false)
-  const store = fields.text('id')
-  if (!/^[\w.-]+$/.test(store) || store.length > LIMITS.storeIdCharsMax) {
-    throw fields.refuse('id', `at most ${LIMITS.storeIdCharsMax} letters, digits, ".", "_" or "-"`)
-  }
-  const address = fields.text('address')
-  const port = Number(/^\S+:([0-9]{1,5})$/.exec(address)?.[1] ?? 0)
-  if (port < 1 || port > PORT_MAX || address.length > ADDRESS_CHARS_MAX) throw fields.refuse('address', 'a host:port')
-  const labels = labelsOf(fields, false) as Record<string, string>
+  const { id: store, address, labels = {} } = await validatedBody(exchange, schemas.registerRequest)
   if (exchange.query.boolean('dry_run')) {
     const info = { id: store, address, labels, incarnation: '', version: '', state: 'registered' } as const
     return tryStoreChange(exchange, store, { kind: 'register-store', store: info })
@@ -127,12 +106,7 @@ export async function forgetStore(exchange: Exchange): Promise<void> {
 /** Labels as a merge patch: null removes one. `weight` is a label too. */
 export const patchStore: Handler = async (exchange) => {
   const store = exchange.pathParameter('store')
-  const fields = await bodyFields(exchange, ['labels', 'weight'], false)
-  const labels = labelsOf(fields, true)
-  const weight = fields.get('weight')
-  if (weight !== undefined && weight !== null && !(typeof weight === 'number' && weight >= 0 && weight <= 1000)) {
-    throw fields.refuse('weight', 'a number from 0 to 1000, or null for 1')
-  }
+  const { labels = {}, weight } = await validatedBody(exchange, schemas.storePatch)
   if (weight !== undefined) labels.weight = weight === null ? null : String(weight)
   if (Object.keys(labels).length === 0)
     throw invalidArgument('the body contains no changes', 'Specify labels or weight.')
@@ -142,21 +116,6 @@ export const patchStore: Handler = async (exchange) => {
   exchange.mayHaveWritten = true
   await ask(exchange, { what: 'label-store', store, labels })
   await sendStore(exchange, 200, store)
-}
-
-function labelsOf(fields: Fields, mayRemove: boolean): Record<string, string | null> {
-  const plain = fields.get('labels')
-  if (plain === undefined) return {}
-  const expected = mayRemove ? 'a map of strings (null removes a label)' : 'a map of strings'
-  if (typeof plain !== 'object' || plain === null || Array.isArray(plain)) throw fields.refuse('labels', expected)
-  const labels = Object.entries(plain)
-  if (labels.length > LIMITS.labelsMax) throw fields.refuse('labels', `a map with at most ${LIMITS.labelsMax} entries`)
-  for (const [name, value] of labels) {
-    const isText = typeof value === 'string' && value.length <= LABEL_CHARS_MAX
-    if (!/^[\w.-]{1,63}$/.test(name) || !(isText || (mayRemove && value === null)))
-      throw fields.refuse('labels', expected)
-  }
-  return Object.fromEntries(labels) as Record<string, string | null>
 }
 
 async function sendStore(exchange: Exchange, status: number, id: string): Promise<void> {

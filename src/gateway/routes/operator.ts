@@ -3,13 +3,16 @@
  * gateway and survive its shutdown.
  */
 import type { HandRequest } from '../../../shard-map/index.ts'
+import { unreachable } from '../../base/index.ts'
 import { FlotillaError, type OperateRequest } from '../../protocol/index.ts'
 import { ask } from '../ask-driver.ts'
-import { decodeDocument, documentTypeOf, Fields } from '../document.ts'
+import { Fields } from '../document.ts'
+import * as schemas from '../documents/schemas.ts'
 import type { Exchange } from '../exchange.ts'
 import { invalidArgument } from '../failures.ts'
-import { ADMIN_BODY_BYTES_MAX, WAIT_MS_MAX } from '../limits.ts'
+import { WAIT_MS_MAX } from '../limits.ts'
 import type { Handler } from '../route-definition.ts'
+import { validatedBody } from '../validated-body.ts'
 import { optionalKeyField } from '../values.ts'
 import { shardId } from './cluster.ts'
 import { tryCancel } from './trial.ts'
@@ -17,69 +20,32 @@ import { tryCancel } from './trial.ts'
 /** The polling interval for `?wait=`. */
 const POLL_MS = 100
 
-/** Parses one kind of operator request. */
-type ReadHand = (shard: number, fields: Fields) => HandRequest
-
-interface HandBody {
-  readonly known: readonly string[]
-  /** An absent body stands for an empty one. */
-  readonly mayBeEmpty: boolean
-  readonly read: ReadHand
-}
-
-const BODIES: Readonly<Record<HandRequest['kind'], HandBody>> = {
-  'transfer-leader': body(['store'], (shard, fields) => ({
-    kind: 'transfer-leader',
-    shard,
-    store: fields.text('store'),
-  })),
-  move: body(['from', 'to'], (shard, fields) => ({
-    kind: 'move',
-    shard,
-    from: fields.text('from'),
-    to: fields.text('to'),
-  })),
-  'add-replica': body(['store', 'role'], (shard, fields) => {
-    const role = fields.get('role') ?? 'voter'
-    if (role !== 'voter' && role !== 'learner') throw fields.refuse('role', '"voter" or "learner"')
-    return { kind: 'add-replica', shard, store: fields.text('store'), role }
-  }),
-  'remove-replica': body(['store'], (shard, fields) => ({
-    kind: 'remove-replica',
-    shard,
-    store: fields.text('store'),
-  })),
-  split: {
-    known: ['key', 'keyEncoding', 'policy'],
-    mayBeEmpty: true,
-    read: (shard, fields) => {
-      const policy = fields.get('policy')
-      if (policy !== undefined && policy !== 'size' && policy !== 'load')
-        throw fields.refuse('policy', '"size" or "load"')
-      const key = optionalKeyField(fields)
-      if (key !== undefined && policy !== undefined) throw invalidArgument('key and policy cannot be used together')
-      return {
-        kind: 'split',
-        shard,
-        ...(key === undefined ? {} : { key }),
-        ...(policy === undefined ? {} : { policy }),
-      }
-    },
-  },
-  merge: {
-    known: ['with'],
-    mayBeEmpty: true,
-    read: (shard, fields) => {
-      const other = fields.get('with')
-      if (other === undefined) return { kind: 'merge', shard }
-      if (!Number.isSafeInteger(other) || (other as number) < 0) throw fields.refuse('with', 'the id of a shard')
-      return { kind: 'merge', shard, with: other as number }
-    },
-  },
-}
-
-function body(known: readonly string[], read: ReadHand): HandBody {
-  return { known, mayBeEmpty: false, read }
+async function readRequest(exchange: Exchange, kind: HandRequest['kind'], shard: number): Promise<HandRequest> {
+  const { handRequests } = schemas
+  switch (kind) {
+    case 'transfer-leader':
+    case 'remove-replica':
+      return { kind, shard, ...(await validatedBody(exchange, handRequests[kind])) }
+    case 'move':
+      return { kind, shard, ...(await validatedBody(exchange, handRequests[kind])) }
+    case 'add-replica': {
+      const { store, role } = await validatedBody(exchange, handRequests[kind])
+      return { kind, shard, store, role: role ?? 'voter' }
+    }
+    case 'merge': {
+      const { with: other } = await validatedBody(exchange, handRequests[kind])
+      return other === undefined ? { kind, shard } : { kind, shard, with: other }
+    }
+    case 'split': {
+      const { policy, ...at } = await validatedBody(exchange, handRequests[kind])
+      const key = optionalKeyField(new Fields(at, 'the body'))
+      if (key === undefined) return policy === undefined ? { kind, shard } : { kind, shard, policy }
+      if (policy !== undefined) throw invalidArgument('key and policy cannot be used together')
+      return { kind, shard, key }
+    }
+    default:
+      return unreachable(kind)
+  }
 }
 
 /** Starts or previews an operator on the shard in the path. */
@@ -88,8 +54,7 @@ export function changeShard(kind: HandRequest['kind']): Handler {
     const dryRun = exchange.query.boolean('dry_run')
     const waitMs = waitOf(exchange)
     const shard = shardId(exchange)
-    const { known, mayBeEmpty, read } = BODIES[kind]
-    const request = read(shard, await bodyFields(exchange, known, mayBeEmpty))
+    const request = await readRequest(exchange, kind, shard)
     await startAndAnswer(exchange, { what: 'start', request, dryRun }, dryRun, waitMs)
   }
 }
@@ -106,12 +71,8 @@ export function changeStore(what: 'drain' | 'decommission' | 'recommission'): Ha
 export async function snapshot(exchange: Exchange): Promise<void> {
   const dryRun = exchange.query.boolean('dry_run')
   const waitMs = waitOf(exchange)
-  const fields = await bodyFields(exchange, ['shard'], true)
-  const shard = fields.get('shard')
-  if (shard !== undefined && !(Number.isSafeInteger(shard) && (shard as number) >= 0)) {
-    throw fields.refuse('shard', 'the id of a shard')
-  }
-  await startAndAnswer(exchange, { what: 'snapshot', shard: shard as number | undefined, dryRun }, dryRun, waitMs)
+  const { shard } = await validatedBody(exchange, schemas.snapshotRequest)
+  await startAndAnswer(exchange, { what: 'snapshot', shard, dryRun }, dryRun, waitMs)
 }
 
 /** Compacts a shard's log on every replica. */
@@ -119,7 +80,7 @@ export async function compact(exchange: Exchange): Promise<void> {
   const dryRun = exchange.query.boolean('dry_run')
   const waitMs = waitOf(exchange)
   const shard = shardId(exchange)
-  await bodyFields(exchange, [], true)
+  await validatedBody(exchange, schemas.emptyRequest)
   await startAndAnswer(exchange, { what: 'compact', shard, dryRun }, dryRun, waitMs)
 }
 
@@ -144,14 +105,6 @@ export async function cancelOperator(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, await ask(exchange, { what: 'cancel-operator', operator }))
 }
 
-/** Parses the body, treating a missing one as empty if allowed. */
-export async function bodyFields(exchange: Exchange, known: readonly string[], mayBeEmpty: boolean): Promise<Fields> {
-  const bytes = await exchange.readBody(ADMIN_BODY_BYTES_MAX, 'INVALID_ARGUMENT')
-  const type = documentTypeOf(exchange.requestHeaders['content-type'])
-  const document = mayBeEmpty && bytes.length === 0 ? {} : decodeDocument(bytes, type)
-  return new Fields(document, 'the body', known)
-}
-
 function waitOf(exchange: Exchange): number | undefined {
   return exchange.query.durationMs('wait', WAIT_MS_MAX)
 }
@@ -174,7 +127,7 @@ async function startAndAnswer(
     exchange.sendJson(200, operator)
     return
   }
-  exchange.header('Location', `/admin/operators/${id}`)
+  exchange.location(`/admin/operators/${id}`)
   if (waitMs === undefined) {
     exchange.sendJson(202, operator)
     return

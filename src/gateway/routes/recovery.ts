@@ -2,14 +2,14 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import type { RecoveryView, ShardOutlook } from '../../router/index.ts'
 import type { RecoveryDocument } from '../documents/index.ts'
+import * as schemas from '../documents/schemas.ts'
 import type { Exchange } from '../exchange.ts'
 import { percentEncode } from '../percent.ts'
-import { bodyFields } from './operator.ts'
+import { validatedBody } from '../validated-body.ts'
 
 /** Time reserved for the initial survey of stores and for the response. */
 const MARGIN_MS = 4_000
 const STEP_MS_MIN = 500
-const STORES_MAX = 1_000
 
 export async function showRecovery(exchange: Exchange): Promise<void> {
   const lost = (exchange.query.text('lost') ?? '').split(',').filter((store) => store !== '')
@@ -17,10 +17,7 @@ export async function showRecovery(exchange: Exchange): Promise<void> {
 }
 
 export async function recover(exchange: Exchange): Promise<void> {
-  const fields = await bodyFields(exchange, ['lost', 'beginEmpty'], false)
-  const lost = fields.get('lost')
-  if (!isNames(lost)) throw fields.refuse('lost', 'a list of store ids')
-  const beginEmpty = fields.boolean('beginEmpty')
+  const { lost, beginEmpty = false } = await validatedBody(exchange, schemas.recoveryRequest)
   if (exchange.query.boolean('dry_run')) {
     exchange.sendJson(200, await fetchPlan(exchange, lost))
     return
@@ -34,10 +31,6 @@ export async function recover(exchange: Exchange): Promise<void> {
 async function fetchPlan(exchange: Exchange, lost: readonly string[]): Promise<RecoveryDocument> {
   const { router, clock } = exchange.services
   return documentOf(await router.admin.surveyLosses(lost), lost, clock.wallMs())
-}
-
-function isNames(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.length <= STORES_MAX && value.every((name) => typeof name === 'string')
 }
 
 function documentOf(

@@ -4,15 +4,22 @@
  */
 import { FlotillaError } from '../../protocol/index.ts'
 import type { Snapshot } from '../../router/index.ts'
+import { Fields } from '../document.ts'
 import type { Exchange } from '../exchange.ts'
 import { invalidArgument } from '../failures.ts'
 import { percentEncode } from '../percent.ts'
+import { readDocument } from '../validated-body.ts'
 import { boundField } from '../values.ts'
-import { bodyFields } from './operator.ts'
 import { isEmptyRange, rangeBetween } from './range.ts'
 
 export async function takeSnapshot(exchange: Exchange): Promise<void> {
-  const fields = await bodyFields(exchange, ['prefix', 'start', 'end', 'keyEncoding', 'backup'], true)
+  const fields = new Fields(await readDocument(exchange), 'the body', [
+    'prefix',
+    'start',
+    'end',
+    'keyEncoding',
+    'backup',
+  ])
   const range = rangeBetween(
     boundField(fields, 'prefix') ?? '',
     boundField(fields, 'start') ?? '',
@@ -30,7 +37,7 @@ export async function takeSnapshot(exchange: Exchange): Promise<void> {
     await snapshot.close()
     return
   }
-  exchange.header('Location', `/snapshots/${snapshot.id}`)
+  exchange.location(`/snapshots/${snapshot.id}`)
   exchange.sendJson(201, documentOf(snapshot))
 }
 

@@ -308,9 +308,20 @@ const gateway = z.strictObject({
     'access tokens, each with `name`, `role`, `hash` and optional `prefixes`; see [security.md](../operations/security.md)',
     { default: [], secret: 'value' },
   ),
-  allowAnonymous: setting(flag(), 'allow listening on a non-loopback address without authentication', {
-    default: false,
-  }),
+  allowAnonymous: setting(
+    flag(),
+    'allow listening on a non-loopback address, or mounting in an application, without authentication',
+    {
+      default: false,
+    },
+  ),
+  fastPath: setting(
+    flag(),
+    'serve the hot data routes directly from the socket. With `false`, Hono serves every route, more slowly',
+    {
+      default: true,
+    },
+  ),
   cors: z.strictObject({
     origins: setting(
       origins(),

@@ -6,7 +6,7 @@
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { type HttpClient, printable, type Session } from '../../cli/index.ts'
-import { clusterMembers, type Member } from '../../cli/members.ts'
+import { clusterMembers, type Member, unreachableMember } from '../../cli/members.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { pause } from '../../cli/retry.ts'
 import { keyAfter, keyOf, spanOf } from '../../transfer/keys.ts'
@@ -22,12 +22,14 @@ const AGREE_MS_MAX = 10_000
 const RETRY_DELAY_MS = 250
 
 export async function checkConsistency(session: Session, prefix: Uint8Array): Promise<readonly Finding[]> {
-  const readers = (await clusterMembers(session)).map((member) => ({
-    ...member,
-    client: session.clientAt(member.endpoint),
-  }))
+  const members = await clusterMembers(session)
+  const readers = members.flatMap(({ store, endpoint }) =>
+    endpoint === undefined ? [] : [{ store, endpoint, client: session.clientAt(endpoint) }],
+  )
   const progress = new ProgressLine(session.context, 'compared')
-  const differences: string[] = []
+  const differences = members.flatMap(({ store, endpoint }) =>
+    endpoint === undefined ? [unreachableMember(store)] : [],
+  )
   let keys = 0
   let bytes = 0
   const span = spanOf(prefix)

@@ -1,6 +1,6 @@
 /** `flotilla check ranges`: checks key coverage, leaders and replicas, and that all stores have the same shard map. */
 import { CliError, type Session } from '../../cli/index.ts'
-import { clusterMembers } from '../../cli/members.ts'
+import { clusterMembers, unreachableMember } from '../../cli/members.ts'
 import { allShards, boundBytes, type ShardRange } from '../../cli/shard-ranges.ts'
 import { type Finding, finding } from './check-finding.ts'
 
@@ -25,7 +25,8 @@ async function checkOnce(session: Session): Promise<readonly Finding[]> {
   const expected = mapText(all)
   for (const { store, endpoint } of members) {
     try {
-      if (mapText(await allShards(session.clientAt(endpoint))) !== expected)
+      if (endpoint === undefined) disagreeing.push(unreachableMember(store))
+      else if (mapText(await allShards(session.clientAt(endpoint))) !== expected)
         disagreeing.push(`${store} has a different shard map`)
     } catch (error) {
       if (!(error instanceof CliError)) throw error

@@ -120,7 +120,7 @@ function printStore(session: Session, document: Store, raw: string): Promise<voi
 function storeTable(store: Store): string {
   return formatDetails([
     ['store', printable(store.id)],
-    ['address', printable(store.address)],
+    ['address', printable(store.address) || 'none (embedded)'],
     ['state', store.state],
     ['labels', pairs(store.labels) || 'none'],
     ['replicas', store.replicas],

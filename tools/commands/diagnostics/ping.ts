@@ -91,7 +91,10 @@ export function addPing(parent: Command, registry: Registry): void {
 /** Returns the endpoints of all stores, or the configured endpoints if the member list is unavailable. */
 async function endpointsOf(session: Session): Promise<readonly string[]> {
   try {
-    const members = (await clusterMembers(session)).map(({ endpoint }) => endpoint)
+    const all = await clusterMembers(session)
+    const members = all.flatMap(({ endpoint }) => endpoint ?? [])
+    // A configured endpoint that is down cannot be attributed to a store without an address, but must be reported.
+    if (members.length < all.length) return [...new Set([...members, ...session.endpoints])]
     // Do not merge the two lists: a gateway's advertised address may differ from the configured one.
     return members.length > 0 ? [...new Set(members)] : session.endpoints
   } catch (error) {

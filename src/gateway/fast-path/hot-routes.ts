@@ -1,0 +1,45 @@
+/**
+ * Dispatches the hot data routes without Hono, which saves a `Request`, a `Response` and a promise per middleware. It
+ * runs the same middleware and handlers. docs/performance.md gives the gain; `gateway.fastPath: false` disables it.
+ */
+import { present } from '../../base/index.ts'
+import type { Exchange } from '../exchange.ts'
+import type { Middleware } from '../middleware/chain.ts'
+import type { RouteDefinition } from '../route-definition.ts'
+
+const KEY_METHODS: readonly unknown[] = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD']
+
+export function isHotRoute(method: string | undefined, url: string): boolean {
+  if (url.startsWith('/kv/') || url.startsWith('/kv64/')) return KEY_METHODS.includes(method)
+  return method === 'POST' && (url === '/batch' || url === '/txn' || /^\/machines\/[^/?]+\//.test(url))
+}
+
+export class HotRoutes {
+  readonly #middleware: Middleware
+  readonly #keyRoutes: ReadonlyMap<string, RouteDefinition>
+  readonly #postRoutes: ReadonlyMap<string, RouteDefinition>
+
+  constructor(routes: readonly RouteDefinition[], middleware: Middleware) {
+    this.#middleware = middleware
+    this.#keyRoutes = new Map(routes.filter(({ path }) => path === '/kv/{key}').map((route) => [route.method, route]))
+    this.#postRoutes = new Map(routes.filter(({ method }) => method === 'POST').map((route) => [route.path, route]))
+  }
+
+  /** The request must satisfy `isHotRoute`. */
+  run(exchange: Exchange): void {
+    try {
+      for (const step of this.#middleware.beforeRouting) if (!step(exchange)) return
+      const route = present(this.#routeOf(exchange), 'a hot route')
+      exchange.route = route.path
+      for (const step of this.#middleware.beforeHandler) if (!step(exchange, route)) return
+      route.handler(exchange)?.catch((error: unknown) => exchange.fail(error))
+    } catch (error) {
+      exchange.fail(error)
+    }
+  }
+
+  #routeOf({ target, method }: Exchange): RouteDefinition | undefined {
+    if (target.kind === 'key') return this.#keyRoutes.get(method)
+    return this.#postRoutes.get(target.path.startsWith('/machines/') ? '/machines/{name}/{key}' : target.path)
+  }
+}

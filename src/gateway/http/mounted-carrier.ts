@@ -1,0 +1,76 @@
+/** The carrier for a web-standard `Request` from an application that has mounted the gateway. It has no socket. */
+import { BodyBuffer, type BodySink } from '../body.ts'
+import type { Carrier, ResponseBody, ResponseStream } from '../carrier.ts'
+import { invalidArgument } from '../failures.ts'
+import { ResponseBuilder } from './response-builder.ts'
+
+export class MountedCarrier implements Carrier {
+  readonly method: string
+  readonly url: string
+  readonly headers: Carrier['headers']
+  readonly hasBody: boolean
+  readonly socket = undefined
+  readonly expectsContinue = false
+  /** The application's server disposes of an unread body. */
+  readonly isComplete = true
+  readonly builder = new ResponseBuilder(() => this.disconnect())
+  readonly #request: Request
+  #isDisconnected = false
+  #whenClosed: (() => void) | undefined
+
+  constructor(request: Request) {
+    const { pathname, search } = new URL(request.url)
+    this.method = request.method
+    this.url = pathname + search
+    this.headers = Object.fromEntries(request.headers)
+    this.hasBody = request.method !== 'GET' && request.method !== 'HEAD'
+    this.#request = request
+  }
+
+  get isAbandoned(): boolean {
+    return this.#isDisconnected || this.#request.signal.aborted
+  }
+
+  readBody(declaredBytes: number | undefined, sink: BodySink): void {
+    this.#read(declaredBytes ?? 0, sink).catch(() =>
+      sink.failBody(invalidArgument('the request body is incomplete, or was already read by a middleware')),
+    )
+  }
+
+  async #read(declaredBytes: number, sink: BodySink): Promise<void> {
+    if (this.#request.bodyUsed) throw new Error('the body was consumed')
+    const body = new BodyBuffer()
+    // Cancelling the stream could close the connection before the client has received the rejection.
+    for await (const chunk of this.#request.body?.values({ preventCancel: true }) ?? []) {
+      if (!sink.takeBytes(chunk.length)) return
+      body.append(Buffer.from(chunk))
+    }
+    if (body.bytes.length < declaredBytes) throw new Error('the body was truncated')
+    sink.endBody(body.bytes)
+  }
+
+  send(status: number, headers: string[], body: ResponseBody | undefined): void {
+    // A value may alias the store's memory, which the application must not be able to modify.
+    this.builder.send(status, headers, body instanceof Uint8Array ? new Uint8Array(body) : body)
+  }
+
+  stream(status: number, headers: string[]): ResponseStream {
+    return this.builder.stream(status, headers)
+  }
+
+  whenClosed(run: () => void): void {
+    this.#whenClosed = run
+    this.#request.signal.addEventListener('abort', run, { once: true })
+  }
+
+  abandon(): void {
+    this.builder.abandon()
+    this.builder.breakOff()
+  }
+
+  disconnect(): void {
+    this.#isDisconnected = true
+    this.builder.breakOff()
+    this.#whenClosed?.()
+  }
+}

@@ -1,0 +1,127 @@
+/** Turns an exchange's output into the `Response` that its Hono handler returns. */
+import type { Clock } from '../../base/index.ts'
+import type { ResponseBody, ResponseStream } from '../carrier.ts'
+
+/** A stream applies backpressure once this much is queued, like a socket. */
+const QUEUE = new ByteLengthQueuingStrategy({ highWaterMark: 16 * 1024 })
+/** The conventional status of a request whose client has left. */
+const CLIENT_CLOSED = 499
+
+export class ResponseBuilder {
+  /** Resolves when the status and headers are known. Never rejects. */
+  readonly response: Promise<Response>
+  readonly #disconnected: () => void
+  #resolve: (response: Response) => void = () => {}
+  #stream: BodyStream | undefined
+
+  /** `disconnected` is called if the reader cancels a stream, or must be disconnected because it has stalled. */
+  constructor(disconnected: () => void) {
+    this.#disconnected = disconnected
+    this.response = new Promise((resolve) => {
+      this.#resolve = resolve
+    })
+  }
+
+  send(status: number, headers: readonly string[], body: ResponseBody | undefined): void {
+    // An error after a stream has begun can only be signalled by breaking it off.
+    if (this.#stream !== undefined) this.#disconnected()
+    else this.#respond(status, headers, body === undefined ? null : completeStream(body))
+  }
+
+  stream(status: number, headers: readonly string[]): ResponseStream {
+    this.#stream = new BodyStream(status, this.#disconnected)
+    this.#respond(status, headers, this.#stream.readable)
+    return this.#stream
+  }
+
+  /** Completes the Hono handler of a request that gets no response. */
+  abandon(): void {
+    this.#respond(CLIENT_CLOSED, [], null)
+  }
+
+  /** Fails the stream, if there is one, so that its reader cannot mistake it for complete. */
+  breakOff(): void {
+    this.#stream?.fail()
+  }
+
+  #respond(status: number, headers: readonly string[], body: ReadableStream<Uint8Array> | null): void {
+    const response = new Response(body, { status })
+    for (let i = 0; i < headers.length; i += 2) response.headers.append(headers[i] as string, headers[i + 1] as string)
+    this.#resolve(response)
+  }
+}
+
+/** An already closed stream avoids a copy, and the timer with which `@hono/node-server` waits for the end of a body. */
+function completeStream(body: ResponseBody): ReadableStream<Uint8Array> {
+  return new ReadableStream({
+    start(controller) {
+      controller.enqueue(typeof body === 'string' ? Buffer.from(body, 'latin1') : body)
+      controller.close()
+    },
+  })
+}
+
+class BodyStream implements ResponseStream {
+  readonly status: number
+  readonly readable: ReadableStream<Uint8Array>
+  readonly #disconnected: () => void
+  /** Undefined once the stream has ended. */
+  #controller: ReadableStreamDefaultController<Uint8Array> | undefined
+  #wake: (() => void) | undefined
+
+  constructor(status: number, disconnected: () => void) {
+    this.status = status
+    this.#disconnected = disconnected
+    this.readable = new ReadableStream<Uint8Array>(
+      {
+        start: (controller) => {
+          this.#controller = controller
+        },
+        pull: () => this.#wake?.(),
+        cancel: () => {
+          this.#finish()
+          disconnected()
+        },
+      },
+      QUEUE,
+    )
+  }
+
+  write(text: string): boolean {
+    if (text !== '') this.#controller?.enqueue(Buffer.from(text))
+    return this.#hasRoom
+  }
+
+  async drained(clock: Clock, stallMsMax: number): Promise<boolean> {
+    if (this.#controller !== undefined && !this.#hasRoom) {
+      const stalled = clock.after(stallMsMax, () => {
+        this.#disconnected()
+        this.#finish()
+      })
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+      })
+      stalled.cancel()
+    }
+    return this.#controller !== undefined
+  }
+
+  end(): void {
+    this.#controller?.close()
+    this.#finish()
+  }
+
+  fail(): void {
+    this.#controller?.error(new Error('the gateway broke off the response'))
+    this.#finish()
+  }
+
+  get #hasRoom(): boolean {
+    return (this.#controller?.desiredSize ?? 0) > 0
+  }
+
+  #finish(): void {
+    this.#controller = undefined
+    this.#wake?.()
+  }
+}

@@ -1,0 +1,23 @@
+/** Admission control: rejects data requests beyond the adaptive concurrency limit. */
+import type { Clock } from '../../base/index.ts'
+import type { Exchange } from '../exchange.ts'
+import { refusal } from '../failures.ts'
+import { HeldRefusals } from '../held-refusals.ts'
+import type { LoadLimiter } from '../load-limiter.ts'
+import type { RouteDefinition } from '../route-definition.ts'
+
+export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchange, route: RouteDefinition) => boolean {
+  const held = new HeldRefusals(clock)
+  return (exchange, route) => {
+    if (route.tag !== 'data') return true
+    if (limiter.enter()) {
+      exchange.limiter = limiter
+      return true
+    }
+    held.hold(
+      exchange,
+      refusal('OVERLOADED', 'too many requests are in progress', 'Retry shortly, or use another store.'),
+    )
+    return false
+  }
+}

@@ -1,0 +1,111 @@
+/** Authenticates a request, checks its role, and audits administrative actions. */
+
+import { type AccessToken, type Role, TokenSet } from '../access.ts'
+import type { Exchange } from '../exchange.ts'
+import { refusal } from '../failures.ts'
+import type { GatewayOptions } from '../options.ts'
+import { AUDIT_PATH_CHARS_MAX, RefusalAudit } from '../refusal-audit.ts'
+import type { RouteDefinition } from '../route-definition.ts'
+import type { Services } from '../services.ts'
+import { rejectCrossSite } from './cors.ts'
+
+export class Authentication {
+  readonly #services: Services
+  /** Undefined if no tokens are configured. */
+  #tokens: TokenSet | undefined
+  readonly #origins: readonly string[]
+  readonly #allowsAnonymous: boolean
+  readonly #refusals: RefusalAudit
+
+  constructor(services: Services, options: Pick<GatewayOptions, 'tokens' | 'cors' | 'allowAnonymous'>) {
+    this.#services = services
+    this.setTokens(options.tokens ?? [])
+    this.#origins = options.cors?.origins ?? []
+    this.#allowsAnonymous = options.allowAnonymous === true
+    this.#refusals = new RefusalAudit(services.clock, services.events)
+  }
+
+  /** Applies to subsequent requests. */
+  setTokens(tokens: readonly AccessToken[]): void {
+    this.#tokens = tokens.length === 0 ? undefined : new TokenSet(tokens)
+  }
+
+  readonly check = (exchange: Exchange, route: RouteDefinition): boolean => {
+    // Unlike a listener, a mounted gateway cannot know whether it is reachable from the network.
+    if (this.#tokens === undefined && exchange.isMounted && !this.#allowsAnonymous) {
+      const hint = 'Set gateway.tokens, or set gateway.allowAnonymous if the application authenticates its callers.'
+      throw refusal('PERMISSION_DENIED', 'a mounted gateway requires gateway.tokens or gateway.allowAnonymous', hint)
+    }
+    if (route.access === 'open') return true
+    try {
+      this.#identify(exchange, route)
+    } catch (error) {
+      // Audit the rejection without altering it.
+      this.#refusals.note(exchange, route, error)
+      throw error
+    }
+    if (isAdministration(route)) this.#audit(exchange, route)
+    return true
+  }
+
+  #identify(exchange: Exchange, route: RouteDefinition): void {
+    if (this.#tokens !== undefined) this.#authorize(exchange, route, this.#tokens)
+    else if (route.access === 'local' && !isLoopback(exchange.remoteAddress)) {
+      throw refusal('PERMISSION_DENIED', 'this route requires a token or a loopback address')
+    }
+    if (route.method === 'POST') rejectCrossSite(exchange, this.#origins)
+  }
+
+  #authorize(exchange: Exchange, route: RouteDefinition, tokens: TokenSet): void {
+    const grant = tokens.grantOf(exchange.requestHeaders.authorization)
+    if (grant === undefined) {
+      exchange.header('WWW-Authenticate', 'Bearer')
+      throw refusal('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')
+    }
+    exchange.grant = grant
+    const role = roleFor(route)
+    if (!grant.includes(role)) {
+      exchange.header('WWW-Authenticate', 'Bearer error="insufficient_scope"')
+      throw refusal('PERMISSION_DENIED', `the token does not have the role ${role}`)
+    }
+    // Fail closed if a route does not declare that it checks keys.
+    if (grant.isScoped && route.tag === 'data' && route.checksKeys !== true) {
+      throw refusal('PERMISSION_DENIED', 'this route is not available to tokens that are restricted to key prefixes')
+    }
+  }
+
+  /** Emits an audit event once the response is sent. */
+  #audit(exchange: Exchange, route: RouteDefinition): void {
+    const { path } = exchange.target.kind === 'path' ? exchange.target : { path: route.path }
+    const token = exchange.grant?.name
+    exchange.whenAnswered = (status) =>
+      this.#services.events.emit({
+        type: 'admin_action',
+        ...(route.auditLevel === undefined ? {} : { level: route.auditLevel }),
+        data: {
+          action: route.operationId,
+          path: path.slice(0, AUDIT_PATH_CHARS_MAX),
+          status,
+          address: exchange.remoteAddress,
+          requestId: exchange.requestId,
+          ...(token === undefined ? {} : { token }),
+        },
+      })
+  }
+}
+
+/** The minimum role. The handler may require a higher one. */
+function roleFor(route: RouteDefinition): Role {
+  if (route.role !== undefined) return route.role
+  if (route.tag === 'operating') return 'admin'
+  return route.method === 'GET' || route.method === 'HEAD' ? 'read' : 'write'
+}
+
+/** Whether the route changes the cluster or exposes internals. Status reads are not audited. */
+function isAdministration(route: RouteDefinition): boolean {
+  return route.tag === 'operating' && (route.method !== 'GET' || route.access === 'local')
+}
+
+function isLoopback(address: string): boolean {
+  return address === '::1' || address.startsWith('127.') || address.startsWith('::ffff:127.')
+}

@@ -1,0 +1,38 @@
+/** The gateway's middleware, in order. Hono and the fast path both run this list. */
+import type { Exchange } from '../exchange.ts'
+import type { LoadLimiter } from '../load-limiter.ts'
+import { checkQueryNames } from '../query-names.ts'
+import type { RouteDefinition } from '../route-definition.ts'
+import type { Services } from '../services.ts'
+import { admission } from './admission.ts'
+import type { Authentication } from './authentication.ts'
+import { cors } from './cors.ts'
+
+/** A step returns true to continue, and false if it responds itself. It rejects a request by throwing. */
+export interface Middleware {
+  readonly beforeRouting: readonly ((exchange: Exchange) => boolean)[]
+  readonly beforeHandler: readonly ((exchange: Exchange, route: RouteDefinition) => boolean)[]
+}
+
+export function createMiddleware(
+  services: Services,
+  limiter: LoadLimiter,
+  authentication: Authentication,
+  origins: readonly string[] | undefined,
+): Middleware {
+  return {
+    beforeRouting: origins === undefined ? [deadline] : [cors(origins), deadline],
+    // Admission comes first, to keep the rejections of an overloaded gateway cheap.
+    beforeHandler: [admission(services.clock, limiter), authentication.check, queryNames],
+  }
+}
+
+function deadline(exchange: Exchange): boolean {
+  exchange.takeTimeout()
+  return true
+}
+
+function queryNames(exchange: Exchange, route: RouteDefinition): boolean {
+  checkQueryNames(exchange, route)
+  return true
+}

@@ -1,0 +1,41 @@
+/** Cross-origin access and CSRF protection. `hono/cors` needs a Hono context, which the fast path does not have. */
+import type { Exchange } from '../exchange.ts'
+import { refusal } from '../failures.ts'
+
+const EXPOSED_HEADERS =
+  'ETag, Request-Id, Flotilla-Shard, Flotilla-Epoch, Flotilla-Leader, Flotilla-Revision, Flotilla-Expires-In, Flotilla-Deleted, Flotilla-Warning, Flotilla-Staleness-Ms, Flotilla-Missing-Stores, Server-Timing, Retry-After, Location, traceparent'
+const ALLOWED_HEADERS =
+  'Authorization, Content-Type, Accept, If-Match, If-None-Match, Request-Id, Flotilla-Timeout-Ms, Flotilla-Revisions, Idempotency-Key, Last-Event-ID, traceparent'
+/** A browser may cache a preflight for ten minutes. */
+const PREFLIGHT_SECONDS = 600
+
+/** Adds the CORS headers, and responds to preflight requests. */
+export function cors(origins: readonly string[]): (exchange: Exchange) => boolean {
+  return (exchange) => {
+    const { origin, 'access-control-request-method': wantedMethod } = exchange.requestHeaders
+    exchange.header('Vary', 'Origin')
+    if (!isAllowed(origin, origins)) return true
+    exchange.header('Access-Control-Allow-Origin', origin)
+    exchange.header('Access-Control-Expose-Headers', EXPOSED_HEADERS)
+    if (exchange.method !== 'OPTIONS' || wantedMethod === undefined) return true
+    exchange.header('Access-Control-Allow-Methods', 'GET, HEAD, PUT, POST, PATCH, DELETE')
+    exchange.header('Access-Control-Allow-Headers', ALLOWED_HEADERS)
+    exchange.header('Access-Control-Max-Age', String(PREFLIGHT_SECONDS))
+    exchange.sendEmpty(204)
+    return false
+  }
+}
+
+/** Browsers send text POSTs from any origin without a preflight. */
+export function rejectCrossSite({ requestHeaders }: Exchange, origins: readonly string[]): void {
+  if (requestHeaders['sec-fetch-site'] !== 'cross-site' || isAllowed(requestHeaders.origin, origins)) return
+  throw refusal(
+    'PERMISSION_DENIED',
+    'cross-origin requests from this origin are not allowed',
+    'Add the origin to gateway.cors.origins.',
+  )
+}
+
+function isAllowed(origin: string | undefined, origins: readonly string[]): origin is string {
+  return origin !== undefined && (origins.includes('*') || origins.includes(origin))
+}
