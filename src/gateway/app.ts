@@ -3,10 +3,10 @@
  * a deadline respond before they have finished. Each Hono handler returns the `Response` that the exchange produces.
  */
 import { type Handler, Hono, type MiddlewareHandler } from 'hono'
-import type { Exchange } from './exchange.ts'
 import { refusal } from './failures.ts'
+import type { Exchange } from './http/exchange.ts'
 import type { Middleware } from './middleware/chain.ts'
-import type { Method, RouteDefinition } from './route-definition.ts'
+import type { Method, RouteDefinition } from './openapi/route-definition.ts'
 
 interface Environment {
   readonly Bindings: { readonly exchange: Exchange; readonly response: Promise<Response> }

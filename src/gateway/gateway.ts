@@ -1,21 +1,21 @@
 import { silentEvents, silentTracer } from '../base/index.ts'
 import { draining } from '../protocol/index.ts'
-import type { AccessToken } from './access.ts'
 import { createApp, type GatewayApp } from './app.ts'
-import { Exchange } from './exchange.ts'
-import { ExchangeSet } from './exchange-set.ts'
 import { HotRoutes } from './fast-path/hot-routes.ts'
+import { Exchange } from './http/exchange.ts'
+import { ExchangeSet } from './http/exchange-set.ts'
+import { replaceCertificates } from './http/http-server.ts'
 import { Listener } from './http/listener.ts'
 import { MountedCarrier } from './http/mounted-carrier.ts'
-import { exchangeCertificates } from './http-server.ts'
+import type { SlowPort } from './http/slow-request.ts'
 import { GATEWAY_LIMITS } from './limits.ts'
-import { LoadLimiter } from './load-limiter.ts'
+import type { AccessToken } from './middleware/access.ts'
 import { Authentication } from './middleware/authentication.ts'
 import { createMiddleware } from './middleware/chain.ts'
+import { LoadLimiter } from './middleware/load-limiter.ts'
 import type { GatewayLimits, GatewayOptions, GatewayTls } from './options.ts'
-import { routeTable } from './route-table.ts'
+import { routeTable } from './routes/route-table.ts'
 import type { Services } from './services.ts'
-import type { SlowPort } from './slow-request.ts'
 
 export interface Gateway {
   readonly host: string
@@ -119,7 +119,7 @@ class RunningGateway implements Gateway {
   }
 
   setTls(tls: GatewayTls): void {
-    if (this.#listener !== undefined) exchangeCertificates(this.#listener.server, tls)
+    if (this.#listener !== undefined) replaceCertificates(this.#listener.server, tls)
   }
 
   close(): Promise<void> {

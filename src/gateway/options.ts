@@ -2,12 +2,12 @@
 
 import type { Clock, EventSink, Logger, Random, Tracer } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
-import type { AccessToken } from './access.ts'
-import type { DebugPort } from './debug-port.ts'
 import type { FeedDocument, StoreNetworkDocument } from './documents/index.ts'
-import type { EventsPort, Recall, RpcLogPort } from './history-port.ts'
-import type { SettingsPort } from './settings-port.ts'
-import type { SlowPort } from './slow-request.ts'
+import type { SlowPort } from './http/slow-request.ts'
+import type { AccessToken } from './middleware/access.ts'
+import type { DebugPort } from './ports/debug-port.ts'
+import type { EventsPort, Recall, RpcLogPort } from './ports/history-port.ts'
+import type { SettingsPort } from './ports/settings-port.ts'
 
 /** Whether the process can serve; `reasons` is empty when it can. */
 export interface Readiness {

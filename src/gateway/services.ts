@@ -3,8 +3,8 @@
  */
 import type { Clock, EventSink, Logger, Tracer } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
+import type { SlowPort } from './http/slow-request.ts'
 import type { GatewayLimits, GatewayMetrics } from './options.ts'
-import type { SlowPort } from './slow-request.ts'
 
 export interface Services {
   readonly router: Router

@@ -16,7 +16,7 @@ import * as keys from '../../src/console/parts/keys.ts'
 import { lagPercent } from '../../src/console/parts/lag.ts'
 import { quantity } from '../../src/console/parts/quantity.ts'
 import { inKeyOrder, piecesOf } from '../../src/console/parts/strip.ts'
-import { percentDecode, percentEncode } from '../../src/gateway/percent.ts'
+import { percentDecode, percentEncode } from '../../src/gateway/encoding/percent.ts'
 
 const bytes = fc.uint8Array({ maxLength: 64 })
 

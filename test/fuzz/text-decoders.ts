@@ -5,15 +5,15 @@
 import { keyFromPathText } from '../../shard-map/index.ts'
 import { decodeTextFile, parseTraceParent } from '../../src/base/index.ts'
 import { decodeLock, encodeLock } from '../../src/client/lock-value.ts'
-import { parseConditions } from '../../src/gateway/conditions.ts'
-import { decodeCursor, encodeCursor } from '../../src/gateway/cursor.ts'
-import { decodeDocument, encodeMsgpack } from '../../src/gateway/document.ts'
-import { base64Decode, base64UrlDecode, percentDecode } from '../../src/gateway/percent.ts'
-import { Query } from '../../src/gateway/query.ts'
-import { parseRevisions, parseTimeoutMs, preferredType } from '../../src/gateway/request-headers.ts'
-import { parseBatch } from '../../src/gateway/routes/batch.ts'
-import { parseTransaction } from '../../src/gateway/routes/txn.ts'
-import { parseTarget } from '../../src/gateway/target.ts'
+import { decodeCursor, encodeCursor } from '../../src/gateway/encoding/cursor.ts'
+import { decodeDocument, encodeMsgpack } from '../../src/gateway/encoding/document.ts'
+import { base64Decode, base64UrlDecode, percentDecode } from '../../src/gateway/encoding/percent.ts'
+import { Query } from '../../src/gateway/http/query.ts'
+import { parseRevisions, parseTimeoutMs, preferredType } from '../../src/gateway/http/request-headers.ts'
+import { parseTarget } from '../../src/gateway/http/target.ts'
+import { parseBatch } from '../../src/gateway/routes/kv/batch.ts'
+import { parseConditions } from '../../src/gateway/routes/kv/conditions.ts'
+import { parseTransaction } from '../../src/gateway/routes/kv/txn.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { decodeSnapshotId, encodeSnapshotId } from '../../src/router/snapshot/snapshot-id.ts'
 import { decodeToken, encodeToken } from '../../src/router/watch/watch-token.ts'
@@ -93,20 +93,20 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'HTTP target',
-    covers: ['src/gateway/target.ts#parseTarget'],
+    covers: ['src/gateway/http/target.ts#parseTarget'],
     decode: (bytes) => parseTarget(textOf(bytes)).kind === 'key',
     seeds: ['/kv/a%20b?x=1', '/kv64/YQ', 'http://host:80/kv/a', 'HTTPS://h/kv/?'].map(bytesOf),
   },
   {
     name: 'HTTP query',
-    covers: ['src/gateway/query.ts#Query'],
+    covers: ['src/gateway/http/query.ts#Query'],
     decode: (bytes) => useQuery(textOf(bytes)),
     seeds: ['prefix=a%2Fb&limit=10&reverse=true', 'wait=30s&consistency=stale', ''].map(bytesOf),
     allows: isRefusal,
   },
   {
     name: 'percent-encoding',
-    covers: ['src/gateway/percent.ts#percentDecode', 'shard-map/key.ts#keyFromPathText'],
+    covers: ['src/gateway/encoding/percent.ts#percentDecode', 'shard-map/key.ts#keyFromPathText'],
     decode: (bytes) => {
       keyFromPathText(textOf(bytes))
       return percentDecode(textOf(bytes)) !== undefined
@@ -115,7 +115,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'base64',
-    covers: ['src/gateway/percent.ts#base64UrlDecode', 'src/gateway/percent.ts#base64Decode'],
+    covers: ['src/gateway/encoding/percent.ts#base64UrlDecode', 'src/gateway/encoding/percent.ts#base64Decode'],
     decode: (bytes) => {
       base64Decode(textOf(bytes))
       return base64UrlDecode(textOf(bytes)) !== undefined
@@ -124,7 +124,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'HTTP conditions',
-    covers: ['src/gateway/conditions.ts#parseConditions'],
+    covers: ['src/gateway/routes/kv/conditions.ts#parseConditions'],
     decode: (bytes) => {
       const [ifMatch, ifNoneMatch] = textOf(bytes).split('\n')
       return parseConditions(ifMatch === '' ? undefined : ifMatch, ifNoneMatch).kind !== 'none'
@@ -134,7 +134,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'HTTP headers',
-    covers: ['src/gateway/request-headers.ts#parseTimeoutMs', 'src/base/trace-parent.ts#parseTraceParent'],
+    covers: ['src/gateway/http/request-headers.ts#parseTimeoutMs', 'src/base/trace-parent.ts#parseTraceParent'],
     decode: (bytes) => {
       const text = textOf(bytes)
       parseTraceParent(text)
@@ -146,7 +146,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'Flotilla-Revisions',
-    covers: ['src/gateway/request-headers.ts#parseRevisions'],
+    covers: ['src/gateway/http/request-headers.ts#parseRevisions'],
     decode: (bytes) => String(parseRevisions(textOf(bytes))) === textOf(bytes),
     seeds: ['true', 'false'].map(bytesOf),
     allows: isRefusal,
@@ -154,9 +154,9 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   {
     name: 'batch body in JSON',
     covers: [
-      'src/gateway/document.ts#decodeDocument',
-      'src/gateway/document-shape.ts#checkJsonShape',
-      'src/gateway/routes/batch.ts#parseBatch',
+      'src/gateway/encoding/document.ts#decodeDocument',
+      'src/gateway/encoding/document-shape.ts#checkJsonShape',
+      'src/gateway/routes/kv/batch.ts#parseBatch',
     ],
     decode: (bytes) => parseBatch(decodeDocument(bytes, 'json'), VALUE_BYTES_MAX).operations.length >= 0,
     seeds: [bytesOf(JSON.stringify(BATCH)), bytesOf('{"ops":[]}')],
@@ -164,7 +164,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'batch body in MessagePack',
-    covers: ['src/gateway/document-shape.ts#checkMsgpackShape'],
+    covers: ['src/gateway/encoding/document-shape.ts#checkMsgpackShape'],
     decode: (bytes) => parseBatch(decodeDocument(bytes, 'msgpack'), VALUE_BYTES_MAX).operations.length >= 0,
     seeds: [
       encodeMsgpack(BATCH),
@@ -174,7 +174,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'transaction body',
-    covers: ['src/gateway/routes/txn.ts#parseTransaction'],
+    covers: ['src/gateway/routes/kv/txn.ts#parseTransaction'],
     decode: (bytes) => parseTransaction(decodeDocument(bytes, 'json'), VALUE_BYTES_MAX).conditions.length >= 0,
     seeds: [
       {
@@ -192,7 +192,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'cursor',
-    covers: ['src/gateway/cursor.ts#decodeCursor'],
+    covers: ['src/gateway/encoding/cursor.ts#decodeCursor'],
     decode: (bytes) => decodeCursor(CURSOR_QUERY, textOf(bytes)).length >= 0,
     seeds: ['', 'apple', '\u0000\u00ff'].map((position) => bytesOf(encodeCursor(CURSOR_QUERY, position))),
     allows: isRefusal,

@@ -4,11 +4,11 @@ import { createHash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import fc from 'fast-check'
 import type { Clock, EventRecord } from '../../src/base/index.ts'
-import { type AccessToken, Grant } from '../../src/gateway/access.ts'
-import type { Exchange } from '../../src/gateway/exchange.ts'
 import { refusal } from '../../src/gateway/failures.ts'
-import { RefusalAudit } from '../../src/gateway/refusal-audit.ts'
-import type { RouteDefinition } from '../../src/gateway/route-definition.ts'
+import type { Exchange } from '../../src/gateway/http/exchange.ts'
+import { type AccessToken, Grant } from '../../src/gateway/middleware/access.ts'
+import { DenialAudit } from '../../src/gateway/middleware/denial-audit.ts'
+import type { RouteDefinition } from '../../src/gateway/openapi/route-definition.ts'
 import { checkProblem, type Harness, type Question, startHarness } from './harness.ts'
 
 function token(secret: string, role: AccessToken['role'], ...prefixes: string[]): AccessToken {
@@ -313,7 +313,7 @@ test('a flood of refused attempts does not fill the history', () => {
   const emit = (event: EventRecord) => {
     if (event.type === 'admin_refused') untold.push(event.data.untold)
   }
-  const audit = new RefusalAudit(clock, { emit, wants: () => true })
+  const audit = new DenialAudit(clock, { emit, wants: () => true })
   const exchange = { target: { kind: 'path', path: '/x' }, remoteAddress: 'a', requestId: 'r' } as unknown as Exchange
   const route = { tag: 'operating', operationId: 'o', path: '/x' } as unknown as RouteDefinition
   const refuse = () => audit.note(exchange, route, refusal('UNAUTHENTICATED', 'no'))

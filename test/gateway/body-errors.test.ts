@@ -1,7 +1,7 @@
 /** Errors about a request body locate the problem without quoting the body. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeDocument, Fields } from '../../src/gateway/document.ts'
+import { decodeDocument, Fields } from '../../src/gateway/encoding/document.ts'
 
 test('a JSON syntax error reports its position', () => {
   for (const [text, position] of [

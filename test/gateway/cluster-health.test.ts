@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLACEMENT_SHARD, type Shard, type ShardMap } from '../../shard-map/index.ts'
-import { judgeCluster } from '../../src/gateway/cluster-health.ts'
+import { judgeCluster } from '../../src/gateway/routes/cluster/cluster-health.ts'
 
 function shard(id: number, stores: readonly string[]): Shard {
   const replicas = stores.map((store, i) => ({ id: id * 10 + i, store, role: 'voter' as const }))

@@ -4,11 +4,15 @@ import { test } from 'node:test'
 import type { z } from 'zod'
 import { DISK_STATES } from '../../src/base/index.ts'
 import type { CallDocument, EventDocument } from '../../src/gateway/documents/index.ts'
-import * as schemas from '../../src/gateway/documents/schemas.ts'
 import type { CallView, EventView } from '../../src/gateway/index.ts'
+import * as clusterSchemas from '../../src/gateway/routes/cluster/schemas.ts'
+import * as diagnosticsSchemas from '../../src/gateway/routes/diagnostics/schemas.ts'
+import * as kvSchemas from '../../src/gateway/routes/kv/schemas.ts'
 import type { OperatorRecord } from '../../src/machine/index.ts'
 import { operatorDocument } from '../../src/placement/admin/responses.ts'
 import { startHarness } from './harness.ts'
+
+const schemas = { ...clusterSchemas, ...diagnosticsSchemas, ...kvSchemas }
 
 /** The history ports have their own public types. The compiler checks them against the schemas. */
 const EVENT = (given: Required<EventView>): Required<EventDocument> => given

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
 import test from 'node:test'
-import type { Exchange } from '../../src/gateway/exchange.ts'
-import { ExchangeSet } from '../../src/gateway/exchange-set.ts'
+import type { Exchange } from '../../src/gateway/http/exchange.ts'
+import { ExchangeSet } from '../../src/gateway/http/exchange-set.ts'
 import { GATEWAY_LIMITS } from '../../src/gateway/limits.ts'
 
 const SOCKET = {} as Duplex

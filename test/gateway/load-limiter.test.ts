@@ -1,7 +1,7 @@
 /** Adaptive admission control under overload, on virtual time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LoadLimiter } from '../../src/gateway/load-limiter.ts'
+import { LoadLimiter } from '../../src/gateway/middleware/load-limiter.ts'
 import { checkProblem, realClock, startHarness } from './harness.ts'
 
 const LIMITS = { inflightMax: 2000, inflightMin: 64, queueDelayMs: 50 }

@@ -1,8 +1,8 @@
 /** The OpenAPI document matches the routes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { EventsPort, RpcLogPort } from '../../src/gateway/history-port.ts'
-import type { SettingsPort } from '../../src/gateway/settings-port.ts'
+import type { EventsPort, RpcLogPort } from '../../src/gateway/ports/history-port.ts'
+import type { SettingsPort } from '../../src/gateway/ports/settings-port.ts'
 import { buildConsole } from '../support/browser.ts'
 import { startHarness } from './harness.ts'
 

@@ -1,10 +1,10 @@
 /** Slow request recording, latency breakdowns and summaries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { slowRequestOf } from '../../src/gateway/http/slow-request.ts'
+import { whereTimeWent } from '../../src/gateway/http/slow-summary.ts'
+import { parseTarget } from '../../src/gateway/http/target.ts'
 import type { SlowRequest } from '../../src/gateway/index.ts'
-import { slowRequestOf } from '../../src/gateway/slow-request.ts'
-import { whereTimeWent } from '../../src/gateway/slow-sentence.ts'
-import { parseTarget } from '../../src/gateway/target.ts'
 import type { CallAccount } from '../../src/router/index.ts'
 import { startHarness } from './harness.ts'
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 import { test } from 'node:test'
-import { type AccessToken, TokenSet } from '../../src/gateway/access.ts'
+import { type AccessToken, TokenSet } from '../../src/gateway/middleware/access.ts'
 
 const RIGHT = 'first-token-of-three-0123456789abcdef'
 const TOKENS = [RIGHT, 'second-token-of-three-0123456789abcdef', 'third-token-of-three-0123456789abcdef']

@@ -1,7 +1,7 @@
 /** An error's `reason` survives each hop from a store to the command line. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PROBLEM_CONTENT_TYPE, problemOf } from '../../src/gateway/problem.ts'
+import { PROBLEM_CONTENT_TYPE, problemOf } from '../../src/gateway/http/problem.ts'
 import { decodeReply, type ErrorValue, encodeReply, errorValue, FlotillaError } from '../../src/protocol/index.ts'
 import { startFakeGateway } from '../tools/fake-gateway.ts'
 import { run } from '../tools/run.ts'

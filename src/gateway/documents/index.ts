@@ -3,7 +3,9 @@
  * the console loads no gateway code.
  */
 import type { z } from 'zod'
-import type * as schemas from './schemas.ts'
+import type * as cluster from '../routes/cluster/schemas.ts'
+import type * as diagnostics from '../routes/diagnostics/schemas.ts'
+import type * as kv from '../routes/kv/schemas.ts'
 
 /** The deeply readonly type of a schema, with only its declared members. */
 type Given<Schema extends z.ZodType> = Readable<z.infer<Schema>>
@@ -19,23 +21,23 @@ type Readable<Value> = Value extends readonly (infer Item)[]
 /** Removes the index signature of a loose object. */
 type Named<Value> = { [Name in keyof Value as string extends Name ? never : Name]: Value[Name] }
 
-export type StoreDocument = Given<typeof schemas.store>
-export type ShardDocument = Given<typeof schemas.shard>
+export type StoreDocument = Given<typeof cluster.store>
+export type ShardDocument = Given<typeof cluster.shard>
 export type ReplicaDocument = ShardDocument['replicas'][number]
-export type StatusDocument = Given<typeof schemas.status>
-export type OperatorDocument = Given<typeof schemas.operator>
-export type SchedulerDocument = Given<typeof schemas.scheduler>
-export type DecisionDocument = Given<typeof schemas.explanation>['decisions'][number]
-export type EventDocument = Given<typeof schemas.event>
-export type SlowRequestDocument = Given<typeof schemas.slowRequest>
-export type HistoryDocument = Given<typeof schemas.history>
-export type MissingStoreDocument = Given<typeof schemas.missing>[number]
-export type CallDocument = Given<typeof schemas.call>
-export type EntryDocument = Given<typeof schemas.page>['items'][number]
-export type SnapshotDocument = Given<typeof schemas.keySnapshot>
-export type WatchDocument = Given<typeof schemas.watchEvent>
-export type SettingDocument = Given<typeof schemas.setting>
-export type RecoveryDocument = Given<typeof schemas.recovery>
-export type HeatMapDocument = Given<typeof schemas.heatMap>
-export type FeedDocument = Given<typeof schemas.feed>
-export type StoreNetworkDocument = Given<typeof schemas.storeNetwork>
+export type StatusDocument = Given<typeof cluster.status>
+export type OperatorDocument = Given<typeof cluster.operator>
+export type SchedulerDocument = Given<typeof cluster.scheduler>
+export type DecisionDocument = Given<typeof cluster.explanation>['decisions'][number]
+export type EventDocument = Given<typeof diagnostics.event>
+export type SlowRequestDocument = Given<typeof diagnostics.slowRequest>
+export type HistoryDocument = Given<typeof diagnostics.history>
+export type MissingStoreDocument = Given<typeof diagnostics.missing>[number]
+export type CallDocument = Given<typeof diagnostics.call>
+export type EntryDocument = Given<typeof kv.page>['items'][number]
+export type SnapshotDocument = Given<typeof kv.keySnapshot>
+export type WatchDocument = Given<typeof kv.watchEvent>
+export type SettingDocument = Given<typeof cluster.setting>
+export type RecoveryDocument = Given<typeof cluster.recovery>
+export type HeatMapDocument = Given<typeof cluster.heatMap>
+export type FeedDocument = Given<typeof cluster.feed>
+export type StoreNetworkDocument = Given<typeof cluster.storeNetwork>

@@ -6,9 +6,9 @@
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { bytesToLatin1, type Clock, EMPTY_BYTES, type Timer } from '../../base/index.ts'
-import { type Carrier, JOINED_BYTES_MAX, type ResponseBody } from '../carrier.ts'
+import { type Carrier, JOINED_BYTES_MAX, type ResponseBody } from '../http/carrier.ts'
+import type { UnreadResponses } from '../http/unread-responses.ts'
 import type { GatewayLimits } from '../options.ts'
-import type { UnreadAnswers } from '../unread-answers.ts'
 import { FastRequest, type Responder } from './fast-request.ts'
 import { HeadRecogniser, REQUEST_BYTES_MAX } from './request-head.ts'
 import type { ResponseHeads } from './response-head.ts'
@@ -24,7 +24,7 @@ export interface ConnectionHost {
   readonly clock: Clock
   readonly limits: Pick<GatewayLimits, 'keepAliveMs'>
   readonly heads: ResponseHeads
-  readonly unread: UnreadAnswers
+  readonly unread: UnreadResponses
   /**
    * Undefined if the fast path is disabled. Connections then wait here only for their first byte, because Node would
    * apply its header timeout to one that is merely idle.

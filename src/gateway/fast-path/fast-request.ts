@@ -1,8 +1,8 @@
 /** The carrier for a fully received fast-path request. */
 import type { Socket } from 'node:net'
 import { AssertionFailure } from '../../base/index.ts'
-import type { BodySink } from '../body.ts'
-import type { Carrier, ResponseBody } from '../carrier.ts'
+import type { BodySink } from '../http/body.ts'
+import type { Carrier, ResponseBody } from '../http/carrier.ts'
 import type { RequestHead } from './request-head.ts'
 
 export type Responder = Pick<Carrier, 'send' | 'whenClosed'> & { readonly socket: Socket }

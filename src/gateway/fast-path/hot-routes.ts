@@ -3,9 +3,9 @@
  * runs the same middleware and handlers. docs/performance.md gives the gain; `gateway.fastPath: false` disables it.
  */
 import { present } from '../../base/index.ts'
-import type { Exchange } from '../exchange.ts'
+import type { Exchange } from '../http/exchange.ts'
 import type { Middleware } from '../middleware/chain.ts'
-import type { RouteDefinition } from '../route-definition.ts'
+import type { RouteDefinition } from '../openapi/route-definition.ts'
 
 const KEY_METHODS: readonly unknown[] = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD']
 

@@ -1,7 +1,8 @@
 /** The carrier for a web-standard `Request` from an application that has mounted the gateway. It has no socket. */
-import { BodyBuffer, type BodySink } from '../body.ts'
-import type { Carrier, ResponseBody, ResponseStream } from '../carrier.ts'
+
 import { invalidArgument } from '../failures.ts'
+import { BodyBuffer, type BodySink } from './body.ts'
+import type { Carrier, ResponseBody, ResponseStream } from './carrier.ts'
 import { ResponseBuilder } from './response-builder.ts'
 
 export class MountedCarrier implements Carrier {

@@ -1,6 +1,6 @@
 /** Turns an exchange's output into the `Response` that its Hono handler returns. */
 import type { Clock } from '../../base/index.ts'
-import type { ResponseBody, ResponseStream } from '../carrier.ts'
+import type { ResponseBody, ResponseStream } from './carrier.ts'
 
 /** A stream applies backpressure once this much is queued, like a socket. */
 const QUEUE = new ByteLengthQueuingStrategy({ highWaterMark: 16 * 1024 })

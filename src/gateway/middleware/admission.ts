@@ -1,13 +1,13 @@
 /** Admission control: rejects data requests beyond the adaptive concurrency limit. */
 import type { Clock } from '../../base/index.ts'
-import type { Exchange } from '../exchange.ts'
 import { refusal } from '../failures.ts'
-import { HeldRefusals } from '../held-refusals.ts'
-import type { LoadLimiter } from '../load-limiter.ts'
-import type { RouteDefinition } from '../route-definition.ts'
+import type { Exchange } from '../http/exchange.ts'
+import type { RouteDefinition } from '../openapi/route-definition.ts'
+import { DelayedRejections } from './delayed-rejections.ts'
+import type { LoadLimiter } from './load-limiter.ts'
 
 export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchange, route: RouteDefinition) => boolean {
-  const held = new HeldRefusals(clock)
+  const held = new DelayedRejections(clock)
   return (exchange, route) => {
     if (route.tag !== 'data') return true
     if (limiter.enter()) {

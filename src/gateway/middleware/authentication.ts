@@ -1,13 +1,13 @@
 /** Authenticates a request, checks its role, and audits administrative actions. */
 
-import { type AccessToken, type Role, TokenSet } from '../access.ts'
-import type { Exchange } from '../exchange.ts'
 import { refusal } from '../failures.ts'
+import type { Exchange } from '../http/exchange.ts'
+import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
-import { AUDIT_PATH_CHARS_MAX, RefusalAudit } from '../refusal-audit.ts'
-import type { RouteDefinition } from '../route-definition.ts'
 import type { Services } from '../services.ts'
+import { type AccessToken, type Role, TokenSet } from './access.ts'
 import { rejectCrossSite } from './cors.ts'
+import { AUDIT_PATH_CHARS_MAX, DenialAudit } from './denial-audit.ts'
 
 export class Authentication {
   readonly #services: Services
@@ -15,14 +15,14 @@ export class Authentication {
   #tokens: TokenSet | undefined
   readonly #origins: readonly string[]
   readonly #allowsAnonymous: boolean
-  readonly #refusals: RefusalAudit
+  readonly #refusals: DenialAudit
 
   constructor(services: Services, options: Pick<GatewayOptions, 'tokens' | 'cors' | 'allowAnonymous'>) {
     this.#services = services
     this.setTokens(options.tokens ?? [])
     this.#origins = options.cors?.origins ?? []
     this.#allowsAnonymous = options.allowAnonymous === true
-    this.#refusals = new RefusalAudit(services.clock, services.events)
+    this.#refusals = new DenialAudit(services.clock, services.events)
   }
 
   /** Applies to subsequent requests. */

@@ -1,12 +1,12 @@
 /** The gateway's middleware, in order. Hono and the fast path both run this list. */
-import type { Exchange } from '../exchange.ts'
-import type { LoadLimiter } from '../load-limiter.ts'
-import { checkQueryNames } from '../query-names.ts'
-import type { RouteDefinition } from '../route-definition.ts'
+import type { Exchange } from '../http/exchange.ts'
+import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { Services } from '../services.ts'
 import { admission } from './admission.ts'
 import type { Authentication } from './authentication.ts'
 import { cors } from './cors.ts'
+import type { LoadLimiter } from './load-limiter.ts'
+import { checkQueryNames } from './query-names.ts'
 
 /** A step returns true to continue, and false if it responds itself. It rejects a request by throwing. */
 export interface Middleware {

@@ -1,6 +1,7 @@
 /** Cross-origin access and CSRF protection. `hono/cors` needs a Hono context, which the fast path does not have. */
-import type { Exchange } from '../exchange.ts'
+
 import { refusal } from '../failures.ts'
+import type { Exchange } from '../http/exchange.ts'
 
 const EXPOSED_HEADERS =
   'ETag, Request-Id, Flotilla-Shard, Flotilla-Epoch, Flotilla-Leader, Flotilla-Revision, Flotilla-Expires-In, Flotilla-Deleted, Flotilla-Warning, Flotilla-Staleness-Ms, Flotilla-Missing-Stores, Server-Timing, Retry-After, Location, traceparent'

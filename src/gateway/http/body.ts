@@ -1,0 +1,51 @@
+/**
+ * Collects a request body. A single chunk is passed on without copying. Multiple chunks go into one growing buffer,
+ * because a list of millions of tiny chunks would use far more memory than the body.
+ */
+import type { IncomingMessage } from 'node:http'
+import { EMPTY_BYTES } from '../../base/index.ts'
+import type { FlotillaError } from '../../protocol/index.ts'
+
+export const NO_BODY = Buffer.from(EMPTY_BYTES)
+
+const GROWTH_BYTES_MIN = 16 * 1024
+
+export interface BodySink {
+  /** Accounts for received bytes. Returning false stops collection. */
+  takeBytes(bytes: number): boolean
+  /** Called with the complete body. */
+  endBody(body: Buffer): void
+  failBody(error: FlotillaError): void
+}
+
+/** `declaredBytes` is undefined for a chunked body. */
+export function collectBody(incoming: IncomingMessage, declaredBytes: number | undefined, sink: BodySink): void {
+  const body = new BodyBuffer()
+  incoming.on('data', (chunk: Buffer) => {
+    if (!sink.takeBytes(chunk.length)) return
+    body.append(chunk)
+    if (body.bytes.length === declaredBytes) sink.endBody(body.bytes)
+  })
+  if (declaredBytes === undefined) incoming.on('end', () => sink.endBody(body.bytes))
+}
+
+export class BodyBuffer {
+  bytes: Buffer = NO_BODY
+  #buffer: Buffer | undefined
+
+  append(chunk: Buffer): void {
+    const used = this.bytes.length
+    this.#buffer = used === 0 ? chunk : appended(this.#buffer ?? this.bytes, used, chunk)
+    this.bytes = used === 0 ? chunk : this.#buffer.subarray(0, used + chunk.length)
+  }
+}
+
+/** Appends `chunk` after the first `used` bytes of `buffer`, reallocating if necessary. */
+function appended(buffer: Buffer, used: number, chunk: Buffer): Buffer {
+  const needed = used + chunk.length
+  // A buffer of exactly the used size may be a received chunk, which belongs to Node.
+  const target = buffer.length >= needed ? buffer : Buffer.allocUnsafe(Math.max(GROWTH_BYTES_MIN, 2 * needed))
+  if (target !== buffer) buffer.copy(target, 0, 0, used)
+  chunk.copy(target, used)
+  return target
+}

@@ -1,0 +1,452 @@
+/**
+ * The state of one HTTP request: its deadline, grant, body accounting, trace and metrics. Handlers use it both under
+ * Hono and on the fast path. Only the first response is sent, so a handler's response after the deadline is ignored.
+ */
+import { validateHeaderValue } from 'node:http'
+import { AssertionFailure, Cancellation, type CancelSignal, present } from '../../base/index.ts'
+import { ERROR_TABLE, type ErrorValue, FlotillaError, internal } from '../../protocol/index.ts'
+import type { CallAccount, CallWitness, Served } from '../../router/index.ts'
+import { jsonText } from '../encoding/json-text.ts'
+import { refusal } from '../failures.ts'
+import type { Grant } from '../middleware/access.ts'
+import type { LoadLimiter } from '../middleware/load-limiter.ts'
+import type { Services } from '../services.ts'
+import { type BodySink, NO_BODY } from './body.ts'
+import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
+import { hasRetryAfter, PROBLEM_CONTENT_TYPE, problemOf, RETRY_AFTER_SECONDS } from './problem.ts'
+import { EMPTY_QUERY, Query } from './query.ts'
+import { isSaneRequestId, parseTimeoutMs } from './request-headers.ts'
+import { beginRequestSpan, endRequestSpan, type RequestSpan } from './request-span.ts'
+import { addServedHeaders, printable } from './served-headers.ts'
+import { slowRequestOf } from './slow-request.ts'
+import { parseTarget, type Target } from './target.ts'
+
+type BodyTooLargeCode = 'VALUE_TOO_LARGE' | 'BATCH_TOO_LARGE' | 'INVALID_ARGUMENT'
+
+/** A pending `readBody` call. */
+interface WantedBody {
+  readonly bytesMax: number
+  readonly tooLargeCode: BodyTooLargeCode
+  readonly resolve: (body: Buffer) => void
+  readonly reject: (error: FlotillaError) => void
+}
+
+/**
+ * In order: `waiting` behind pipelined requests, `reading` the body, `working` in the handler, `streaming` a response
+ * of unknown length, and `done`.
+ */
+export type Phase = 'waiting' | 'reading' | 'working' | 'streaming' | 'done'
+
+const JSON_CONTENT_TYPE = 'application/json'
+const NOT_STORED = 'no-store'
+/** The number of shard calls tracked to find the slowest. Only very wide scans and batches exceed it. */
+const CALLS_MAX = 1_000
+
+/** Tracks in-flight requests and their memory. */
+interface ExchangeOwner {
+  add(exchange: Exchange): void
+  /** False when all bodies together would hold too much memory. */
+  reserveBytes(bytes: number): boolean
+  releaseBytes(bytes: number): void
+  /** Called when a streaming response starts. */
+  streams(exchange: Exchange): void
+  /** Called when the response is complete. */
+  remove(exchange: Exchange): void
+}
+
+export class Exchange implements BodySink, CallWitness {
+  readonly services: Services
+  readonly target: Target
+  /** The method as sent; HEAD is routed as GET and answered without a body. */
+  readonly method: string
+  readonly requestId: string
+  readonly startedMs: number
+  /** The parent span for work done by this request. */
+  readonly span: RequestSpan | undefined
+  /** The route template, for metrics. */
+  route = 'none'
+  pathParameters: Readonly<Record<string, string>> = {}
+  phase: Phase = 'working'
+  /** On the monotonic clock. */
+  deadlineMs: number
+  /** A write was handed to the router: a failure that does not say otherwise leaves its outcome unknown. */
+  mayHaveWritten = false
+  /** What the caller's token allows; undefined where no token was needed. */
+  grant: Grant | undefined
+  /** The limiter that admitted this data request. */
+  limiter: LoadLimiter | undefined
+  /** Called with the response status. */
+  whenAnswered: ((status: number) => void) | undefined
+  /** Index and sequence number, maintained by `ExchangeSet`. */
+  place = 0
+  number = 0
+  /** Body bytes received; tells a slow body from one that stalled. */
+  receivedBytes = 0
+  readonly carrier: Carrier
+  readonly #owner: ExchangeOwner
+  readonly #headers: string[]
+  /** The first shard call. Further calls are rare and stored separately. */
+  #call: CallAccount | undefined
+  #moreCalls: CallAccount[] | undefined
+  #query: Query | undefined
+  #cancellation: Cancellation | undefined
+  #reservedBytes = 0
+  #closesConnection = false
+  #isTagged = false
+  #stream: ResponseStream | undefined
+  #bodyIsComing: boolean
+  #wanted: WantedBody | undefined
+
+  constructor(services: Services, owner: ExchangeOwner, carrier: Carrier) {
+    this.services = services
+    this.#owner = owner
+    this.carrier = carrier
+    this.target = parseTarget(carrier.url)
+    this.method = carrier.method
+    this.startedMs = services.clock.nowMs()
+    this.deadlineMs = this.startedMs + services.limits.requestTimeoutMs
+    const { headers } = carrier
+    const ownId = headers['request-id']
+    this.requestId = typeof ownId === 'string' && isSaneRequestId(ownId) ? ownId : services.nextRequestId()
+    this.#headers = ['Request-Id', this.requestId]
+    this.#bodyIsComing =
+      carrier.hasBody === true || headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
+    const { traceparent } = headers
+    if (traceparent !== undefined || services.tracer.isOn)
+      this.span = beginRequestSpan(services, traceparent, this.#headers)
+    owner.add(this)
+  }
+
+  /** Applies the caller's timeout header. Throws INVALID_ARGUMENT if it is malformed. */
+  takeTimeout(): void {
+    const timeout = this.carrier.headers['flotilla-timeout-ms']
+    if (timeout !== undefined) this.deadlineMs = this.startedMs + parseTimeoutMs(String(timeout))
+  }
+
+  get isHead(): boolean {
+    return this.method === 'HEAD'
+  }
+
+  get isMounted(): boolean {
+    return this.carrier.socket === undefined
+  }
+
+  /** The path as it arrived, without decoding or normalisation. */
+  get path(): string {
+    const { target } = this
+    if (target.kind === 'path') return target.path
+    return `${target.encoding === 'percent' ? '/kv/' : '/kv64/'}${target.encodedKey}`
+  }
+
+  get remoteAddress(): string {
+    return this.carrier.socket?.remoteAddress ?? ''
+  }
+
+  /** Called by the router for each shard call. */
+  sent(call: CallAccount): void {
+    if (this.#call === undefined) this.#call = call
+    else if (this.#moreCalls === undefined) this.#moreCalls = [call]
+    else if (this.#moreCalls.length < CALLS_MAX) this.#moreCalls.push(call)
+  }
+
+  get calls(): readonly CallAccount[] {
+    return this.#call === undefined ? [] : [this.#call, ...(this.#moreCalls ?? [])]
+  }
+
+  /** A parameter of the route's path, as it stands in the URL after percent-decoding. */
+  pathParameter(name: string): string {
+    return this.pathParameters[name] ?? ''
+  }
+
+  /** By lower-case name. Node makes a list only of `set-cookie`, which no route reads. */
+  get requestHeaders(): Readonly<Record<string, string | undefined>> {
+    return this.carrier.headers as Record<string, string | undefined>
+  }
+
+  get query(): Query {
+    if (this.#query === undefined) this.#query = this.target.query === '' ? EMPTY_QUERY : new Query(this.target.query)
+    return this.#query
+  }
+
+  /** Milliseconds until the deadline, at least one: the router counts from now. */
+  get remainingMs(): number {
+    return Math.max(1, this.deadlineMs - this.services.clock.nowMs())
+  }
+
+  /** Aborted on disconnect or completion. For multi-step work, not single-key requests. */
+  get signal(): CancelSignal {
+    if (this.#cancellation === undefined) {
+      const cancellation = new Cancellation()
+      this.#cancellation = cancellation
+      if (this.isAbandoned || this.phase === 'done') cancellation.abort()
+      else this.carrier.whenClosed(() => cancellation.abort())
+    }
+    return this.#cancellation
+  }
+
+  /** The client is gone, or never finished its request. */
+  get isAbandoned(): boolean {
+    return this.carrier.isAbandoned
+  }
+
+  // Request body
+
+  /** Returns the body synchronously if it is complete and within limits. Otherwise use `readBody`. */
+  takeBody(bytesMax: number): Buffer | undefined {
+    const { body } = this.carrier
+    if (body === undefined || body.length === 0 || body.length > bytesMax) return undefined
+    if (!this.#owner.reserveBytes(body.length)) return undefined
+    this.#reservedBytes += body.length
+    this.receivedBytes += body.length
+    this.#bodyIsComing = false
+    return body
+  }
+
+  /**
+   * The whole body. Throws `tooLargeCode` as soon as it is known to exceed `bytesMax`, without reading the rest;
+   * OVERLOADED when all requests together hold too much; REQUEST_TIMEOUT when it stalls. Not an async function: that
+   * would be a second promise per write.
+   */
+  readBody(bytesMax: number, tooLargeCode: BodyTooLargeCode): Promise<Buffer> | Buffer {
+    if (!this.#bodyIsComing) return NO_BODY
+    const declared = this.carrier.headers['content-length']
+    const declaredBytes = declared === undefined ? undefined : Number(declared)
+    if (declaredBytes === 0) return NO_BODY
+    if (declaredBytes !== undefined && declaredBytes > bytesMax) throw bodyTooLarge(tooLargeCode, bytesMax)
+    this.phase = 'reading'
+    return new Promise((resolve, reject) => {
+      this.#wanted = { bytesMax, tooLargeCode, resolve, reject }
+      this.carrier.readBody(declaredBytes, this)
+    })
+  }
+
+  takeBytes(bytes: number): boolean {
+    if (this.phase !== 'reading' || this.#wanted === undefined) return false
+    this.receivedBytes += bytes
+    const { bytesMax, tooLargeCode } = this.#wanted
+    if (this.receivedBytes > bytesMax) this.#refuseBody(bodyTooLarge(tooLargeCode, bytesMax))
+    else if (!this.#owner.reserveBytes(bytes))
+      this.#refuseBody(refusal('OVERLOADED', 'too many bodies are in progress'))
+    else {
+      this.#reservedBytes += bytes
+      return true
+    }
+    return false
+  }
+
+  endBody(body: Buffer): void {
+    if (this.phase !== 'reading') return
+    this.phase = 'working'
+    this.#bodyIsComing = false
+    this.#wanted?.resolve(body)
+  }
+
+  #refuseBody(error: FlotillaError): void {
+    this.phase = 'working'
+    this.#wanted?.reject(error)
+  }
+
+  // Response
+
+  /** Adds a header to any response, including errors. Throws if the value would allow response splitting. */
+  header(name: string, value: string): void {
+    validateHeaderValue(name, value)
+    this.#headers.push(name, value)
+  }
+
+  /** Adds a Location header. A mounted gateway does not know its base path, and sends a relative one. */
+  location(path: string): void {
+    const root = this.isMounted ? `.${'/..'.repeat(this.path.split('/').length - 2)}` : ''
+    this.header('Location', root + path)
+  }
+
+  /**
+   * Adds an ETag and prevents proxy compression, which would alter it and break conditional writes. Some proxies
+   * respect `no-transform`. Others, such as nginx, only skip responses that already have an encoding, hence `identity`.
+   */
+  tag(entityTag: string): void {
+    this.#headers.push('ETag', entityTag)
+    this.#isTagged = true
+  }
+
+  /** The revision of a key, as a header and as a tag. */
+  revision(revision: number): void {
+    const text = String(revision)
+    this.tag(`"${text}"`)
+    this.#headers.push('Flotilla-Revision', text)
+  }
+
+  /** Adds headers that identify where a single-key request was served. */
+  servedHeaders(served: Served): void {
+    addServedHeaders(this.#headers, served)
+  }
+
+  sendEmpty(status: number): void {
+    this.#send(status, undefined)
+  }
+
+  sendBytes(status: number, contentType: string, body: ResponseBody, caching = NOT_STORED): void {
+    if (this.#isTagged) {
+      this.#headers.push('Content-Encoding', 'identity')
+      caching += ', no-transform'
+    }
+    this.#headers.push('Content-Type', contentType, 'Content-Length', String(body.length), 'Cache-Control', caching)
+    this.#send(status, this.isHead ? undefined : body)
+  }
+
+  sendText(status: number, contentType: string, text: string): void {
+    const isOwnBytes = text.length <= JOINED_BYTES_MAX && Buffer.byteLength(text) === text.length
+    this.sendBytes(status, contentType, isOwnBytes ? text : Buffer.from(text))
+  }
+
+  sendJson(status: number, value: unknown): void {
+    this.sendText(status, JSON_CONTENT_TYPE, jsonText(value))
+  }
+
+  /** Sends an already serialised document. */
+  sendJsonText(status: number, json: string): void {
+    this.sendText(status, JSON_CONTENT_TYPE, `${json}\n`)
+  }
+
+  /**
+   * Ends the request with an error. What is not a FlotillaError is a bug: it is logged, and the client learns only its
+   * request id.
+   */
+  fail(error: unknown): void {
+    if (this.phase === 'done') return
+    if (error instanceof FlotillaError) {
+      this.sendError(error)
+      return
+    }
+    this.sendError(this.reportBug(error))
+  }
+
+  /** Logs an unexpected error and returns a value that is safe to send. A failed assertion also stops the process. */
+  reportBug(error: unknown): ErrorValue {
+    this.services.logger.log('error', 'a request failed unexpectedly', {
+      requestId: this.requestId,
+      route: this.route,
+      error: error instanceof Error ? error.stack : String(error),
+    })
+    const data = { requestId: this.requestId, route: this.route }
+    this.services.events.emit({ type: 'request_failed', data })
+    if (error instanceof AssertionFailure) {
+      // Rethrow in a later turn, so that the response is sent first.
+      this.services.clock.soon(() => {
+        throw error
+      })
+    }
+    const message = 'internal error; search the server log for the request id'
+    return internal(message, this.mayHaveWritten ? 'unknown' : 'none')
+  }
+
+  /** Responds with an expected error, such as a missing key. */
+  sendError(error: ErrorValue, extensions?: Readonly<Record<string, unknown>>): void {
+    if (this.phase === 'done') return
+    const status = ERROR_TABLE[error.code].httpStatus
+    if (hasRetryAfter(status)) this.#headers.push('Retry-After', String(RETRY_AFTER_SECONDS))
+    if (this.target.kind === 'key' && !this.#headers.includes('Flotilla-Shard')) {
+      if (error.shard !== undefined) this.#headers.push('Flotilla-Shard', String(error.shard))
+      if (error.leader !== undefined) this.#headers.push('Flotilla-Leader', printable(error.leader))
+    }
+    this.sendText(status, PROBLEM_CONTENT_TYPE, jsonText(problemOf(error, this.requestId, extensions)))
+  }
+
+  /** Starts a streaming response. Continue with `write` and `endStream`. */
+  startStream(status: number, contentType: string): void {
+    if (this.phase === 'done' || this.phase === 'streaming') return
+    this.phase = 'streaming'
+    this.#owner.streams(this)
+    this.limiter?.withdraw()
+    this.limiter = undefined
+    this.#headers.push('Content-Type', contentType, 'Cache-Control', NOT_STORED)
+    // By default, nginx holds a response back until its buffer is full.
+    this.#headers.push('X-Accel-Buffering', 'no')
+    this.#stream = this.carrier.stream(status, this.#headers, this.services.isDraining())
+  }
+
+  /** Resolves when the client has room for more. Rejects with CLOSED when it is gone, or does not read for too long. */
+  async write(text: string): Promise<void> {
+    if (!this.writeNow(text)) await this.drained()
+  }
+
+  /** Returns false on backpressure; wait for `drained`. Throws CLOSED if the client has disconnected. */
+  writeNow(text: string): boolean {
+    // Once the stream has ended, the connection may be carrying another response.
+    if (this.isAbandoned || this.phase !== 'streaming') throw clientGone()
+    return present(this.#stream, 'the stream').write(text)
+  }
+
+  async drained(): Promise<void> {
+    const { clock, limits } = this.services
+    if (!(await present(this.#stream, 'the stream').drained(clock, limits.streamStallMsMax))) throw clientGone()
+  }
+
+  endStream(): void {
+    if (this.phase !== 'streaming') return
+    const stream = present(this.#stream, 'the stream')
+    stream.end()
+    this.#done(stream.status)
+  }
+
+  // Called by the set's sweep.
+
+  /** Fails a stalled or malformed body. The connection cannot be reused. */
+  failBody(error: FlotillaError): void {
+    if (this.phase !== 'reading') return
+    this.#closesConnection = true
+    this.#refuseBody(error)
+  }
+
+  /** Ends the exchange without a response. */
+  abandon(): void {
+    if (this.phase === 'done') return
+    this.#done(499)
+    this.carrier.abandon?.()
+    this.#wanted?.reject(clientGone())
+  }
+
+  /** Closes the connection of a completed exchange whose body is still incomplete. */
+  destroyIfUnread(): void {
+    if (this.hasUnreadBody) this.carrier.socket?.destroy()
+  }
+
+  /** The client has announced a body and not sent all of it. */
+  get hasUnreadBody(): boolean {
+    return this.#bodyIsComing && !this.carrier.isComplete && this.carrier.socket?.destroyed === false
+  }
+
+  #send(status: number, body: ResponseBody | undefined): void {
+    if (this.phase === 'done') return
+    const { carrier } = this
+    // Without 100 Continue, the client may or may not send its body, so the next request boundary is unknown.
+    const bodyIsUncertain = carrier.expectsContinue && this.receivedBytes === 0 && !carrier.isComplete
+    const isLast = this.#closesConnection || bodyIsUncertain || this.services.isDraining()
+    this.#done(status)
+    carrier.send(status, this.#headers, body, isLast)
+  }
+
+  #done(status: number): void {
+    this.phase = 'done'
+    if (this.#reservedBytes > 0) this.#owner.releaseBytes(this.#reservedBytes)
+    this.#owner.remove(this)
+    this.whenAnswered?.(status)
+    if (this.span !== undefined) endRequestSpan(this.services, this.span, this, status)
+    const tookMs = this.services.clock.nowMs() - this.startedMs
+    const { slow } = this.services
+    // Only non-streaming data requests have a limiter, and only they can count as slow.
+    if (tookMs >= slow.afterMs && this.limiter !== undefined)
+      slow.take(slowRequestOf(this, status, tookMs, slow.keepsKeys))
+    this.limiter?.leave(this.method === 'GET' || this.isHead ? 'read' : 'write', status, tookMs)
+    this.services.metrics?.observe(this.route, this.method, status, tookMs / 1000)
+    this.#cancellation?.abort()
+  }
+}
+
+function clientGone(): FlotillaError {
+  return refusal('CLOSED', 'the client closed the connection')
+}
+
+function bodyTooLarge(code: BodyTooLargeCode, bytesMax: number): FlotillaError {
+  return refusal(code, `the request body must be at most ${bytesMax} bytes`)
+}

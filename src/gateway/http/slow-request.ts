@@ -1,0 +1,130 @@
+/**
+ * Records the latency breakdown of a slow data request. `SlowPort` fetches the leader's share afterwards, so a fast
+ * request costs only one comparison. Keys are recorded only if enabled.
+ */
+import type { RequestTiming } from '../../protocol/index.ts'
+import type { CallAccount, Detour } from '../../router/index.ts'
+import { type JsonKey, jsonKey } from '../encoding/json-bytes.ts'
+import { base64UrlDecode, percentDecode } from '../encoding/percent.ts'
+import type { Target } from './target.ts'
+
+/** Consecutive phases in milliseconds. An absent phase took no time or is unknown. */
+export interface SlowParts {
+  /** Receiving the request. */
+  readonly receiveMs?: number
+  /** Finding a store that can serve it. */
+  readonly seekMs?: number
+  /** The round trip to that store, including event loop delays. */
+  readonly travelMs?: number
+  /** Writes: queueing for the leader's log. */
+  readonly waitMs?: number
+  /** Writes: appending to the leader's log. */
+  readonly logMs?: number
+  /** Writes: replicating to a quorum. */
+  readonly replicateMs?: number
+  /** The sum of the previous three, if the leader does not report them separately. */
+  readonly commitMs?: number
+  /** Reads: confirming that the result is linearizable. */
+  readonly confirmMs?: number
+  /** Applying a write, or reading the data. */
+  readonly applyMs?: number
+}
+
+export interface SlowRequest {
+  readonly requestId: string
+  readonly traceId?: string
+  readonly method: string
+  /** The template. */
+  readonly route: string
+  readonly status: number
+  readonly tookMs: number
+  readonly key?: JsonKey
+  /** The number of shard calls. `parts` describes the slowest. */
+  readonly calls: number
+  readonly shard?: number
+  /** The store that responded, or the last one tried. */
+  readonly servedBy?: string
+  readonly parts: SlowParts
+  readonly detours: readonly Detour[]
+  /** The timing from the write's response, which identifies it to the leader. */
+  readonly written?: RequestTiming
+}
+
+export interface SlowPort {
+  /** The latency threshold, inclusive. */
+  readonly afterMs: number
+  /** Whether keys are kept, too. */
+  readonly keepsKeys: boolean
+  /** Never waits and never fails. */
+  take(request: SlowRequest): void
+}
+
+/** The state of a completed exchange. */
+export interface EndedRequest {
+  readonly requestId: string
+  readonly method: string
+  readonly route: string
+  readonly startedMs: number
+  readonly span: { readonly context: { readonly traceId: string } } | undefined
+  readonly target: Target
+  readonly calls: readonly CallAccount[]
+}
+
+export function slowRequestOf(ended: EndedRequest, status: number, tookMs: number, keepsKeys: boolean): SlowRequest {
+  const { requestId, method, route, startedMs, span, calls } = ended
+  const endedMs = startedMs + tookMs
+  const call = longest(calls, endedMs)
+  const key = keepsKeys ? keyOf(ended.target) : undefined
+  return {
+    requestId,
+    ...(span === undefined ? {} : { traceId: span.context.traceId }),
+    method,
+    route,
+    status,
+    tookMs: rounded(tookMs),
+    ...(key === undefined ? {} : { key }),
+    calls: calls.length,
+    ...(call?.shard === undefined ? {} : { shard: call.shard }),
+    ...(call?.store === undefined ? {} : { servedBy: call.store }),
+    parts: withoutNothing(call === undefined ? { receiveMs: tookMs } : partsOf(call, startedMs, endedMs)),
+    detours: (call?.detours ?? []).map((detour) => ({ ...detour, tookMs: rounded(detour.tookMs) })),
+    ...(call?.timing === undefined || call.isRead ? {} : { written: call.timing }),
+  }
+}
+
+/** A call without a response counts as lasting until `endedMs`. */
+function longest(calls: readonly CallAccount[], endedMs: number): CallAccount | undefined {
+  const length = ({ startedMs, sentMs, timing }: CallAccount): number =>
+    timing === undefined ? endedMs - startedMs : sentMs - startedMs + timing.raftMs + timing.applyMs
+  return calls.reduce<CallAccount | undefined>(
+    (found, call) => (found === undefined || length(call) > length(found) ? call : found),
+    undefined,
+  )
+}
+
+function partsOf({ startedMs, sentMs, timing, isRead }: CallAccount, fromMs: number, endedMs: number): SlowParts {
+  const receiveMs = startedMs - fromMs
+  if (timing === undefined) return { receiveMs, seekMs: endedMs - startedMs }
+  const { raftMs, applyMs } = timing
+  const travelMs = endedMs - sentMs - raftMs - applyMs
+  const proof = isRead ? { confirmMs: raftMs } : { commitMs: raftMs }
+  return { receiveMs, seekMs: sentMs - startedMs, travelMs, ...proof, applyMs }
+}
+
+/** Rounds to 0.1 ms and drops empty phases. */
+export function withoutNothing(parts: SlowParts): SlowParts {
+  return Object.fromEntries(
+    Object.entries(parts).flatMap(([name, ms]) => (rounded(ms) > 0 ? [[name, rounded(ms)]] : [])),
+  )
+}
+
+function rounded(ms: number): number {
+  return Math.round(ms * 10) / 10
+}
+
+function keyOf(target: Target): JsonKey | undefined {
+  if (target.kind !== 'key') return undefined
+  const { encoding, encodedKey } = target
+  const key = encoding === 'percent' ? percentDecode(encodedKey) : base64UrlDecode(encodedKey)
+  return key === undefined ? undefined : jsonKey(key)
+}

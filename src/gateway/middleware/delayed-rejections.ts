@@ -1,0 +1,31 @@
+/**
+ * Delays overload rejections briefly and sends them in batches. This throttles clients that retry immediately, whose
+ * retries would otherwise crowd out useful work.
+ */
+import type { Clock, Timer } from '../../base/index.ts'
+import type { FlotillaError } from '../../protocol/index.ts'
+import type { Exchange } from '../http/exchange.ts'
+
+/** Barely noticeable, but enough to slow a tight retry loop. */
+const HOLD_MS = 50
+
+export class DelayedRejections {
+  readonly #clock: Clock
+  /** At most one for each connection. */
+  #held: { readonly exchange: Exchange; readonly error: FlotillaError }[] = []
+  #timer: Timer | undefined
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  hold(exchange: Exchange, error: FlotillaError): void {
+    this.#held.push({ exchange, error })
+    this.#timer ??= this.#clock.after(HOLD_MS, () => {
+      this.#timer = undefined
+      const held = this.#held
+      this.#held = []
+      for (const { exchange, error } of held) exchange.sendError(error)
+    })
+  }
+}

@@ -1,0 +1,143 @@
+/**
+ * Collects what the operating routes show, through the router. Every query has a time limit, because these routes are
+ * needed most when parts of the cluster do not answer: the response then has gaps instead of failing.
+ */
+
+import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
+import type { PlacementStatus, ShardDescription } from '../../../protocol/index.ts'
+import type { CallOptions } from '../../../router/index.ts'
+import type { StatusDocument, StoreDocument } from '../../documents/index.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import type { GatewayOptions } from '../../options.ts'
+import { allShards, withFeeds } from './cluster-health.ts'
+import { withNetwork } from './cluster-network.ts'
+import { statusShape, storeShape } from './cluster-shapes.ts'
+
+/** After this timeout, a store is described from what other stores know. */
+const PART_TIMEOUT_MS = 2000
+/** Used after the placement driver has timed out, since more stores are then likely to be down. */
+const TROUBLE_TIMEOUT_MS = 1000
+/** For a store without recent heartbeats. It is still queried, because it may have just returned. */
+const SUSPECT_TIMEOUT_MS = 250
+
+/** Shorter than an election after a store failure. */
+const MOMENT_MS = 500
+const LOOKS_MAX = 4
+const LOOK_AGAIN_MS = 100
+
+export interface ClusterView {
+  readonly map: ShardMap
+  readonly placement: PlacementStatus | undefined
+}
+
+export async function viewCluster(exchange: Exchange): Promise<ClusterView> {
+  const { admin } = exchange.services.router
+  const placement = await unlessUnreachable(admin.placementStatus(partOptions(exchange)))
+  return { map: placement?.map ?? (await admin.map({ ...wholeOptions(exchange), isHeardEnough: true })), placement }
+}
+
+export async function viewStore(
+  exchange: Exchange,
+  { map, placement }: ClusterView,
+  info: StoreInfo,
+): Promise<StoreDocument> {
+  const heard = placement?.stores.find((store) => store.id === info.id)
+  // Querying these stores would only wait for the timeout.
+  const isSilent = info.state === 'gone' || info.state === 'registered' || heard?.liveness === 'down'
+  const patienceMs = heard?.liveness === 'suspect' ? SUSPECT_TIMEOUT_MS : patienceOf(placement)
+  const description = isSilent
+    ? undefined
+    : await unlessUnreachable(exchange.services.router.admin.describeStore(info.id, partOptions(exchange, patienceMs)))
+  return storeShape(info, map, heard, description)
+}
+
+export function viewStores(exchange: Exchange, view: ClusterView): Promise<StoreDocument[]> {
+  return Promise.all(view.map.stores.map((info) => viewStore(exchange, view, info)))
+}
+
+export async function viewStatus(exchange: Exchange, options: GatewayOptions): Promise<StatusDocument> {
+  const view = await viewCluster(exchange)
+  const [stores, shards, operators] = await Promise.all([
+    viewStores(exchange, view),
+    describeSettled(exchange, allShards(view.map), patienceOf(view.placement)),
+    view.placement === undefined
+      ? undefined
+      : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
+  ])
+  const status = statusShape(options.version, view.map, stores, shards, view.placement, runningOf(operators))
+  return withFeeds(await withNetwork(exchange, status, stores, options), options.feeds?.() ?? [])
+}
+
+/** Retries shards that have only just lost their leader, so that a leadership transfer is not reported as an outage. */
+async function describeSettled(
+  exchange: Exchange,
+  shards: readonly Shard[],
+  patienceMs: number,
+): Promise<readonly ShardDescription[]> {
+  const { router, clock } = exchange.services
+  const found = new Map<number, ShardDescription>()
+  let open = shards
+  for (let look = 0; look < LOOKS_MAX && open.length > 0; look++) {
+    if (look > 0) await new Promise<void>((resolve) => void clock.after(LOOK_AGAIN_MS, resolve))
+    const described = await router.admin.describeShards(open, partOptions(exchange, patienceMs))
+    for (const each of described) found.set(each.shard.id, each)
+    open = described.flatMap(({ leader, lastKnown, shard }) =>
+      leader === undefined && lastKnown !== undefined && lastKnown.leaderlessMs < MOMENT_MS ? [shard] : [],
+    )
+  }
+  return [...found.values()]
+}
+
+/** Counts running operators. Undefined if the list is unavailable. */
+function runningOf(list: unknown): number | undefined {
+  if (list === undefined) return undefined
+  const { operators = [] } = list as { readonly operators?: readonly { readonly state: string }[] }
+  return operators.filter(({ state }) => state === 'running').length
+}
+
+export async function viewMap(exchange: Exchange): Promise<ShardMap> {
+  return exchange.services.router.admin.map(wholeOptions(exchange))
+}
+
+export function describeShards(
+  exchange: Exchange,
+  shards: readonly ShardMap['shards'][number][],
+): Promise<ShardDescription[]> {
+  return exchange.services.router.admin.describeShards(shards, wholeOptions(exchange))
+}
+
+function patienceOf(placement: PlacementStatus | undefined): number {
+  return placement === undefined ? TROUBLE_TIMEOUT_MS : PART_TIMEOUT_MS
+}
+
+function wholeOptions(exchange: Exchange): CallOptions {
+  return { timeoutMs: exchange.remainingMs, signal: exchange.signal }
+}
+
+function partOptions(exchange: Exchange, patienceMs = PART_TIMEOUT_MS): CallOptions {
+  return { timeoutMs: Math.min(patienceMs, exchange.remainingMs), signal: exchange.signal }
+}
+
+/** Maps timeouts and unavailability to undefined, and rethrows other errors. */
+async function unlessUnreachable<T>(answer: Promise<T>): Promise<T | undefined> {
+  try {
+    return await answer
+  } catch (error) {
+    if (isUnreachable(error)) return undefined
+    throw error
+  }
+}
+
+const UNREACHABLE: readonly string[] = [
+  'TIMEOUT',
+  'NO_LEADER',
+  'QUORUM_LOST',
+  'UNAVAILABLE',
+  'NOT_READY',
+  'DRAINING',
+  'OVERLOADED',
+]
+
+function isUnreachable(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && UNREACHABLE.includes(String(error.code))
+}

@@ -1,0 +1,12 @@
+/**
+ * Sends a route's request to the placement driver, whichever store leads it. Ends at the HTTP request's deadline, or
+ * when the client disconnects.
+ */
+import type { OperateRequest } from '../../../protocol/index.ts'
+import type { Exchange } from '../../http/exchange.ts'
+
+/** Returns the placement driver's response, or rejects with its error. */
+export function ask(exchange: Exchange, request: OperateRequest): Promise<unknown> {
+  const { remainingMs: timeoutMs, signal } = exchange
+  return exchange.services.router.admin.operate(request, { timeoutMs, signal })
+}

@@ -1,0 +1,58 @@
+/**
+ * `dry_run=true` for routes that need no plan from the placement driver. Applies the driver's rules to the current
+ * cluster state without changing it.
+ */
+import { applyChange, type MapChange, type StoreId, type StoreInfo } from '../../../../shard-map/index.ts'
+import { refusal } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import { type ClusterView, viewCluster, viewStore } from './cluster-view.ts'
+import { ask } from './driver-request.ts'
+
+/** Responds with the store as it would be after the change. */
+export async function tryStoreChange(exchange: Exchange, id: StoreId, change: MapChange): Promise<void> {
+  const { view, stores } = await tryChange(exchange, change)
+  const info = stores.find((store) => store.id === id)
+  if (info === undefined) throw storeUnknown(id)
+  exchange.sendJson(200, await viewStore(exchange, view, info))
+}
+
+/** Responds with the id of the store that would be forgotten. */
+export async function tryForget(exchange: Exchange, store: StoreId): Promise<void> {
+  await tryChange(exchange, { kind: 'forget-store', store })
+  exchange.sendJson(200, { store })
+}
+
+/** Responds with the current operator, since only the driver knows how much can be rolled back. */
+export async function tryCancel(exchange: Exchange, id: string): Promise<void> {
+  const operator = (await ask(exchange, { what: 'show-operator', operator: id })) as { readonly state: string }
+  if (operator.state !== 'running') {
+    throw refusal('OPERATOR_CONFLICT', `operator ${id} is ${operator.state} already`, 'nothing is left to cancel')
+  }
+  exchange.sendJson(200, operator)
+}
+
+/** `untilMs` is the wall-clock end of the pause, or undefined to resume. */
+export async function tryPause(exchange: Exchange, name: string, untilMs: number | undefined): Promise<void> {
+  const { schedulers } = (await ask(exchange, { what: 'list-schedulers' })) as {
+    readonly schedulers: readonly { readonly name: string }[]
+  }
+  const scheduler = schedulers.find((each) => each.name === name)
+  if (scheduler === undefined) throw refusal('SCHEDULER_NOT_FOUND', 'there is no such scheduler')
+  const pausedUntil = untilMs === undefined ? null : new Date(untilMs).toISOString()
+  exchange.sendJson(200, { ...scheduler, paused: untilMs !== undefined, pausedUntil })
+}
+
+async function tryChange(
+  exchange: Exchange,
+  change: MapChange,
+): Promise<{ readonly view: ClusterView; readonly stores: readonly StoreInfo[] }> {
+  const view = await viewCluster(exchange)
+  const applied = applyChange(view.map, change)
+  if (applied.ok) return { view, stores: applied.map.stores }
+  if (applied.reason === 'store-unknown') throw refusal('STORE_NOT_FOUND', applied.message, 'flotilla store ls')
+  throw refusal('OPERATOR_CONFLICT', applied.message, 'flotilla store ls')
+}
+
+function storeUnknown(id: StoreId): Error {
+  return refusal('STORE_NOT_FOUND', `there is no store ${id}`, 'flotilla store ls')
+}

@@ -1,0 +1,129 @@
+/** Plans and applies the recovery of shards that have lost their majority. */
+
+import { PLACEMENT_SHARD } from '../../../../shard-map/index.ts'
+import type { RecoveryView, ShardOutlook } from '../../../router/index.ts'
+import type { RecoveryDocument } from '../../documents/index.ts'
+import { percentEncode } from '../../encoding/percent.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import { dryRunParameter, json, operating } from '../../openapi/admin-definitions.ts'
+import type { RouteDefinition } from '../../openapi/route-definition.ts'
+import { validatedBody } from '../../openapi/validated-body.ts'
+import * as schemas from './schemas.ts'
+
+/** Time reserved for the initial survey of stores and for the response. */
+const MARGIN_MS = 4_000
+const STEP_MS_MIN = 500
+
+export function recoveryRoutes(): RouteDefinition[] {
+  return [
+    operating({
+      path: '/admin/recovery',
+      handler: showRecovery,
+      operationId: 'showRecovery',
+      summary: 'List shards that have lost their majority, and their surviving replicas',
+      parameters: [{ in: 'query', name: 'lost', description: 'Permanently lost stores, separated by commas' }],
+      responses: [json(schemas.recovery, 'The state reported by all reachable stores')],
+    }),
+    operating({
+      method: 'POST',
+      path: '/admin/recovery',
+      handler: recover,
+      operationId: 'recover',
+      summary: 'Recover shards that have permanently lost their majority; repeat until `ok`',
+      parameters: [dryRunParameter],
+      body: {
+        description: 'The lost stores',
+        content: [{ type: 'application/json', schema: schemas.recoveryRequest }],
+      },
+      responses: [
+        json(schemas.recovery, 'The current recovery state'),
+        { status: 409, description: 'A store is unreachable but was not declared lost' },
+      ],
+    }),
+  ]
+}
+
+export async function showRecovery(exchange: Exchange): Promise<void> {
+  const lost = (exchange.query.text('lost') ?? '').split(',').filter((store) => store !== '')
+  exchange.sendJson(200, await fetchPlan(exchange, lost))
+}
+
+export async function recover(exchange: Exchange): Promise<void> {
+  const { lost, beginEmpty = false } = await validatedBody(exchange, schemas.recoveryRequest)
+  if (exchange.query.boolean('dry_run')) {
+    exchange.sendJson(200, await fetchPlan(exchange, lost))
+    return
+  }
+  exchange.mayHaveWritten = true
+  const timeoutMs = Math.max(STEP_MS_MIN, exchange.remainingMs - MARGIN_MS)
+  const view = await exchange.services.router.admin.recover({ lost, beginEmpty }, { timeoutMs })
+  exchange.sendJson(200, documentOf(view, lost, exchange.services.clock.wallMs()))
+}
+
+async function fetchPlan(exchange: Exchange, lost: readonly string[]): Promise<RecoveryDocument> {
+  const { router, clock } = exchange.services
+  return documentOf(await router.admin.surveyLosses(lost), lost, clock.wallMs())
+}
+
+function documentOf(
+  { survey, shards, awaited }: RecoveryView,
+  lost: readonly string[],
+  wallMs: number,
+): RecoveryDocument {
+  const unserved = shards.filter(({ state }) => state !== 'served')
+  const living = [...survey.surveys.keys()].sort()
+  const reports = new Set([...survey.surveys.values()].flatMap((store) => store.reports))
+  return {
+    ok: unserved.length === 0,
+    summary: summaryOf(shards, unserved),
+    next: adviceFor(unserved, awaited, lost),
+    stores: { living, lost, silent: awaited },
+    shards: { total: shards.length, served: shards.length - unserved.length },
+    lost: unserved.map((outlook) => shardOf(outlook, wallMs)),
+    reports: [...reports]
+      .map((report) => JSON.parse(report) as { readonly at: string })
+      .sort((one, other) => (one.at < other.at ? 1 : -1)),
+  }
+}
+
+function shardOf(
+  { shard, state, missing, holders, best }: ShardOutlook,
+  wallMs: number,
+): RecoveryDocument['lost'][number] {
+  const last = best?.lastIndex ?? 0
+  return {
+    shard: shard.id,
+    start: shard.id === PLACEMENT_SHARD ? '' : percentEncode(shard.start),
+    end: shard.end === undefined ? null : percentEncode(shard.end),
+    state: state === 'served' ? 'lost' : state,
+    missing,
+    replicas: holders.map(({ store, lastTerm, lastIndex }) => {
+      return { store, lastTerm, lastIndex, behind: Math.max(0, last - lastIndex) }
+    }),
+    from: best?.store ?? null,
+    uncertain: best === undefined ? 0 : best.lastIndex - best.commitIndex,
+    heardUntil: best === undefined ? null : new Date(wallMs - best.leaderlessMs).toISOString(),
+  }
+}
+
+function summaryOf(shards: readonly ShardOutlook[], unserved: readonly ShardOutlook[]): string {
+  if (unserved.length === 0) return `all ${shards.length} shards have a majority of their replicas`
+  const gone = unserved.filter(({ state }) => state === 'gone').length
+  const rest = gone === 0 ? '' : `; no replica survives for ${gone} of them`
+  return `${unserved.length} of ${shards.length} shards have lost the majority of their replicas${rest}`
+}
+
+function adviceFor(
+  unserved: readonly ShardOutlook[],
+  awaited: readonly string[],
+  lost: readonly string[],
+): string | null {
+  if (unserved.length === 0) return null
+  const named = [...lost, ...awaited].join(',')
+  const isOver = unserved.every(({ state, shard }) => state === 'gone' && shard.id !== PLACEMENT_SHARD)
+  if (awaited.length > 0)
+    return `Restart ${awaited.join(', ')} if at all possible. Only if the loss is permanent: flotilla recover apply --lost ${named}`
+  if (isOver)
+    return `No replica survives. To recreate these ranges empty: flotilla recover apply --lost ${named} --begin-empty`
+  return `flotilla recover apply --lost ${named}`
+}

@@ -1,0 +1,114 @@
+/** Serves the console's static files. They contain no cluster data, so they need no token. */
+
+import { refusal } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
+import { type ConsoleFile, consoleFiles } from './console-files.ts'
+
+/** Allows only same-origin scripts, styles and requests, and prevents scripts from turning strings into markup. */
+const POLICY = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "style-src 'self'",
+  "img-src 'self'",
+  "connect-src 'self'",
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+  "require-trusted-types-for 'script'",
+  "trusted-types 'none'",
+].join('; ')
+
+type Files = ReadonlyMap<string, ConsoleFile>
+
+const folder: ParameterDefinition = { in: 'path', name: 'folder', description: 'A folder of modules', required: true }
+const file: ParameterDefinition = { in: 'path', name: 'file', description: 'A file', required: true }
+const inside: ParameterDefinition = { in: 'path', name: 'module', description: 'A file in it', required: true }
+
+export function consoleRoutes(): RouteDefinition[] {
+  const handlers = consoleHandlers()
+  const common = { method: 'GET', access: 'open', tag: 'operating' } as const
+  const page = {
+    ...common,
+    handler: handlers.page,
+    responses: [{ status: 200, description: 'The page', content: [{ type: 'text/html; charset=utf-8' }] }],
+  }
+  const files = {
+    ...common,
+    handler: handlers.file,
+    responses: [
+      { status: 200, description: 'A script, style sheet or image', content: [{ type: 'text/javascript' }] },
+      { status: 304, description: 'Not modified' },
+      { status: 404, description: 'There is no such file' },
+    ],
+  }
+  return [
+    { ...page, path: '/console', operationId: 'showConsole', summary: 'The web console' },
+    {
+      ...common,
+      path: '/console/',
+      handler: handlers.aside,
+      operationId: 'findConsole',
+      summary: 'Redirect to the console',
+      responses: [{ status: 308, description: 'A redirect to /console', headers: ['Location'] }],
+    },
+    {
+      ...files,
+      path: '/console/{file}',
+      operationId: 'showConsoleFile',
+      summary: 'A file of the console',
+      parameters: [file],
+    },
+    {
+      ...files,
+      path: '/console/{folder}/{module}',
+      operationId: 'showConsoleModule',
+      summary: 'A module of the console',
+      parameters: [folder, inside],
+    },
+  ]
+}
+
+/** Handlers for the page, its assets and the redirect. They share one file cache. */
+export function consoleHandlers(): { readonly page: Handler; readonly file: Handler; readonly aside: Handler } {
+  let reading: Promise<Files> | undefined
+  const files = (): Promise<Files> => {
+    reading ??= consoleFiles().catch(() => {
+      // The console is not built yet, so retry on the next request.
+      reading = undefined
+      throw refusal('ROUTE_NOT_FOUND', 'this build has no console', 'Run npm run build.')
+    })
+    return reading
+  }
+  return {
+    page: async (exchange) => send(exchange, (await files()).get('')),
+    // The page's links are relative to a path without the slash.
+    aside: (exchange) => {
+      exchange.header('Location', '../console')
+      exchange.sendEmpty(308)
+    },
+    file: async (exchange) => {
+      const folder = exchange.pathParameter('folder')
+      const name = folder === '' ? exchange.pathParameter('file') : `${folder}/${exchange.pathParameter('module')}`
+      send(exchange, (await files()).get(name))
+    },
+  }
+}
+
+function send(exchange: Exchange, file: ConsoleFile | undefined): void {
+  if (file === undefined) throw refusal('ROUTE_NOT_FOUND', 'the console has no such file', 'Open /console.')
+  exchange.header('ETag', file.etag)
+  exchange.header('Vary', 'Accept-Encoding')
+  exchange.header('X-Content-Type-Options', 'nosniff')
+  exchange.header('Referrer-Policy', 'no-referrer')
+  exchange.header('Content-Security-Policy', POLICY)
+  // After an upgrade the page must not mix files of two versions.
+  if (exchange.requestHeaders['if-none-match'] === file.etag) {
+    exchange.header('Cache-Control', 'no-cache')
+    exchange.sendEmpty(304)
+    return
+  }
+  const takesGzip = /\bgzip\b/.test(exchange.requestHeaders['accept-encoding'] ?? '')
+  if (takesGzip) exchange.header('Content-Encoding', 'gzip')
+  exchange.sendBytes(200, file.contentType, takesGzip ? file.gzipped : file.bytes, 'no-cache')
+}

@@ -1,0 +1,219 @@
+/** `GET /events`: cluster events as JSON or CSV, newest first, or as a live stream. */
+import { z } from 'zod'
+import { LIMITS, type LogLevel } from '../../../base/index.ts'
+import { type CsvValue, csvText } from '../../encoding/csv.ts'
+import { invalidArgument, refusal } from '../../failures.ts'
+import { type StreamMessage, streamMessages } from '../../http/event-stream.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import { printable } from '../../http/served-headers.ts'
+import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
+import type { GatewayOptions } from '../../options.ts'
+import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
+import { askEverywhere, type MissingStore } from './fan-out.ts'
+import { FollowedEvents } from './followed-events.ts'
+import { newestFirst } from './merged-lists.ts'
+import * as schemas from './schemas.ts'
+
+export const HISTORY_FORMATS = ['json', 'csv', 'sse'] as const
+export type HistoryFormat = (typeof HISTORY_FORMATS)[number]
+const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
+/** A history never reaches back further than this. */
+const SINCE_MS_MAX = 366 * 24 * 3_600_000
+export const HISTORY_LIMIT_MAX = LIMITS.scanPageItemsMax
+const HISTORY_LIMIT_DEFAULT = LIMITS.scanPageItemsDefault
+
+const COLUMNS = ['id', 'ts', 'level', 'type', 'store', 'group', 'term', 'index', 'peer', 'traceId', 'data'] as const
+
+export const COMMON_PARAMETERS: readonly ParameterDefinition[] = [
+  { in: 'query', name: 'group', description: 'A shard id', schema: z.int().min(1) },
+  { in: 'query', name: 'peer', description: 'A store id' },
+  { in: 'query', name: 'since', description: 'ISO 8601, or a duration such as 5m' },
+  {
+    in: 'query',
+    name: 'limit',
+    description: 'The maximum number of results',
+    schema: z.int().min(1).max(HISTORY_LIMIT_MAX),
+  },
+  { in: 'query', name: 'format', description: 'json by default', schema: z.enum(HISTORY_FORMATS) },
+]
+
+/** `/events` accepts and ignores this, so that one query works for both histories. */
+export const heartbeats: ParameterDefinition = {
+  in: 'query',
+  name: 'heartbeats',
+  description: 'Include heartbeats',
+  schema: z.enum(['true', 'false']),
+}
+
+export function eventRoutes(options: GatewayOptions): RouteDefinition[] {
+  return [
+    {
+      method: 'GET',
+      path: '/events',
+      handler: listEvents(options.history),
+      access: 'token',
+      tag: 'operating',
+      operationId: 'listEvents',
+      summary: 'List events, newest first, or follow them as server-sent events',
+      parameters: [
+        { in: 'query', name: 'type', description: 'Types, separated by commas' },
+        { in: 'query', name: 'level', description: 'This level and above: debug, info, warn or error' },
+        { in: 'query', name: 'store', description: 'Query only the store with this id' },
+        heartbeats,
+        ...COMMON_PARAMETERS,
+        { in: 'header', name: 'Last-Event-ID', description: 'Resume after this event (format=sse)' },
+      ],
+      responses: [
+        {
+          status: 200,
+          description: 'The events',
+          content: [
+            { type: 'application/json', schema: schemas.events },
+            { type: 'text/csv; charset=utf-8' },
+            { type: 'text/event-stream' },
+          ],
+        },
+      ],
+    },
+  ]
+}
+
+export function listEvents(port: EventsPort | undefined): Handler {
+  return async (exchange) => {
+    if (port === undefined) throw refusal('ROUTE_NOT_FOUND', 'this process keeps no history of events')
+    const asked: Asked = {
+      port,
+      filter: filterOf(exchange, port),
+      limit: historyLimit(exchange),
+      only: exchange.query.text('store'),
+    }
+    const format = historyFormat(exchange)
+    if (format === 'sse') {
+      await stream(exchange, asked)
+      return
+    }
+    const { events, missing } = await eventsOfAll(exchange, asked)
+    if (format === 'json') exchange.sendJson(200, { events, missing })
+    else {
+      missingHeader(exchange, missing)
+      const rows = events.map((event) => COLUMNS.map((column) => csvValue(event, column)))
+      exchange.sendText(200, 'text/csv; charset=utf-8', csvText(COLUMNS, rows))
+    }
+  }
+}
+
+interface Asked {
+  readonly port: EventsPort
+  readonly filter: EventQuery
+  readonly limit: number
+  /** The store whose events are wanted; undefined for all of them. */
+  readonly only: string | undefined
+}
+
+/** Newest first. */
+async function eventsOfAll(
+  exchange: Exchange,
+  { port, filter, limit, only }: Asked,
+): Promise<{ readonly events: readonly EventView[]; readonly missing: readonly MissingStore[] }> {
+  const mine = async (): Promise<object> => ({ events: await port.query(filter, limit) })
+  const { answers, missing } = await askEverywhere(exchange, mine, 'events', { filter, limit }, only)
+  const lists = answers.map(({ document }) => (document as { readonly events?: readonly EventView[] }).events ?? [])
+  return { events: newestFirst(lists, limit), missing }
+}
+
+function csvValue(event: EventView, column: (typeof COLUMNS)[number]): CsvValue {
+  return column === 'data' ? JSON.stringify(event.data) : event[column]
+}
+
+async function stream(exchange: Exchange, asked: Asked): Promise<void> {
+  const { port, filter, only } = asked
+  const lastId = exchange.requestHeaders['last-event-id']
+  await streamMessages(exchange, (push) => {
+    const followed = new FollowedEvents(exchange, port, filter, only, {
+      event: (event) => push(message(event)),
+      missing: (store) => push({ id: undefined, type: 'missing', data: store }),
+    })
+    return {
+      stop: () => followed.stop(),
+      first: followed.begin().then(async () => {
+        const events = await past(exchange, asked, lastId)
+        followed.skip(events)
+        return events.map(message)
+      }),
+    }
+  })
+}
+
+/** The events to replay for a reader that resumes or passes `since`, oldest first. */
+async function past(exchange: Exchange, asked: Asked, lastId: string | undefined): Promise<EventView[]> {
+  if (lastId === undefined && asked.filter.sinceMs === undefined) return []
+  const limit = lastId === undefined ? asked.limit : HISTORY_LIMIT_MAX
+  const { events } = await eventsOfAll(exchange, { ...asked, limit })
+  const seen = events.findIndex((event) => event.id === lastId)
+  return (seen < 0 ? [...events] : events.slice(0, seen)).reverse()
+}
+
+function message(event: EventView): StreamMessage {
+  return { id: event.id, type: event.type, data: event }
+}
+
+function filterOf(exchange: Exchange, port: EventsPort): EventQuery {
+  const { query } = exchange
+  const types = query.text('type')?.split(',')
+  const unknown = types?.find((type) => !port.types.includes(type) && !/^custom_[a-z0-9_]{1,64}$/.test(type))
+  if (unknown !== undefined) throw invalidArgument('type contains an unknown event type', hintForTypes(port))
+  // Validated, but otherwise ignored.
+  query.boolean('heartbeats')
+  const level = query.text('level')
+  if (level !== undefined && !LEVELS.some((known) => known === level)) {
+    throw invalidArgument(`level must be one of ${LEVELS.join(', ')}`)
+  }
+  return {
+    ...(types === undefined ? {} : { types }),
+    ...(level === undefined ? {} : { level: level as LogLevel }),
+    ...subjectOf(exchange),
+  }
+}
+
+function hintForTypes(port: EventsPort): string {
+  return `There are ${port.types.length} types, such as leader_changed; the reference lists them.`
+}
+
+/** Lists unreachable stores in a header, since CSV has no field for them. */
+export function missingHeader(exchange: Exchange, missing: readonly MissingStore[]): void {
+  if (missing.length > 0)
+    exchange.header('Flotilla-Missing-Stores', missing.map(({ store }) => printable(store)).join(', '))
+}
+
+/** The filters that all histories share. `group`: what the route calls a shard. */
+export function subjectOf(
+  exchange: Exchange,
+  name: 'group' | 'shard' = 'group',
+): {
+  readonly group?: number
+  readonly peer?: string
+  readonly sinceMs?: number
+} {
+  const { query } = exchange
+  const group = query.count(name, 999_999_999)
+  const peer = query.text('peer')
+  const sinceMs = query.moment('since', exchange.services.clock.wallMs(), SINCE_MS_MAX)
+  return {
+    ...(group === undefined ? {} : { group }),
+    ...(peer === undefined ? {} : { peer }),
+    ...(sinceMs === undefined ? {} : { sinceMs }),
+  }
+}
+
+export function historyLimit(exchange: Exchange): number {
+  return exchange.query.count('limit', HISTORY_LIMIT_MAX) ?? HISTORY_LIMIT_DEFAULT
+}
+
+/** Taken from the query, or from the Accept header that browsers send for event streams. */
+export function historyFormat(exchange: Exchange): HistoryFormat {
+  const text = exchange.query.text('format')
+  if (text === undefined) return exchange.requestHeaders.accept === 'text/event-stream' ? 'sse' : 'json'
+  const format = HISTORY_FORMATS.find((known) => known === text)
+  if (format === undefined) throw invalidArgument(`format must be one of ${HISTORY_FORMATS.join(', ')}`)
+  return format
+}

@@ -1,0 +1,165 @@
+/**
+ * `GET /admin/history`: up to two weeks of metrics for all stores, with elections, operators, restarts and setting
+ * changes on the same time axis.
+ */
+import { z } from 'zod'
+import { FIGURE_NAMES, FIGURES, type FigureName } from '../../../base/index.ts'
+import type { HistoryDocument } from '../../documents/index.ts'
+import { type CsvValue, csvText } from '../../encoding/csv.ts'
+import { invalidArgument } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
+import type { GatewayOptions } from '../../options.ts'
+import type { EventView, Recall } from '../../ports/history-port.ts'
+import { missingHeader } from './events.ts'
+import { askEverywhere } from './fan-out.ts'
+import { marksOf } from './history-marks.ts'
+import * as schemas from './schemas.ts'
+
+const MINUTE_MS = 60_000
+const HOUR_MS = 60 * MINUTE_MS
+const KEPT_MS = 14 * 24 * HOUR_MS
+const SINCE_MS_DEFAULT = HOUR_MS
+export const POINTS_MAX = 1_000
+const POINTS_DEFAULT = 240
+const FINEST_MS = 10_000
+const WRITTEN_AFTER_MS = 500
+/** Round step sizes. Each is a multiple of a stored resolution: ten seconds or two minutes. */
+const STEPS_MS = [
+  FINEST_MS,
+  20_000,
+  30_000,
+  ...[1, 2, 4, 10, 20, 30, 60, 120, 240, 720, 1_440, 2_880, 10_080, 20_160].map((count) => count * MINUTE_MS),
+]
+
+interface Axis {
+  readonly fromMs: number
+  readonly untilMs: number
+  readonly stepMs: number
+  readonly steps: number
+}
+
+/** One store's response. */
+interface Told {
+  readonly figures?: Readonly<Record<string, readonly (number | null)[]>>
+  readonly marks?: readonly EventView[]
+}
+
+export function historyRoutes(options: GatewayOptions): RouteDefinition[] {
+  return [
+    {
+      method: 'GET',
+      path: '/admin/history',
+      handler: showHistory(options.recall),
+      access: 'token',
+      tag: 'operating',
+      operationId: 'showHistory',
+      summary: 'Get up to two weeks of metrics and notable events for all stores',
+      parameters: [
+        {
+          in: 'query',
+          name: 'figures',
+          description: 'Comma-separated metric names, such as write_p99,sync_p99',
+        },
+        { in: 'query', name: 'store', description: 'Query only the store with this id' },
+        { in: 'query', name: 'since', description: 'ISO 8601, or a duration such as 6h; 1h by default' },
+        { in: 'query', name: 'until', description: 'ISO 8601, or a duration; now by default' },
+        {
+          in: 'query',
+          name: 'points',
+          description: 'The maximum number of steps; 240 by default',
+          schema: z.int().min(1).max(POINTS_MAX),
+        },
+        { in: 'query', name: 'format', description: 'json by default', schema: z.enum(['json', 'csv']) },
+      ],
+      responses: [
+        {
+          status: 200,
+          description: 'Metrics and events on a common time axis',
+          content: [{ type: 'application/json', schema: schemas.history }, { type: 'text/csv; charset=utf-8' }],
+        },
+      ],
+    },
+  ]
+}
+
+export function showHistory(recall: Recall | undefined): Handler {
+  return async (exchange) => {
+    const names = namesOf(exchange)
+    const isCsv = wantsCsv(exchange)
+    const axis = axisOf(exchange)
+    const { answers, missing } = await askEverywhere(
+      exchange,
+      recall,
+      'history',
+      { ...axis, names },
+      exchange.query.text('store'),
+    )
+    const told = answers
+      .map(({ store, document }) => ({ store, ...(document as Told) }))
+      .sort((left, right) => (left.store < right.store ? -1 : 1))
+    const history: HistoryDocument = {
+      from: new Date(axis.fromMs).toISOString(),
+      to: new Date(axis.fromMs + axis.steps * axis.stepMs).toISOString(),
+      stepSeconds: axis.stepMs / 1000,
+      units: Object.fromEntries(names.map((name) => [name, FIGURES[name].unit])),
+      stores: told.map(({ store, figures = {} }) => ({ store, figures })),
+      marks: marksOf(
+        told.flatMap(({ marks = [] }) => marks),
+        axis.fromMs,
+        axis.stepMs,
+      ),
+      missing,
+    }
+    if (isCsv) {
+      missingHeader(exchange, missing)
+      exchange.sendText(200, 'text/csv; charset=utf-8', csvOf(history, names))
+    } else exchange.sendJson(200, history)
+  }
+}
+
+function namesOf(exchange: Exchange): readonly FigureName[] {
+  const asked = exchange.query.text('figures')?.split(',')
+  if (asked === undefined) return FIGURE_NAMES
+  const names = FIGURE_NAMES.filter((name) => asked.includes(name))
+  const unknown = asked.find((name) => !names.some((known) => known === name))
+  if (unknown === undefined) return names
+  throw invalidArgument('figures contains an unknown metric', `Known metrics: ${FIGURE_NAMES.join(', ')}.`)
+}
+
+function wantsCsv(exchange: Exchange): boolean {
+  const format = exchange.query.text('format') ?? 'json'
+  if (format !== 'json' && format !== 'csv') throw invalidArgument('format must be json or csv')
+  return format === 'csv'
+}
+
+/** Chooses a step that covers the requested period within the requested number of points. */
+function axisOf(exchange: Exchange): Axis {
+  const { query, services } = exchange
+  const nowMs = services.clock.wallMs()
+  const untilMs = Math.min(nowMs, query.moment('until', nowMs, KEPT_MS) ?? nowMs)
+  const sinceMs = Math.max(nowMs - KEPT_MS, query.moment('since', nowMs, KEPT_MS) ?? untilMs - SINCE_MS_DEFAULT)
+  if (sinceMs >= untilMs) throw invalidArgument('since must be before until', 'History is retained for two weeks.')
+  const points = query.count('points', POINTS_MAX) ?? POINTS_DEFAULT
+  const stepMs = STEPS_MS.find((ms) => (untilMs - sinceMs) / ms <= points) ?? (STEPS_MS.at(-1) as number)
+  const fromMs = Math.floor(sinceMs / stepMs) * stepMs
+  // Stores record a sample only after its step has ended.
+  const knownMs = Math.floor((untilMs - WRITTEN_AFTER_MS) / FINEST_MS) * FINEST_MS
+  return { fromMs, untilMs, stepMs, steps: Math.max(1, Math.ceil((knownMs - fromMs) / stepMs)) }
+}
+
+/** One row per step and store. */
+function csvOf({ from, stepSeconds, stores }: HistoryDocument, names: readonly string[]): string {
+  const fromMs = Date.parse(from)
+  const rows = stores.flatMap(({ store, figures }) =>
+    (figures[names[0] ?? ''] ?? []).map((_, step): CsvValue[] => [
+      new Date(fromMs + step * stepSeconds * 1000).toISOString(),
+      store,
+      ...names.map((name) => figures[name]?.[step]),
+    ]),
+  )
+  return csvText(
+    ['ts', 'store', ...names],
+    rows.sort((left, right) => (String(left[0]) < String(right[0]) ? -1 : 1)),
+  )
+}

@@ -1,0 +1,250 @@
+/** Process routes: liveness, readiness, metrics and version. */
+
+import { errorValue, FlotillaError } from '../../../protocol/index.ts'
+import { refusal } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import type { ExchangeSet } from '../../http/exchange-set.ts'
+import type { LoadLimiter } from '../../middleware/load-limiter.ts'
+import { json } from '../../openapi/admin-definitions.ts'
+import { anyDocument } from '../../openapi/common-schemas.ts'
+import type { Handler, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
+import type { GatewayOptions } from '../../options.ts'
+import { namedShard, shardId } from '../cluster/cluster.ts'
+import { describeShards, viewMap, viewStatus } from '../cluster/cluster-view.ts'
+import * as schemas from './schemas.ts'
+
+const notReady: ResponseDefinition = { status: 503, description: 'Not ready; see `reasons`' }
+
+export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter: LoadLimiter): RouteDefinition[] {
+  const common = { method: 'GET', tag: 'operating' } as const
+  return [
+    {
+      ...common,
+      path: '/livez',
+      handler: showLive,
+      access: 'open',
+      operationId: 'showLive',
+      summary: 'Check liveness',
+      responses: [json(schemas.live, 'The process is running')],
+    },
+    {
+      ...common,
+      path: '/readyz',
+      handler: showReady(options),
+      access: 'open',
+      operationId: 'showReady',
+      summary: 'Check the readiness of the store or standalone gateway',
+      responses: [json(schemas.ready, 'Ready'), notReady],
+    },
+    {
+      ...common,
+      path: '/health',
+      handler: showHealth(options),
+      access: 'token',
+      role: 'read',
+      operationId: 'showHealth',
+      summary: 'Check readiness and cluster health',
+      responses: [json(schemas.health, 'Ready; `ok`, `health` and `next` are as in /admin/status'), notReady],
+    },
+    ...identityRoutes(options),
+    {
+      ...common,
+      path: '/metrics',
+      handler: showMetrics(options),
+      access: 'token',
+      role: 'read',
+      operationId: 'showMetrics',
+      summary: 'Metrics for Prometheus',
+      responses: [{ status: 200, description: 'Metrics', content: [{ type: 'text/plain' }] }],
+    },
+    {
+      ...common,
+      path: '/stats',
+      handler: showStats(options, set, limiter),
+      access: 'token',
+      role: 'read',
+      operationId: 'showStats',
+      summary: 'Get human-readable process statistics',
+      responses: [json(anyDocument, 'Figures')],
+    },
+    {
+      ...common,
+      path: '/debug/raft/{shard}',
+      handler: debugRaft(options),
+      auditLevel: 'debug',
+      access: 'local',
+      operationId: 'debugRaft',
+      summary: 'Get the internal state of a replica',
+      parameters: [
+        { in: 'path', name: 'shard', description: 'A shard id', required: true },
+        {
+          in: 'query',
+          name: 'store',
+          description: 'The store to query; by default this store, or else the leader',
+        },
+      ],
+      responses: [json(anyDocument, 'The replica'), { status: 404, description: 'There is no such replica' }],
+    },
+  ]
+}
+
+function identityRoutes(options: GatewayOptions): RouteDefinition[] {
+  const common = { method: 'GET', tag: 'operating' } as const
+  return [
+    {
+      ...common,
+      path: '/version',
+      handler: showVersion(options),
+      access: 'open',
+      operationId: 'showVersion',
+      summary: 'Get the version',
+      responses: [json(schemas.version, 'Name and version')],
+    },
+    {
+      ...common,
+      path: '/identity',
+      handler: showIdentity,
+      access: 'token',
+      role: 'read',
+      auditLevel: 'debug',
+      operationId: 'showIdentity',
+      summary: 'Identify the cluster, independently of its name and address',
+      responses: [json(schemas.identity, 'Two responses come from the same cluster if they share an incarnation')],
+    },
+  ]
+}
+
+export function showLive(exchange: Exchange): void {
+  exchange.sendJson(200, { status: 'alive' })
+}
+
+export function showReady(options: GatewayOptions): Handler {
+  return (exchange) => {
+    const { ready, reasons, causes } = options.readiness()
+    if (ready) exchange.sendJson(200, { ready, reasons })
+    else sendNotReady(exchange, options, reasons, { causes })
+  }
+}
+
+/** The timeout for cluster status. Local readiness is known immediately. */
+const CLUSTER_MS_MAX = 2_500
+
+/** Combines `/readyz` and `/admin/status`. The HTTP status reflects only local readiness. */
+export function showHealth(options: GatewayOptions): Handler {
+  return async (exchange) => {
+    const { ready, reasons, causes } = options.readiness()
+    const cluster = await clusterHealth(exchange, options)
+    if (!ready) {
+      sendNotReady(exchange, options, reasons, { causes, ...cluster })
+      return
+    }
+    const status = cluster.ok === false ? 'degraded' : 'healthy'
+    exchange.sendJson(200, { status, ready, reasons, ...whoAnswers(options), version: options.version, ...cluster })
+  }
+}
+
+interface HealthOfCluster {
+  readonly ok: boolean | null
+  readonly health: string | null
+  readonly next: string | null
+}
+
+async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promise<HealthOfCluster> {
+  const unknown = { ok: null, health: null, next: null }
+  const tooLate = new Promise<undefined>((resolve) => {
+    exchange.services.clock.after(CLUSTER_MS_MAX, () => resolve(undefined))
+  })
+  // Report local health even if the cluster status is unavailable.
+  const asked = viewStatus(exchange, options).catch((error: unknown) => {
+    if (error instanceof FlotillaError) return undefined
+    throw error
+  })
+  const status = await Promise.race([asked, tooLate])
+  return status === undefined ? unknown : { ok: status.ok, health: status.health, next: status.next }
+}
+
+/** A standalone gateway is never reported as a store. */
+function whoAnswers({ storeId, hasStore }: GatewayOptions): object {
+  return hasStore === false ? { store: null, gateway: storeId } : { store: storeId }
+}
+
+function sendNotReady(
+  exchange: Exchange,
+  { hasStore }: GatewayOptions,
+  reasons: readonly string[],
+  more: object = {},
+): void {
+  const sentence = `the ${hasStore === false ? 'gateway' : 'store'} is not ready`
+  const message = reasons.length === 0 ? sentence : `${sentence}: ${reasons.join('; ')}`
+  exchange.sendError(errorValue('NOT_READY', message), { ready: false, reasons, ...more })
+}
+
+export function showVersion(options: GatewayOptions): Handler {
+  return (exchange) =>
+    exchange.sendJson(200, {
+      name: 'flotilla',
+      version: options.version,
+      ...whoAnswers(options),
+      commit: options.commit,
+      node: process.version,
+    })
+}
+
+/**
+ * Each data directory has a random incarnation, so a cluster that is bootstrapped again shares none with the old one.
+ */
+export async function showIdentity(exchange: Exchange): Promise<void> {
+  const { stores } = await viewMap(exchange)
+  const incarnations = stores.map(({ incarnation }) => incarnation).filter((incarnation) => incarnation !== '')
+  if (incarnations.length === 0) throw refusal('NOT_READY', 'no store has registered with the cluster yet')
+  exchange.sendJson(200, { incarnations })
+}
+
+export function showMetrics(options: GatewayOptions): Handler {
+  return async (exchange) => {
+    const page = options.metricsPage
+    if (page === undefined) throw refusal('ROUTE_NOT_FOUND', 'this process keeps no metrics')
+    exchange.sendText(200, page.contentType, await page.metrics())
+  }
+}
+
+export function showStats(options: GatewayOptions, set: ExchangeSet, limiter: LoadLimiter): Handler {
+  const startedMs = options.clock.nowMs()
+  return (exchange) =>
+    exchange.sendJson(200, {
+      ...whoAnswers(options),
+      version: options.version,
+      uptimeSeconds: Math.floor((options.clock.nowMs() - startedMs) / 1000),
+      gateway: {
+        inflight: set.size,
+        inflightLimit: limiter.limit,
+        refused: limiter.refused,
+        bodyBytes: set.bodyBytes,
+        unreadBytes: set.unread.bytes,
+        answered: set.answered,
+      },
+      memory: process.memoryUsage(),
+      ...options.stats?.(),
+    })
+}
+
+export function debugRaft({ storeId, hasStore }: GatewayOptions): Handler {
+  return async (exchange) => {
+    const shard = shardId(exchange)
+    const store = exchange.query.text('store') ?? (hasStore === false ? await leaderOf(exchange) : storeId)
+    const replica = await exchange.services.router.admin.describeReplica(store, shard, {
+      timeoutMs: exchange.remainingMs,
+      signal: exchange.signal,
+    })
+    exchange.sendJson(200, { store, replica })
+  }
+}
+
+/** A standalone gateway defaults to the leader's replica. */
+async function leaderOf(exchange: Exchange): Promise<string> {
+  const shard = namedShard(exchange, await viewMap(exchange))
+  const [described] = await describeShards(exchange, [shard])
+  if (described?.leader !== undefined) return described.leader
+  const stores = shard.replicas.map((replica) => replica.store).join(', ')
+  throw refusal('NO_LEADER', `shard ${shard.id} has no leader`, `Name one of its stores with ?store=: ${stores}.`)
+}

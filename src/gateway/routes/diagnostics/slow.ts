@@ -1,0 +1,97 @@
+/** `GET /admin/slow`: slow data requests from all stores, each with a latency breakdown and a summary. */
+
+import { z } from 'zod'
+import type { SlowRequestDocument } from '../../documents/index.ts'
+import { type CsvValue, csvText } from '../../encoding/csv.ts'
+import { invalidArgument } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import { type SlowFacts, whereTimeWent } from '../../http/slow-summary.ts'
+import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
+import type { GatewayOptions } from '../../options.ts'
+import type { Recall } from '../../ports/history-port.ts'
+import { COMMON_PARAMETERS, historyLimit, missingHeader, subjectOf } from './events.ts'
+import { askEverywhere } from './fan-out.ts'
+import { newestFirst } from './merged-lists.ts'
+import * as schemas from './schemas.ts'
+
+/** A slow request as reported by its store. */
+type Told = Omit<SlowRequestDocument, 'sentence'> & SlowFacts
+
+const SLOW_PARTS = [
+  'receiveMs',
+  'seekMs',
+  'travelMs',
+  'waitMs',
+  'logMs',
+  'replicateMs',
+  'commitMs',
+  'confirmMs',
+  'applyMs',
+] as const
+const COLUMNS = ['ts', 'store', 'method', 'route', 'status', 'tookMs', 'shard', 'servedBy'] as const
+const LAST_COLUMNS = ['key', 'requestId', 'traceId', 'sentence'] as const
+
+export function slowRoutes(options: GatewayOptions): RouteDefinition[] {
+  return [
+    {
+      method: 'GET',
+      path: '/admin/slow',
+      handler: listSlow(options.recall),
+      access: 'token',
+      tag: 'operating',
+      operationId: 'listSlow',
+      summary:
+        'List data requests slower than `observability.slow.after` on all stores, newest first, with a latency breakdown',
+      parameters: [
+        { in: 'query', name: 'shard', description: 'A shard id', schema: z.int().min(1) },
+        {
+          in: 'query',
+          name: 'store',
+          description: 'Query only the gateway of the store with this id',
+        },
+        ...COMMON_PARAMETERS.slice(2, 4),
+        { in: 'query', name: 'format', description: 'json by default', schema: z.enum(['json', 'csv']) },
+      ],
+      responses: [
+        {
+          status: 200,
+          description: 'The requests',
+          content: [{ type: 'application/json', schema: schemas.slowRequests }, { type: 'text/csv; charset=utf-8' }],
+        },
+      ],
+    },
+  ]
+}
+
+export function listSlow(recall: Recall | undefined): Handler {
+  return async (exchange) => {
+    const limit = historyLimit(exchange)
+    const isCsv = wantsCsv(exchange)
+    const { group: shard, sinceMs } = subjectOf(exchange, 'shard')
+    const query = { limit, ...(shard === undefined ? {} : { shard }), ...(sinceMs === undefined ? {} : { sinceMs }) }
+    const { answers, missing } = await askEverywhere(exchange, recall, 'slow', query, exchange.query.text('store'))
+    const lists = answers.map(({ document }) => (document as { readonly requests?: readonly Told[] }).requests ?? [])
+    const requests = newestFirst(lists, limit).map(
+      (told): SlowRequestDocument => ({ ...told, sentence: whereTimeWent(told) }),
+    )
+    if (isCsv) {
+      missingHeader(exchange, missing)
+      exchange.sendText(200, 'text/csv; charset=utf-8', csvOf(requests))
+    } else exchange.sendJson(200, { requests, missing })
+  }
+}
+
+function wantsCsv(exchange: Exchange): boolean {
+  const format = exchange.query.text('format') ?? 'json'
+  if (format !== 'json' && format !== 'csv') throw invalidArgument('format must be json or csv')
+  return format === 'csv'
+}
+
+function csvOf(requests: readonly SlowRequestDocument[]): string {
+  const rows = requests.map((request): CsvValue[] => [
+    ...COLUMNS.map((column) => request[column]),
+    ...SLOW_PARTS.map((part) => request.parts[part]),
+    ...LAST_COLUMNS.map((column) => request[column]),
+  ])
+  return csvText([...COLUMNS, ...SLOW_PARTS, ...LAST_COLUMNS], rows)
+}

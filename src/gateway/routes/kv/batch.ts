@@ -1,0 +1,156 @@
+/** `POST /batch`, in JSON or MessagePack. The whole batch is validated before any operation runs. */
+
+import { extended } from '../../../base/index.ts'
+import type { BatchItemAnswer, GetAnswer } from '../../../router/index.ts'
+import {
+  answerTypeOf,
+  type DocumentType,
+  decodeDocument,
+  documentTypeOf,
+  encodeMsgpack,
+  Fields,
+  MSGPACK_TYPE,
+} from '../../encoding/document.ts'
+import { jsonLifetime } from '../../encoding/json-bytes.ts'
+import { invalidArgument } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import { problemOf } from '../../http/problem.ts'
+import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
+import type { RouteDefinition } from '../../openapi/route-definition.ts'
+import type { KvOperation, KvOperationResult } from '../../ports/router-types.ts'
+import { refuseConditions } from './conditions.ts'
+import { idempotencyKeyOf } from './idempotency.ts'
+import { authorizeOperations, isWrite, type OperationResult, operationsField, resultOf } from './operations.ts'
+import { idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
+import { listJson, resultJson } from './results-json.ts'
+import * as schemas from './schemas.ts'
+
+export function batchRoutes(): RouteDefinition[] {
+  return [
+    {
+      method: 'POST',
+      path: '/batch',
+      handler: runBatch,
+      access: 'token',
+      tag: 'data',
+      // The handler requires `write` if the request writes.
+      role: 'read',
+      checksKeys: true,
+      operationId: 'runBatch',
+      summary: 'Run a batch of operations, optionally atomic',
+      parameters: [idempotencyKey, timeout],
+      body: {
+        description:
+          'At most 1000 operations (50,000 if atomic) and 4 MiB of keys and values; in MessagePack, keys and values are bin or str',
+        content: [{ type: JSON_TYPE, schema: schemas.batchRequest }, { type: MSGPACK_TYPE }],
+      },
+      responses: [
+        {
+          status: 200,
+          description: 'One result for each operation, in order',
+          content: [{ type: JSON_TYPE, schema: schemas.batchAnswer }, { type: MSGPACK_TYPE }],
+        },
+        { status: 409, description: 'Atomic: the batch conflicted repeatedly; nothing was written' },
+        { status: 412, description: 'Atomic: the condition of operation `index` does not hold' },
+        { status: 413, description: 'Too many operations, or too many bytes' },
+        { status: 422, description: 'The idempotency key belongs to another request' },
+      ],
+    },
+  ]
+}
+
+export async function runBatch(exchange: Exchange): Promise<void> {
+  const idempotencyKey = idempotencyKeyOf(exchange)
+  refuseConditions(exchange, 'a batch')
+  const requestType = documentTypeOf(exchange.requestHeaders['content-type'])
+  const answerType = answerTypeOf(exchange.requestHeaders.accept, requestType)
+  const body =
+    exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
+  const batch = parseBatch(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
+  if (batch.operations.length === 0) {
+    sendResults(exchange, answerType, [])
+    return
+  }
+  if (exchange.grant !== undefined) authorizeOperations(exchange.grant, 'ops', batch.operations)
+  if (batch.snapshot !== undefined || batch.lifetimes) {
+    const found = await read(exchange, batch)
+    sendResults(
+      exchange,
+      answerType,
+      found.map((record) => {
+        const result = resultOf(foundResult(record), answerType, exchange.requestId)
+        return batch.lifetimes ? extended(result, jsonLifetime(record?.expiresInSeconds)) : result
+      }),
+    )
+    return
+  }
+  exchange.mayHaveWritten = batch.operations.some(isWrite)
+  const answers = await exchange.services.router.batch(batch.operations, {
+    atomic: batch.atomic,
+    idempotencyKey,
+    timeoutMs: exchange.remainingMs,
+    trace: exchange.span?.context,
+    witness: exchange,
+    signal: exchange.signal,
+  })
+  if (answerType === 'json') {
+    exchange.sendJsonText(200, `{"results":[${listJson(answers, answerJson, exchange.requestId)}]}`)
+    return
+  }
+  sendResults(
+    exchange,
+    answerType,
+    answers.map((answer) => answerOf(answer, answerType, exchange.requestId)),
+  )
+}
+
+/** Reads current values, or those of a snapshot. */
+async function read(
+  { services: { router }, remainingMs: timeoutMs, signal }: Exchange,
+  { operations, snapshot, lifetimes }: Batch,
+): Promise<readonly GetAnswer['found'][]> {
+  if (operations.some(({ kind }) => kind !== 'get'))
+    throw invalidArgument(
+      snapshot === undefined
+        ? 'lifetimes requires a batch that contains only gets'
+        : 'snapshot requires a batch that contains only gets',
+    )
+  const keys = operations.map(({ key }) => key)
+  const options = { timeoutMs, signal }
+  if (snapshot !== undefined) return await (await router.findSnapshot(snapshot, options)).getMany(keys, options)
+  return await router.getMany(keys, extended(options, { consistency: 'linearizable', withLifetimes: lifetimes }))
+}
+
+function foundResult(record: GetAnswer['found']): KvOperationResult {
+  if (record === undefined) return { kind: 'get', found: false }
+  return { kind: 'get', found: true, value: record.value, revision: record.revision }
+}
+
+interface Batch {
+  readonly operations: readonly KvOperation[]
+  readonly atomic: boolean
+  readonly snapshot: string | undefined
+  /** Return the remaining TTL of each key. */
+  readonly lifetimes: boolean
+}
+
+export function parseBatch(document: unknown, valueBytesMax: number): Batch {
+  const fields = new Fields(document, 'the batch', ['ops', 'atomic', 'snapshot', 'lifetimes'])
+  const atomic = fields.asBoolean('atomic', fields.all.atomic)
+  const snapshot = fields.all.snapshot === undefined ? undefined : fields.text('snapshot')
+  const operations = operationsField(fields, 'ops', valueBytesMax, atomic)
+  return { operations, atomic, snapshot, lifetimes: fields.asBoolean('lifetimes', fields.all.lifetimes) }
+}
+
+function answerOf(answer: BatchItemAnswer, type: DocumentType, requestId: string): OperationResult {
+  return answer.ok ? resultOf(answer.result, type, requestId) : { ok: false, error: problemOf(answer.error, requestId) }
+}
+
+function answerJson(answer: BatchItemAnswer, requestId: string): string {
+  return answer.ok ? resultJson(answer.result, requestId) : JSON.stringify(answerOf(answer, 'json', requestId))
+}
+
+function sendResults(exchange: Exchange, type: DocumentType, results: readonly OperationResult[]): void {
+  if (type === 'json') exchange.sendJson(200, { results })
+  else exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack({ results }))
+}

@@ -1,0 +1,353 @@
+/**
+ * The routes of one key: PUT, POST, GET, HEAD and DELETE of `/kv/{key}` and `/kv64/{key}`. These handlers are the
+ * gateway's hot path.
+ */
+
+import { z } from 'zod'
+import type { Key } from '../../../../shard-map/index.ts'
+import { extended, LIMITS, unreachable } from '../../../base/index.ts'
+import type { GetAnswer, WriteAnswer } from '../../../router/index.ts'
+import { decodeDocument, documentTypeOf, Fields } from '../../encoding/document.ts'
+import { jsonItem, jsonKey } from '../../encoding/json-bytes.ts'
+import { base64UrlDecode, percentDecode } from '../../encoding/percent.ts'
+import { valueBytes, valueTooLarge } from '../../encoding/values.ts'
+import { conditionFailed, invalidArgument, keyNotFound, refusal } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import { preferredType } from '../../http/request-headers.ts'
+import { JSON_BYTES_PER_BYTE } from '../../limits.ts'
+import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
+import type { KvCondition } from '../../ports/router-types.ts'
+import { entityTag, names, parseConditions, refuseDates } from './conditions.ts'
+import { idempotencyKeyOf } from './idempotency.ts'
+import { consistency, flag, idempotencyKey, keyReused, timeout } from './parameters.ts'
+import * as schemas from './schemas.ts'
+
+const RAW_TYPE = 'application/octet-stream'
+const JSON_TYPE = 'application/json'
+/** Room for names, quotes and blanks around the one value of a POST. */
+const POST_OVERHEAD_BYTES = 4096
+
+const SERVED_HEADERS = ['Flotilla-Shard', 'Flotilla-Epoch', 'Flotilla-Leader', 'Server-Timing'] as const
+const ifMatch: ParameterDefinition = {
+  in: 'header',
+  name: 'If-Match',
+  description: '"<revision>" from the ETag, or * if the key must exist; "0" never matches',
+}
+const ifNoneMatch: ParameterDefinition = {
+  in: 'header',
+  name: 'If-None-Match',
+  description: '* when the key must not exist',
+}
+const keepTtl: ParameterDefinition = {
+  in: 'query',
+  name: 'keep_ttl',
+  description: "Keep the key's existing TTL; cannot be combined with `ttl`",
+  schema: flag,
+}
+const ttl: ParameterDefinition = {
+  in: 'query',
+  name: 'ttl',
+  description: 'The TTL in seconds; by default the key does not expire',
+  schema: z.int().min(1).max(LIMITS.ttlSecondsMax),
+}
+const readIfMatch: ParameterDefinition = {
+  in: 'header',
+  name: 'If-Match',
+  description: 'Revisions in double quotes; the key must have one of them',
+}
+const readIfNoneMatch: ParameterDefinition = {
+  in: 'header',
+  name: 'If-None-Match',
+  description: 'Revisions in double quotes; the response is 304 if the key has one of them',
+}
+const notModified: ResponseDefinition = {
+  status: 304,
+  description: 'The revision matches If-None-Match',
+  headers: ['ETag', 'Flotilla-Revision', 'Flotilla-Expires-In', ...SERVED_HEADERS],
+}
+const preconditionFailed: ResponseDefinition = {
+  status: 412,
+  description: 'The condition does not hold',
+  headers: ['ETag', ...SERVED_HEADERS],
+}
+const keyTooLarge: ResponseDefinition = { status: 413, description: 'The key or the value is too large' }
+
+/** The same five routes for both key encodings. */
+export function keyRoutes(): RouteDefinition[] {
+  return [
+    ...keyRoutesAt(
+      '/kv/{key}',
+      '',
+      'Everything after /kv/, percent-decoded to 1 to 4096 bytes; slashes need no escaping',
+    ),
+    ...keyRoutesAt('/kv64/{key}', '64', 'The key in base64url'),
+  ]
+}
+
+function keyRoutesAt(path: string, suffix: string, description: string): RouteDefinition[] {
+  const key: ParameterDefinition = { in: 'path', name: 'key', description, required: true }
+  const common = { path, access: 'token', tag: 'data', checksKeys: true } as const
+  const write = { ...common, parameters: [key, ifMatch, ifNoneMatch, idempotencyKey, timeout] }
+  const written = ['ETag', 'Flotilla-Revision', 'Flotilla-Expires-In', ...SERVED_HEADERS]
+  const absent: ResponseDefinition = { status: 404, description: 'The key does not exist', headers: SERVED_HEADERS }
+  return [
+    {
+      ...write,
+      parameters: [key, ttl, keepTtl, ifMatch, ifNoneMatch, idempotencyKey, timeout],
+      method: 'PUT',
+      handler: putKey,
+      operationId: `putKey${suffix}`,
+      summary: 'Store the body under the key',
+      body: { description: 'The value: 0 bytes to 1 MiB', content: [{ type: RAW_TYPE }] },
+      responses: [{ status: 204, description: 'Stored', headers: written }, preconditionFailed, keyTooLarge, keyReused],
+    },
+    {
+      ...write,
+      parameters: [key, ttl, keepTtl, ifMatch, ifNoneMatch, idempotencyKey, timeout],
+      method: 'POST',
+      handler: postKey,
+      operationId: `postKey${suffix}`,
+      summary: 'Store a string under the key',
+      body: { description: 'The value as JSON', content: [{ type: JSON_TYPE, schema: schemas.postRequest }] },
+      responses: [
+        {
+          status: 200,
+          description: 'Stored',
+          headers: written,
+          content: [{ type: JSON_TYPE, schema: schemas.postAnswer }],
+        },
+        preconditionFailed,
+        keyTooLarge,
+        keyReused,
+      ],
+    },
+    {
+      ...common,
+      method: 'GET',
+      handler: getKey,
+      operationId: `getKey${suffix}`,
+      summary: 'Get the value of the key',
+      parameters: [key, readIfMatch, readIfNoneMatch, consistency, timeout],
+      responses: [
+        {
+          status: 200,
+          description: 'The stored value, or JSON if Accept prefers it',
+          headers: [...written, 'Flotilla-Staleness-Ms'],
+          content: [{ type: RAW_TYPE }, { type: JSON_TYPE, schema: schemas.entry }],
+        },
+        notModified,
+        absent,
+        preconditionFailed,
+      ],
+    },
+    {
+      ...common,
+      method: 'HEAD',
+      handler: getKey,
+      operationId: `headKey${suffix}`,
+      summary: 'Check whether the key exists, and get its revision',
+      parameters: [key, readIfMatch, readIfNoneMatch, consistency, timeout],
+      responses: [
+        { status: 200, description: 'The key exists', headers: [...written, 'Flotilla-Staleness-Ms'] },
+        notModified,
+        absent,
+        preconditionFailed,
+      ],
+    },
+    {
+      ...write,
+      method: 'DELETE',
+      handler: deleteKey,
+      operationId: `deleteKey${suffix}`,
+      summary: 'Delete the key',
+      responses: [
+        {
+          status: 204,
+          description: 'The key is absent; Flotilla-Deleted reports whether it existed',
+          headers: ['Flotilla-Deleted', 'Flotilla-Revision', ...SERVED_HEADERS],
+        },
+        preconditionFailed,
+        { status: 413, description: 'The key is too large' },
+        keyReused,
+      ],
+    },
+  ]
+}
+
+export async function putKey(exchange: Exchange): Promise<void> {
+  const key = keyOf(exchange)
+  const condition = writeConditionOf(exchange)
+  const idempotencyKey = idempotencyKeyOf(exchange)
+  const ttlSeconds = exchange.query.ttl()
+  // Storing a partial body would overwrite the whole value (RFC 9110 section 14.5).
+  if (exchange.requestHeaders['content-range'] !== undefined)
+    throw invalidArgument('partial writes are not supported', 'Send the whole value, without Content-Range.')
+  const { valueBytesMax } = exchange.services.limits
+  const value = exchange.takeBody(valueBytesMax) ?? (await exchange.readBody(valueBytesMax, 'VALUE_TOO_LARGE'))
+  const answer = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
+  const revision = putRevision(exchange, answer)
+  if (revision === undefined) return
+  exchange.revision(revision)
+  lifetimeHeader(exchange, ttlSeconds)
+  exchange.sendEmpty(204)
+}
+
+export async function postKey(exchange: Exchange): Promise<void> {
+  const key = keyOf(exchange)
+  const condition = writeConditionOf(exchange)
+  const idempotencyKey = idempotencyKeyOf(exchange)
+  const ttlSeconds = exchange.query.ttl()
+  const { valueBytesMax } = exchange.services.limits
+  const body = await exchange.readBody(valueBytesMax * JSON_BYTES_PER_BYTE + POST_OVERHEAD_BYTES, 'VALUE_TOO_LARGE')
+  const type = documentTypeOf(exchange.requestHeaders['content-type'])
+  const value = valueBytes(new Fields(decodeDocument(body, type), 'the body', ['value', 'encoding']))
+  if (value.length > valueBytesMax) throw valueTooLarge(valueBytesMax)
+  const answer = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
+  const revision = putRevision(exchange, answer)
+  if (revision === undefined) return
+  exchange.revision(revision)
+  lifetimeHeader(exchange, ttlSeconds)
+  exchange.sendJson(200, extended(jsonKey(key), { revision, expiresIn: ttlSeconds }))
+}
+
+export async function getKey(exchange: Exchange): Promise<void> {
+  const key = keyOf(exchange)
+  const consistency = exchange.query.consistency()
+  const answer = await exchange.services.router.get(key, {
+    consistency,
+    withLifetimes: true,
+    timeoutMs: exchange.remainingMs,
+    trace: exchange.span?.context,
+    witness: exchange,
+  })
+  exchange.servedHeaders(answer.served)
+  if (consistency === 'stale') exchange.header('Flotilla-Staleness-Ms', String(Math.ceil(answer.stalenessMs)))
+  const found = answer.found
+  if (found === undefined) {
+    exchange.sendError(keyNotFound(answer.served))
+    return
+  }
+  exchange.revision(found.revision)
+  lifetimeHeader(exchange, found.expiresInSeconds)
+  if (!answersCondition(exchange, answer, found.revision)) return
+  const accept = exchange.requestHeaders.accept
+  if (preferredType(accept, [RAW_TYPE, JSON_TYPE]) === JSON_TYPE) {
+    exchange.sendJson(200, jsonItem({ key, ...found }, false))
+  } else {
+    exchange.header('X-Content-Type-Options', 'nosniff')
+    exchange.sendBytes(200, RAW_TYPE, found.value)
+  }
+}
+
+/** Returns true if the value should be sent. Otherwise it has responded with 304 or 412 (RFC 9110 section 13). */
+function answersCondition(exchange: Exchange, { served }: GetAnswer, revision: number): boolean {
+  const ifMatch = exchange.requestHeaders['if-match']
+  if (ifMatch !== undefined && !names(ifMatch, revision, 'strong')) {
+    exchange.sendError(conditionFailed(revision, served))
+    return false
+  }
+  const ifNoneMatch = exchange.requestHeaders['if-none-match']
+  if (ifNoneMatch === undefined || !names(ifNoneMatch, revision, 'weak')) return true
+  exchange.sendEmpty(304)
+  return false
+}
+
+export async function deleteKey(exchange: Exchange): Promise<void> {
+  const key = keyOf(exchange)
+  const condition = writeConditionOf(exchange)
+  const idempotencyKey = idempotencyKeyOf(exchange)
+  exchange.mayHaveWritten = true
+  const answer = await exchange.services.router.delete(key, condition, {
+    idempotencyKey,
+    timeoutMs: exchange.remainingMs,
+    trace: exchange.span?.context,
+    witness: exchange,
+  })
+  exchange.servedHeaders(answer.served)
+  const { result } = answer
+  if (result.kind === 'condition-failed') sendConditionFailed(exchange, answer, result.revision)
+  else if (result.kind === 'delete') {
+    exchange.header('Flotilla-Deleted', result.deleted ? '1' : '0')
+    exchange.header('Flotilla-Revision', String(result.revision))
+    exchange.sendEmpty(204)
+  } else throw new Error(`unexpected result for a delete: ${result.kind}`)
+}
+
+function keyOf(exchange: Exchange): Key {
+  const { target } = exchange
+  if (target.kind !== 'key') throw new Error('a key route without a key')
+  const key = decodeKey(target.encoding, target.encodedKey)
+  if (key.length === 0) throw invalidArgument('the key is empty', 'A key must be 1 to 4096 bytes. GET /kv lists keys.')
+  if (key.length > LIMITS.keyBytesMax) {
+    throw refusal('KEY_TOO_LARGE', `the key has ${key.length} bytes; at most ${LIMITS.keyBytesMax} are allowed`)
+  }
+  exchange.grant?.requireKey(key)
+  return key
+}
+
+function decodeKey(encoding: 'percent' | 'base64url', encoded: string): Key {
+  switch (encoding) {
+    case 'percent': {
+      const key = percentDecode(encoded)
+      if (key === undefined)
+        throw invalidArgument('the key has a malformed percent escape', 'Write a literal % as %25.')
+      return key
+    }
+    case 'base64url': {
+      const key = base64UrlDecode(encoded)
+      if (key === undefined)
+        throw invalidArgument(
+          'the key is not valid base64url',
+          'Use the alphabet A-Z a-z 0-9 - _ of RFC 4648 section 5.',
+        )
+      return key
+    }
+    default:
+      return unreachable(encoding)
+  }
+}
+
+function writeConditionOf(exchange: Exchange): KvCondition {
+  refuseDates(exchange)
+  return parseConditions(exchange.requestHeaders['if-match'], exchange.requestHeaders['if-none-match'])
+}
+
+function lifetimeHeader(exchange: Exchange, seconds: number | undefined): void {
+  if (seconds !== undefined) exchange.header('Flotilla-Expires-In', String(seconds))
+}
+
+function write(
+  exchange: Exchange,
+  key: Key,
+  value: Uint8Array,
+  condition: KvCondition,
+  ttlSeconds: number | undefined,
+  idempotencyKey: string | undefined,
+): Promise<WriteAnswer> {
+  const keepTtl = exchange.query.keepsTtl()
+  exchange.mayHaveWritten = true
+  // Avoids object spread, which is slow in V8 when fields are added.
+  return exchange.services.router.put(key, value, condition, {
+    ttlSeconds,
+    keepTtl,
+    idempotencyKey,
+    timeoutMs: exchange.remainingMs,
+    trace: exchange.span?.context,
+    witness: exchange,
+  })
+}
+
+/** Returns the new revision, or undefined after responding with a failed condition. */
+function putRevision(exchange: Exchange, answer: WriteAnswer): number | undefined {
+  exchange.servedHeaders(answer.served)
+  const { result } = answer
+  if (result.kind === 'put') return result.revision
+  if (result.kind !== 'condition-failed') throw new Error(`unexpected result for a put: ${result.kind}`)
+  sendConditionFailed(exchange, answer, result.revision)
+  return undefined
+}
+
+function sendConditionFailed(exchange: Exchange, answer: WriteAnswer, revision: number | undefined): void {
+  if (revision !== undefined) exchange.tag(entityTag(revision))
+  exchange.sendError(conditionFailed(revision, answer.served))
+}

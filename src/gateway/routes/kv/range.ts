@@ -1,0 +1,385 @@
+/**
+ * The routes of key ranges: `GET /kv` as one JSON page, a stream of lines or a count, and `DELETE /kv`.
+ */
+
+import { z } from 'zod'
+import type { Key } from '../../../../shard-map/index.ts'
+import { bytesToLatin1, type KeyRange, LIMITS, latin1ToBytes, prefixEnd } from '../../../base/index.ts'
+import type { Consistency } from '../../../protocol/index.ts'
+import { commonSpan, FlotillaError } from '../../../protocol/index.ts'
+import type { CallOptions, DeleteRangeAnswer, ScanAnswer, ScanRequest } from '../../../router/index.ts'
+import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
+import { type JsonItem, jsonItem } from '../../encoding/json-bytes.ts'
+import { invalidArgument } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import { problemOf } from '../../http/problem.ts'
+import type { Query } from '../../http/query.ts'
+import { preferredType } from '../../http/request-headers.ts'
+import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
+import { refuseConditions } from './conditions.ts'
+import { idempotencyKeyOf } from './idempotency.ts'
+import { bounds, consistency, flag, idempotencyKey, keyReused, timeout } from './parameters.ts'
+import { rejectAmbiguousDelete, warnOfPlus } from './plus-sign.ts'
+import * as schemas from './schemas.ts'
+
+const JSON_TYPE = 'application/json'
+const LINES_TYPE = 'application/x-ndjson'
+/** Lines gathered before they are written: enough to make writes rare, little enough to keep memory small. */
+const STREAM_CHUNK_CHARS = 64 * 1024
+
+/** The longest that a request with `partial=true` keeps working before it returns a cursor. */
+const PARTIAL_MS_MAX = 1_000
+
+interface Listing {
+  readonly range: KeyRange
+  readonly reverse: boolean
+  readonly keysOnly: boolean
+  readonly limit: number | undefined
+  readonly consistency: Consistency
+  /** The snapshot to read from, if any. */
+  readonly snapshot: string | undefined
+  /** Differs between queries; cursors are bound to it. */
+  readonly identity: string
+}
+
+const partial: ParameterDefinition = {
+  in: 'query',
+  name: 'partial',
+  description: 'End a count or range delete after about a second, and return the cursor `next` if keys remain',
+  schema: flag,
+}
+const cursor: ParameterDefinition = {
+  in: 'query',
+  name: 'cursor',
+  description: '`next` from the previous response to the same query',
+}
+const snapshotLost: ResponseDefinition = {
+  status: 410,
+  description: 'The snapshot has expired: a store restarted, or it was idle for a minute',
+}
+
+export function rangeRoutes(): RouteDefinition[] {
+  return [
+    {
+      method: 'GET',
+      path: '/kv',
+      handler: listKeys,
+      access: 'token',
+      tag: 'data',
+      checksKeys: true,
+      operationId: 'listKeys',
+      summary: 'List keys and values in key order, paginated or as a stream of lines',
+      parameters: [
+        ...bounds,
+        {
+          in: 'query',
+          name: 'limit',
+          description: `The maximum number of keys; by default ${LIMITS.scanPageItemsDefault} for a page and unlimited for a stream`,
+          schema: z.int().min(1).max(LIMITS.scanPageItemsMax),
+        },
+        { in: 'query', name: 'reverse', description: 'List in descending order', schema: flag },
+        { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
+        { in: 'query', name: 'count', description: 'Return `{ count, next }` instead of the keys', schema: flag },
+        partial,
+        cursor,
+        consistency,
+        { in: 'query', name: 'snapshot', description: 'The id of a snapshot to read from' },
+        timeout,
+      ],
+      responses: [
+        snapshotLost,
+        {
+          status: 200,
+          description: 'A page or a stream of lines; a failed stream ends with an error line',
+          headers: ['Flotilla-Staleness-Ms', 'Flotilla-Warning'],
+          content: [
+            { type: JSON_TYPE, schema: z.union([schemas.page, schemas.countAnswer]) },
+            { type: LINES_TYPE, schema: schemas.streamLine },
+          ],
+        },
+      ],
+    },
+    {
+      method: 'DELETE',
+      path: '/kv',
+      handler: deleteKeys,
+      access: 'token',
+      tag: 'data',
+      checksKeys: true,
+      operationId: 'deleteKeys',
+      summary: 'Delete a range; requires at least one bound; not atomic across shards',
+      parameters: [...bounds, partial, cursor, idempotencyKey, timeout],
+      responses: [
+        {
+          status: 200,
+          description: 'The number of deleted keys',
+          content: [{ type: JSON_TYPE, schema: schemas.rangeDeleteAnswer }],
+        },
+        keyReused,
+      ],
+    },
+  ]
+}
+
+export async function listKeys(exchange: Exchange): Promise<void> {
+  if (exchange.query.boolean('count')) return await countKeys(exchange)
+  if (exchange.query.has('partial')) throw invalidArgument('partial requires count=true')
+  const listing = listingOf(exchange.query)
+  warnOfPlus(exchange)
+  const isScopedSnapshot = listing.snapshot !== undefined && exchange.grant?.isScoped === true
+  const readable = isScopedSnapshot ? await withinSnapshot(exchange, listing.snapshot, listing.range) : listing.range
+  if (!isEmptyRange(readable)) exchange.grant?.requireRange(readable.start, readable.end)
+  const remaining = resume(listing, exchange.query)
+  if (preferredType(exchange.requestHeaders.accept, [JSON_TYPE, LINES_TYPE]) === LINES_TYPE) {
+    await streamLines(exchange, listing, remaining)
+  } else await sendPage(exchange, listing, remaining)
+}
+
+/** A scan of a snapshot returns only keys of the snapshot's range, so a token needs to cover only the intersection. */
+async function withinSnapshot(exchange: Exchange, id: string, range: KeyRange): Promise<KeyRange> {
+  const { remainingMs: timeoutMs, signal, services } = exchange
+  return commonSpan(await services.router.findSnapshot(id, { timeoutMs, signal }), range) ?? range
+}
+
+async function countKeys(exchange: Exchange): Promise<void> {
+  const { query, signal } = exchange
+  for (const name of ['limit', 'reverse', 'snapshot'])
+    if (query.has(name)) throw invalidArgument(`count and ${name} cannot be used together`)
+  const range = rangeOf(query)
+  const consistency = query.consistency()
+  warnOfPlus(exchange)
+  if (!isEmptyRange(range)) exchange.grant?.requireRange(range.start, range.end)
+  const identity = JSON.stringify([range.start, range.end ?? null, 'count'])
+  const shouldContinue = pacingOf(exchange)
+  let next: Key | undefined = resume({ range, reverse: false, identity }, query).start
+  let count = 0
+  do {
+    const options = { timeoutMs: exchange.remainingMs, trace: exchange.span?.context, signal }
+    const page = await exchange.services.router.count({ start: next, end: range.end, consistency }, options)
+    count += page.count
+    next = page.next
+  } while (next !== undefined && shouldContinue?.() !== false)
+  exchange.sendJson(200, { count, next: next === undefined ? null : encodeCursor(identity, next) })
+}
+
+/**
+ * Returns the check between the steps of a count or range delete. Each step renews the deadline, so that a request does
+ * not fail because of its size. Returns undefined if the caller has set a deadline for the whole range.
+ */
+function pacingOf(exchange: Exchange): (() => boolean) | undefined {
+  const isPartial = exchange.query.boolean('partial')
+  if (!isPartial && exchange.requestHeaders['flotilla-timeout-ms'] !== undefined) return undefined
+  const { clock } = exchange.services
+  const stepMs = exchange.remainingMs
+  const untilMs = clock.nowMs() + Math.min(PARTIAL_MS_MAX, stepMs / 10)
+  return () => {
+    exchange.deadlineMs = clock.nowMs() + stepMs
+    return !isPartial || clock.nowMs() < untilMs
+  }
+}
+
+export async function deleteKeys(exchange: Exchange): Promise<void> {
+  const idempotencyKey = idempotencyKeyOf(exchange)
+  refuseConditions(exchange, 'a range delete')
+  const { query } = exchange
+  if (!query.bound('prefix') && !query.bound('start') && !query.bound('end')) {
+    throw invalidArgument('a range delete needs prefix, start or end', 'To delete everything, delete from start=%00.')
+  }
+  const { start, end } = rangeOf(query)
+  const spaced = warnOfPlus(exchange)
+  if (spaced !== undefined) {
+    const other = rangeOf(spaced)
+    await rejectAmbiguousDelete(exchange, other.start, other.end)
+  }
+  const identity = JSON.stringify([start, end ?? null, 'delete'])
+  const from = resume({ range: { start, end }, reverse: false, identity }, query).start
+  const shouldContinue = pacingOf(exchange)
+  let answer: DeleteRangeAnswer = { deleted: 0 }
+  if (!isEmptyRange({ start, end })) {
+    exchange.grant?.requireRange(start, end)
+    exchange.mayHaveWritten = true
+    const { remainingMs: timeoutMs, signal } = exchange
+    const options = { timeoutMs, trace: exchange.span?.context, witness: exchange, signal, idempotencyKey }
+    answer = await exchange.services.router.deleteRange(start, end, { ...options, from, shouldContinue })
+  }
+  const { deleted } = answer
+  const next = answer.next === undefined ? null : encodeCursor(identity, answer.next)
+  exchange.sendJson(200, query.boolean('partial') ? { deleted, next } : { deleted })
+}
+
+function listingOf(query: Query): Listing {
+  const range = rangeOf(query)
+  const reverse = query.boolean('reverse')
+  const keysOnly = query.boolean('keys_only')
+  const snapshot = query.text('snapshot')
+  if (snapshot !== undefined && query.has('consistency'))
+    throw invalidArgument('snapshot and consistency cannot be used together')
+  return {
+    range,
+    reverse,
+    keysOnly,
+    limit: query.count('limit', LIMITS.scanPageItemsMax),
+    consistency: query.consistency(),
+    snapshot,
+    identity: JSON.stringify([range.start, range.end ?? null, reverse, keysOnly, ...(snapshot ? [snapshot] : [])]),
+  }
+}
+
+/** The intersection of everything the query names. */
+export function rangeOf(query: Query): KeyRange {
+  return rangeBetween(query.bound('prefix') ?? '', query.bound('start') ?? '', query.bound('end'))
+}
+
+export function rangeBetween(prefix: Key, from: Key, to: Key | undefined): KeyRange {
+  let start = from
+  // An empty upper bound would be below every key; as in URLs generally, an empty parameter is one that is not set.
+  let end = to || undefined
+  if (prefix > start) start = prefix
+  const afterPrefix = prefixEnd(latin1ToBytes(prefix))
+  if (afterPrefix !== undefined) {
+    const bound = bytesToLatin1(afterPrefix)
+    if (end === undefined || bound < end) end = bound
+  }
+  return { start, end }
+}
+
+export function isEmptyRange({ start, end }: KeyRange): boolean {
+  return end !== undefined && start >= end
+}
+
+/** The remainder of the range after the cursor. */
+function resume({ range, reverse, identity }: Pick<Listing, 'range' | 'reverse' | 'identity'>, query: Query): KeyRange {
+  const cursor = query.text('cursor')
+  if (cursor === undefined) return range
+  const position = decodeCursor(identity, cursor)
+  const isInside = position >= range.start && (range.end === undefined || position <= range.end)
+  if (!isInside) throw invalidArgument('the cursor is outside the queried range')
+  return reverse ? { start: range.start, end: position } : { start: position, end: range.end }
+}
+
+async function sendPage(exchange: Exchange, listing: Listing, range: KeyRange): Promise<void> {
+  if (isEmptyRange(range)) {
+    exchange.sendJson(200, { items: [], next: null })
+    return
+  }
+  const itemsMax = listing.limit ?? LIMITS.scanPageItemsDefault
+  const page = await readPage(exchange, listing, scanRequest(listing, range, itemsMax), {
+    timeoutMs: exchange.remainingMs,
+    trace: exchange.span?.context,
+    witness: exchange,
+    signal: exchange.signal,
+  })
+  stalenessHeader(exchange, listing, page)
+  const next = page.next === undefined ? null : encodeCursor(listing.identity, page.next)
+  exchange.sendBytes(200, JSON_TYPE, await pageBody(exchange, page, listing.keysOnly, next))
+}
+
+/** Built incrementally, so that a large page does not block the event loop. */
+async function pageBody(
+  exchange: Exchange,
+  { items }: ScanAnswer,
+  keysOnly: boolean,
+  next: string | null,
+): Promise<Buffer> {
+  const pieces = [Buffer.from('{"items":[')]
+  let group: JsonItem[] = []
+  let bytes = 0
+  const close = (): void => {
+    const text = JSON.stringify(group).slice(1, -1)
+    pieces.push(Buffer.from(pieces.length > 1 ? `,${text}` : text))
+    group = []
+    bytes = 0
+  }
+  for (const item of items) {
+    group.push(jsonItem(item, keysOnly))
+    bytes += item.value.length
+    if (bytes < STREAM_CHUNK_CHARS) continue
+    close()
+    await othersTurn(exchange)
+  }
+  if (group.length > 0) close()
+  pieces.push(Buffer.from(`],"next":${JSON.stringify(next)}}\n`))
+  return Buffer.concat(pieces)
+}
+
+function othersTurn({ services: { clock } }: Exchange): Promise<void> {
+  return new Promise((resolve) => {
+    clock.soon(resolve)
+  })
+}
+
+async function readPage(
+  { services: { router } }: Exchange,
+  { snapshot }: Listing,
+  request: ScanRequest,
+  options: CallOptions,
+): Promise<ScanAnswer> {
+  if (snapshot === undefined) return await router.scan(request, options)
+  return await (await router.findSnapshot(snapshot, options)).scan(request, options)
+}
+
+/** Streams the range page by page, with backpressure. */
+async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange): Promise<void> {
+  let rest: KeyRange | undefined = range
+  let left = listing.limit ?? Number.POSITIVE_INFINITY
+  try {
+    while (rest !== undefined && left > 0 && !isEmptyRange(rest)) {
+      const request = scanRequest(listing, rest, Math.min(left, LIMITS.scanPageItemsMax))
+      const timeoutMs =
+        exchange.phase === 'streaming' ? exchange.services.limits.requestTimeoutMs : exchange.remainingMs
+      const page = await readPage(exchange, listing, request, { timeoutMs, signal: exchange.signal })
+      if (exchange.phase === 'working') {
+        stalenessHeader(exchange, listing, page)
+        exchange.startStream(200, LINES_TYPE)
+        if (exchange.isHead) break
+      }
+      await writeLines(exchange, page, listing.keysOnly)
+      left -= page.items.length
+      rest = following(rest, page.next, listing.reverse)
+    }
+    exchange.startStream(200, LINES_TYPE)
+    exchange.endStream()
+  } catch (error) {
+    // Before the stream starts, send a normal error response. Afterwards, send an error line.
+    if (exchange.phase !== 'streaming') throw error
+    await endWithError(exchange, error)
+  }
+}
+
+function following(range: KeyRange, next: Key | undefined, reverse: boolean): KeyRange | undefined {
+  if (next === undefined) return undefined
+  return reverse ? { start: range.start, end: next } : { start: next, end: range.end }
+}
+
+async function writeLines(exchange: Exchange, page: ScanAnswer, keysOnly: boolean): Promise<void> {
+  let text = ''
+  for (const item of page.items) {
+    text += `${JSON.stringify(jsonItem(item, keysOnly))}\n`
+    if (text.length >= STREAM_CHUNK_CHARS) {
+      await exchange.write(text)
+      text = ''
+      // Yield explicitly, since a fast client never causes backpressure.
+      await othersTurn(exchange)
+    }
+  }
+  if (text !== '') await exchange.write(text)
+}
+
+async function endWithError(exchange: Exchange, error: unknown): Promise<void> {
+  if (exchange.isAbandoned) {
+    exchange.abandon()
+    return
+  }
+  const value = error instanceof FlotillaError ? error : exchange.reportBug(error)
+  await exchange.write(`${JSON.stringify({ error: problemOf(value, exchange.requestId) })}\n`)
+  exchange.endStream()
+}
+
+function scanRequest(listing: Listing, range: KeyRange, itemsMax: number): ScanRequest {
+  const { reverse, keysOnly, consistency } = listing
+  return { start: range.start, end: range.end, reverse, keysOnly, itemsMax, consistency, withLifetimes: true }
+}
+
+function stalenessHeader(exchange: Exchange, listing: Listing, page: ScanAnswer): void {
+  if (listing.consistency === 'stale') exchange.header('Flotilla-Staleness-Ms', String(Math.ceil(page.stalenessMs)))
+}

@@ -1,0 +1,100 @@
+/**
+ * `POST /snapshots` and `DELETE /snapshots/{id}`. The id encodes the snapshot's location, so it can be read with `GET
+ * /kv?snapshot=` through any gateway.
+ */
+
+import { FlotillaError } from '../../../protocol/index.ts'
+import type { Snapshot } from '../../../router/index.ts'
+import { Fields } from '../../encoding/document.ts'
+import { percentEncode } from '../../encoding/percent.ts'
+import { boundField } from '../../encoding/values.ts'
+import { invalidArgument } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import type { RouteDefinition } from '../../openapi/route-definition.ts'
+import { readDocument } from '../../openapi/validated-body.ts'
+import { JSON_TYPE, timeout } from './parameters.ts'
+import { isEmptyRange, rangeBetween } from './range.ts'
+import * as schemas from './schemas.ts'
+
+export function snapshotRoutes(): RouteDefinition[] {
+  const common = { access: 'token', tag: 'data', role: 'read', checksKeys: true } as const
+  return [
+    {
+      ...common,
+      method: 'POST',
+      path: '/snapshots',
+      handler: takeSnapshot,
+      operationId: 'takeSnapshot',
+      summary: 'Create a consistent cross-shard snapshot of a range, to read with GET /kv',
+      parameters: [timeout],
+      body: {
+        description: 'The range; all keys by default',
+        content: [{ type: JSON_TYPE, schema: schemas.keySnapshotRequest }],
+      },
+      responses: [
+        { status: 201, description: 'Taken', content: [{ type: JSON_TYPE, schema: schemas.keySnapshot }] },
+        { status: 429, description: 'A store has reached its snapshot limit' },
+      ],
+    },
+    {
+      ...common,
+      method: 'DELETE',
+      path: '/snapshots/{id}',
+      handler: closeSnapshot,
+      operationId: 'closeSnapshot',
+      summary: 'Release a snapshot',
+      parameters: [{ in: 'path', name: 'id', description: 'The snapshot id', required: true }, timeout],
+      responses: [{ status: 204, description: 'The snapshot was released' }],
+    },
+  ]
+}
+
+export async function takeSnapshot(exchange: Exchange): Promise<void> {
+  const fields = new Fields(await readDocument(exchange), 'the body', [
+    'prefix',
+    'start',
+    'end',
+    'keyEncoding',
+    'backup',
+  ])
+  const range = rangeBetween(
+    boundField(fields, 'prefix') ?? '',
+    boundField(fields, 'start') ?? '',
+    boundField(fields, 'end'),
+  )
+  if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
+  exchange.grant?.requireRange(range.start, range.end)
+  const isBackup = fields.asBoolean('backup', fields.all.backup)
+  if (isBackup && (range.start !== '' || range.end !== undefined))
+    throw invalidArgument('a snapshot with backup set must cover all keys')
+  const { remainingMs: timeoutMs, signal, services } = exchange
+  const snapshot = await services.router.snapshot(range, { timeoutMs, signal, isBackup })
+  if (exchange.phase !== 'working') {
+    // The client is gone, and would not close it.
+    await snapshot.close()
+    return
+  }
+  exchange.location(`/snapshots/${snapshot.id}`)
+  exchange.sendJson(201, documentOf(snapshot))
+}
+
+function documentOf({ id, revision, parts }: Snapshot) {
+  const shown = parts.map(({ start, end }) => ({
+    start: percentEncode(start),
+    end: end === undefined ? null : percentEncode(end),
+  }))
+  return { id, revision, parts: shown }
+}
+
+export async function closeSnapshot(exchange: Exchange): Promise<void> {
+  const { remainingMs: timeoutMs, signal, services, grant } = exchange
+  try {
+    const snapshot = await services.router.findSnapshot(exchange.pathParameter('id'), { timeoutMs, signal })
+    grant?.requireRange(snapshot.start, snapshot.end)
+    await snapshot.close()
+  } catch (error) {
+    // Releasing an expired snapshot succeeds.
+    if (!(error instanceof FlotillaError) || error.code !== 'SNAPSHOT_LOST') throw error
+  }
+  exchange.sendEmpty(204)
+}

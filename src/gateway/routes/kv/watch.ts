@@ -1,0 +1,234 @@
+/**
+ * `GET /watch`: changes to a key or range as server-sent events, with backpressure. Each event id is a resume token.
+ */
+
+import { type Key, keySuccessor } from '../../../../shard-map/index.ts'
+import { errorValue, FlotillaError } from '../../../protocol/index.ts'
+import type { Watch, WatchEvent, WatchRequest } from '../../../router/index.ts'
+import { jsonKey, jsonValue } from '../../encoding/json-bytes.ts'
+import { invalidArgument, refusal } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import { problemOf } from '../../http/problem.ts'
+import { RETRY_MS } from '../../limits.ts'
+import type { RouteDefinition } from '../../openapi/route-definition.ts'
+import { bounds, flag, timeout } from './parameters.ts'
+import { warnOfPlus } from './plus-sign.ts'
+import { isEmptyRange, rangeOf } from './range.ts'
+import * as schemas from './schemas.ts'
+
+const STREAM_TYPE = 'text/event-stream'
+/** Events gathered before they are written: enough to make writes rare. */
+const CHUNK_CHARS = 64 * 1024
+/** The token must fit in a request header that passes through proxies. */
+const TOKEN_CHARS_MAX = 4 * 1024
+const NO_EVENTS: readonly WatchEvent[] = []
+
+export function watchRoutes(): RouteDefinition[] {
+  return [
+    {
+      method: 'GET',
+      path: '/watch',
+      handler: watchKeys,
+      access: 'token',
+      tag: 'data',
+      checksKeys: true,
+      operationId: 'watchKeys',
+      summary: 'Watch keys for changes, as server-sent events',
+      parameters: [
+        { in: 'query', name: 'key', description: 'Only this key, percent-encoded' },
+        ...bounds,
+        { in: 'query', name: 'from', description: 'Resume after the event with this id; the range must be the same' },
+        {
+          in: 'query',
+          name: 'initial',
+          description: 'Send the existing keys first, followed by `synced`',
+          schema: flag,
+        },
+        { in: 'query', name: 'previous', description: 'Include the previous value with each change', schema: flag },
+        { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
+        { in: 'header', name: 'Last-Event-ID', description: 'Equivalent to `from`, and takes precedence' },
+        timeout,
+      ],
+      responses: [
+        {
+          status: 200,
+          description:
+            'Events: `put` and `delete` for changes; `progress` once the watch is established and at least every 10 s while idle; `synced`; `restart`; and a final `failed` with a problem document',
+          content: [{ type: 'text/event-stream', schema: schemas.watchEvent }],
+        },
+        { status: 410, description: 'The history after `from` is no longer available' },
+      ],
+    },
+  ]
+}
+
+export async function watchKeys(exchange: Exchange): Promise<void> {
+  const request = requestOf(exchange)
+  warnOfPlus(exchange)
+  exchange.grant?.requireRange(request.start, request.end)
+  const { router, drains, limits } = exchange.services
+  const keysOnly = keysOnlyOf(exchange, request)
+  if (drains.size >= limits.watchesMax)
+    throw refusal(
+      'OVERLOADED',
+      `this gateway has reached its limit of ${limits.watchesMax} watches`,
+      'Use another gateway.',
+    )
+  const watch = router.watch(request, { timeoutMs: exchange.remainingMs, signal: exchange.signal })
+  const close = (): void => watch.close()
+  drains.add(close)
+  try {
+    // An error before the first event gets a normal error response.
+    const first = await watch.next()
+    if (first === undefined) throw refusal('DRAINING', 'the gateway is stopping')
+    exchange.startStream(200, STREAM_TYPE)
+    if (exchange.isHead) exchange.endStream()
+    else await stream(exchange, watch, first, keysOnly)
+  } catch (error) {
+    if (exchange.phase !== 'streaming') throw error
+    await endWithError(exchange, error)
+  } finally {
+    drains.delete(close)
+    watch.close()
+  }
+}
+
+function requestOf(exchange: Exchange): WatchRequest {
+  const { query } = exchange
+  const key = query.bound('key')
+  const isRange = query.has('prefix') || query.has('start') || query.has('end')
+  if (key !== undefined && isRange) throw invalidArgument('key cannot be combined with prefix, start or end')
+  if (key === '') throw invalidArgument('key must not be empty')
+  const range: { readonly start: Key; readonly end: Key | undefined } =
+    key === undefined ? rangeOf(query) : { start: key, end: keySuccessor(key) }
+  if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
+  const lastId = exchange.requestHeaders['last-event-id']
+  // Some clients send an empty Last-Event-ID on their first request.
+  const from = lastId === undefined || lastId === '' ? query.text('from') : lastId
+  return { ...range, from, initial: query.boolean('initial'), previous: query.boolean('previous') }
+}
+
+/** Omitting values saves most of the bandwidth of a stream. */
+function keysOnlyOf({ query }: Exchange, { previous }: WatchRequest): boolean {
+  const keysOnly = query.boolean('keys_only')
+  if (keysOnly && previous) throw invalidArgument('keys_only and previous cannot be used together')
+  return keysOnly
+}
+
+/** Resolves when the watch has ended and everything was written. */
+function stream(exchange: Exchange, watch: Watch, first: readonly WatchEvent[], keysOnly: boolean): Promise<void> {
+  return new Promise((resolve, reject) => {
+    new WatchStream(exchange, watch, first, keysOnly, resolve, reject).goOn()
+  })
+}
+
+/** Writes the events of one watch. Most watches are idle, so nothing is allocated until an event arrives. */
+class WatchStream {
+  readonly #exchange: Exchange
+  readonly #watch: Watch
+  readonly #keysOnly: boolean
+  readonly #ended: () => void
+  readonly #failed: (error: unknown) => void
+  #events: readonly WatchEvent[]
+  /** How many of them were written. */
+  #written = 0
+  #text = `retry: ${RETRY_MS}\n\n`
+  #isFull = false
+
+  constructor(
+    exchange: Exchange,
+    watch: Watch,
+    first: readonly WatchEvent[],
+    keysOnly: boolean,
+    ended: () => void,
+    failed: (error: unknown) => void,
+  ) {
+    this.#exchange = exchange
+    this.#watch = watch
+    this.#events = first
+    this.#keysOnly = keysOnly
+    this.#ended = ended
+    this.#failed = failed
+    watch.listen(() => this.goOn())
+  }
+
+  /** Writes pending events until there is backpressure. */
+  goOn(): void {
+    if (this.#isFull) return
+    try {
+      while (this.#gather()) {
+        const text = this.#text
+        this.#text = ''
+        if (this.#exchange.writeNow(text)) continue
+        this.#isFull = true
+        this.#exchange.drained().then(() => {
+          this.#isFull = false
+          this.goOn()
+        }, this.#failed)
+        return
+      }
+    } catch (error) {
+      this.#failed(error)
+    }
+  }
+
+  /** False when there is nothing to write. */
+  #gather(): boolean {
+    while (this.#text.length < CHUNK_CHARS) {
+      const event = this.#events[this.#written]
+      if (event !== undefined) {
+        this.#text += spell(event, this.#keysOnly)
+        this.#written++
+        continue
+      }
+      this.#written = 0
+      this.#events = NO_EVENTS
+      if (this.#text !== '') return true
+      const events = this.#watch.poll()
+      if (events === undefined) {
+        this.#exchange.endStream()
+        this.#ended()
+      }
+      if (events === undefined || events.length === 0) return false
+      this.#events = events
+    }
+    return true
+  }
+}
+
+function spell(event: WatchEvent, keysOnly: boolean): string {
+  const { type, key, token } = event
+  if (token.length > TOKEN_CHARS_MAX) {
+    const cure = 'Watch fewer keys at once, or use the client over NATS.'
+    const message = 'the watch covers more shards than one event id can name'
+    throw new FlotillaError(errorValue('INVALID_ARGUMENT', message, { reason: 'too-many-shards', hint: cure }))
+  }
+  return `id: ${token}\nevent: ${type}\ndata: ${key === undefined ? '{}' : dataOf(event, keysOnly)}\n\n`
+}
+
+/** JSON has no line breaks of its own, so one data line carries it. */
+function dataOf({ key = '', revision, value, previous, expired }: WatchEvent, keysOnly: boolean): string {
+  const named = jsonKey(key)
+  const said = value === undefined || keysOnly ? undefined : jsonValue(value)
+  return JSON.stringify({
+    key: named.key,
+    keyEncoding: named.keyEncoding,
+    value: said?.value,
+    encoding: said?.encoding,
+    revision,
+    previous: previous === undefined || keysOnly ? undefined : jsonValue(previous),
+    expired,
+  })
+}
+
+/** Clients that ignore the `failed` event reconnect and get the same error as a normal response. */
+async function endWithError(exchange: Exchange, error: unknown): Promise<void> {
+  if (exchange.isAbandoned) {
+    exchange.abandon()
+    return
+  }
+  const value = error instanceof FlotillaError ? error : exchange.reportBug(error)
+  const known = value.code === 'ABORTED' ? errorValue('UNAVAILABLE', value.message) : value
+  await exchange.write(`event: failed\ndata: ${JSON.stringify(problemOf(known, exchange.requestId))}\n\n`)
+  exchange.endStream()
+}

@@ -1,0 +1,87 @@
+/** The complete route table, from which `/openapi.json` is generated. */
+
+import { jsonText } from '../encoding/json-text.ts'
+import type { ExchangeSet } from '../http/exchange-set.ts'
+import type { LoadLimiter } from '../middleware/load-limiter.ts'
+import { showDocs } from '../openapi/docs.ts'
+import { openApiDocument } from '../openapi/openapi.ts'
+import type { Handler, RouteDefinition } from '../openapi/route-definition.ts'
+import type { GatewayOptions } from '../options.ts'
+import { clusterRoutes } from './cluster/cluster.ts'
+import { configRoutes } from './cluster/config.ts'
+import { driverRoutes } from './cluster/driver.ts'
+import { operatorRoutes } from './cluster/operator.ts'
+import { recoveryRoutes } from './cluster/recovery.ts'
+import { consoleRoutes } from './console/console.ts'
+import { debugRoutes } from './diagnostics/debug.ts'
+import { eventRoutes } from './diagnostics/events.ts'
+import { historyRoutes } from './diagnostics/history.ts'
+import { processRoutes } from './diagnostics/process.ts'
+import { rpcLogRoutes } from './diagnostics/rpc-log.ts'
+import { slowRoutes } from './diagnostics/slow.ts'
+import { batchRoutes } from './kv/batch.ts'
+import { keyRoutes } from './kv/key.ts'
+import { rangeRoutes } from './kv/range.ts'
+import { snapshotRoutes } from './kv/snapshots.ts'
+import { transactionRoutes } from './kv/txn.ts'
+import { watchRoutes } from './kv/watch.ts'
+
+export function routeTable(options: GatewayOptions, set: ExchangeSet, limiter: LoadLimiter): RouteDefinition[] {
+  const routes: RouteDefinition[] = [
+    ...keyRoutes(),
+    ...rangeRoutes(),
+    ...batchRoutes(),
+    ...transactionRoutes(),
+    ...snapshotRoutes(),
+    ...watchRoutes(),
+    ...clusterRoutes(options),
+    ...operatorRoutes(),
+    ...driverRoutes(),
+    ...recoveryRoutes(),
+    ...configRoutes(options),
+    ...processRoutes(options, set, limiter),
+    ...debugRoutes(options),
+    ...eventRoutes(options),
+    ...slowRoutes(options),
+    ...historyRoutes(options),
+    ...rpcLogRoutes(options),
+    ...consoleRoutes(),
+  ]
+  let openApi: string | undefined
+  routes.push(
+    documentRoute(() => {
+      openApi ??= jsonText(openApiDocument(routes, options.version))
+      return openApi
+    }),
+    docsRoute,
+  )
+  return routes
+}
+
+/** The document is built lazily, because it would dominate startup time. It includes this route. */
+function documentRoute(text: () => string): RouteDefinition {
+  const handler: Handler = (exchange) => exchange.sendText(200, 'application/json', text())
+  return {
+    method: 'GET',
+    path: '/openapi.json',
+    handler,
+    access: 'token',
+    role: 'read',
+    tag: 'operating',
+    operationId: 'describeRoutes',
+    summary: 'Get the OpenAPI document',
+    responses: [{ status: 200, description: 'An OpenAPI 3.1 document', content: [{ type: 'application/json' }] }],
+  }
+}
+
+const docsRoute: RouteDefinition = {
+  method: 'GET',
+  path: '/docs',
+  handler: showDocs,
+  access: 'token',
+  role: 'read',
+  tag: 'operating',
+  operationId: 'showDocs',
+  summary: 'Browse the API reference',
+  responses: [{ status: 200, description: 'A page', content: [{ type: 'text/html; charset=utf-8' }] }],
+}
