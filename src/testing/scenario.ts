@@ -9,6 +9,7 @@ import {
   checkAudits,
   checkHistory,
   checkLifetimes,
+  checkLinearizable,
   checkRepetitions,
   checkSnapshots,
   checkTransactions,
@@ -146,6 +147,7 @@ async function conclude(world: World): Promise<void> {
   const difference = await compareReplicas(world)
   if (difference !== undefined) world.fail(difference.message, difference.group)
   judge(world, checkLifetimes(world.recorder.lifetimes, 1 + world.plan.driftPerMillionMax / 1e6))
+  judge(world, checkLinearizable(world.recorder.counters))
   judge(world, checkRepetitions(world.recorder.repetitions))
   for (const complaint of world.recorder.complaints) world.fail(complaint)
   judge(world, checkAudits(world.recorder.audits, 0))

@@ -1,6 +1,8 @@
 /** The checker itself: it accepts what one register could have answered and finds what is planted. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { formatHistory, parseHistory } from '../../src/testing/check/history-lines.ts'
 import {
   type Action,
   type Condition,
@@ -155,4 +157,30 @@ test('many clients, many unknown outcomes: decided quickly', () => {
     history.push(get(at + 8, at + 18, value, revision))
   }
   accepts(...history)
+})
+
+function add(calledMs: number, delta: number, outcome: Outcome, max = 100): Operation {
+  const action = { kind: 'increment', delta, max, condition: { kind: 'none' } } as const
+  return { client: `c${++clients}`, key: 'k', action, calledMs, returnedMs: calledMs + 5, outcome }
+}
+
+test('increments must take effect exactly once and respect their bounds', () => {
+  const sum = (value: number, revision: number): Outcome => ({ kind: 'incremented', sum: value, revision })
+  const unknown: Outcome = { kind: 'unknown' }
+  const refused: Outcome = { kind: 'refused', revision: 1 }
+  const cases: readonly (readonly [string, boolean, ...Operation[]])[] = [
+    ['concurrent', true, add(0, 1, sum(3, 2)), add(1, 2, sum(2, 1)), get(10, 11, '3', 2)],
+    ['a lost update', false, add(0, 1, sum(1, 1)), add(1, 1, sum(1, 2))],
+    ['some unknown ones applied', true, add(0, 1, unknown), add(0, 2, unknown), add(0, 4, unknown), get(9, 9, '6', 2)],
+    ['applied twice', false, add(0, 1, unknown), get(9, 9, '2', 2)],
+    ['after an unread put', true, put(0, 1, '5', unknown), put(0, 1, '7', unknown), add(9, 1, sum(8, 3))],
+    ['a sum that equals a lost put', true, put(0, 1, '1', unknown), add(2, 1, sum(1, 1)), get(9, 9, '1', 1)],
+    ['rejected at the bound', true, add(0, 1, sum(1, 1)), add(9, 1, refused, 1)],
+    ['rejected below the bound', false, add(0, 1, sum(1, 1)), add(9, 1, refused, 2)],
+    ['beyond the bound', false, add(0, 2, sum(2, 1), 1)],
+  ]
+  for (const [name, isValid, ...history] of cases) {
+    assert.equal(checkLinearizable(history).ok, isValid, name)
+    assert.deepEqual(parseHistory(formatHistory(history)), { kind: 'history', operations: history })
+  }
 })

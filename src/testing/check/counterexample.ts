@@ -4,9 +4,10 @@
  * - Remove operations without effect. A linearization of the whole history would also linearize the rest.
  * - Remove the prefix before a write that overlaps no other operation. That write becomes the initial state.
  */
+
 import type { Operation } from './history.ts'
 import { describeCall } from './operation-text.ts'
-import { EMPTY_REGISTER, type RegisterState } from './register.ts'
+import { EMPTY_REGISTER, hasIncrements, type RegisterState } from './register.ts'
 import { type SearchBudget, searchOrder } from './register-search.ts'
 import { type Verdict, violation } from './verdict.ts'
 
@@ -89,6 +90,8 @@ function dropReads(
       if (isImpossible(whole(rest), budget)) kept = rest
     }
   }
+  // Any unknown write may have contributed to a sum.
+  if (hasIncrements(kept)) return kept
   // Also remove unknown writes that are no longer needed.
   for (const operation of kept) {
     if (operation.outcome.kind !== 'unknown' || cuts >= CUTS_MAX) continue

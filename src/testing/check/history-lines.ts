@@ -2,7 +2,7 @@
  * Serialises a history as JSON lines, one `Operation` per line. The parser validates each line and reports the first
  * malformed one.
  */
-import type { Action, Condition, Operation, Outcome } from './history.ts'
+import type { Condition, Operation, Outcome } from './history.ts'
 
 export type ParsedHistory =
   | { readonly kind: 'history'; readonly operations: readonly Operation[] }
@@ -41,7 +41,7 @@ function parseLine(line: string): Operation | string {
   if (typeof key !== 'string') return 'key is no text'
   if (typeof calledMs !== 'number') return 'calledMs is no number'
   const action = actionOf(fields.action)
-  if (action === undefined) return 'action is none of get, put, delete'
+  if (action === undefined) return 'action is none of get, put, delete, increment'
   const outcome = outcomeOf(fields.outcome)
   if (outcome === undefined) return 'outcome is not known or lacks a field'
   // An operation with an unknown outcome may omit its return time.
@@ -59,15 +59,22 @@ function fieldsOf(value: unknown): Fields | undefined {
   return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Fields) : undefined
 }
 
-function actionOf(value: unknown): Action | undefined {
+function actionOf(value: unknown): Operation['action'] | undefined {
   const fields = fieldsOf(value)
   if (fields?.kind === 'get') return { kind: 'get' }
+  if (fields?.kind === 'increment') return incrementOf(fields)
   const condition = conditionOf(fields?.condition)
   if (condition === undefined) return undefined
   if (fields?.kind === 'delete') return { kind: 'delete', condition }
   return fields?.kind === 'put' && typeof fields.value === 'string'
     ? { kind: 'put', value: fields.value, condition }
     : undefined
+}
+
+function incrementOf({ delta, min, max }: Fields): Operation['action'] | undefined {
+  if (typeof delta !== 'number' || ![delta, min ?? 0, max ?? 0].every(Number.isSafeInteger)) return undefined
+  const bounds = { ...(typeof min === 'number' && { min }), ...(typeof max === 'number' && { max }) }
+  return { kind: 'increment', delta, ...bounds, condition: { kind: 'none' } }
 }
 
 function conditionOf(value: unknown): Condition | undefined {
@@ -94,6 +101,9 @@ function outcomeOf(value: unknown): Outcome | undefined {
     case 'written':
     case 'listed':
       return revision === undefined ? undefined : { kind: fields.kind, revision }
+    case 'incremented':
+      if (typeof fields.sum !== 'number') return undefined
+      return { kind: 'incremented', sum: fields.sum, ...(revision !== undefined && { revision }) }
     case 'refused':
       return { kind: 'refused', revision }
     case 'deleted':

@@ -15,11 +15,22 @@ export type Action =
   | { readonly kind: 'put'; readonly value: string; readonly condition: Condition }
   | { readonly kind: 'delete'; readonly condition: Condition }
 
+/** Adds to a decimal integer. It is `refused` for other values, and for a sum outside the inclusive bounds. */
+export interface IncrementAction {
+  readonly kind: 'increment'
+  readonly delta: number
+  readonly min?: number
+  readonly max?: number
+  readonly condition: { readonly kind: 'none' }
+}
+
 export type Outcome =
   | { readonly kind: 'read'; readonly found: { readonly value: string; readonly revision: number } | undefined }
   /** The key was seen with its revision, but without its value, as in a scan for keys only. */
   | { readonly kind: 'listed'; readonly revision: number }
   | { readonly kind: 'written'; readonly revision: number }
+  /** A cross-shard transaction may not report the revision. */
+  | { readonly kind: 'incremented'; readonly sum: number; readonly revision?: number }
   /** `revision` is the delete's own revision, if the client received it. */
   | { readonly kind: 'deleted'; readonly existed: boolean; readonly revision?: number }
   /** The condition did not hold; the revision is that of the key then, undefined when it was absent. */
@@ -49,7 +60,7 @@ export interface BatchPlace {
 export interface Operation {
   readonly client: string
   readonly key: string
-  readonly action: Action
+  readonly action: Action | IncrementAction
   readonly calledMs: number
   /** Ignored where the outcome is unknown. */
   readonly returnedMs: number

@@ -3,9 +3,11 @@
  * local property. Repeated values are allowed, but unique values make the search faster for writes with an unknown
  * outcome.
  */
+
 import { counterexample } from './counterexample.ts'
 import type { Operation } from './history.ts'
 import { describeOperation } from './operation-text.ts'
+import { hasIncrements } from './register.ts'
 import { type SearchBudget, searchOrder } from './register-search.ts'
 import { undecided, type Verdict, violation, worstOf } from './verdict.ts'
 
@@ -45,7 +47,7 @@ export function byKey(history: readonly Operation[]): ReadonlyMap<string, readon
 }
 
 function checkKey(key: string, operations: readonly Operation[], budget: SearchBudget): Verdict {
-  const impossible = findImpossibleValue(operations)
+  const impossible = hasIncrements(operations) ? undefined : findImpossibleValue(operations)
   if (impossible !== undefined) return violation(`key ${JSON.stringify(key)}: ${impossible}`)
   const relevant = operations.filter(isRelevant)
   const result = searchOrder(relevant, budget)

@@ -1,13 +1,13 @@
 /** Formats operations for counterexamples, one per line. */
 import { unreachable } from '../../base/index.ts'
-import type { Action, Condition, Operation, Outcome } from './history.ts'
+import type { Condition, Operation, Outcome } from './history.ts'
 
 export function describeOperation({ client, action, calledMs, returnedMs, outcome }: Operation): string {
   const returned = outcome.kind === 'unknown' ? '...' : describeMoment(returnedMs)
   return `  [${describeMoment(calledMs)} - ${returned}] ${client}: ${describeCall(action, outcome)}`
 }
 
-export function describeCall(action: Action, outcome: Outcome): string {
+export function describeCall(action: Operation['action'], outcome: Outcome): string {
   return `${describeAction(action)} -> ${describeOutcome(outcome)}`
 }
 
@@ -16,8 +16,9 @@ export function describeMoment(ms: number): string {
   return Number.isInteger(ms) ? `${ms}` : ms.toFixed(1)
 }
 
-function describeAction(action: Action): string {
+function describeAction(action: Operation['action']): string {
   if (action.kind === 'get') return 'get'
+  if (action.kind === 'increment') return `increment by ${action.delta} within ${action.min ?? ''}..${action.max ?? ''}`
   const when = describeCondition(action.condition)
   return action.kind === 'put' ? `put ${action.value}${when}` : `delete${when}`
 }
@@ -44,6 +45,8 @@ function describeOutcome(outcome: Outcome): string {
       return `there at ${outcome.revision}`
     case 'written':
       return `done at ${outcome.revision}`
+    case 'incremented':
+      return outcome.revision === undefined ? `${outcome.sum}` : `${outcome.sum} at ${outcome.revision}`
     case 'deleted':
       if (!outcome.existed) return 'was not there'
       return outcome.revision === undefined ? 'deleted' : `deleted at ${outcome.revision}`

@@ -10,7 +10,7 @@
  */
 import { present } from '../../base/index.ts'
 import type { Operation } from './history.ts'
-import { applyOperation, EMPTY_REGISTER, type RegisterState } from './register.ts'
+import { applyOperation, EMPTY_REGISTER, hasIncrements, type RegisterState } from './register.ts'
 import { TriedStates } from './tried-states.ts'
 
 export interface SearchBudget {
@@ -81,8 +81,8 @@ class Search {
   readonly #byRevision: readonly number[]
   readonly #order: number[] = []
   readonly #tried = new TriedStates()
-  /** Values that were read. All other values are indistinguishable. */
-  readonly #seenValues: ReadonlySet<string>
+  /** Values that were read. All other values are indistinguishable. Undefined if every value matters. */
+  readonly #seenValues: ReadonlySet<string> | undefined
   /** The unknown writes in the order, by their bits. */
   #used = 0n
   #longest: readonly number[] = []
@@ -98,7 +98,7 @@ class Search {
     this.#longestState = before
     this.#steps = stepsOf(operations)
     this.#done = this.#steps.map(() => false)
-    this.#seenValues = new Set(seenRevisions(operations).keys())
+    this.#seenValues = hasIncrements(operations) ? undefined : new Set(seenRevisions(operations).keys())
     const indexes = this.#steps.map((_, index) => index)
     this.#required = indexes.filter((index) => !this.#step(index).isOptional)
     this.#optional = indexes.filter((index) => this.#step(index).isOptional)
@@ -251,7 +251,7 @@ class Search {
   }
 
   #wasTried({ value, revision, highest }: RegisterState, isUnseen: boolean): boolean {
-    const held = value === undefined ? 'nothing' : this.#seenValues.has(value) ? `seen ${value}` : 'unseen'
+    const held = value === undefined ? 'nothing' : this.#seenValues?.has(value) !== false ? `seen ${value}` : 'unseen'
     return this.#tried.wasTried(`${held}|${revision}|${highest}|${isUnseen}|${this.#frontier()}`, this.#used)
   }
 
@@ -274,6 +274,7 @@ class Search {
 function looks({ action, outcome }: Operation): boolean {
   switch (action.kind) {
     case 'get':
+    case 'increment':
       return true
     case 'put':
       return action.condition.kind !== 'none' || outcome.kind === 'refused'
@@ -292,6 +293,7 @@ function seenRevisions(operations: readonly Operation[]): ReadonlyMap<string, nu
 
 function stepsOf(operations: readonly Operation[]): readonly Step[] {
   const seen = seenRevisions(operations)
+  const isCounter = hasIncrements(operations)
   const written = new Map<string, number>()
   for (const { action } of operations) {
     if (action.kind === 'put') written.set(action.value, (written.get(action.value) ?? 0) + 1)
@@ -305,9 +307,11 @@ function stepsOf(operations: readonly Operation[]): readonly Step[] {
     const { action, outcome } = operation
     const isUnknown = outcome.kind === 'unknown'
     let revision: number | undefined
-    if (outcome.kind === 'written' || (outcome.kind === 'deleted' && outcome.existed)) revision = outcome.revision
+    if (outcome.kind === 'written' || outcome.kind === 'incremented' || (outcome.kind === 'deleted' && outcome.existed))
+      revision = outcome.revision
     // Reading a unique value proves that its put took effect.
-    else if (isUnknown && action.kind === 'put' && written.get(action.value) === 1) revision = seen.get(action.value)
+    else if (isUnknown && !isCounter && action.kind === 'put' && written.get(action.value) === 1)
+      revision = seen.get(action.value)
     const happenedByMs = outcome.kind === 'unknown' ? outcome.happenedByMs : undefined
     const isOptional = isUnknown && revision === undefined && happenedByMs === undefined
     const isAlone = previous[index] === NOBODY && next[index] === NOBODY
@@ -319,13 +323,14 @@ function stepsOf(operations: readonly Operation[]): readonly Step[] {
       revision,
       previous: previous[index] ?? NOBODY,
       next: next[index] ?? NOBODY,
-      twin: isOptional && isAlone ? twinName(operation, seen) : undefined,
+      twin: isOptional && isAlone ? twinName(operation, seen, isCounter) : undefined,
       bit: isOptional && isAlone ? 1n << BigInt(bits++) : 0n,
     }
   })
 }
 
-function twinName({ action }: Operation, seen: ReadonlyMap<string, number>): string | undefined {
+function twinName({ action }: Operation, seen: ReadonlyMap<string, number>, isCounter: boolean): string | undefined {
+  if (isCounter) return JSON.stringify(action)
   if (action.kind === 'get' || (action.kind === 'put' && seen.has(action.value))) return undefined
   const { condition } = action
   return `${action.kind} ${condition.kind} ${condition.kind === 'revision' ? condition.revision : ''}`
@@ -343,7 +348,7 @@ function neighbours(operations: readonly Operation[]): { readonly previous: numb
   operations.forEach(({ batch, action, outcome }, index) => {
     if (batch === undefined) return
     // A conditional write with an unknown outcome may have failed while the rest of its batch applied.
-    const isConditional = action.kind !== 'get' && action.condition.kind !== 'none'
+    const isConditional = action.kind === 'increment' || (action.kind !== 'get' && action.condition.kind !== 'none')
     if (outcome.kind === 'unknown' && !batch.atomic && isConditional) return
     const last = lastOf.get(batch.id)
     if (last !== undefined) {

@@ -3,7 +3,7 @@
  * unbound until an operation observes it.
  */
 import { unreachable } from '../../base/index.ts'
-import type { Condition, Operation } from './history.ts'
+import type { Condition, IncrementAction, Operation, Outcome } from './history.ts'
 
 export interface RegisterState {
   /** Undefined when the key is absent. */
@@ -28,7 +28,10 @@ export function applyOperation(
   knownRevision: number | undefined,
 ): RegisterState | undefined {
   const { action, outcome } = operation
+  if (action.kind === 'increment') return increment(action, outcome, state)
   switch (outcome.kind) {
+    case 'incremented':
+      return undefined
     case 'none':
       return state
     case 'read':
@@ -65,6 +68,35 @@ export function applyOperation(
   if (!existed) return outcome.revision === undefined || outcome.revision >= before.highest ? state : undefined
   if (outcome.revision === undefined) return absentAfter(before.highest)
   return outcome.revision > before.highest ? absentAfter(outcome.revision) : undefined
+}
+
+function increment(action: IncrementAction, outcome: Outcome, state: RegisterState): RegisterState | undefined {
+  if (outcome.kind === 'none') return state
+  const sum = sumOf(action, state.value)
+  if (outcome.kind === 'refused') {
+    if (sum !== undefined || (outcome.revision === undefined) !== (state.value === undefined)) return undefined
+    return outcome.revision === undefined ? state : bind(state, outcome.revision)
+  }
+  if (sum === undefined) return undefined
+  const after = { value: String(sum), revision: undefined, highest: state.highest }
+  if (outcome.kind === 'unknown') return after
+  if (outcome.kind !== 'incremented' || outcome.sum !== sum) return undefined
+  return outcome.revision === undefined ? after : bind(after, outcome.revision)
+}
+
+/** Deliberately independent of the state machine's arithmetic. Returns undefined if the increment must fail. */
+function sumOf(
+  { delta, min = Number.MIN_SAFE_INTEGER, max = Number.MAX_SAFE_INTEGER }: IncrementAction,
+  value = '0',
+): number | undefined {
+  if (!/^-?\d{1,16}$/.test(value) || !Number.isSafeInteger(Number(value))) return undefined
+  const sum = Number(value) + delta
+  return sum >= min && sum <= max ? sum : undefined
+}
+
+/** With increments, a value need not come from a put, and one that was never read can still affect later results. */
+export function hasIncrements(operations: readonly Operation[]): boolean {
+  return operations.some(({ action }) => action.kind === 'increment')
 }
 
 function absentAfter(highest: number): RegisterState {

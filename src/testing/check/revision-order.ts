@@ -25,7 +25,8 @@ function checkKey(operations: readonly Operation[]): string | undefined {
   const takenBy = new Map<number, Operation>()
   for (const operation of operations) {
     const { outcome } = operation
-    const isEffect = outcome.kind === 'written' || (outcome.kind === 'deleted' && outcome.existed)
+    const isEffect =
+      outcome.kind === 'written' || outcome.kind === 'incremented' || (outcome.kind === 'deleted' && outcome.existed)
     if (!isEffect || outcome.revision === undefined) continue
     const other = takenBy.get(outcome.revision)
     if (other !== undefined)

@@ -35,7 +35,7 @@ export class RegisterClient {
   }
 
   /** Performs `action`, or a random one. Resolves with undefined if it reached no server. */
-  async step(key: string, action = this.#choose(key)): Promise<Operation | undefined> {
+  async step(key: string, action = this.#choose(key)): Promise<(Operation & { readonly action: Action }) | undefined> {
     const { name, nowMs, perform } = this.#options
     const calledMs = nowMs()
     const outcome = await perform(key, action)

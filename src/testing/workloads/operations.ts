@@ -2,12 +2,14 @@
  * The operations of simulated clients. Each kind generates a request, performs it and records its outcome. Add a new
  * kind to the list at the end.
  */
+
 import type { Key } from '../../../shard-map/index.ts'
 import { assert } from '../../base/index.ts'
 import type { KvCondition, KvOperation, KvOperationResult } from '../../machine/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import type { BatchItemAnswer, Router } from '../../router/index.ts'
 import type { Action, Condition, Operation, Outcome } from '../check/index.ts'
+import { COUNTER } from './counter-operations.ts'
 import { REPEATED } from './idempotent-operations.ts'
 import { LIST_GET, LIST_PUT } from './list-transactions.ts'
 import { decodeValue, encodeValue } from './padded-values.ts'
@@ -326,6 +328,7 @@ export const OPERATION_KINDS: readonly OperationKind[] = [
   LIST_PUT,
   TRANSACTION,
   SNAPSHOT,
+  COUNTER,
 ]
 
 /** The errors allowed under faults. CROSS_SHARD occurs because generated atomic batches may span shards. */

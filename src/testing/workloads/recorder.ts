@@ -22,6 +22,8 @@ export class Recorder {
   readonly #repeated: RepeatedStep[] = []
   readonly #transactions = new Map<object, ListTransaction>()
   readonly #audits: Audit[] = []
+  /** The history of the counter workload. */
+  readonly counters: Operation[] = []
   /** Violations that a client has detected directly. */
   readonly complaints: string[] = []
   readonly #snapshots: SnapshotSeen[] = []

@@ -2,6 +2,7 @@
 
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
+import { EXTENDED_MUTANTS } from './extended-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
 import { LIVENESS_MUTANTS } from './liveness-mutants.ts'
@@ -27,6 +28,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...WATCH_MUTANTS,
   ...LOCK_MUTANTS,
   ...CLIENT_MUTANTS,
+  ...EXTENDED_MUTANTS,
   ...ONCE_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...SNAPSHOT_MUTANTS,
