@@ -163,8 +163,9 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
   /** @internal Not atomic. */
   async _clear(options: Bounds & { readonly reverse: boolean; readonly limit: number }): Promise<void> {
     const { reverse, limit } = options
-    const range = { ...this.#keys.range(options), reverse, limit: limit < 0 ? Number.POSITIVE_INFINITY : limit }
-    await this.#write((client) => writeParts(client, deletesOf(client, range)))
+    const range = this.#keys.range(options)
+    if (limit < 0 || limit === Number.POSITIVE_INFINITY) await this.#write((client) => client.deleteRange(range))
+    else await this.#write((client) => writeParts(client, deletesOf(client, { ...range, reverse, limit })))
   }
 
   /** @internal */

@@ -8,14 +8,15 @@ import { toLevelError } from './level-error.ts'
 
 /**
  * An iterator that reads pages from a snapshot. The snapshot is taken lazily: at the first read, or before the next
- * write through the same database, whichever comes first.
+ * write through the same database, whichever comes first. It is released at the end of the range or limit, because
+ * some packages never close exhausted iterators. A later seek takes a new one.
  */
 
 /** A small first page keeps short lookups fast. */
 const FIRST_PAGE_ITEMS = 32
 /** Keep-alive interval. Stores release idle snapshots, and the application may take long over one page. */
 const TOUCH_MS = LIMITS.pinnedViewIdleMsMax / 3
-/** How long to wait for a free snapshot slot. Stores have few, but most iterators are short-lived. */
+/** How long to wait for a free snapshot slot. Most iterators are short-lived. */
 const SLOT_WAIT_MS_MAX = 10_000
 const SLOT_RETRY_MS = 10
 
@@ -44,6 +45,8 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   /** Undefined before the first read and after a seek. */
   #records: AsyncIterator<EntryOf, void> | undefined
   #range: KeyRange
+  /** Unlike `count`, this is also current during `nextv` and `all`. */
+  #returned = 0
 
   constructor(db: Database, options: AbstractIteratorOptions<Uint8Array, Uint8Array>, source: RecordSource) {
     super(db, options)
@@ -62,10 +65,12 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   /** @internal Called by abstract-level, one call at a time. */
   async _next(): Promise<[Uint8Array, Uint8Array] | undefined> {
     try {
-      this.#view ??= this.#begin()
-      const readable = await this.#view
-      this.#records ??= this.#read(readable, this.#range, this.limit - this.count)
+      if (this.#records === undefined) {
+        this.#view ??= this.#begin()
+        this.#records = this.#read(await this.#view, this.#range, this.limit - this.count)
+      }
       const next = await this.#records.next()
+      if (next.done === true || ++this.#returned >= this.limit) await this.#release()
       return next.done === true ? undefined : [this.#source.keys.shown(next.value.key), next.value.value]
     } catch (error) {
       throw toLevelError(error)
@@ -82,15 +87,22 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   async _close(): Promise<void> {
     this.#source.fixed(this)
     await this.#view?.catch(() => {})
+    await this.#release()
+  }
+
+  async #release(): Promise<void> {
+    const snapshot = this.#snapshot
+    this.#snapshot = undefined
+    this.#view = undefined
     this.#touching?.cancel()
     // A snapshot that cannot be closed expires.
-    await this.#snapshot?.close().catch(() => {})
+    await snapshot?.close().catch(() => {})
   }
 
   async #begin(): Promise<Readable> {
     const { client, range, hasSnapshots } = this.#source
     const { start, end } = range
-    const isEmpty = end !== undefined && compareBytes(start, end) >= 0
+    const isEmpty = this.limit === 0 || (end !== undefined && compareBytes(start, end) >= 0)
     try {
       if (hasSnapshots && !isEmpty) this.#snapshot = await takeSnapshot(client, range, this.#signal)
     } finally {

@@ -54,7 +54,7 @@ export async function* deletesOf(
   range: KeyRange & { readonly reverse: boolean; readonly limit: number },
 ): AsyncGenerator<readonly WriteOperation[]> {
   let part: WriteOperation[] = []
-  for await (const { key } of client.scan(range)) {
+  for await (const key of client.keys(range)) {
     part.push({ op: 'delete', key })
     // The byte limit needs no check, because a full batch of maximum-length keys fits.
     if (part.length < LIMITS.batchOpsMax) continue

@@ -78,7 +78,7 @@ test('the shape check lets every ordinary document through', () => {
 })
 
 test('the shape check rejects excessive depth and element counts', () => {
-  for (const text of ['['.repeat(5000), '{"a":'.repeat(2000), '[],'.repeat(20_000), `"\\\\"${'['.repeat(5000)}`]) {
+  for (const text of ['['.repeat(5000), '{"a":'.repeat(2000), '[],'.repeat(60_000), `"\\\\"${'['.repeat(5000)}`]) {
     assert.throws(() => checkJsonShape(text), { code: 'INVALID_ARGUMENT' })
   }
   fc.assert(

@@ -44,7 +44,7 @@ describe('limits', () => {
     await refuses(db.put(`${longest}k`, 'x'), 'LEVEL_INVALID_KEY', 'KEY_TOO_LARGE')
     await refuses(db.get(`${longest}k`), 'LEVEL_INVALID_KEY', 'KEY_TOO_LARGE')
     await refuses(db.put('k', 'x'.repeat(LIMITS.valueBytesMax + 1)), 'LEVEL_INVALID_VALUE', 'VALUE_TOO_LARGE')
-    await refuses(db.batch(puts(numbered(1_001))), 'LEVEL_NOT_SUPPORTED', 'BATCH_TOO_LARGE')
+    await refuses(db.batch(puts(numbered(LIMITS.atomicBatchOpsMax + 1))), 'LEVEL_NOT_SUPPORTED', 'BATCH_TOO_LARGE')
     const bare = new FlotillaLevel(client, { prefix: '' })
     await refuses(bare.put('', 'x'), 'LEVEL_INVALID_KEY', 'INVALID_ARGUMENT')
   })

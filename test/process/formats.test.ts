@@ -2,12 +2,15 @@
  * The cluster format upgrade. New features wait for the last old store, and stores can be downgraded until then.
  * Afterwards, the old build rejects the data directories.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { connect } from '../../src/index.ts'
+import { Counter } from '../../src/recipes/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { type HttpAnswer, json } from '../../tools/dev/cluster/http.ts'
 import { FatalPollError, poll } from '../../tools/dev/cluster/poll.ts'
-import { EarlierBuild, reasonToSkip } from '../support/earlier-build.ts'
+import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
 /** The last commit with a single format. Release 0.1.0 cannot be downgraded to, because of its engine format. */
@@ -102,4 +105,52 @@ test('TTLs and transactions wait for the last old store, and a downgrade is then
   } finally {
     older.remove()
   }
+})
+
+test('counters and range operations work throughout an upgrade from 0.2.0, and increments after it', {
+  skip: reasonToSkip(RELEASES['0.2.0']),
+}, async (t) => {
+  const older = new EarlierBuild(RELEASES['0.2.0'])
+  t.after(() => older.remove())
+  const upgraded = new Set<string>()
+  const commandOf = (store: string, file: string) => (upgraded.has(store) ? undefined : older.command(file))
+  await withCluster({ broker: ANY_BROKER, commandOf, expectedErrors: [/data format 8/] }, async (cluster) => {
+    const upgrade = async (id: string): Promise<void> => {
+      await cluster.stop(id)
+      upgraded.add(id)
+      await cluster.restart(id)
+    }
+    await using db = await connect(`http://${cluster.address('s1')}`)
+    await using oldGateway = await connect(`http://${cluster.address('s3')}`)
+    const large = Array.from({ length: 1_001 }, (_, i) => ({ op: 'put', key: `r/${i}`, value: '' }) as const)
+    let sum = 0
+    await db.put('n', '0', { ttl: 3_600 })
+    for (const id of ['s1', 's2']) await upgrade(id)
+    for (const leader of ['s3', 's2']) {
+      await leadAll(cluster, leader)
+      const rejection = { code: 'NOT_READY', outcome: 'none' }
+      await assert.rejects(db.increment('n'), rejection)
+      await assert.rejects(db.put('n', '', { keepTtl: true }), rejection)
+      await assert.rejects(db.batch(large, { atomic: true }), rejection)
+      for (const client of [db, oldGateway]) {
+        assert.equal(await new Counter(client, 'n').add(), ++sum)
+        await client.batch(large.slice(1))
+        assert.deepEqual(
+          [await client.count({ prefix: 'r/' }), await client.deleteRange({ prefix: 'r/' })],
+          [1_000, 1_000],
+        )
+      }
+    }
+    await upgrade('s3')
+    await poll('format 8 is in use', WAIT_MS, async () => (await db.increment('n', 0)) === sum)
+    assert.equal(await db.increment('n'), sum + 1)
+    assert.notEqual((await db.getEntry('n'))?.expiresIn, undefined)
+    await db.batch(large, { atomic: true })
+
+    await cluster.stop('s3')
+    upgraded.delete('s3')
+    assert.notEqual((await cluster.start('s3').exited).code, 0)
+    upgraded.add('s3')
+    await cluster.restart('s3')
+  })
 })

@@ -10,7 +10,9 @@ import { simulate } from '../../src/testing/index.ts'
 const KINDS = [
   'get',
   'put',
-  'conditional-put', 'counter', 'counter-transaction',
+  'conditional-put',
+  'counter',
+  'counter-transaction',
   'delete',
   'conditional-delete',
   'stale-get',

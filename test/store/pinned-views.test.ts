@@ -212,7 +212,7 @@ test('a leader that was deposed and does not know it cannot vouch for a view', a
   })
 })
 
-test('a store holds eight snapshots and rejects the ninth', async () => {
+test('a store rejects snapshots beyond its limit', async () => {
   await TestCluster.with({ stores: 1 }, async (cluster) => {
     const snapshots = []
     for (let i = 0; i < LIMITS.pinnedViewsMax; i++) snapshots.push(await cluster.router.snapshot(ALL, OPTIONS))

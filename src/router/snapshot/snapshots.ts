@@ -9,7 +9,7 @@ import { closeParts, type SnapshotPart, takeSnapshot } from './take-snapshot.ts'
 /** Takes snapshots, and opens existing ones by id. */
 
 /** The size of an LRU cache of open snapshots, which saves querying their stores for every page. */
-const REMEMBERED_MAX = 64
+const REMEMBERED_MAX = 1024
 const ATTEMPT_MS = 2_000
 
 export class Snapshots {

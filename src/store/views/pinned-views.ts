@@ -21,6 +21,13 @@ import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAl
 
 /** A larger overlay is flushed first, because a view retains the unflushed writes. */
 const MEMORY_BYTES_ENOUGH = 1024 * 1024
+/**
+ * Views beyond this number are charged for the overlay that they retain. A smaller overlay is then flushed first, and
+ * the total is limited, so that hundreds of views cannot exhaust memory.
+ */
+const UNCHARGED_VIEWS = 8
+const CHARGED_BYTES_ENOUGH = 128 * 1024
+const CHARGED_BYTES_MAX = 256 * 1024 * 1024
 /** The router sends the release as soon as all stores have pinned their views. */
 const UNRELEASED_MS_MAX = 5_000
 /** A transaction takes a few milliseconds. */
@@ -41,6 +48,8 @@ interface View {
   readonly revision: number
   readonly marks: readonly Mark[]
   readonly takenMs: number
+  /** An upper bound of the unflushed writes that it retains. */
+  readonly overlayBytes: number
   /** The upper bound of cluster time at the pin, from which remaining TTLs are computed. */
   readonly clusterMs: number
   /** The write barrier; undefined once lifted. */
@@ -80,6 +89,16 @@ export class PinnedViews {
     return this.#views.size
   }
 
+  get #isCrowded(): boolean {
+    return this.#views.size >= UNCHARGED_VIEWS
+  }
+
+  /** The overlay retained by all but the largest views. */
+  get #chargedBytes(): number {
+    const sizes = Array.from(this.#views.values(), ({ overlayBytes }) => overlayBytes).sort((a, b) => b - a)
+    return sizes.slice(UNCHARGED_VIEWS).reduce((sum, bytes) => sum + bytes, 0)
+  }
+
   /** Responds once these shards can reach a write barrier quickly. */
   drain(call: Call, replicas: readonly Replica[]): void {
     const { data, flush } = this.#options
@@ -88,7 +107,7 @@ export class PinnedViews {
       if (hasNone) call.answer({ kind: 'done' })
       else this.#afterTransactions(call, replicas)
     }
-    if (data.overlayBytes < MEMORY_BYTES_ENOUGH) {
+    if (data.overlayBytes < (this.#isCrowded ? CHARGED_BYTES_ENOUGH : MEMORY_BYTES_ENOUGH)) {
       waitForTransactions()
       return
     }
@@ -123,6 +142,13 @@ export class PinnedViews {
       answerError(call, overloaded(`store ${id} keeps ${LIMITS.pinnedViewsMax} snapshots already; close one of them`))
       return
     }
+    if (!request.isBackup && this.#chargedBytes > CHARGED_BYTES_MAX) {
+      answerError(
+        call,
+        overloaded(`the snapshots of store ${this.#options.store.id} retain too much memory; close some`),
+      )
+      return
+    }
     if (request.restMs === 0) {
       this.#pinAtOnce(call, replicas, request)
       return
@@ -146,6 +172,11 @@ export class PinnedViews {
     const unready = replicas.find((replica) => !showsAllWrites(replica))
     if (unready !== undefined) {
       answerError(call, notReady(unready.group, `shard ${unready.group} has not applied all committed writes`))
+      return
+    }
+    if (this.#isCrowded && this.#options.data.overlayBytes >= CHARGED_BYTES_ENOUGH) {
+      // The router's next attempt starts with `drain`, which flushes.
+      answerError(call, notReady(replicas[0]?.group ?? 0, 'the store must flush before it takes another snapshot'))
       return
     }
     const view = this.#take(replicas, request, undefined)
@@ -211,6 +242,7 @@ export class PinnedViews {
       revision: Math.max(...replicas.map(({ machine }) => machine.revision ?? 0)),
       marks: replicas.map(markOf),
       takenMs: nowMs,
+      overlayBytes: data.overlayBytes,
       clusterMs: time.high() ?? Math.max(...replicas.map(({ machine }) => machine.clockMs ?? 0)),
       rest,
       isSound: false,
