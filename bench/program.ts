@@ -2,6 +2,7 @@
 import { tmpdir } from 'node:os'
 import { Command, CommanderError, Option } from 'commander'
 import { AssertionFailure, type Clock } from '../src/base/index.ts'
+import { addBulk, bulkCommand } from './bulk/index.ts'
 import { type CompareOptions, compareCommand, WORKLOAD_WORDS } from './compare/index.ts'
 import { OperatingError } from './operating-error.ts'
 import { type OverloadOptions, overloadCommand } from './overload/index.ts'
@@ -96,6 +97,7 @@ export async function runProgram(words: readonly string[], context: ProgramConte
     const judgeRest = flags.allGoals === true ? () => measureScale(rest, context.clock, context.print) : undefined
     exitCode = await compareCommand(options, context.clock, context.print, judgeRest)
   })
+  addBulk(program, (options) => bulkCommand(options, context.print))
   addOverload(program, async (flags) => {
     exitCode = await overloadCommand(parseOverloadFlags(flags), context.clock, context.print)
   })

@@ -17,6 +17,7 @@ import {
 import {
   type AddCommand,
   addBackup,
+  addBackupCat,
   addBench,
   addCheck,
   addCompletion,
@@ -88,6 +89,7 @@ const COMMANDS: readonly AddCommand[] = [
   addMirror,
   addBackup,
   addRestore,
+  addBackupCat,
   addShell,
   addManager,
   addStatus,

@@ -65,6 +65,11 @@ export function sourceLimit(store: IndexedStore, settings: PlanSettings): PlanRe
   })
 }
 
+/** Returns a rejection while repair is copying replicas, because a balancing move would compete for the same stores. */
+export function repairLimit({ isRepairing }: { readonly isRepairing: boolean }): PlanRefusal | undefined {
+  return isRepairing ? refusePlan('store-limit', 'balancing moves wait until lost replicas are replaced') : undefined
+}
+
 /** Returns the reason why the store's replica cannot become leader, if any. */
 export function leaderProblem(store: IndexedStore, shard: IndexedShard): PlanRefusal | undefined {
   const place = shard.stores.indexOf(store)

@@ -34,6 +34,7 @@ export class PlacementIndex {
   /** Shards that a running merge will remove. */
   readonly #merging = new IndexedSet<IndexedShard>()
   #mapBytes = 0
+  #repairCopies = 0
 
   constructor(settings: PlanSettings) {
     this.settings = settings
@@ -42,6 +43,11 @@ export class PlacementIndex {
   /** Shards with too few, too many or failing replicas, learners, or unfinished membership changes. */
   get irregular(): IndexedSet<IndexedShard> {
     return this.#irregular
+  }
+
+  /** Whether a running or planned repair is copying a replica. */
+  get isRepairing(): boolean {
+    return this.#repairCopies > 0
   }
 
   get large(): IndexedSet<IndexedShard> {
@@ -228,6 +234,7 @@ export class PlacementIndex {
           const store = this.#storeOf(step.store)
           store.replicaOperators += sign
           store.receiving += sign
+          if (operator.scheduler === 'repair') this.#repairCopies += sign
           store.receivingBytes += bytes
           break
         }

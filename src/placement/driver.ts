@@ -73,7 +73,7 @@ export class Driver {
   #settings: { readonly version: number; readonly value: DriverSettings } | undefined
   #store: RequestContext | undefined
   #roundAtMs = 0
-  /** Triggers an early round after a batch of leadership transfers. */
+  /** Triggers an early round after a batch of leadership transfers or an urgent copy. */
   #earlyRound: Timer | undefined
   #announceAtMs = 0
   #starting = false
@@ -136,6 +136,7 @@ export class Driver {
       learned,
       ended: (operator) => {
         if (operator.state === 'failed') this.#hold(operator)
+        else if (isUrgentCopy(operator)) this.#scheduleEarlyRound()
         else if (isBatchedTransfer(operator)) this.#scheduleEarlyRound()
       },
     })
@@ -200,7 +201,7 @@ export class Driver {
     })
   }
 
-  /** Starts the next round as soon as the current batch of leadership transfers has completed. */
+  /** Starts the next round early, unless a batch of leadership transfers is still running. */
   #scheduleEarlyRound(): void {
     if (this.#earlyRound !== undefined) return
     this.#earlyRound = this.#context.options.clock.after(TRANSFERS_EVERY_MS, () => {
@@ -351,6 +352,12 @@ export class Driver {
   #wallMs(): number {
     return Math.max(0, Math.floor(this.#context.options.clock.wallMs()))
   }
+}
+
+/** A finished repair or decommission move frees a slot for which the next one is waiting. */
+function isUrgentCopy({ plan, state }: OperatorRecord): boolean {
+  if (state !== 'finished' || isStoreOperator(plan)) return false
+  return plan.bytesToSend > 0 && ['repair', 'drain'].includes(plan.scheduler)
 }
 
 /** Leader counts are accurate as soon as a transfer ends. Load-based transfers must wait for new measurements. */

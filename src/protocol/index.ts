@@ -99,4 +99,4 @@ export {
   type WatchedGroup,
 } from './support-codec.ts'
 export { decodeTraceNote, encodeTraceNote, isTraceNote, type TraceNote } from './trace-note-codec.ts'
-export type { PinnedReply, ShardAsked, ViewItemsReply, ViewRequest } from './view-requests.ts'
+export type { PinnedReply, ShardAsked, ViewChunkReply, ViewRequest } from './view-requests.ts'

@@ -46,7 +46,16 @@ import { readSurvey, surveyToPlain } from './recovery-codec.ts'
 import type { Found, Reply } from './requests.ts'
 import { readKey } from './shard-request-codec.ts'
 import { lifeToPlain, readLife } from './store-instance.ts'
-import { pinnedToPlain, readPinned, readViewItems, viewItemsBytes, writeViewItems } from './view-codec.ts'
+import {
+  pinnedToPlain,
+  readPinned,
+  readViewChunk,
+  readViewItems,
+  viewChunkBytes,
+  viewItemsBytes,
+  writeViewChunk,
+  writeViewItems,
+} from './view-codec.ts'
 import {
   changesReplyBytes,
   listReplyBytes,
@@ -84,6 +93,7 @@ const KINDS = [
   'locks',
   'pinned',
   'view-items',
+  'view-chunk',
 ] as const satisfies readonly Reply['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Reply['kind'], number>
@@ -113,6 +123,8 @@ export function encodeReply(reply: Reply): Uint8Array {
       return writeListReply(fixed(reply.kind, listReplyBytes(reply)), reply).finish()
     case 'view-items':
       return writeViewItems(fixed(reply.kind, viewItemsBytes(reply)), reply).finish()
+    case 'view-chunk':
+      return writeViewChunk(fixed(reply.kind, viewChunkBytes(reply)), reply).finish()
     case 'pinned':
       return cold(reply.kind, pinnedToPlain(reply))
     case 'error':
@@ -224,6 +236,7 @@ export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
     }
     case 'changes':
     case 'list':
+    case 'view-chunk':
     case 'view-items': {
       const reply = readFixed(kind, reader)
       return reader.isComplete ? decoded(reply) : undecodable(`malformed reply to ${kind}`)
@@ -241,7 +254,8 @@ export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
   }
 }
 
-function readFixed(kind: 'changes' | 'list' | 'view-items', reader: ByteReader): Reply {
+function readFixed(kind: 'changes' | 'list' | 'view-items' | 'view-chunk', reader: ByteReader): Reply {
+  if (kind === 'view-chunk') return readViewChunk(reader)
   if (kind === 'changes') return readChangesReply(reader)
   return kind === 'list' ? readListReply(reader) : readViewItems(reader)
 }
@@ -287,7 +301,7 @@ function readFound(reader: ByteReader): Found | undefined {
   return { value, revision }
 }
 
-type ColdKind = Exclude<Reply['kind'], 'write' | 'get' | 'scan' | 'changes' | 'list' | 'view-items'>
+type ColdKind = Exclude<Reply['kind'], 'write' | 'get' | 'scan' | 'changes' | 'list' | 'view-items' | 'view-chunk'>
 
 function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
   switch (kind) {

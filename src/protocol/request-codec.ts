@@ -25,7 +25,7 @@
  *
  * The binary layouts cannot change, because decoders reject trailing bytes.
  */
-import { appended, DISK_STATES, extended, LIMITS, type TraceContext, unreachable } from '../base/index.ts'
+import { appended, DISK_STATES, extended, LIMITS, type TraceContext } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { type Decoded, decoded, undecodable } from './decoded.ts'
 import { RECALLED } from './diagnostics-topics.ts'
@@ -79,6 +79,8 @@ const KINDS = [
   'view',
   'read-view',
   'scan-view',
+  'export-view',
+  'admit-ingest',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>
@@ -222,14 +224,10 @@ function encodePlain(request: Request): Uint8Array {
       return cold(request.kind, decisionRequestToPlain(request))
     case 'locks':
       return cold(request.kind, [request.shard, request.rangeEpoch])
-    case 'drain':
-    case 'pin':
-    case 'view':
-    case 'read-view':
-    case 'scan-view':
-      return cold(request.kind, viewRequestToPlain(request))
+    case 'admit-ingest':
+      return cold(request.kind, [request.bytes])
     default:
-      return unreachable(request)
+      return cold(request.kind, viewRequestToPlain(request))
   }
 }
 
@@ -451,13 +449,9 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       return readDecisionRequest(fields)
     case 'locks':
       return readLocksRequest(fields)
-    case 'drain':
-    case 'pin':
-    case 'view':
-    case 'read-view':
-    case 'scan-view':
-      return readViewRequest(kind, fields)
+    case 'admit-ingest':
+      return { kind, bytes: Math.min(fields.count(), LIMITS.batchBytesMax) }
     default:
-      return unreachable(kind)
+      return readViewRequest(kind, fields)
   }
 }

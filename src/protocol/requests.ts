@@ -18,7 +18,7 @@ import type { OperateAnswer, OperateRequest } from './operate.ts'
 import type { KeySpan, Positions } from './positions.ts'
 import type { RecoveryStep, StoreSurvey } from './recovery.ts'
 import type { StoreInstance } from './store-instance.ts'
-import type { PinnedReply, ViewItemsReply, ViewRequest } from './view-requests.ts'
+import type { AdmitIngestRequest, PinnedReply, ViewChunkReply, ViewItemsReply, ViewRequest } from './view-requests.ts'
 
 /**
  * The requests that stores serve, and their replies. A shard request carries the epoch known to its sender. If that is
@@ -156,6 +156,7 @@ export type Request =
   | LocksRequest
   | ListRequest
   | ViewRequest
+  | AdmitIngestRequest
   /** `command` is an encoded state machine command, which is not decoded on its way to the log. */
   | {
       readonly kind: 'write'
@@ -288,6 +289,7 @@ export type Reply =
   | ListReply
   | PinnedReply
   | ViewItemsReply
+  | ViewChunkReply
   | { readonly kind: 'error'; readonly error: ErrorValue }
   /**
    * `clockMs` is the shard's time before the lookup. Without a record at or after the deadline, the attempt can no

@@ -6,7 +6,9 @@
  *   request view       [view, step]
  *   request read-view  [view, [key, ...]]
  *   request scan-view  [view, start, end or null, reverse, keys only, itemsMax, bytesMax]
+ *   request export-view  [view, start, end or null, encoding, paced]
  *
+ *   reply view-chunk   2 1 more   3 4 keys   7 4 raw bytes   11 8 checksum, then first, last and bytes with their lengths
  *   reply pinned       [view, revision, [start, end or null, ...]]
  *   reply view-items   2 1 more   3 items (item-codec), then 4 bytes for each: see `writeLifetimes`
  */
@@ -16,7 +18,14 @@ import type { FieldReader } from './field-reader.ts'
 import { itemsBytes, LIFETIME_BYTES, readItems, readLifetimes, writeItems, writeLifetimes } from './item-codec.ts'
 import type { KeySpan } from './positions.ts'
 import { readBound, readKey } from './shard-request-codec.ts'
-import { type PinnedReply, VIEW_STEPS, type ViewItemsReply, type ViewRequest } from './view-requests.ts'
+import {
+  CHUNK_ENCODINGS,
+  type PinnedReply,
+  VIEW_STEPS,
+  type ViewChunkReply,
+  type ViewItemsReply,
+  type ViewRequest,
+} from './view-requests.ts'
 
 export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
   switch (request.kind) {
@@ -32,6 +41,14 @@ export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
       ]
     case 'view':
       return [request.view, VIEW_STEPS.indexOf(request.step)]
+    case 'export-view':
+      return [
+        request.view,
+        request.start,
+        request.end ?? null,
+        CHUNK_ENCODINGS.indexOf(request.encoding),
+        request.isPaced,
+      ]
     case 'read-view':
       return [request.view, request.keys]
     case 'scan-view': {
@@ -59,6 +76,14 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
       }
     case 'view':
       return { kind, view: fields.count(), step: fields.choice(VIEW_STEPS) }
+    case 'export-view':
+      return {
+        kind,
+        view: fields.count(),
+        ...readSpan(fields),
+        encoding: fields.choice(CHUNK_ENCODINGS),
+        isPaced: fields.flag(),
+      }
     case 'read-view': {
       const view = fields.count()
       const keys = fields.flat(1, readKey)
@@ -89,6 +114,29 @@ export function pinnedToPlain({ view, revision, spans }: PinnedReply): readonly 
 
 export function readPinned(fields: FieldReader): PinnedReply {
   return { kind: 'pinned', view: fields.count(), revision: fields.count(), spans: fields.flat(2, readSpan) }
+}
+
+export function viewChunkBytes({ first, last, bytes }: ViewChunkReply): number {
+  return 25 + first.length + last.length + bytes.length
+}
+
+export function writeViewChunk(writer: ByteWriter, reply: ViewChunkReply): ByteWriter {
+  const { first, last, bytes } = reply
+  writer.flag(reply.more).u32(reply.keys).u32(reply.rawBytes).u53(reply.checksum)
+  return writer.u16(first.length).latin1(first).u16(last.length).latin1(last).u32(bytes.length).bytes(bytes)
+}
+
+export function readViewChunk(reader: ByteReader): ViewChunkReply {
+  return {
+    kind: 'view-chunk',
+    more: reader.flag(),
+    keys: reader.u32(),
+    rawBytes: reader.u32(),
+    checksum: reader.u53(),
+    first: reader.latin1(reader.u16()),
+    last: reader.latin1(reader.u16()),
+    bytes: reader.bytes(reader.u32()),
+  }
 }
 
 export function viewItemsBytes({ items }: ViewItemsReply): number {

@@ -21,7 +21,18 @@ export interface ShardAsked {
  */
 export const VIEW_STEPS = ['release', 'touch', 'close'] as const
 
+export const CHUNK_ENCODINGS = ['ndjson', 'binary', 'checksum'] as const
+
 export type ViewRequest =
+  /** Reads the first chunk of a range for a backup. With `isPaced`, it yields to foreground requests. */
+  | {
+      readonly kind: 'export-view'
+      readonly view: number
+      readonly start: Key
+      readonly end: Key | undefined
+      readonly encoding: (typeof CHUNK_ENCODINGS)[number]
+      readonly isPaced: boolean
+    }
   /** Completes when these shards have no transaction in progress and little unflushed data. */
   | { readonly kind: 'drain'; readonly shards: readonly ShardAsked[] }
   /**
@@ -49,6 +60,26 @@ export type ViewRequest =
       readonly itemsMax: number
       readonly bytesMax: number
     }
+
+/** Completes when the store's foreground latency allows this many bytes of bulk writes. */
+export interface AdmitIngestRequest {
+  readonly kind: 'admit-ingest'
+  readonly bytes: number
+}
+
+/** Encoded records; see `src/chunks/encode.ts`. */
+export interface ViewChunkReply {
+  readonly kind: 'view-chunk'
+  readonly keys: number
+  /** The size of the packed records. */
+  readonly rawBytes: number
+  /** Both keys are empty if there are no records. */
+  readonly first: Key
+  readonly last: Key
+  readonly more: boolean
+  readonly checksum: number
+  readonly bytes: Uint8Array
+}
 
 export interface PinnedReply {
   readonly kind: 'pinned'

@@ -10,6 +10,7 @@ import {
   type Reply,
 } from '../protocol/index.ts'
 import { sendAtomicBatch } from './atomic-batch.ts'
+import { ingest } from './bulk/ingest.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { commit } from './commit.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
@@ -275,6 +276,10 @@ export class DataRouter implements Router {
 
   deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeAnswer> {
     return deleteRange(this.#context, start, end, options)
+  }
+
+  ingest(puts: Parameters<Router['ingest']>[0], options: CallOptions): Promise<void> {
+    return ingest(this.#context, this, puts, options)
   }
 
   raiseRevisions(revision: number, options: CallOptions = {}): Promise<void> {

@@ -12,6 +12,8 @@ import type {
   RequestTiming,
   ShardDescription,
   StoreDescription,
+  ViewChunkReply,
+  ViewRequest,
 } from '../protocol/index.ts'
 import type { RecoveryRequest, RecoveryView } from './recovery/recovery-view.ts'
 
@@ -243,6 +245,11 @@ export interface Watch {
 
 export type SnapshotScan = Omit<ScanRequest, 'consistency' | 'withLifetimes'>
 
+export type ChunkRequest = Omit<ViewRequest & { readonly kind: 'export-view' }, 'kind' | 'view'>
+
+/** `next` is the start of the rest of the range, or undefined at its end. */
+export type ChunkAnswer = Omit<ViewChunkReply, 'kind' | 'more'> & { readonly next: Key | undefined }
+
 /** A point-in-time snapshot of a key range across shards. Remaining TTLs are relative to that point. */
 export interface Snapshot {
   /** Lets any router of the cluster read the snapshot. */
@@ -256,6 +263,8 @@ export interface Snapshot {
   /** Rejects with SNAPSHOT_LOST if one of its stores has restarted, or it was unused for a minute. */
   getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]>
   scan(request: SnapshotScan, options: CallOptions): Promise<ScanAnswer>
+  /** Returns the first chunk of a range, which may be empty. Rejects with NOT_READY if its store is too old. */
+  chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkAnswer>
   close(): Promise<void>
 }
 
@@ -321,6 +330,8 @@ export interface Router {
   count(request: CountRequest, options: CallOptions): Promise<CountAnswer>
   /** Deletes a range in key order, one atomic slice at a time. */
   deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeAnswer>
+  /** Writes puts in ascending key order, yielding to other requests. It is not atomic. */
+  ingest(puts: readonly (KvOperation & { readonly kind: 'put' })[], options: CallOptions): Promise<void>
   /** Makes all later writes take revisions above `revision`, which must not exceed `LIMITS.raisedRevisionMax`. */
   raiseRevisions(revision: number, options?: CallOptions): Promise<void>
   /** The shard that contains a key, according to the placement driver. */

@@ -1,4 +1,5 @@
 import type { KeyRange } from '../base/index.ts'
+import type { ChunkEncoding, EncodedChunk } from '../chunks/index.ts'
 import type { GroupId } from './log-store.ts'
 
 /**
@@ -108,6 +109,14 @@ export interface PinnedData {
   close(): Promise<void>
 }
 
+/** The store's access to the snapshot workers. */
+export interface BulkWork {
+  /** Takes ownership of the buffer of the packed records. */
+  encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk>
+  /** Makes snapshot installations pause for this whole multiple of the time that each batch took. */
+  setPauseRatio(ratio: number): void
+}
+
 /** Receives the findings of the scrubber. */
 export interface LossListener {
   /**
@@ -131,6 +140,7 @@ export interface ScrubStats {
 }
 
 export interface DataStore {
+  readonly bulk: BulkWork
   /** Reads from memory only. Returns null if the key is known to be absent, and undefined if `getMany` is needed. */
   peek(key: DataKey): Uint8Array | null | undefined
   /** Values in the order of the keys, as of the moment of the call: overlay first, then one batched read. */

@@ -15,6 +15,7 @@ import { ReplicaTable } from './replica/replica-table.ts'
 import { noteMembers } from './replica/shard-membership.ts'
 import type { PlacementHandler, RequestContext } from './requests/request-context.ts'
 import { RequestHandler } from './requests/request-handler.ts'
+import { BulkService } from './snapshots/bulk-service.ts'
 import { SnapshotBudgets } from './snapshots/byte-budget.ts'
 import { SnapshotReceiver } from './snapshots/snapshot-receiver.ts'
 import { SnapshotSender } from './snapshots/snapshot-sender.ts'
@@ -44,6 +45,7 @@ import { PinnedViews } from './views/pinned-views.ts'
 export class Store implements RequestContext {
   readonly options: StoreOptions
   readonly budgets: SnapshotBudgets
+  readonly bulk: BulkService
   readonly map = new MapCache()
   readonly settings = new SettingsCache()
   readonly time: ClusterClock
@@ -82,6 +84,7 @@ export class Store implements RequestContext {
   constructor(options: StoreOptions) {
     this.options = options
     this.budgets = new SnapshotBudgets(options.clock)
+    this.bulk = new BulkService(options, this.budgets.pacer)
     this.#startedMs = options.clock.nowMs()
     this.time = new ClusterClock(options.clock)
     const table = new ReplicaTable({ ...options, lossOf: (replica) => this.fence.lossOf(replica) })
@@ -135,6 +138,7 @@ export class Store implements RequestContext {
       ...options,
       store: this,
       time: this.time,
+      bulk: this.bulk,
       diskState: () => this.disk.state,
       flush: () => this.#maintenance.upkeep(undefined),
     })
@@ -220,6 +224,7 @@ export class Store implements RequestContext {
       this.#requests.sweep(nowMs)
       this.reserve.sweep(nowMs)
       this.views.sweep(nowMs)
+      this.bulk.sweep(this.loop.stats.entriesApplied)
       this.#expiry.sweep(nowMs)
       this.unfinished.sweep(nowMs)
     })
@@ -284,6 +289,7 @@ export class Store implements RequestContext {
   }
 
   submit(call: Call): void {
+    call.observer = this.budgets.pacer
     this.#requests.handle(call)
   }
 

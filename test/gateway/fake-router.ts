@@ -238,6 +238,7 @@ export class FakeRouter implements Router {
         parts: [range],
         getMany: (keys, own) => frozen.getMany(keys, own),
         scan: (request, own) => frozen.scan({ ...request, consistency: 'linearizable' }, own),
+        chunk: () => Promise.reject(new Error('chunks are tested against real stores')),
         close: async () => void this.snapshots.delete(id),
       }
       this.snapshots.set(id, snapshot)
@@ -264,6 +265,10 @@ export class FakeRouter implements Router {
       for (const key of keys) this.records.delete(key)
       return { deleted: keys.length }
     })
+  }
+
+  async ingest(puts: Parameters<Router['ingest']>[0], options: CallOptions): Promise<void> {
+    await this.batch(puts, { ...options, atomic: false })
   }
 
   raiseRevisions(revision: number, options?: CallOptions): Promise<void> {

@@ -278,6 +278,15 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
     view: u53,
     step: fc.constantFrom('release' as const, 'touch' as const, 'close' as const),
   }),
+  fc.record({ kind: fc.constant('admit-ingest' as const), bytes: fc.nat(1_000_000) }),
+  fc.record({
+    kind: fc.constant('export-view' as const),
+    view: u53,
+    start: key,
+    end: fc.option(key, { nil: undefined }),
+    encoding: fc.constantFrom('ndjson' as const, 'binary' as const, 'checksum' as const),
+    isPaced: fc.boolean(),
+  }),
   fc.record({ kind: fc.constant('read-view' as const), view: u53, keys: fc.array(key, { maxLength: 5 }) }),
   span.chain((range) =>
     fc.record({
@@ -500,6 +509,16 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
       fc.constant({ isCommitted: false as const }),
       fc.record({ isCommitted: fc.constant(true as const), parts: fc.array(preparedPart, { maxLength: 3 }) }),
     ),
+  }),
+  fc.record({
+    kind: fc.constant('view-chunk' as const),
+    more: fc.boolean(),
+    keys: fc.nat(),
+    rawBytes: fc.nat(),
+    checksum: u53,
+    first: key,
+    last: key,
+    bytes: fc.uint8Array(),
   }),
   fc.record({
     kind: fc.constant('pinned' as const),

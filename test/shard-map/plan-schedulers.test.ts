@@ -398,3 +398,12 @@ test('load balancing prefers a shard that removes the whole excess, otherwise th
   assert.equal(hot([...small, 90, 200, 150, 60])[0], 43, '400 too many: the largest, because none is enough')
   assert.equal(hot([...small, 60, 40, 50])[0], 44, '50 too many: the smallest that is enough')
 })
+
+test('replica balancing waits while repair copies a replica', () => {
+  const crowded = Array.from({ length: 12 }, () => ({ on: 's1 s2 s3' }))
+  const damaged = cluster(stores(6), [{ on: 's1 s2' }, ...crowded])
+  const schedulers = new Set(planRound(damaged.index, { nowMs: 0, round: 0 }).operators.map((each) => each.scheduler))
+  assert.deepEqual([schedulers.has('repair'), schedulers.has('balance-replicas')], [true, false])
+  const { operators } = planRound(damaged.index, { nowMs: 0, round: 0, paused: new Set(['repair'] as const) })
+  assert.ok(operators.some(({ scheduler }) => scheduler === 'balance-replicas'))
+})

@@ -22,18 +22,19 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   'shard-map': { uses: [] },
   base: { uses: [] },
   raft: { uses: ['base'] },
-  storage: { uses: ['base'], types: ['raft'] },
+  chunks: { uses: ['base'] },
+  storage: { uses: ['base', 'chunks'], types: ['raft'] },
   machine: { uses: ['base', 'shard-map'], types: ['storage'] },
   protocol: { uses: ['base', 'shard-map', 'machine'], types: ['raft', 'transport'] },
   transport: { uses: ['base'] },
   broker: { uses: ['base'] },
-  store: { uses: ['base', 'shard-map', 'raft', 'machine', 'protocol', 'storage'], types: ['transport'] },
+  store: { uses: ['base', 'chunks', 'shard-map', 'raft', 'machine', 'protocol', 'storage'], types: ['transport'] },
   placement: { uses: ['base', 'shard-map', 'machine', 'protocol', 'store'], types: ['transport'] },
   router: { uses: ['base', 'shard-map', 'machine', 'protocol'], types: ['transport'] },
   http: { uses: [], types: ['base'] },
   'http-node': { uses: ['http'] },
   client: { uses: ['base', 'protocol', 'http'], types: ['shard-map', 'machine', 'router'] },
-  gateway: { uses: ['base', 'shard-map', 'protocol'], types: ['router'] },
+  gateway: { uses: ['base', 'chunks', 'shard-map', 'protocol'], types: ['router'] },
   subprocess: { uses: [] },
   observe: { uses: ['base'] },
   /** Runs in browsers and imports only the gateway's response types. */
@@ -71,6 +72,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   tools: {
     uses: [
       'base',
+      'chunks',
       'shard-map',
       'protocol',
       'broker',
@@ -166,7 +168,16 @@ function packageOf(specifier: string): string {
 
 const COMMAND_LINE = 'tools/program.ts'
 /** The modules that every command loads. */
-const LIGHT_FOLDERS = new Set(['tools', 'base', 'protocol', 'http', 'http-node', 'shard-map', 'gateway/documents'])
+const LIGHT_FOLDERS = new Set([
+  'tools',
+  'base',
+  'chunks',
+  'protocol',
+  'http',
+  'http-node',
+  'shard-map',
+  'gateway/documents',
+])
 
 /** Client commands such as `flotilla get` must not load the server, to keep start-up fast. */
 export function heavyCommandLine({ sources }: Repository): string[] {

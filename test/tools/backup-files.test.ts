@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
 import zlib from 'node:zlib'
-import { encodeMember } from '../../tools/backup/gzip-member.ts'
+import { encodeMember } from '../../src/chunks/index.ts'
 import { readManifest } from '../../tools/backup/manifest.ts'
 import { blocksOf, readRecordFile } from '../../tools/backup/record-file.ts'
 import { ROOT } from '../support/places.ts'
@@ -43,15 +43,15 @@ test('rejects a newer format and reports its version', async () => {
   const folder = mkdtempSync(path.join(tmpdir(), 'flotilla-manifest-'))
   try {
     const text = readFileSync(path.join(KEPT, 'manifest.json'), 'utf8')
-    writeFileSync(path.join(folder, 'manifest.json'), text.replace('"format": 1', '"format": 3'))
-    await assert.rejects(readManifest(folder), { code: 'INVALID_ARGUMENT', message: /format 3\b.*\b2$/ })
+    writeFileSync(path.join(folder, 'manifest.json'), text.replace('"format": 1', '"format": 4'))
+    await assert.rejects(readManifest(folder), { code: 'INVALID_ARGUMENT', message: /format 4\b.*\b3$/ })
   } finally {
     rmSync(folder, { recursive: true })
   }
 })
 
 test('finds all intact blocks in a corrupt or truncated file', async () => {
-  const blocks = await Promise.all([1, 2, 3].map((n) => encodeMember(Buffer.from(`${n}a\n${n}b\n`), 2)))
+  const blocks = [1, 2, 3].map((n) => encodeMember(Buffer.from(`${n}a\n${n}b\n`), 2))
   const [first = 0, second = 0] = blocks.map((block) => block.length)
   const whole = Buffer.concat(blocks)
   assert.deepEqual(await linesOf(whole), ['1a', '1b', '2a', '2b', '3a', '3b'])

@@ -8,7 +8,17 @@ import { evaluatePerformance } from '../../tools/commands/check/check-perf.ts'
 import { coverageProblems } from '../../tools/commands/check/check-ranges.ts'
 
 function shard(id: number, start: string, end: string | null): Parameters<typeof coverageProblems>[0][number] {
-  return { id, kind: 'data', start, end, epoch: { membership: 1, range: 1 }, leader: 's1', replicas: [], keys: 0 }
+  return {
+    id,
+    kind: 'data',
+    start,
+    end,
+    epoch: { membership: 1, range: 1 },
+    leader: 's1',
+    replicas: [],
+    bytes: 0,
+    keys: 0,
+  }
 }
 
 test('ranges: reports gaps, overlaps and uncovered ends', () => {

@@ -5,8 +5,9 @@
 import { link } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailure, fileFailureCode } from '../../src/base/index.ts'
+import type { FileFormat } from '../transfer/bulk/read-chunks.ts'
 import { newestBackup } from './folders.ts'
-import { type BackupFile, bytesOf } from './manifest.ts'
+import { type BackupFile, bytesOf, formatOfFile } from './manifest.ts'
 
 /** Changes are cumulative. Once they reach this fraction of the base, a new full backup saves space over time. */
 const CHANGED_SHARE_MAX = 0.5
@@ -20,10 +21,11 @@ export interface Base {
 export class UnusableBase extends Error {}
 
 /** Returns undefined if the next backup should be a full backup. */
-export async function chooseBase(folder: string): Promise<Base | undefined> {
+export async function chooseBase(folder: string, format: FileFormat): Promise<Base | undefined> {
   const newest = await newestBackup(folder)
   if (newest === undefined) return undefined
   const { files, changes = [] } = newest.manifest
+  if (files.some((file) => formatOfFile(file) !== format)) return undefined
   return bytesOf(changes) < CHANGED_SHARE_MAX * bytesOf(files) ? { backup: newest.backup, files } : undefined
 }
 

@@ -6,7 +6,7 @@
  * the cluster was bootstrapped again.
  */
 import { UnusableBase } from './base.ts'
-import type { BackupFile } from './manifest.ts'
+import { type BackupFile, formatOfFile } from './manifest.ts'
 import { blocksAndGapsOf, blocksOf, keyOfLine, readRecordFile } from './record-file.ts'
 
 /** An ordinary record cannot have this suffix, because quotes in keys and values are escaped. */
@@ -90,7 +90,7 @@ async function* intactLines(
     const { damage, bytes } = await readRecordFile(backup, file)
     if (damage !== undefined) throw new UnusableBase(`${file.name} of the last full backup is corrupt`)
     const isPartlyCompared = isCompared(Buffer.from(file.first, 'base64'))
-    for await (const lines of blocksOf(bytes))
+    for await (const lines of blocksOf(bytes, formatOfFile(file)))
       yield* isPartlyCompared ? lines.filter((line) => !isCompared(keyOfLine(line))) : lines
   }
 }
@@ -106,7 +106,7 @@ async function* readableRecords(
 async function* linesAndGaps(backup: string, files: readonly BackupFile[]): AsyncGenerator<string | undefined> {
   for (const file of files) {
     const { bytes } = await readRecordFile(backup, file)
-    for await (const lines of blocksAndGapsOf(bytes)) yield* lines ?? [undefined]
+    for await (const lines of blocksAndGapsOf(bytes, formatOfFile(file))) yield* lines ?? [undefined]
     if (bytes.length < file.bytes) yield undefined
   }
 }

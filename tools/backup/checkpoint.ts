@@ -9,12 +9,17 @@ import { fileFailureCode } from '../../src/base/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import { CliError, EXIT } from '../cli/index.ts'
 import { isGone } from '../cli/other-process.ts'
+import type { FileFormat } from '../transfer/bulk/read-chunks.ts'
 import { UNFINISHED } from './folders.ts'
 import { type BackupFile, writeAtomically } from './manifest.ts'
 
 export interface BackupCheckpoint {
   readonly takenAt: string
   readonly snapshot: SnapshotDocument
+  /** Absent before 0.3.0, which wrote only NDJSON. */
+  readonly fileFormat?: FileFormat
+  /** The keys between the ranges of a full backup, in base64. Each range resumes after its last file. */
+  readonly cuts?: readonly string[]
   /** The completed data files or, for an incremental backup, delta files. */
   readonly files: readonly BackupFile[]
   readonly incremental?:
@@ -39,11 +44,12 @@ const OWNERSHIP_TIMEOUT_MS = 30_000
 
 export async function writeCheckpoint(
   backup: string,
-  { takenAt, snapshot, files, incremental }: BackupCheckpoint,
+  { takenAt, snapshot, fileFormat, cuts = [], files, incremental }: BackupCheckpoint,
 ): Promise<void> {
-  // A release that supports only format 1 would mistake the delta for a full backup.
-  const format = incremental === undefined ? 1 : 2
-  const document = { format, pid: process.pid, host: hostname(), takenAt, snapshot, files, incremental }
+  // An older release must not resume: it would take a delta for a full backup, or skip the gaps between ranges.
+  const format = cuts.length > 0 || fileFormat === 'binary' ? 3 : incremental === undefined ? 1 : 2
+  const owner = { pid: process.pid, host: hostname() }
+  const document = { format, ...owner, takenAt, snapshot, fileFormat, cuts, files, incremental }
   await writeAtomically(path.join(backup, UNFINISHED), JSON.stringify(document))
 }
 
@@ -51,7 +57,7 @@ export async function writeCheckpoint(
 export async function readCheckpoint(backup: string): Promise<StoredCheckpoint | undefined> {
   try {
     const document = JSON.parse(await readFile(path.join(backup, UNFINISHED), 'utf8')) as StoredCheckpoint
-    return document.format === 1 || document.format === 2 ? document : undefined
+    return [1, 2, 3].includes(document.format) ? document : undefined
   } catch (error) {
     if (!(error instanceof SyntaxError) && fileFailureCode(error) === undefined) throw error
     return undefined

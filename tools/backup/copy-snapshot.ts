@@ -1,88 +1,67 @@
-/** Copies a snapshot into the files of a backup, saving a checkpoint after each file. */
+/** Copies a snapshot into the files of a full or incremental backup. */
 
+import { present } from '../../src/base/index.ts'
+import { decodeBlock, linesOfRecords } from '../../src/chunks/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import type { Session } from '../cli/index.ts'
-import { ProgressLine } from '../cli/progress.ts'
-import { pause } from '../cli/retry.ts'
 import { keysInAll } from '../cli/shard-ranges.ts'
-import { PageSize } from '../transfer/page-size.ts'
+import { ALL_KEYS } from '../transfer/keys.ts'
 import { scanPages } from '../transfer/scan.ts'
 import { Comparison } from './changes.ts'
-import { type BackupCheckpoint, renewOwnership, writeCheckpoint } from './checkpoint.ts'
+import { type BackupCheckpoint, writeCheckpoint } from './checkpoint.ts'
+import { copyRanges } from './copy-ranges.ts'
+import { type BackupInProgress, type CopyOptions, CopyRun } from './copy-run.ts'
 import { FILE_BYTES, FileSeries } from './file-series.ts'
 import { CHANGES_PREFIX, keysOf, type Manifest } from './manifest.ts'
-import { keyBytesOf } from './record-file.ts'
-import { type Pace, throttleDelayMs } from './throttle.ts'
 
-const ALIVE_EVERY_MS = 1_000
+type Contents = Pick<Manifest, 'keys' | 'files' | 'changes'>
 
-export interface BackupInProgress {
-  readonly backup: string
-  readonly state: BackupCheckpoint
-}
-
-export interface CopyOptions extends Pace {
-  /** Throws if a stop signal was received. */
-  readonly interrupted: () => void
-}
-
-/** Resumes from `state`. Rejects with CliError or UnusableBase. */
-export async function copySnapshot(
-  session: Session,
-  { backup, state }: BackupInProgress,
-  options: CopyOptions,
-): Promise<Pick<Manifest, 'keys' | 'files' | 'changes'>> {
-  const { context } = session
-  const { snapshot, incremental } = state
-  const progress = new ProgressLine(context, 'saved')
-  const total = context.stderr.isTTY === true ? await keysInAll(session) : undefined
-  const done = incremental ?? { keys: keysOf(state.files), last: state.files.at(-1)?.last }
-  const after = done.last === undefined ? undefined : Buffer.from(done.last, 'base64')
-  let aliveMs = context.clock.wallMs()
-  const heartbeat = (): Promise<void> => {
-    aliveMs = context.clock.wallMs()
-    return renewOwnership(backup, aliveMs)
-  }
-  // After a mass deletion, many base files are read between two pages. Renew the snapshot and ownership meanwhile.
-  const keepAlive = async (): Promise<void> => {
-    options.interrupted()
-    await keepSnapshot(session, snapshot)
-    await heartbeat()
-  }
-  const comparison = incremental && new Comparison(backup, incremental.base, after, keepAlive)
-  const series = new FileSeries(backup, incremental === undefined ? '' : CHANGES_PREFIX, state.files)
-  let { keys } = done
-  let bytes = 0
-  let checkpointBytes = 0
-  const startedMs = context.clock.nowMs()
+/** Resumes from the checkpoint. Rejects with CliError or UnusableBase. */
+export async function copySnapshot(session: Session, place: BackupInProgress, options: CopyOptions): Promise<Contents> {
+  const total = session.context.stderr.isTTY === true ? await keysInAll(session) : undefined
+  const run = new CopyRun(session, place, options, total)
+  const { incremental } = place.state
   try {
-    const scan = { parameters: [`snapshot=${snapshot.id}`], after: after?.toString('latin1'), pageSize: new PageSize() }
-    for await (const { items, tookMs } of scanPages(session, scan)) {
-      if (Math.abs(context.clock.wallMs() - aliveMs) >= ALIVE_EVERY_MS) await heartbeat()
-      const lines = items.map((item) => JSON.stringify(item))
-      await series.add(comparison?.changesUpTo(lines) ?? lines)
-      keys += lines.length
-      for (const line of lines) bytes += Buffer.byteLength(line) + 1
-      await progress.show({ keys, bytes, fraction: total === undefined ? undefined : keys / total })
-      const lastItem = items.at(-1)
-      if (lastItem !== undefined && bytes - checkpointBytes >= FILE_BYTES) {
-        const last = keyBytesOf(lastItem).toString('base64')
-        const files = await series.cut()
-        await heartbeat()
-        await writeCheckpoint(backup, { ...state, files, incremental: incremental && { ...incremental, keys, last } })
-        checkpointBytes = bytes
-      }
-      options.interrupted()
-      const delayMs = throttleDelayMs(options, bytes, context.clock.nowMs() - startedMs, tookMs)
-      if (delayMs > 0) await pause(context, delayMs)
+    if (incremental !== undefined) return await copyChanges(run, incremental)
+    const files = await copyRanges(run)
+    return { keys: keysOf(files), files }
+  } finally {
+    await run.progress.clear()
+  }
+}
+
+/** Compares the snapshot with the base in one pass, and saves a checkpoint after each file's worth of records. */
+async function copyChanges(run: CopyRun, done: NonNullable<BackupCheckpoint['incremental']>): Promise<Contents> {
+  const { session, backup, state } = run
+  // After a mass deletion, many base files are read between two chunks. Renew the snapshot and ownership meanwhile.
+  const keepAlive = async (): Promise<void> => {
+    run.options.interrupted()
+    await keepSnapshot(session, state.snapshot)
+    await run.heartbeat()
+  }
+  const after = done.last === undefined ? undefined : Buffer.from(done.last, 'base64')
+  const comparison = new Comparison(backup, done.base, after, keepAlive)
+  const series = new FileSeries(backup, CHANGES_PREFIX, state.files)
+  let { keys } = done
+  let unsavedBytes = 0
+  try {
+    for await (const chunk of run.chunks(session.client, ALL_KEYS, done.last, 'binary')) {
+      const records = present(await decodeBlock(chunk.bytes), 'the records of a verified chunk')
+      await series.add(comparison.changesUpTo(linesOfRecords(records)))
+      keys += chunk.keys
+      unsavedBytes += chunk.rawBytes
+      if (unsavedBytes < FILE_BYTES) continue
+      const files = await series.cut()
+      await run.heartbeat()
+      await writeCheckpoint(backup, { ...state, files, incremental: { ...done, keys, last: chunk.last } })
+      unsavedBytes = 0
     }
-    await series.add(comparison?.rest() ?? [])
-    const files = await series.cut()
-    await heartbeat()
-    return incremental === undefined ? { keys, files } : { keys, files: incremental.base, changes: files }
+    await series.add(comparison.rest())
+    const changes = await series.cut()
+    await run.heartbeat()
+    return { keys, files: done.base, changes }
   } finally {
     await series.close()
-    await progress.clear()
   }
 }
 

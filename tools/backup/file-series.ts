@@ -1,5 +1,5 @@
 /** Writes lines to a backup's numbered files. Blocks are large enough to compress well, and files fit in memory. */
-import type { BackupFile } from './manifest.ts'
+import { type BackupFile, fileName } from './manifest.ts'
 import { RecordFileWriter } from './record-file.ts'
 
 /** Uncompressed file size. Bounds the work repeated after an interruption, and the memory that a restore needs. */
@@ -30,7 +30,7 @@ export class FileSeries {
       if (this.#block.length < BLOCK_LINES_MAX && this.#blockChars < BLOCK_CHARS) continue
       await this.#writeBlock()
       // The caller rotates files by bytes read, so only a long run of tombstones reaches this limit.
-      if ((this.#writer?.lineBytes ?? 0) >= 2 * FILE_BYTES) await this.cut()
+      if ((this.#writer?.rawBytes ?? 0) >= 2 * FILE_BYTES) await this.cut()
     }
   }
 
@@ -49,7 +49,7 @@ export class FileSeries {
 
   async #writeBlock(): Promise<void> {
     if (this.#block.length === 0) return
-    const name = `${this.#prefix}${String(this.#files.length + 1).padStart(6, '0')}.ndjson.gz`
+    const name = this.#prefix + fileName(this.#files.length + 1, 'ndjson')
     this.#writer ??= await RecordFileWriter.create(this.#backup, name)
     await this.#writer.write(this.#block)
     this.#block = []

@@ -8,10 +8,12 @@ import { open, readdir, readFile, rename } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode, isCount } from '../../src/base/index.ts'
 import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
+import type { FileFormat } from '../transfer/bulk/read-chunks.ts'
 import { isUserKey, keyFromBase64 } from '../transfer/keys.ts'
 
-/** The format of incremental backups. Full backups use format 1, so that older releases can restore them. */
-const FORMAT = 2
+/** The newest format. A backup has the lowest format that describes it, so that older releases can restore it. */
+const FORMAT = 3
+const EXTENSIONS: Readonly<Record<FileFormat, string>> = { ndjson: '.ndjson.gz', binary: '.chunks' }
 export const MANIFEST = 'manifest.json'
 /** Name prefix of the delta files of an incremental backup. */
 export const CHANGES_PREFIX = 'changes-'
@@ -21,6 +23,8 @@ const KIND = 'flotilla-backup'
 export interface BackupFile {
   readonly name: string
   readonly bytes: number
+  /** The approximate size of the records before compression. Absent before 0.3.0. */
+  readonly rawBytes?: number
   /** Hex digest of the compressed file. */
   readonly sha256: string
   readonly keys: number
@@ -50,6 +54,14 @@ export function isEmptyBackup({ keys, files, changes = [] }: Manifest): boolean 
   return keys === 0 || !bounds.map(keyFromBase64).some(isUserKey)
 }
 
+export function fileName(number: number, format: FileFormat): string {
+  return String(number).padStart(6, '0') + EXTENSIONS[format]
+}
+
+export function formatOfFile({ name }: Pick<BackupFile, 'name'>): FileFormat {
+  return name.endsWith(EXTENSIONS.binary) ? 'binary' : 'ndjson'
+}
+
 export function bytesOf(files: readonly BackupFile[]): number {
   return files.reduce((sum, file) => sum + file.bytes, 0)
 }
@@ -60,7 +72,8 @@ export function keysOf(files: readonly BackupFile[]): number {
 
 /** Resolves once the manifest is durable. */
 export async function writeManifest(folder: string, manifest: Manifest): Promise<void> {
-  const document = { kind: KIND, format: manifest.changes === undefined ? 1 : FORMAT, ...manifest }
+  const isBinary = manifest.files.some((file) => formatOfFile(file) === 'binary')
+  const document = { kind: KIND, format: isBinary ? 3 : manifest.changes === undefined ? 1 : 2, ...manifest }
   const text = `${JSON.stringify({ ...document, checksum: checksumOf(document) }, undefined, 1)}\n`
   await writeAtomically(path.join(folder, MANIFEST), text)
 }
@@ -123,8 +136,12 @@ export async function readManifest(folder: string): Promise<Manifest> {
 
 /** Delta files sort after the base, so they are imported last. `import` does not accept tombstones. */
 async function commandsWithoutManifest(folder: string): Promise<readonly string[]> {
-  const lines = `cat ${shellWord(folder)}/*.ndjson.gz | gzip -dc`
-  if (!(await readdir(folder)).some((name) => name.startsWith(CHANGES_PREFIX))) return [`${lines} | flotilla import -`]
+  const names = await readdir(folder)
+  const hasChanges = names.some((name) => name.startsWith(CHANGES_PREFIX))
+  const lines = names.some((name) => formatOfFile({ name }) === 'binary')
+    ? `flotilla backup-cat ${shellWord(folder)}/*.chunks${hasChanges ? ` ${shellWord(folder)}/*.ndjson.gz` : ''}`
+    : `cat ${shellWord(folder)}/*.ndjson.gz | gzip -dc`
+  if (!hasChanges) return [`${lines} | flotilla import -`]
   const tombstones = `'"deleted":true}$'`
   return [
     `${lines} | grep -v ${tombstones} | flotilla import -`,

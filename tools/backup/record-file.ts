@@ -3,9 +3,10 @@ import { createHash, type Hash } from 'node:crypto'
 import { type FileHandle, open, readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode } from '../../src/base/index.ts'
+import { encodeMember, linesOfRecords, readBlock, readMember } from '../../src/chunks/index.ts'
 import type { EntryDocument } from '../../src/gateway/documents/index.ts'
 import { fileError } from '../cli/index.ts'
-import { encodeMember, readMember } from './gzip-member.ts'
+import type { Chunk, FileFormat } from '../transfer/bulk/read-chunks.ts'
 import { type BackupFile, sha256 } from './manifest.ts'
 
 export class RecordFileWriter {
@@ -14,10 +15,10 @@ export class RecordFileWriter {
   readonly #hash: Hash = createHash('sha256')
   #bytes = 0
   #keys = 0
-  #first: string | undefined
-  #last: string | undefined
+  #first = ''
+  #last = ''
   /** Uncompressed bytes written. */
-  lineBytes = 0
+  rawBytes = 0
 
   private constructor(name: string, handle: FileHandle) {
     this.#name = name
@@ -32,16 +33,26 @@ export class RecordFileWriter {
   }
 
   /** Writes one block, which must have at least one line. */
-  async write(items: readonly string[]): Promise<void> {
+  write(items: readonly string[]): Promise<void> {
     const lines = Buffer.from(`${items.join('\n')}\n`, 'utf8')
-    const member = await encodeMember(lines, items.length)
-    await this.#handle.appendFile(member)
-    this.#hash.update(member)
-    this.#bytes += member.length
-    this.lineBytes += lines.length
-    this.#keys += items.length
-    this.#first ??= items[0]
-    this.#last = items.at(-1)
+    const bounds = { first: keyText(items[0]), last: keyText(items.at(-1)) }
+    return this.append({
+      bytes: encodeMember(lines, items.length),
+      rawBytes: lines.length,
+      keys: items.length,
+      ...bounds,
+    })
+  }
+
+  /** Writes blocks that are already encoded. */
+  async append({ bytes, rawBytes, keys, first, last }: Chunk): Promise<void> {
+    await this.#handle.appendFile(bytes)
+    this.#hash.update(bytes)
+    this.#bytes += bytes.length
+    this.rawBytes += rawBytes
+    this.#keys += keys
+    this.#first ||= first
+    this.#last = last
   }
 
   /** Syncs and closes the file, and returns its manifest entry. */
@@ -51,10 +62,11 @@ export class RecordFileWriter {
     return {
       name: this.#name,
       bytes: this.#bytes,
+      rawBytes: this.rawBytes,
       sha256: this.#hash.digest('hex'),
       keys: this.#keys,
-      first: keyText(this.#first),
-      last: keyText(this.#last),
+      first: this.#first,
+      last: this.#last,
     }
   }
 
@@ -64,7 +76,7 @@ export class RecordFileWriter {
   }
 }
 
-export function keyBytesOf({ key, keyEncoding }: EntryDocument): Buffer {
+function keyBytesOf({ key, keyEncoding }: EntryDocument): Buffer {
   return Buffer.from(key, keyEncoding ?? 'utf8')
 }
 
@@ -98,15 +110,24 @@ export async function readRecordFile(folder: string, file: BackupFile): Promise<
 }
 
 /** Yields the lines of each intact block. */
-export async function* blocksOf(bytes: Buffer): AsyncGenerator<readonly string[]> {
-  for await (const lines of blocksAndGapsOf(bytes)) if (lines !== undefined) yield lines
+export async function* blocksOf(bytes: Buffer, format: FileFormat = 'ndjson'): AsyncGenerator<readonly string[]> {
+  for await (const lines of blocksAndGapsOf(bytes, format)) if (lines !== undefined) yield lines
 }
 
 /** Yields the lines of each intact block, and undefined for each corrupt region. */
-export async function* blocksAndGapsOf(bytes: Buffer): AsyncGenerator<readonly string[] | undefined> {
+export async function* blocksAndGapsOf(
+  bytes: Buffer,
+  format: FileFormat,
+): AsyncGenerator<readonly string[] | undefined> {
   for (let offset = 0; offset < bytes.length; ) {
-    const found = await readMember(bytes, offset)
-    yield found.isWhole ? found.lines : undefined
-    offset = found.end
+    if (format === 'binary') {
+      const { records, end } = await readBlock(bytes, offset)
+      yield records && linesOfRecords(records)
+      offset = end
+    } else {
+      const found = await readMember(bytes, offset)
+      yield found.isWhole ? found.lines : undefined
+      offset = found.end
+    }
   }
 }

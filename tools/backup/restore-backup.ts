@@ -1,6 +1,6 @@
 /**
- * Restores a backup in four steps: verify its files, raise the cluster's revisions above the backup's, write all
- * records, and read them back for comparison. An interrupted restore resumes from its checkpoint.
+ * Restores a backup: verifies its files, raises the cluster's revisions above the backup's, pre-splits the target,
+ * ingests the records, and verifies them. An interrupted restore resumes from its checkpoint.
  */
 
 import path from 'node:path'
@@ -8,23 +8,24 @@ import type { Key } from '../../shard-map/index.ts'
 import { CliError, EXIT, type Session, shellWord } from '../cli/index.ts'
 import { ProgressLine } from '../cli/progress.ts'
 import { withRetries } from '../cli/retry.ts'
-import { type Batch, batchesOf, missingOf, writeBatch } from '../transfer/batches.ts'
+import { presplit, SHARD_BYTES } from '../transfer/bulk/presplit.ts'
 import { CheckpointFile } from '../transfer/import/checkpoint.ts'
-import type { Line } from '../transfer/import/line-file.ts'
-import { ALL_KEYS, isUserKey, keyOf } from '../transfer/keys.ts'
+import { ALL_KEYS, isUserKey, keyFromBase64 } from '../transfer/keys.ts'
 import { raiseRevisions } from '../transfer/raise-revisions.ts'
 import { hasKey } from '../transfer/scan.ts'
-import { mergedLines } from './changes.ts'
 import { feedKeys } from './feed-keys.ts'
+import { FILE_BYTES } from './file-series.ts'
 import { onInterruption } from './interruption.ts'
-import { type BackupFile, keysOf, MANIFEST, type Manifest } from './manifest.ts'
+import { loadSegments } from './load-segments.ts'
+import { type BackupFile, formatOfFile, keysOf, MANIFEST, type Manifest } from './manifest.ts'
 import { blocksOf, readRecordFile } from './record-file.ts'
-
-const CONCURRENT_BATCHES = 4
+import { segmentsOf } from './segments.ts'
+import { verifyRestore } from './verify-restore.ts'
 
 export interface RestoreOptions {
   readonly backup: string
   readonly manifest: Manifest
+  readonly concurrency: number
   readonly isResumed: boolean
   /** Allows restoring into a non-empty cluster. */
   readonly mayOverwrite: boolean
@@ -45,9 +46,9 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
   const interrupted = onInterruption(session.context, 'interrupted')
   const checkpoint = new CheckpointFile(path.join(backup, MANIFEST), manifest.keys + 1, session.context.env)
   const begun = await checkpoint.read()
-  const isBegun = begun !== undefined && begun.offset > 0
+  const isBegun = begun !== undefined && begun.keys > 0
   if (isBegun && !isResumed) {
-    const percent = Math.floor((100 * begun.offset) / Math.max(1, manifest.keys))
+    const percent = Math.floor((100 * begun.keys) / Math.max(1, manifest.keys))
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', `a restore of ${backup} was interrupted at ${percent} %`, [
       resumeCommand(backup),
       `rm ${shellWord(checkpoint.path)}    to start over`,
@@ -55,16 +56,42 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
   }
   const skipped = await feedKeys(session)
   if (!mayOverwrite && !isBegun) await requireEmptyCluster(session, backup, skipped)
-  await checkFiles(session, options, interrupted)
+  const counts = await checkFiles(session, options, interrupted)
   await withRetries(session, (untilMs) => raiseRevisions(session, manifest.revision, untilMs))
-  const readable = await putAll(session, options, skipped, checkpoint, begun?.offset ?? 0, interrupted)
-  const different = await compareAll(session, options, skipped, interrupted)
-  await checkpoint.remove()
-  return { keys: readable, lost: manifest.keys - readable, different }
+  if (!isBegun) await presplit(session, splitKeysOf(manifest.files), interrupted)
+  const segments = segmentsOf(backup, manifest)
+  const shared = { keys: manifest.keys, concurrency: options.concurrency, skipped, interrupted }
+  try {
+    const loaded = await loadSegments(session, segments, { ...shared, counts, checkpoint, done: begun?.offset ?? 0 })
+    const keys = loaded.flatMap(({ chunks }) => chunks).reduce((sum, chunk) => sum + chunk.keys, 0)
+    if (keys !== manifest.keys && !options.isSalvage) {
+      // The checkpoint has counted past the unreadable records, so a resumed restore must write everything.
+      await checkpoint.write({ offset: 0, lines: 0, keys })
+      throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${backup} was changed or deleted during the restore`)
+    }
+    const different = await verifyRestore(session, loaded, shared)
+    await checkpoint.remove()
+    return { keys, lost: manifest.keys - keys, different }
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error
+    const saved = await checkpoint.read()
+    const message = error.message + (saved === undefined ? '' : `; ${saved.keys} of ${manifest.keys} keys are restored`)
+    throw new CliError(error.exitCode, error.code, message, [resumeCommand(backup)], error.hint)
+  }
 }
 
-function without(puts: Batch['puts'], skipped: ReadonlySet<Key>): Batch['puts'] {
-  return skipped.size === 0 ? puts : puts.filter((put) => !skipped.has(keyOf(put)))
+/** Groups the files into shards. Releases before 0.3.0 record no size, but fill every file except the last. */
+function splitKeysOf(files: readonly BackupFile[]): Key[] {
+  const cuts: Key[] = []
+  let gathered = 0
+  for (const { first, rawBytes = FILE_BYTES } of files) {
+    if (gathered > 0 && gathered + rawBytes > SHARD_BYTES) {
+      cuts.push(keyFromBase64(first))
+      gathered = 0
+    }
+    gathered += rawBytes
+  }
+  return cuts
 }
 
 function resumeCommand(backup: string): string {
@@ -79,12 +106,13 @@ async function requireEmptyCluster(session: Session, backup: string, skipped: Re
   ])
 }
 
-/** Unless salvaging, rejects with CliError at the first corrupt file and reports how much of it is readable. */
+/** Returns the number of readable records in each file. Unless salvaging, rejects with CliError at a corrupt one. */
 async function checkFiles(
   session: Session,
   { backup, manifest, isSalvage }: RestoreOptions,
   interrupted: () => void,
-): Promise<void> {
+): Promise<number[]> {
+  const counts: number[] = []
   const progress = new ProgressLine(session.context, 'checked')
   const files = [...manifest.files, ...(manifest.changes ?? [])]
   const total = Math.max(1, keysOf(files))
@@ -93,117 +121,29 @@ async function checkFiles(
   try {
     for (const file of files) {
       const { damage, bytes: content } = await readRecordFile(backup, file)
-      if (damage !== undefined && !isSalvage) throw await corruptionError(backup, file, damage, content)
+      const readable = damage === undefined ? file.keys : await countReadable(file, content)
+      if (damage !== undefined && !isSalvage) throw corruptionError(backup, file, damage, readable)
+      counts.push(readable)
       keys += file.keys
       bytes += content.length
       await progress.show({ keys, bytes, fraction: keys / total })
       interrupted()
     }
+    return counts
   } finally {
     await progress.clear()
   }
 }
 
-async function corruptionError(backup: string, file: BackupFile, damage: string, content: Buffer): Promise<CliError> {
+async function countReadable(file: BackupFile, content: Buffer): Promise<number> {
   let readable = 0
-  for await (const lines of blocksOf(content)) readable += lines.length
+  for await (const lines of blocksOf(content, formatOfFile(file))) readable += lines.length
+  return readable
+}
+
+function corruptionError(backup: string, file: BackupFile, damage: string, readable: number): CliError {
   const rest = `${readable} of its ${file.keys} keys can still be read`
   return new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${damage}; ${rest}; nothing was restored`, [
     `flotilla restore ${shellWord(backup)} --salvage    restore the readable records`,
   ])
-}
-
-/** Writes all records except the first `done`, which an earlier attempt restored. Returns the total readable. */
-async function putAll(
-  session: Session,
-  { backup, manifest }: RestoreOptions,
-  skipped: ReadonlySet<Key>,
-  checkpoint: CheckpointFile,
-  done: number,
-  interrupted: () => void,
-): Promise<number> {
-  const progress = new ProgressLine(session.context, 'restored')
-  let keys = done
-  let bytes = 0
-  try {
-    for await (const batches of groupsOf(batchesOf(linesOf(backup, manifest, done)))) {
-      await Promise.all(batches.map(({ puts }) => writeBatch(session, without(puts, skipped), false)))
-      for (const batch of batches) bytes += batch.bytes
-      keys = batches.at(-1)?.last.number ?? keys
-      await checkpoint.write({ offset: keys, lines: keys, keys })
-      await progress.show({ keys, bytes, fraction: keys / Math.max(1, manifest.keys) })
-      interrupted()
-    }
-    return keys
-  } catch (error) {
-    if (!(error instanceof CliError)) throw error
-    const message = `${error.message}; ${keys} of ${manifest.keys} keys are restored`
-    throw new CliError(error.exitCode, error.code, message, [resumeCommand(backup)], error.hint)
-  } finally {
-    await progress.clear()
-  }
-}
-
-/** Counts records that are missing or different in the cluster. Skips keys with a TTL, which may have expired. */
-async function compareAll(
-  session: Session,
-  { backup, manifest }: RestoreOptions,
-  skipped: ReadonlySet<Key>,
-  interrupted: () => void,
-): Promise<number> {
-  const progress = new ProgressLine(session.context, 'compared')
-  let keys = 0
-  let bytes = 0
-  let different = 0
-  try {
-    for await (const batches of groupsOf(batchesOf(linesOf(backup, manifest, 0)))) {
-      const missing = await Promise.all(
-        batches.map(({ puts }) =>
-          missingOf(
-            session,
-            without(puts, skipped).filter(({ ttl }) => ttl === undefined),
-          ),
-        ),
-      )
-      for (const puts of missing) different += puts.length
-      for (const batch of batches) bytes += batch.bytes
-      keys = batches.at(-1)?.last.number ?? keys
-      await progress.show({ keys, bytes, fraction: keys / Math.max(1, manifest.keys) })
-      interrupted()
-    }
-    return different
-  } finally {
-    await progress.clear()
-  }
-}
-
-/** Yields the readable records, skipping the first `done`. */
-async function* linesOf(backup: string, { files, changes }: Manifest, done: number): AsyncGenerator<Line> {
-  let number = 0
-  if (changes !== undefined) {
-    for await (const text of mergedLines(backup, files, changes))
-      if (++number > done) yield { text, number, endOffset: number }
-    return
-  }
-  for (const file of files) {
-    const { damage, bytes } = await readRecordFile(backup, file)
-    // Only an intact file can be skipped by its key count. The readable records of a corrupt file must be counted.
-    if (damage === undefined && number + file.keys <= done) {
-      number += file.keys
-      continue
-    }
-    for await (const lines of blocksOf(bytes))
-      for (const text of lines) if (++number > done) yield { text, number, endOffset: number }
-  }
-}
-
-async function* groupsOf(batches: AsyncIterable<Batch>): AsyncGenerator<readonly Batch[]> {
-  let group: Batch[] = []
-  for await (const batch of batches) {
-    group.push(batch)
-    if (group.length < CONCURRENT_BATCHES) continue
-    yield group
-    group = []
-  }
-  if (group.length > 0) yield group
 }

@@ -6,7 +6,7 @@ const ADAPTIVE_DELAY_MS_MAX = 1_000
 export interface Pace {
   /** Limit on uncompressed bytes read. */
   readonly bytesPerSecond: number
-  /** Pauses after each page for as long as it took to read, so that the backup slows down when the cluster is busy. */
+  /** Yields to other clients. Stores before 0.3.0 cannot, so the backup then pauses for as long as each page took. */
   readonly isAdaptive: boolean
 }
 

@@ -10,9 +10,11 @@ import { clusterIds } from '../transfer/identity.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../transfer/snapshot.ts'
 import { type Base, chooseBase, linkBase, UnusableBase } from './base.ts'
 import { readCheckpoint, removeCheckpoint, renewOwnership, writeCheckpoint, writerOf } from './checkpoint.ts'
-import { type BackupInProgress, type CopyOptions, copySnapshot, keepSnapshot } from './copy-snapshot.ts'
+import type { BackupInProgress, CopyOptions } from './copy-run.ts'
+import { copySnapshot, keepSnapshot } from './copy-snapshot.ts'
 import { backupsIn, type Complete, newBackup, removeBackup } from './folders.ts'
 import { writeManifest } from './manifest.ts'
+import { chooseCuts } from './ranges.ts'
 
 /** Gives up after losing this many snapshots, which indicates that stores keep restarting. */
 const SNAPSHOTS_MAX = 3
@@ -28,8 +30,8 @@ export async function writeBackup(session: Session, options: BackupOptions): Pro
   let { isIncremental } = options
   let resumed = await takeOver(session, options)
   for (let lost = 0; ; resumed = undefined) {
-    const base = resumed === undefined && isIncremental ? await chooseBase(folder) : undefined
-    const place = resumed ?? (await begin(session, folder, base))
+    const base = resumed === undefined && isIncremental ? await chooseBase(folder, options.format) : undefined
+    const place = resumed ?? (await begin(session, options, base))
     try {
       if (base !== undefined) await linkBase(base, place.backup)
       return await complete(session, place, options)
@@ -51,7 +53,7 @@ export async function writeBackup(session: Session, options: BackupOptions): Pro
 /** Takes over the unfinished backup of a dead process. Returns undefined if there is none that can be resumed. */
 async function takeOver(
   session: Session,
-  { folder, isIncremental }: BackupOptions,
+  { folder, format, isIncremental }: BackupOptions,
 ): Promise<BackupInProgress | undefined> {
   const { unfinished } = await backupsIn(folder)
   const backup = unfinished.at(-1)
@@ -63,7 +65,7 @@ async function takeOver(
   }
   const state = await readCheckpoint(backup)
   if (state === undefined) return undefined
-  if (state.incremental !== undefined && !isIncremental) {
+  if ((state.incremental !== undefined && !isIncremental) || (state.fileFormat ?? 'ndjson') !== format) {
     await abandon(session, { backup, state })
     return undefined
   }
@@ -79,17 +81,22 @@ async function takeOver(
   }
 }
 
-async function begin(session: Session, folder: string, base: Base | undefined): Promise<BackupInProgress> {
+async function begin(
+  session: Session,
+  { folder, format }: BackupOptions,
+  base: Base | undefined,
+): Promise<BackupInProgress> {
   const snapshot = await takeSnapshot(session, new Uint8Array(0), 'backup')
   if (snapshot === undefined) {
     const message = 'snapshots are unavailable until all stores have been upgraded'
     throw new CliError(EXIT.unavailable, 'NOT_READY', message, ['flotilla store ls'])
   }
   const nowMs = session.context.clock.wallMs()
+  const cuts = base === undefined ? await chooseCuts(session, snapshot) : []
   const backup = await newBackup(folder, nowMs)
   // Record the base before linking it, so that a full backup never resumes in a directory with base files.
   const incremental = base && { base: base.files, keys: 0, last: undefined }
-  const state = { takenAt: new Date(nowMs).toISOString(), snapshot, files: [], incremental }
+  const state = { takenAt: new Date(nowMs).toISOString(), snapshot, fileFormat: format, cuts, files: [], incremental }
   await writeCheckpoint(backup, state)
   return { backup, state }
 }
@@ -113,9 +120,10 @@ async function abandon(session: Session, { backup, state }: BackupInProgress): P
 }
 
 /** Adds the command that resumes the backup. */
-function withResumeCommand(error: unknown, { folder, isIncremental }: BackupOptions): unknown {
+function withResumeCommand(error: unknown, { folder, format, isIncremental }: BackupOptions): unknown {
   if (!(error instanceof CliError) || isSnapshotLost(error)) return error
-  const command = `flotilla backup ${shellWord(folder)}${isIncremental ? ' --incremental' : ''}`
+  const flags = `${isIncremental ? ' --incremental' : ''}${format === 'binary' ? ' --format binary' : ''}`
+  const command = `flotilla backup ${shellWord(folder)}${flags}`
   const next = `${command}    resumes if run within a minute`
   return new CliError(error.exitCode, error.code, error.message, [next], error.hint)
 }

@@ -1,5 +1,6 @@
 /** A progress line on standard error, shown only on a terminal. */
 import { type Context, shortBytes, write } from './index.ts'
+import { RemainingTime } from './remaining-time.ts'
 
 export interface Progress {
   readonly keys: number
@@ -19,10 +20,13 @@ export class ProgressLine {
   readonly #context: Context
   readonly #what: string
   readonly #startedMs: number
+  readonly #keysBefore: number
+  readonly #remaining = new RemainingTime()
   #shownMs = Number.NEGATIVE_INFINITY
 
-  /** `what` is the work in the past tense, such as `exported`. */
-  constructor(context: Context, what: string) {
+  /** `what` is the work in the past tense, such as `exported`. `keysBefore` were done by an earlier run. */
+  constructor(context: Context, what: string, keysBefore = 0) {
+    this.#keysBefore = keysBefore
     this.#context = context
     this.#what = what
     this.#startedMs = context.clock.nowMs()
@@ -33,8 +37,9 @@ export class ProgressLine {
     const nowMs = clock.nowMs()
     if (stderr.isTTY !== true || nowMs - this.#shownMs < REFRESH_MS) return
     this.#shownMs = nowMs
-    const rate = Math.round((keys * 1000) / Math.max(1, nowMs - this.#startedMs))
-    const counts = `${this.#what} ${keys} keys, ${shortBytes(bytes)}, ${rate} keys/s`
+    const rate = Math.round(((keys - this.#keysBefore) * 1000) / Math.max(1, nowMs - this.#startedMs))
+    const left = fraction === undefined ? '' : this.#remaining.describe(1 - fraction, nowMs)
+    const counts = `${this.#what} ${keys} keys, ${shortBytes(bytes)}, ${rate} keys/s${left}`
     // Leave the last column empty. Many terminals wrap a full line, which could then not be cleared.
     const room = (stderr.columns ?? COLUMNS_DEFAULT) - 1
     const line = fraction === undefined ? counts : `${shareText(fraction, room - counts.length)}${counts}`

@@ -92,6 +92,13 @@ export class Session {
     return client
   }
 
+  /** Returns a client for one of several parallel lanes, which start at different gateways. The caller closes it. */
+  laneClient(lane: number): HttpClient {
+    const { endpoints } = this.#options
+    const first = lane % endpoints.length
+    return new HttpClient({ ...this.#options, endpoints: [...endpoints.slice(first), ...endpoints.slice(0, first)] })
+  }
+
   /** Returns the parsed and the raw body of a GET. For `untilMs`, see `ClientRequest`. */
   async getJson<Document>(
     path: string,
@@ -171,9 +178,8 @@ export function isDuration(text: string): boolean {
 export function parseDuration(flag: string, text: string, msMax: number): number {
   const durationMs = isDuration(text) ? durationToMs(text) : 0
   if (durationMs >= 1 && durationMs <= msMax) return Math.round(durationMs)
-  throw new UsageError(
-    `${flag} ${JSON.stringify(text)} is not a duration from 1ms to ${msMax / 60_000}m, such as 500ms, 2s or 1m`,
-  )
+  const range = Number.isFinite(msMax) ? `from 1ms to ${msMax / 60_000}m` : 'of at least 1ms'
+  throw new UsageError(`${flag} ${JSON.stringify(text)} is not a duration ${range}, such as 500ms, 2s or 1m`)
 }
 
 /** Parses an integer in [min, max]. `what` is used in the error message. */

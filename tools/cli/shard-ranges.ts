@@ -2,7 +2,10 @@
 import type { ShardDocument } from '../../src/gateway/documents/index.ts'
 import { CliError, type HttpClient, parseAnswer, percentEncode, type Session } from './index.ts'
 
-export type ShardRange = Pick<ShardDocument, 'id' | 'kind' | 'start' | 'end' | 'epoch' | 'leader' | 'replicas' | 'keys'>
+export type ShardRange = Pick<
+  ShardDocument,
+  'id' | 'kind' | 'start' | 'end' | 'epoch' | 'leader' | 'replicas' | 'keys' | 'bytes'
+>
 
 /** Returns all shards by id, including the placement shard. */
 export async function allShards(client: HttpClient): Promise<readonly ShardRange[]> {

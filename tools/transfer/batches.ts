@@ -53,6 +53,7 @@ const BYTES_MAX = 1024 * 1024
 export async function* batchesOf(
   lines: AsyncIterable<Line>,
   onIgnored?: (field: string) => void,
+  putsMax = OPS_MAX,
 ): AsyncGenerator<Batch> {
   let fault: InvalidLineError | undefined
   async function* sound(): AsyncGenerator<{ readonly line: Line; readonly put: Put | undefined }> {
@@ -63,12 +64,13 @@ export async function* batchesOf(
       fault = error
     }
   }
-  yield* gathered(sound())
+  yield* gathered(sound(), putsMax)
   if (fault !== undefined) throw fault
 }
 
 async function* gathered(
   lines: AsyncIterable<{ readonly line: Line; readonly put: Put | undefined }>,
+  putsMax: number,
 ): AsyncGenerator<Batch> {
   let puts: Put[] = []
   let keys = new Set<string>()
@@ -78,7 +80,7 @@ async function* gathered(
     if (put !== undefined) {
       const putBytes = put.key.length + put.value.length
       const key = Buffer.from(put.key, put.keyEncoding ?? 'utf8').toString('latin1')
-      const isFull = puts.length === OPS_MAX || bytes + putBytes > BYTES_MAX || keys.has(key)
+      const isFull = puts.length === putsMax || bytes + putBytes > BYTES_MAX || keys.has(key)
       if (isFull && last !== undefined && puts.length > 0) {
         yield { puts, bytes, last }
         puts = []
@@ -148,6 +150,12 @@ export function textBytesOf(write: Put | Delete | Touch): number {
 
 /** Returns the puts whose key is missing or has a different value in the cluster. */
 export async function missingOf(session: Session, puts: readonly Put[]): Promise<readonly Put[]> {
+  const missing: Put[] = []
+  for (const batch of splitBatches(puts)) missing.push(...(await missingInBatch(session, batch)))
+  return missing
+}
+
+async function missingInBatch(session: Session, puts: readonly Put[]): Promise<readonly Put[]> {
   const gets = puts.map(({ key, keyEncoding }) => ({
     op: 'get' as const,
     key,

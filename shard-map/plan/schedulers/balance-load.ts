@@ -4,7 +4,14 @@
  * that brings the store below its hot threshold, or else the largest that fits on a target. A shard too busy for every
  * target stays, and the decision records why.
  */
-import { canTakeLeader, canTakeReplica, hasWorseDisk, isWithinLimits, sourceLimit } from '../eligibility.ts'
+import {
+  canTakeLeader,
+  canTakeReplica,
+  hasWorseDisk,
+  isWithinLimits,
+  repairLimit,
+  sourceLimit,
+} from '../eligibility.ts'
 import { Heat, type HeatDimension } from '../heat.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isInCooldown } from '../index-entries.ts'
 import { sharingOf, sharingWith } from '../isolation.ts'
@@ -211,7 +218,7 @@ function planTransfer({ planning, entry, from, room, numbers }: MoveCandidate): 
 
 function planMove({ planning, heat, entry, from, dimension, room, numbers }: MoveCandidate): Plan {
   const { settings } = planning
-  const limit = sourceLimit(from, settings)
+  const limit = repairLimit(planning.index) ?? sourceLimit(from, settings)
   if (limit !== undefined) return limit
   if (isInCooldown(entry, 'replica', planning.nowMs, settings)) {
     return refusePlan('too-soon', `shard ${entry.shard.id} is in cooldown after a recent replica move`, numbers)

@@ -7,6 +7,8 @@ import { showDocs } from '../openapi/docs.ts'
 import { openApiDocument } from '../openapi/openapi.ts'
 import type { Handler, RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
+import { chunkRoutes } from './bulk/chunks.ts'
+import { ingestRoute } from './bulk/ingest.ts'
 import { clusterRoutes } from './cluster/cluster.ts'
 import { configRoutes } from './cluster/config.ts'
 import { driverRoutes } from './cluster/driver.ts'
@@ -33,6 +35,8 @@ export function routeTable(options: GatewayOptions, set: ExchangeSet, limiter: L
     ...batchRoutes(),
     ...transactionRoutes(),
     ...snapshotRoutes(),
+    ...chunkRoutes(),
+    ingestRoute,
     ...watchRoutes(),
     ...clusterRoutes(options),
     ...operatorRoutes(),

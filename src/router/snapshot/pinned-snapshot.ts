@@ -10,11 +10,11 @@ import {
   type PinnedReply,
   type Reply,
   type Request,
-  type ViewItemsReply,
 } from '../../protocol/index.ts'
+import { namingOlderStore } from '../older-store.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions, ScanAnswer, Snapshot, SnapshotScan } from '../types.ts'
+import type { CallOptions, ChunkAnswer, ChunkRequest, ScanAnswer, Snapshot, SnapshotScan } from '../types.ts'
 import { answerTooLarge } from '../write-shapes.ts'
 import { encodeSnapshotId } from './snapshot-id.ts'
 import { ask, closeParts, type SnapshotPart } from './take-snapshot.ts'
@@ -27,6 +27,8 @@ import { ask, closeParts, type SnapshotPart } from './take-snapshot.ts'
 /** The keep-alive interval, well below the idle timeout. */
 const TOUCH_MS = LIMITS.pinnedViewIdleMsMax / 4
 const ATTEMPT_MS = 2_000
+/** A chunk may wait for the store's throttle, and for a worker to start. */
+const CHUNK_ATTEMPT_MS = 10_000
 const PAUSE_MS = 100
 
 /** A key range and the view that holds it. */
@@ -91,7 +93,7 @@ export class PinnedSnapshot implements Snapshot {
     options: CallOptions,
   ): Promise<void> {
     const request: Request = { kind: 'read-view', view: part.pinned.view, keys }
-    const reply = await this.#ask(part, request, deadlineMs, options)
+    const reply = await this.#ask(part, request, 'view-items', deadlineMs, options)
     for (const { key, ...record } of reply.items) {
       found.records.set(key, record)
       found.bytes += record.value.length
@@ -123,7 +125,7 @@ export class PinnedSnapshot implements Snapshot {
         itemsMax: itemsMax - items.length,
         bytesMax: LIMITS.scanPageBytesMax,
       }
-      const page = await this.#ask(piece.part, scan, deadlineMs, options)
+      const page = await this.#ask(piece.part, scan, 'view-items', deadlineMs, options)
       for (const item of page.items) {
         items.push(item)
         bytes += item.key.length + item.value.length
@@ -138,6 +140,16 @@ export class PinnedSnapshot implements Snapshot {
         return { items, next: reverse ? end : start, stalenessMs: 0 }
     }
     return { items, next: undefined, stalenessMs: 0 }
+  }
+
+  async chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkAnswer> {
+    const { start, end } = this.#within(request)
+    const piece = this.#pieceOf(start)
+    // Beyond this piece, the store has only follower data, which may be stale.
+    const pieceEnd = earlier(piece.end, end)
+    const asked: Request = { ...request, kind: 'export-view', view: piece.part.pinned.view, start, end: pieceEnd }
+    const reply = await this.#ask(piece.part, asked, 'view-chunk', deadlineOf(this.#context, options), options)
+    return { ...reply, next: reply.more ? `${reply.last}\0` : pieceEnd === end ? undefined : pieceEnd }
   }
 
   async close(): Promise<void> {
@@ -167,22 +179,24 @@ export class PinnedSnapshot implements Snapshot {
   }
 
   /** Snapshot reads are idempotent, so they are retried until the deadline. */
-  async #ask(
+  async #ask<Kind extends 'view-items' | 'view-chunk'>(
     part: SnapshotPart,
     request: Request,
+    kind: Kind,
     deadlineMs: number,
     { signal }: CallOptions,
-  ): Promise<ViewItemsReply> {
+  ): Promise<Extract<Reply, { readonly kind: Kind }>> {
+    const attemptMs = kind === 'view-chunk' ? CHUNK_ATTEMPT_MS : ATTEMPT_MS
     const { clock } = this.#context
     for (;;) {
       if (this.#lost !== undefined) throw this.#lost
       if (signal?.aborted === true)
         throw new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
       this.#touchOthers(part.store)
-      const reply = await ask(this.#context, part.store, request, Math.min(ATTEMPT_MS, deadlineMs - clock.nowMs()))
-      if (typeof reply !== 'string' && reply.kind === 'view-items') {
+      const reply = await ask(this.#context, part.store, request, Math.min(attemptMs, deadlineMs - clock.nowMs()))
+      if (typeof reply !== 'string' && reply.kind === kind) {
         this.#heardMs.set(part.store, clock.nowMs())
-        return reply
+        return reply as Extract<Reply, { readonly kind: Kind }>
       }
       const error = this.#errorOf(part.store, reply)
       if (!error.retryable || clock.nowMs() + PAUSE_MS >= deadlineMs) throw new FlotillaError(error)
@@ -195,7 +209,7 @@ export class PinnedSnapshot implements Snapshot {
   #errorOf(store: StoreId, reply: Reply | string): ErrorValue {
     if (typeof reply !== 'string' && reply.kind === 'error') {
       if (reply.error.code === 'SNAPSHOT_LOST') this.#lost = new FlotillaError(reply.error)
-      return reply.error
+      return namingOlderStore(reply.error, store)
     }
     if (reply === 'closed') return errorValue('CLOSED', 'the client is closed', { retryable: false })
     const silentMs = this.#context.clock.nowMs() - (this.#heardMs.get(store) ?? 0)

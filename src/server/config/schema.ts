@@ -288,7 +288,7 @@ const placement = z.strictObject({
     }),
     snapshotBytesPerSecond: setting(
       size(64 * KiB, 1024 * GiB),
-      'per-store rate limit for sending and for receiving Raft snapshots. Lower it to reduce the impact of replica moves',
+      'per-store rate limit for sending and for receiving Raft snapshots. A store stays below it while its request latency rises',
       { default: DEFAULTS.placement.snapshotBytesPerSecond, dynamic: true },
     ),
   }),

@@ -5,6 +5,7 @@
 import { assert, type Clock, EMPTY_BYTES, extended, isSideRow, type KeyMap } from '../../base/index.ts'
 import { ALL_DUE_ROWS, dueOf, dueRowKey, USER_KEYS_END } from '../data-keys.ts'
 import {
+  type BulkWork,
   type DamagedGroup,
   type DataKey,
   type DataStore,
@@ -385,6 +386,10 @@ export class OverlayDataStore implements DataStore {
     const bytes = Math.max(size.bytes, Math.round(survey.count.bytes + pending.bytes))
     const keys = Math.max(size.keys, Math.round(survey.count.keys + pending.keys))
     return { bytes, keys, isSettled: false }
+  }
+
+  get bulk(): BulkWork {
+    return this.#parts.runner
   }
 
   exportSnapshot(group: GroupId, range: KeyRange): SnapshotExport {

@@ -45,6 +45,8 @@ export type ChunkKind = 'header' | 'state' | 'records' | 'trailer' | 'side'
 const KINDS: readonly (ChunkKind | undefined)[] = [undefined, 'header', 'state', 'records', 'trailer', 'side']
 const NO_COMPRESSION = 0
 const BROTLI = 1
+/** An output buffer slightly larger than the block lets zlib finish in one call, without joining buffers. */
+const OUTPUT_SLACK_BYTES = 64
 const MAGIC = 'FLOTSNAP'
 const HEADER_BYTES = 24
 const TRAILER_BYTES = 24
@@ -118,7 +120,10 @@ export function rawPayload(chunk: Chunk): Uint8Array {
   if (!chunk.compressed) return chunk.payload
   let raw: Uint8Array
   try {
-    raw = brotliDecompressSync(chunk.payload, { maxOutputLength: BLOCK_BYTES_MAX })
+    raw = brotliDecompressSync(chunk.payload, {
+      maxOutputLength: BLOCK_BYTES_MAX,
+      chunkSize: chunk.rawBytes + OUTPUT_SLACK_BYTES,
+    })
   } catch (error) {
     throw new DataStoreError('SNAPSHOT_DAMAGED', 'a snapshot chunk does not decompress', { cause: error })
   }
@@ -184,6 +189,7 @@ function unsupported(what: string): DataStoreError {
 
 function compress(raw: Uint8Array): Uint8Array {
   return brotliCompressSync(raw, {
+    chunkSize: raw.length + OUTPUT_SLACK_BYTES,
     params: { [constants.BROTLI_PARAM_QUALITY]: 1, [constants.BROTLI_PARAM_SIZE_HINT]: raw.length },
   })
 }

@@ -3,7 +3,8 @@
  * `InlineRunner` serves single-threaded engines. The caller writes the recovery markers first.
  */
 
-import type { KeyRange, SnapshotExport } from '../data-store.ts'
+import { type ChunkEncoding, type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
+import type { BulkWork, KeyRange, SnapshotExport } from '../data-store.ts'
 import { Chain } from '../integrity/chain.ts'
 import type { KvStore } from '../kv-store.ts'
 import type { InstallMarker } from '../layout.ts'
@@ -12,7 +13,7 @@ import { InlineExport } from './inline-export.ts'
 import { type Destruction, destroyRange, installRange, type Pause } from './range-changer.ts'
 import type { Staging } from './staging.ts'
 
-export interface SnapshotRunner {
+export interface SnapshotRunner extends BulkWork {
   /** Starts once `ready` resolves, and fails if it rejects. */
   startExport(group: GroupId, range: KeyRange, ready: Promise<void>): SnapshotExport
   /** Takes the group's stored batch sequence numbers and returns the new ones. */
@@ -52,6 +53,13 @@ export class InlineRunner implements SnapshotRunner {
     await destroyRange(this.#kv, group, chain, destruction, this.#pause)
     return chain.numbers
   }
+
+  async encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk> {
+    return encodeRecords(records, encoding)
+  }
+
+  /** Inline work yields to the event loop after every batch instead. */
+  setPauseRatio(): void {}
 
   async close(): Promise<void> {
     await Promise.all([...this.#exports].map((run) => run.end()))

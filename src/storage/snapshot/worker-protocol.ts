@@ -2,6 +2,7 @@
  * The messages between the main thread and snapshot workers. Errors are passed as values, because cloning an Error
  * loses its class and code.
  */
+import type { ChunkEncoding } from '../../chunks/index.ts'
 import { DataStoreError, type DataStoreErrorCode, type KeyRange } from '../data-store.ts'
 import { engineError } from '../engines/engine-error.ts'
 import type { LevelOptions } from '../engines/level/index.ts'
@@ -28,6 +29,13 @@ export interface InstallTask {
   readonly group: GroupId
   readonly links: readonly number[]
   readonly marker: InstallMarker
+  /** One element of shared memory; see `BulkWork.setPauseRatio`. */
+  readonly pauseRatio: Int32Array
+}
+
+export interface EncodeTask {
+  readonly records: Uint8Array
+  readonly encoding: ChunkEncoding
 }
 
 export interface DestroyTask {

@@ -2,6 +2,7 @@
  * Runs exports, installs and deletions in workers that open the same LevelDB database as the main thread, and waits for
  * all of them at the end. It starts no thread before the first task.
  */
+import { type ChunkEncoding, type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
 import type { KeyRange, SnapshotExport } from '../data-store.ts'
 import { engineError } from '../engines/engine-error.ts'
 import type { InstallMarker } from '../layout.ts'
@@ -12,6 +13,7 @@ import { WorkerExport } from './worker-export.ts'
 import { WorkerPool } from './worker-pool.ts'
 import {
   type DestroyTask,
+  type EncodeTask,
   type ExportTask,
   type InstallTask,
   linksAfter,
@@ -19,11 +21,16 @@ import {
   type WorkerDatabase,
 } from './worker-protocol.ts'
 
+/** Encoding this much takes about a millisecond, which does not justify starting a thread. */
+const INLINE_BYTES_MAX = 16 * 1024
+
 export class WorkerRunner implements SnapshotRunner {
   readonly #database: WorkerDatabase
   readonly #stagingDirectory: string
   readonly #exports = new Set<WorkerExport>()
   readonly #tasks = new Set<Promise<unknown>>()
+  readonly #pauseRatio = new Int32Array(new SharedArrayBuffer(4))
+  #isClosed = false
   #pool: WorkerPool | undefined
 
   constructor(database: WorkerDatabase, stagingDirectory: string) {
@@ -48,6 +55,7 @@ export class WorkerRunner implements SnapshotRunner {
       group,
       links,
       marker,
+      pauseRatio: this.#pauseRatio,
     }
     return linksAfter(await this.#track(this.#run('installSnapshot', task, [])))
   }
@@ -57,17 +65,28 @@ export class WorkerRunner implements SnapshotRunner {
     return linksAfter(await this.#track(this.#run('destroyGroup', task, [])))
   }
 
+  async encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk> {
+    // A throttled export may finish during shutdown, and must not start a thread then.
+    if (records.length <= INLINE_BYTES_MAX || this.#isClosed) return encodeRecords(records, encoding)
+    return await this.#track(this.#run<EncodedChunk>('encodeChunk', { records, encoding }, [records.buffer]))
+  }
+
+  setPauseRatio(ratio: number): void {
+    Atomics.store(this.#pauseRatio, 0, ratio)
+  }
+
   async close(): Promise<void> {
+    this.#isClosed = true
     for (const run of this.#exports) run.cancel()
     await Promise.allSettled(this.#tasks)
     await this.#pool?.close()
   }
 
-  async #run(
+  async #run<Result = TaskOutcome>(
     name: string,
-    task: ExportTask | InstallTask | DestroyTask,
+    task: ExportTask | InstallTask | DestroyTask | EncodeTask,
     transferList: readonly object[],
-  ): Promise<TaskOutcome> {
+  ): Promise<Result> {
     if (this.#pool === undefined || this.#pool.broken) this.#pool = new WorkerPool()
     try {
       return await this.#pool.run(name, task, transferList)

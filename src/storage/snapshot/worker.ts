@@ -5,6 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { LIMITS } from '../../base/index.ts'
+import { type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
 import { LevelKvStore } from '../engines/level/index.ts'
 import { Chain } from '../integrity/chain.ts'
 import { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
@@ -15,6 +16,7 @@ import { FileStaging } from './staging.ts'
 import { lowerThreadPriority } from './worker-priority.ts'
 import {
   type DestroyTask,
+  type EncodeTask,
   type ExportTask,
   failed,
   type InstallTask,
@@ -27,16 +29,21 @@ import {
 
 lowerThreadPriority()
 
-/** The longest pause between batches. */
-const REST_MS_MAX = 50
+/** Limits the batch time that counts towards a pause, because a slow batch has mostly waited for the disk. */
+const BATCH_MS_MAX = 50
 
-/** Pauses for as long as each batch took, to leave disk and CPU capacity for requests. */
-function restful(): Pause {
+/** Pauses for a multiple of the time that each batch took, to leave disk and CPU capacity for requests. */
+function proportionalPause(ratio: () => number): Pause {
   let sinceMs = performance.now()
   return async () => {
-    await delay(Math.min(REST_MS_MAX, performance.now() - sinceMs))
+    const pauseMs = ratio() * Math.min(BATCH_MS_MAX, performance.now() - sinceMs)
+    if (pauseMs > 0) await delay(pauseMs)
     sinceMs = performance.now()
   }
+}
+
+export function encodeChunk({ records, encoding }: EncodeTask): EncodedChunk {
+  return encodeRecords(records, encoding)
 }
 
 export async function exportRange(task: ExportTask): Promise<TaskOutcome> {
@@ -74,7 +81,8 @@ export async function installSnapshot(task: InstallTask): Promise<TaskOutcome> {
   const staging = new FileStaging(task.stagingDirectory)
   return await attempt('install a snapshot', task.database, async (kv) => {
     const chain = new Chain(task.group, task.links)
-    await installRange(kv, staging, task.group, chain, task.marker, restful())
+    const pause = proportionalPause(() => Atomics.load(task.pauseRatio, 0))
+    await installRange(kv, staging, task.group, chain, task.marker, pause)
     return chain.numbers
   })
 }
@@ -82,7 +90,9 @@ export async function installSnapshot(task: InstallTask): Promise<TaskOutcome> {
 export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome> {
   return await attempt('delete the data of a group', task.database, async (kv) => {
     const chain = new Chain(task.group, task.links)
-    await destroyRange(kv, task.group, chain, task.destruction, restful())
+    // Deleting a replica is never urgent.
+    const pause = proportionalPause(() => 1)
+    await destroyRange(kv, task.group, chain, task.destruction, pause)
     return chain.numbers
   })
 }

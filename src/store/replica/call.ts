@@ -11,7 +11,13 @@ export interface Call {
   readonly deadlineMs: number
   /** The log write that contains its entry; set when the entry is proposed. */
   logWrite?: LogWrite | undefined
+  observer?: CallObserver | undefined
   answer(reply: Reply): void
+}
+
+/** Measures the latency of calls. */
+export interface CallObserver {
+  answered(call: Call): void
 }
 
 /** Timing of one write to the shared log, which contains all entries proposed since the previous write. */
@@ -27,6 +33,7 @@ export class LocalCall implements Call {
   readonly arrivedMs: number
   readonly deadlineMs: number
   logWrite: LogWrite | undefined = undefined
+  observer: CallObserver | undefined = undefined
   readonly #done: (reply: Reply) => void
 
   constructor(request: Request, arrivedMs: number, timeoutMs: number, done: (reply: Reply) => void) {
@@ -37,6 +44,7 @@ export class LocalCall implements Call {
   }
 
   answer(reply: Reply): void {
+    this.observer?.answered(this)
     this.#done(withinLimits(reply))
   }
 }
@@ -47,6 +55,7 @@ export class RemoteCall implements Call {
   readonly arrivedMs: number
   readonly deadlineMs: number
   logWrite: LogWrite | undefined = undefined
+  observer: CallObserver | undefined = undefined
   readonly #incoming: IncomingRequest
 
   constructor(request: Request, incoming: IncomingRequest, arrivedMs: number) {
@@ -57,6 +66,7 @@ export class RemoteCall implements Call {
   }
 
   answer(reply: Reply): void {
+    this.observer?.answered(this)
     this.#incoming.reply(encodeReply(withinLimits(reply)))
   }
 }

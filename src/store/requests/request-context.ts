@@ -1,7 +1,9 @@
 /** The store components that request handlers need in addition to `StoreContext`. */
+
 import type { StoreRecovery } from '../lifecycle/recovery.ts'
 import type { Call } from '../replica/call.ts'
 import type { Replica } from '../replica/replica.ts'
+import type { BulkService } from '../snapshots/bulk-service.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { DiskMonitor } from '../upkeep/disk-monitor.ts'
 import type { DiskReserve } from '../upkeep/disk-reserve.ts'
@@ -19,6 +21,7 @@ export interface RequestContext extends StoreContext {
   readonly reserve: DiskReserve
   readonly readiness: Readiness
   readonly views: PinnedViews
+  readonly bulk: BulkService
   /** False after startup until replica sizes have been estimated. */
   readonly isSized: boolean
   /** Milliseconds since the placement driver last acknowledged a heartbeat. */

@@ -109,7 +109,11 @@ export class RequestHandler {
       case 'view':
       case 'read-view':
       case 'scan-view':
+      case 'export-view':
         this.#snapshot(call, request)
+        return
+      case 'admit-ingest':
+        this.#store.bulk.admit(call, request.bytes)
         return
       case 'describe':
         call.answer(describeAll(this.#store, request.shards))

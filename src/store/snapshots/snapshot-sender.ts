@@ -21,8 +21,8 @@ import { SnapshotQueue } from './snapshot-queue.ts'
  */
 const CHUNKS_UNACKNOWLEDGED_MAX = 16
 /**
- * A transfer pauses between chunks to yield to foreground work. Timer lateness measures event-loop load, and the pause
- * grows by a multiple of it, up to a limit that guarantees progress.
+ * Under foreground load, a transfer also pauses between chunks. Timer lateness measures the time that requests wait for
+ * the event loop before the pacer sees them. The pause grows by a multiple of it, up to a limit that guarantees progress.
  */
 const CHUNK_PAUSE_MS = 1
 const CHUNK_PAUSE_MS_MAX = 20
@@ -221,8 +221,10 @@ export class SnapshotSender {
         this.#send(transfer, { kind: 'end', transfer: transfer.id, chunks: transfer.sent })
         return
       }
-      const pauseMs = Math.min(CHUNK_PAUSE_MS_MAX, CHUNK_PAUSE_MS + LATENESS_FACTOR * lateMs)
-      const dueMs = this.#clock.nowMs() + Math.max(pauseMs, this.#budget.reserve(bytes.length))
+      const pauseMs = this.#budget.isIdle ? 0 : Math.min(CHUNK_PAUSE_MS_MAX, CHUNK_PAUSE_MS + LATENESS_FACTOR * lateMs)
+      const delayMs = Math.max(pauseMs, this.#budget.reserve(bytes.length))
+      // A delay below the timer resolution stays in the budget and adds to the next one.
+      const dueMs = this.#clock.nowMs() + (delayMs < CHUNK_PAUSE_MS ? 0 : delayMs)
       await this.#until(transfer, dueMs, () => this.#clock.nowMs() >= dueMs)
       if (!this.#transfers.has(transfer.id)) return
       lateMs += (this.#clock.nowMs() - dueMs - lateMs) * LATENESS_NEWEST

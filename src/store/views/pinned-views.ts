@@ -6,6 +6,7 @@ import { answerError, type Call, LocalCall } from '../replica/call.ts'
 import { notReady, snapshotLost } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
+import type { BulkService } from '../snapshots/bulk-service.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAllWrites } from './shared-barrier.ts'
 
@@ -64,6 +65,7 @@ interface ViewsOptions {
   readonly time: ClusterTime
   readonly random: Random
   readonly data: DataStore
+  readonly bulk: BulkService
   readonly diskState: () => DiskState
   /** Flushes the overlay. */
   readonly flush: () => Promise<unknown>
@@ -268,7 +270,8 @@ export class PinnedViews {
     if (request.kind === 'view' && request.step === 'release') this.#release(call, view)
     else if (!view.isSound) answerError(call, snapshotLost(this.#options.store.id, 'its creation was not completed'))
     else if (request.kind === 'view') call.answer(pinnedReply(view))
-    else this.#read(call, view, request)
+    else if (request.kind === 'export-view') this.#respond(call, view, this.#options.bulk.export(view, request))
+    else this.#respond(call, view, request.kind === 'read-view' ? itemsOf(view, request.keys) : pageOf(view, request))
   }
 
   /** Validates before lifting the barrier, so that interference between concurrent snapshots is detected. */
@@ -315,9 +318,8 @@ export class PinnedViews {
     store.loop.submitRead(replica, new LocalCall(read, nowMs, Math.max(1, deadlineMs - nowMs), answered))
   }
 
-  #read(call: Call, view: View, request: ViewRequest & { readonly kind: 'read-view' | 'scan-view' }): void {
-    const items = request.kind === 'read-view' ? itemsOf(view, request.keys) : pageOf(view, request)
-    items.then(
+  #respond(call: Call, view: View, reading: Promise<Reply>): void {
+    reading.then(
       (reply) => {
         view.usedMs = this.#options.clock.nowMs()
         call.answer(reply)

@@ -15,7 +15,9 @@ import {
   type Session,
   write,
 } from '../../cli/index.ts'
+import { withRetries } from '../../cli/retry.ts'
 import { type Registry, withSession } from '../registry.ts'
+import { DecommissionProgress } from './decommission-progress.ts'
 
 export const OPERATOR_COLUMNS: readonly Column<OperatorDocument>[] = [
   { name: 'id', value: (operator) => operator.id },
@@ -37,7 +39,8 @@ const STEP_COLUMNS: readonly Column<OperatorDocument['steps'][number]>[] = [
 
 export const WAIT_DEFAULT = '30s'
 export const DRY_RUN_HELP = 'show what would be done, without changing anything'
-const WAIT_MS_MAX = 10 * 60_000
+/** A gateway holds a request for at most this long. For a longer wait, the CLI polls. */
+const GATEWAY_WAIT_MS_MAX = 10 * 60_000
 const POLL_MS = 250
 
 export interface OperatorFlags {
@@ -80,7 +83,7 @@ export function requestOperator(
 }
 
 export function parseWait(flags: OperatorFlags): number | undefined {
-  return flags.wait === undefined ? undefined : parseDuration('--wait', flags.wait, WAIT_MS_MAX)
+  return flags.wait === undefined ? undefined : parseDuration('--wait', flags.wait, Number.POSITIVE_INFINITY)
 }
 
 interface OperatorResponse {
@@ -95,18 +98,19 @@ async function start(
   waitMs: number | undefined,
 ): Promise<OperatorResponse> {
   // On a terminal the CLI polls to display progress, so the gateway does not need to wait.
-  const isShown = waitMs !== undefined && !isDryRun && session.context.stderr.isTTY === true
-  const query = isDryRun ? '?dry_run=true' : waitMs === undefined || isShown ? '' : `?wait=${waitMs}ms`
+  const isPolled =
+    waitMs !== undefined && !isDryRun && (session.context.stderr.isTTY === true || waitMs > GATEWAY_WAIT_MS_MAX)
+  const query = isDryRun ? '?dry_run=true' : waitMs === undefined || isPolled ? '' : `?wait=${waitMs}ms`
   const answer = await session.client.send({
     method: 'POST',
     path: `${request.path}${query}`,
     headers: { 'Content-Type': 'application/json' },
     body: Buffer.from(JSON.stringify(request.body), 'utf8'),
-    extraMs: isShown ? 0 : (waitMs ?? 0),
+    extraMs: isPolled ? 0 : (waitMs ?? 0),
   })
   const raw = answer.body.toString('utf8')
   const operator = parseAnswer<OperatorDocument>(raw)
-  return isShown && operator.id !== null ? await waitForOperator(session, operator.id, waitMs) : { raw, operator }
+  return isPolled && operator.id !== null ? await waitForOperator(session, operator.id, waitMs) : { raw, operator }
 }
 
 /** Polls an operator until it ends or `waitMs` passes. On a terminal, prints each step as it starts. */
@@ -119,16 +123,23 @@ export async function waitForOperator(session: Session, id: string, waitMs: numb
     )
   })
   const untilMs = clock.nowMs() + waitMs
+  const progress = new DecommissionProgress()
   let lastLine = ''
+  const poll = () => session.getJson<OperatorDocument>(operatorPath(id))
   for (;;) {
-    const { document: operator, text: raw } = await session.getJson<OperatorDocument>(operatorPath(id))
+    // A wrong address fails at once, but a wait in progress survives a failover.
+    const { document: operator, text: raw } = await (lastLine === '' ? poll() : withRetries(session, poll))
     const running = operator.steps.findIndex(({ state }) => state === 'running')
     const what = operator.steps[running]?.what
     const line =
       what === undefined
         ? ''
         : `step ${running + 1} of ${operator.steps.length}: ${printable(what)}${operator.waitsFor === undefined ? '' : ` (${printable(operator.waitsFor)})`}`
-    if (line !== '' && line !== lastLine && stderr.isTTY === true) await write(stderr, `${line} ...\n`)
+    if (line !== '' && line !== lastLine && stderr.isTTY === true) {
+      const { kind, store } = operator
+      const rest = kind === 'decommission' && store !== undefined ? await progress.describe(session, store) : ''
+      await write(stderr, `${line}${rest} ...\n`)
+    }
     lastLine = line
     const leftMs = untilMs - clock.nowMs()
     if (operator.state !== 'running' || leftMs <= 0) return { raw, operator }

@@ -10,10 +10,14 @@ import { writeBackup } from '../../backup/write-backup.ts'
 import { type Column, csvLine, parseWhole, type Session, shortBytes, UsageError, write } from '../../cli/index.ts'
 import { lowerPriority } from '../../cli/low-priority.ts'
 import { withRetries } from '../../cli/retry.ts'
+import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
+import type { FileFormat } from '../../transfer/bulk/read-chunks.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 interface BackupFlags {
-  readonly rate: string
+  readonly rate?: string
+  readonly format: string
+  readonly concurrency: string
   readonly keep?: string
   readonly every?: string
   readonly incremental?: true
@@ -48,7 +52,9 @@ export function addBackup(parent: Command, registry: Registry): void {
     .command('backup')
     .description('create a point-in-time backup')
     .argument('<dir>', 'backup directory; each backup gets its own subdirectory')
-    .option('--rate <bytes>', 'maximum bytes read per second, such as 100MiB', '32MiB')
+    .option('--rate <bytes>', 'maximum bytes read per second, such as 100MiB (default: adapt to the load)')
+    .option('--format <format>', 'ndjson, or binary, which is faster and needs release 0.3.0 to restore', 'ndjson')
+    .option('--concurrency <n>', 'key ranges copied in parallel', CONCURRENCY_DEFAULT)
     .option('--keep <n>', 'after a successful backup, delete all but the newest n')
     .option('--every <interval>', 'keep running and back up at this interval, such as 30m, 6h or 1d')
     .option('--incremental', 'store only the changes since the last full backup')
@@ -62,12 +68,9 @@ export function addBackup(parent: Command, registry: Registry): void {
       )}\n\nThe cluster stays available during a backup. A killed backup resumes if it is restarted within a minute; otherwise it starts over.`,
     )
     .action((folder: string, flags: BackupFlags, command: Command) => {
-      const bytesPerSecond = parseRate(flags.rate)
+      const options = copyOptionsOf(flags)
       const keep = flags.keep === undefined ? undefined : parseWhole('--keep', flags.keep, 1, KEPT_MAX)
       const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
-      // An explicit rate disables adaptive throttling.
-      const isAdaptive = command.getOptionValueSource('rate') === 'default'
-      const isIncremental = flags.incremental === true
       const work = async (session: Session): Promise<void> => {
         lowerPriority()
         const stopped =
@@ -77,7 +80,7 @@ export function addBackup(parent: Command, registry: Registry): void {
         const interrupted = onInterruption(session.context, stopped)
         let count = 0
         const save = async (): Promise<number> => {
-          const made = await writeBackup(session, { folder, bytesPerSecond, isAdaptive, isIncremental, interrupted })
+          const made = await writeBackup(session, { ...options, folder, interrupted })
           if (isEmptyBackup(made.manifest))
             await write(session.context.stderr, `warning: the cluster has no keys, so ${made.backup} is empty\n`)
           await report(
@@ -119,6 +122,22 @@ function report(session: Session, { backup, manifest }: Complete, removed: numbe
     table: () => sentence,
     raw: `${sentence}\n`,
   })
+}
+
+function copyOptionsOf({ rate, format, concurrency, incremental }: BackupFlags) {
+  return {
+    bytesPerSecond: rate === undefined ? Number.POSITIVE_INFINITY : parseRate(rate),
+    // An explicit rate disables adaptive throttling.
+    isAdaptive: rate === undefined,
+    format: parseFormat(format),
+    concurrency: parseConcurrency(concurrency),
+    isIncremental: incremental === true,
+  }
+}
+
+function parseFormat(text: string): FileFormat {
+  if (text === 'ndjson' || text === 'binary') return text
+  throw new UsageError(`--format must be ndjson or binary, but is ${JSON.stringify(text)}`)
 }
 
 function parseRate(text: string): number {

@@ -9,13 +9,19 @@ import { fileFailureCode } from '../../../src/base/index.ts'
 import { CliError, type Column, EXIT, fileError, printable, type Session, shellWord, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { batchesOf, missingOf, writeBatch } from '../../transfer/batches.ts'
+import { Ingester } from '../../transfer/bulk/ingester.ts'
+import { presplit, SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
 import { CheckpointFile } from '../../transfer/import/checkpoint.ts'
+import { KeySample } from '../../transfer/import/key-sample.ts'
 import { putOfLine } from '../../transfer/import/line.ts'
 import { beginStream, formOfFile, InvalidLineError, type Line, linesOf } from '../../transfer/import/line-file.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 /** Number of keys validated between progress updates. */
 const KEYS_PER_PROGRESS_UPDATE = 1_000
+/** A file of this size is ingested in sorted chunks. */
+const LARGE_FILE_BYTES = 16 * 1024 * 1024
+const CHUNK_PUTS_MAX = 8_000
 const WARNINGS_MAX = 20
 
 interface ImportFlags {
@@ -118,7 +124,8 @@ async function importFile(session: Session, file: string, options: ImportOptions
     const { offset, lines: linesBefore } = begun ?? { offset: form.markBytes, lines: 0 }
     const read = (): AsyncGenerator<Line> =>
       linesOf(createReadStream(file, { start: offset }), { form, offset, number: linesBefore + 1 })
-    await check(session, read(), size)
+    const sample = await check(session, read(), size)
+    if (begun === undefined) await presplit(session, sample.cuts())
     return await putLines(session, { file, lines: read(), size, checkpoint, linesBefore }, options)
   } catch (error) {
     if (error instanceof InvalidLineError) throw lineError(error, '; nothing was stored', shellWord(file), [])
@@ -128,15 +135,19 @@ async function importFile(session: Session, file: string, options: ImportOptions
 }
 
 /** Validates all lines without writing. Rejects with InvalidLineError. */
-async function check(session: Session, lines: AsyncIterable<Line>, size: number): Promise<void> {
+async function check(session: Session, lines: AsyncIterable<Line>, size: number): Promise<KeySample> {
+  const sample = new KeySample(SHARD_BYTES)
   const progress = new ProgressLine(session.context, 'checked')
   let keys = 0
   try {
     for await (const line of lines) {
-      if (putOfLine(line) !== undefined) keys++
-      if (keys % KEYS_PER_PROGRESS_UPDATE === 0)
+      const put = putOfLine(line)
+      if (put === undefined) continue
+      sample.add(put)
+      if (++keys % KEYS_PER_PROGRESS_UPDATE === 0)
         await progress.show({ keys, bytes: line.endOffset, fraction: line.endOffset / Math.max(1, size) })
     }
+    return sample
   } finally {
     await progress.clear()
   }
@@ -160,11 +171,12 @@ async function putLines(
   let isCheckpointed = checkpoint !== undefined
   // A killed import may have written one batch after its last checkpoint.
   let isCompared = isResumed
+  const ingester = !ifAbsent && (size ?? 0) >= LARGE_FILE_BYTES ? new Ingester(session) : undefined
   try {
-    for await (const batch of batchesOf(lines, warnOncePerField(session))) {
+    for await (const batch of batchesOf(lines, warnOncePerField(session), ingester && CHUNK_PUTS_MAX)) {
       const puts = isCompared ? await missingOf(session, batch.puts) : batch.puts
       isCompared = false
-      const written = await writeBatch(session, puts, ifAbsent)
+      const written = await (ingester?.writePuts(puts) ?? writeBatch(session, puts, ifAbsent))
       keys += written
       skipped += batch.puts.length - written
       bytes += batch.bytes

@@ -5,10 +5,12 @@ import { backupsIn, type Complete, chooseBackup, readBackup } from '../../backup
 import { isEmptyBackup, readManifest } from '../../backup/manifest.ts'
 import { type Restored, restoreBackup } from '../../backup/restore-backup.ts'
 import { CliError, type Column, EXIT, type Session, write } from '../../cli/index.ts'
+import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
 import { isReplaced } from '../../transfer/identity.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 interface RestoreFlags {
+  readonly concurrency: string
   readonly resume?: true
   readonly overwrite?: true
   readonly salvage?: true
@@ -32,6 +34,7 @@ export function addRestore(parent: Command, registry: Registry): void {
     .option('--resume', 'resume an interrupted restore')
     .option('--overwrite', 'allow a non-empty cluster: overwrite keys that are in the backup, and keep the others')
     .option('--salvage', 'restore the readable parts of a corrupt backup')
+    .option('--concurrency <n>', 'files restored in parallel', CONCURRENCY_DEFAULT)
     .addHelpText(
       'after',
       `${examples(
@@ -41,12 +44,14 @@ export function addRestore(parent: Command, registry: Registry): void {
     )
     .action((folder: string, flags: RestoreFlags, command: Command) =>
       withSession(registry, command, async (session) => {
+        const concurrency = parseConcurrency(flags.concurrency)
         const backup = await chooseBackup(folder)
         const manifest = await readManifest(backup)
         await warnAboutChoice(session, folder, { backup, manifest })
         const restored = await restoreBackup(session, {
           backup,
           manifest,
+          concurrency,
           isResumed: flags.resume === true,
           mayOverwrite: flags.overwrite === true,
           isSalvage: flags.salvage === true,

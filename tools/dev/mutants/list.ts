@@ -1,5 +1,6 @@
 /** All planted bugs, area by area: what `npm run mutants` goes through, and what its test counts and applies. */
 
+import { BULK_MUTANTS } from './bulk-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
 import { EXTENDED_MUTANTS } from './extended-mutants.ts'
@@ -32,5 +33,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...ONCE_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...SNAPSHOT_MUTANTS,
+  ...BULK_MUTANTS,
   ...TRANSFER_MUTANTS,
 ]

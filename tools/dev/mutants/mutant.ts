@@ -32,6 +32,7 @@ export type Area =
   | 'client'
   | 'transactions'
   | 'snapshots'
+  | 'bulk'
   | 'transfer'
   | 'feeds'
 
@@ -79,6 +80,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/data-store/pinned-view.test.ts',
     'test/store/pinned-views.test.ts',
   ],
+  bulk: ['test/transfer/bulk.slow.test.ts'],
   transfer: [
     'test/transfer/parts.test.ts',
     'test/transfer/restore.slow.test.ts',

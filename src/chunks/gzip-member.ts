@@ -23,15 +23,16 @@ const LENGTHS_AT = HEAD.length
 const DATA_AT = LENGTHS_AT + 8
 const TAIL_BYTES = 8
 /** A low compression level gives most of the size reduction without saturating a core. */
-const LEVEL = 3
+const LEVEL = 1
 /** Decompression limit. Exceeds the largest scan page, even if every byte is escaped. */
 const LINES_BYTES_MAX = 256 * 1024 * 1024
+/** Holds a typical member, which is then inflated in one step. */
+const OUTPUT_BYTES = 144 * 1024
 
-const deflate = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.deflateRaw)
 const inflate = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.inflateRaw)
 
-export async function encodeMember(lines: Buffer, count: number): Promise<Buffer> {
-  const deflated = await deflate(lines, { level: LEVEL })
+export function encodeMember(lines: Buffer, count: number): Buffer {
+  const deflated = zlib.deflateRawSync(lines, { level: LEVEL })
   const member = Buffer.alloc(DATA_AT + deflated.length + TAIL_BYTES)
   HEAD.copy(member)
   member.writeUInt32LE(member.length, LENGTHS_AT)
@@ -61,7 +62,10 @@ async function wholeMember(file: Buffer, offset: number): Promise<Found | undefi
   const end = offset + file.readUInt32LE(offset + LENGTHS_AT)
   if (end > file.length || end < offset + DATA_AT + TAIL_BYTES) return undefined
   try {
-    const lines = await inflate(file.subarray(offset + DATA_AT, end - TAIL_BYTES), { maxOutputLength: LINES_BYTES_MAX })
+    const lines = await inflate(file.subarray(offset + DATA_AT, end - TAIL_BYTES), {
+      maxOutputLength: LINES_BYTES_MAX,
+      chunkSize: OUTPUT_BYTES,
+    })
     if (zlib.crc32(lines) !== file.readUInt32LE(end - TAIL_BYTES)) return undefined
     const texts = lines.toString('utf8').split('\n')
     // Every line ends with a newline, so the last element must be empty.

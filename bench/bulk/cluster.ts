@@ -1,0 +1,86 @@
+/** The operations that `bench bulk` measures, and helpers for their implementations. */
+import { execFile } from 'node:child_process'
+import { rm } from 'node:fs/promises'
+import { Agent, request } from 'node:http'
+import { OperatingError } from '../operating-error.ts'
+import type { Child } from '../systems/child-processes.ts'
+
+/** No step is cut short, however large the data set. */
+export const STEP_MS_MAX = 6 * 3_600_000
+
+export type Entry = readonly [key: string, value: string]
+
+export interface Member {
+  readonly id: string
+  readonly directory: string
+  readonly port: number
+  child: Child
+}
+
+export interface BulkCluster {
+  /** The first two members stay for the whole run. */
+  readonly members: readonly Member[]
+  readonly formats: readonly string[]
+  /** Starts three empty members. */
+  start(): Promise<void>
+  /** Stops all members and deletes their data. */
+  destroy(): Promise<void>
+  putAll(port: number, entries: readonly Entry[]): Promise<unknown>
+  put(port: number, entry: Entry): Promise<unknown>
+  get(port: number, key: string): Promise<string | undefined>
+  isEmpty(prefix: string): Promise<boolean>
+  deletePrefix(prefix: string): Promise<unknown>
+  /** Waits until the cluster has stopped reorganising its data. */
+  settle(): Promise<void>
+  /** Kills the last member, and waits until it serves again. */
+  restart(): Promise<void>
+  /** Starts an empty member, and waits until it has all data. */
+  fill(): Promise<void>
+  /** Returns to three members after `fill`. */
+  shrink(): Promise<void>
+  backup(path: string, format: string): Promise<unknown>
+  /** Creates a cluster from a backup, after `destroy`. `timed` wraps the restore itself, without starting servers. */
+  restore(path: string, timed: (work: () => Promise<unknown>) => Promise<void>): Promise<void>
+}
+
+/** A plain `node:http` client for loopback. */
+export class Http {
+  readonly #agent = new Agent({ keepAlive: true, maxSockets: 256, timeout: 2_000 })
+
+  /** Returns the body, and rejects unless the status is 2xx. An object is sent as JSON. */
+  send(port: number, method: string, path: string, body?: string | object): Promise<string> {
+    const isJson = typeof body === 'object'
+    const headers = isJson ? { 'Content-Type': 'application/json' } : {}
+    return new Promise((resolve, reject) => {
+      request({ host: '127.0.0.1', port, method, path, headers, agent: this.#agent }, (response) => {
+        let text = ''
+        response.setEncoding('utf8').on('error', reject)
+        response.on('data', (part: string) => {
+          text += part
+        })
+        response.on('end', () => {
+          if ((response.statusCode ?? 500) < 300) resolve(text)
+          else reject(new OperatingError(`${method} ${path} returned ${response.statusCode}: ${text.slice(0, 300)}`))
+        })
+      })
+        .on('error', reject)
+        .end(isJson ? JSON.stringify(body) : body)
+    })
+  }
+
+  async json<Document>(port: number, method: string, path: string, body?: object): Promise<Document> {
+    return JSON.parse(await this.send(port, method, path, body))
+  }
+}
+
+/** Returns the standard output of a program that must succeed. */
+export function runTool(program: string, args: readonly string[]): Promise<string> {
+  return new Promise((resolve, reject) => {
+    execFile(program, args, (error, stdout) => (error ? reject(new OperatingError(error.message)) : resolve(stdout)))
+  })
+}
+
+export async function removeMember({ child, directory }: Member): Promise<void> {
+  await child.kill()
+  await rm(directory, { recursive: true, force: true })
+}

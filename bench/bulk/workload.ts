@@ -1,0 +1,113 @@
+/** The data set and its client loads. Values are derived from key numbers, so client memory does not grow with them. */
+import { randomBytes, randomInt } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { present } from '../../src/base/index.ts'
+import { LatencyRecorder } from '../load/index.ts'
+import { OperatingError } from '../operating-error.ts'
+import type { BulkCluster, Entry } from './cluster.ts'
+
+const PREFIX = 'bulk/'
+const VALUE_BYTES = 256
+/** A prime, and far larger than a compression window, so that values do not repeat within one. */
+const POOL_CHARS = 16_777_213
+const BATCH_KEYS = 1_000
+const LOAD_LANES = 8
+const GET_LANES = 64
+const ATTEMPTS_MAX = 100
+const RETRY_MS = 200
+
+export class Workload {
+  readonly #cluster: BulkCluster
+  readonly #keys: number
+  readonly #pool = randomBytes(POOL_CHARS).toString('base64url')
+  /** Failed requests so far. */
+  failures = 0
+
+  constructor(cluster: BulkCluster, keys: number) {
+    this.#cluster = cluster
+    this.#keys = keys
+  }
+
+  load(): Promise<unknown> {
+    return this.#inLanes(LOAD_LANES, Math.ceil(this.#keys / BATCH_KEYS), (batch, port) => {
+      const first = batch * BATCH_KEYS
+      const entries = Array.from({ length: Math.min(BATCH_KEYS, this.#keys - first) }, (_, i) => this.#entry(first + i))
+      return this.#retried(() => this.#cluster.putAll(port, entries))
+    })
+  }
+
+  /** Reads and verifies random keys. */
+  gets(count: number): Promise<unknown> {
+    return this.#inLanes(GET_LANES, count, (_, port) => this.#verify(port))
+  }
+
+  deleteAll(): Promise<unknown> {
+    return this.#retried(() => this.#cluster.deletePrefix(PREFIX))
+  }
+
+  async verifyEmpty(): Promise<void> {
+    if (!(await this.#retried(() => this.#cluster.isEmpty(PREFIX))))
+      throw new OperatingError('keys survived the delete')
+  }
+
+  /** Returns the p99 of an open loop of gets and puts while `work` runs. Latency counts from when a request was due. */
+  async p99During(rate: number, work: Promise<unknown>): Promise<number> {
+    const latencies = new LatencyRecorder()
+    const pending = new Set<Promise<unknown>>()
+    const errors: unknown[] = []
+    const fail = (error: unknown): number => errors.push(error)
+    let isDone = false
+    void work.catch(fail).then(() => {
+      isDone = true
+    })
+    for (let sent = 0, startedMs = performance.now(); !isDone && errors.length === 0; sent++) {
+      const dueMs = startedMs + (sent * 1000) / rate
+      if (dueMs > performance.now() || sent % GET_LANES === 0) await sleep(Math.max(1, dueMs - performance.now()))
+      const port = this.#port(sent % 2)
+      const put = () => this.#cluster.put(port, this.#entry(randomInt(this.#keys)))
+      const request: Promise<unknown> = (sent % 4 < 2 ? this.#verify(port) : this.#retried(put))
+        .then(() => latencies.record(performance.now() - dueMs), fail)
+        .then(() => pending.delete(request))
+      pending.add(request)
+    }
+    await Promise.all(pending)
+    if (errors.length > 0) throw errors[0]
+    return latencies.percentileMs(0.99)
+  }
+
+  #entry(index: number): Entry {
+    const offset = (index * VALUE_BYTES) % POOL_CHARS
+    return [PREFIX + String(index).padStart(10, '0'), this.#pool.slice(offset, offset + VALUE_BYTES)]
+  }
+
+  async #verify(port: number): Promise<void> {
+    const [key, value] = this.#entry(randomInt(this.#keys))
+    if ((await this.#retried(() => this.#cluster.get(port, key))) !== value)
+      throw new OperatingError(`${key} is missing or has a wrong value`)
+  }
+
+  #port(lane: number): number {
+    const { members } = this.#cluster
+    return present(members[lane % members.length], 'a member').port
+  }
+
+  #inLanes(lanes: number, count: number, work: (index: number, port: number) => Promise<unknown>): Promise<unknown> {
+    let next = 0
+    const run = async (_: unknown, lane: number): Promise<void> => {
+      while (next < count) await work(next++, this.#port(lane))
+    }
+    return Promise.all(Array.from({ length: lanes }, run))
+  }
+
+  async #retried<Result>(request: () => Promise<Result>): Promise<Result> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await request()
+      } catch (error) {
+        if (attempt === ATTEMPTS_MAX) throw error
+        this.failures++
+        await sleep(RETRY_MS)
+      }
+    }
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * A store's side of backup and restore: exports chunks of pinned views and admits ingestion, both at the pacer's rate.
+ *
+ * An engine snapshot cannot be shared between threads, so the main thread copies its records into one buffer. A
+ * snapshot worker then formats, compresses and checksums that buffer.
+ */
+import type { Clock } from '../../base/index.ts'
+import { CHUNK_BYTES, RecordPacker } from '../../chunks/index.ts'
+import { overloaded, type Reply, type ViewRequest } from '../../protocol/index.ts'
+import type { DataStore, PinnedData } from '../../storage/index.ts'
+import { answerError, type Call } from '../replica/call.ts'
+import { readRecord, secondsLeft } from '../replica/stored-record.ts'
+import { type BulkPacer, BYTES_PER_SECOND_MIN } from './bulk-pacer.ts'
+
+/** Bounds memory. Routers retry the requests beyond it. */
+const EXPORTS_MAX = 8
+/** Ingestion that would wait longer is rejected and retried, so that abandoned reservations cannot pile up. */
+const BACKLOG_MS_MAX = 1_000
+/** Under load, short pages let requests interleave, and short replies do not delay the Raft messages behind them. */
+const LOADED = { pageItems: 128, chunkBytes: CHUNK_BYTES / 8 }
+const IDLE = { pageItems: 2_000, chunkBytes: CHUNK_BYTES }
+/** A store that applies more entries than this between two sweeps is busy as a follower. */
+const IDLE_ENTRIES_MAX = 20
+
+type ExportRequest = ViewRequest & { readonly kind: 'export-view' }
+
+interface ExportedView {
+  readonly data: PinnedData
+  /** The cluster time from which remaining TTLs are computed. */
+  readonly clusterMs: number
+}
+
+export class BulkService {
+  readonly #clock: Clock
+  readonly #data: DataStore
+  readonly #pacer: BulkPacer
+  #exports = 0
+  #entriesApplied = 0
+
+  constructor({ clock, data }: { readonly clock: Clock; readonly data: DataStore }, pacer: BulkPacer) {
+    this.#clock = clock
+    this.#data = data
+    this.#pacer = pacer
+  }
+
+  /** Responds once `bytes` may be written. */
+  admit(call: Call, bytes: number): void {
+    if (this.#pacer.backlogMs > BACKLOG_MS_MAX) {
+      answerError(call, overloaded('ingestion is throttled in favour of other requests'))
+      return
+    }
+    const delayMs = this.#pacer.reserveIngest(bytes)
+    if (delayMs === 0) call.answer({ kind: 'done' })
+    else this.#clock.after(delayMs, () => call.answer({ kind: 'done' }))
+  }
+
+  /** Returns the first chunk of the range. Rejects with DataStoreError. */
+  async export(view: ExportedView, request: ExportRequest): Promise<Reply> {
+    if (this.#exports >= EXPORTS_MAX)
+      return { kind: 'error', error: overloaded(`the store is already exporting ${EXPORTS_MAX} chunks`) }
+    this.#exports++
+    try {
+      return await this.#export(view, request)
+    } finally {
+      this.#exports--
+    }
+  }
+
+  async #export({ data, clusterMs }: ExportedView, { start, end, encoding, isPaced }: ExportRequest): Promise<Reply> {
+    const { pageItems, chunkBytes } = this.#pacer.isIdle ? IDLE : LOADED
+    const packer = new RecordPacker(chunkBytes + chunkBytes / 8)
+    let first = ''
+    let last = ''
+    let more = true
+    while (more && packer.bytes < chunkBytes) {
+      const before = packer.bytes
+      const page = await data.scan({
+        start: last === '' ? start : `${last}\0`,
+        end,
+        reverse: false,
+        keysOnly: false,
+        itemsMax: pageItems,
+        bytesMax: chunkBytes - before,
+      })
+      for (const { key, value: stored } of page.items) {
+        const { value, revision, dueMs } = readRecord(stored)
+        packer.add(key, value, revision, dueMs === undefined ? undefined : secondsLeft(dueMs, clusterMs))
+        first ||= key
+        last = key
+      }
+      more = page.more
+      const delayMs = isPaced ? this.#pacer.reserve(packer.bytes - before) : 0
+      if (delayMs >= 1) await new Promise<void>((resolve) => this.#clock.after(delayMs, resolve))
+    }
+    const encoded = await this.#data.bulk.encode(packer.finish(), encoding)
+    return { kind: 'view-chunk', keys: packer.count, rawBytes: packer.bytes, first, last, more, ...encoded }
+  }
+
+  /** Passes the current load on to the workers that install Raft snapshots. Called several times a second. */
+  sweep(entriesApplied: number): void {
+    const isIdle = this.#pacer.isIdle && entriesApplied - this.#entriesApplied <= IDLE_ENTRIES_MAX
+    const isThrottled = this.#pacer.bytesPerSecond < 2 * BYTES_PER_SECOND_MIN
+    this.#entriesApplied = entriesApplied
+    this.#data.bulk.setPauseRatio(isIdle ? 0 : isThrottled ? 3 : 1)
+  }
+}

@@ -1,0 +1,212 @@
+/** Chunked backup, ingestion and verification against a real store, with a proxy that observes and disturbs them. */
+// Runs in a process of its own: a backup lowers the priority of its process.
+import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
+import { once } from 'node:events'
+import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import path from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { type TestContext, test } from 'node:test'
+import { gunzipSync } from 'node:zlib'
+import { LIMITS } from '../../src/base/index.ts'
+import { encodeBlock, RecordPacker } from '../../src/chunks/index.ts'
+import { readManifest } from '../../tools/backup/manifest.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { keyOf } from '../../tools/transfer/keys.ts'
+import { startStore } from '../server/running-store.ts'
+import { ROOT } from '../support/places.ts'
+import { run } from '../tools/run.ts'
+import { startFlotilla, temporaryFolder, WAIT_MS } from './databases.ts'
+import { assertExit, startTarget } from './target.ts'
+
+async function flotilla({ url }: { readonly url: string }, ...args: string[]) {
+  const ran = await run(['-e', url, ...args])
+  assertExit(ran, 0)
+  return JSON.parse(ran.stdout) as { backup: string; keys: number; lost: number; changes?: number }
+}
+
+type Interceptor = (target: string, body: Buffer) => Promise<unknown> | unknown
+
+/** Reports every shard as large, so that each is a range. `intercept` may return `deny` or `corrupt`. */
+async function startProxy(t: TestContext, { url }: { readonly url: string }, intercept: Interceptor = () => {}) {
+  const targets: string[] = []
+  const server = createServer({ maxHeaderSize: LIMITS.httpHeadBytesMax }, async (request, response) => {
+    const { url: target = '', method = '' } = request
+    const body = await buffer(request)
+    targets.push(target)
+    const action = await intercept(target, body)
+    if (action === 'deny')
+      return response.writeHead(403, { 'Content-Type': 'application/problem+json' }).end('{"code":"PERMISSION_DENIED"}')
+    const content =
+      body.length === 0 ? {} : { body, headers: { 'Content-Type': request.headers['content-type'] ?? '' } }
+    const upstream = await fetch(url + target, { method, ...content })
+    const bytes = Buffer.from(await upstream.arrayBuffer())
+    if (action === 'corrupt') bytes.fill(7, bytes.length - 4)
+    response.writeHead(upstream.status, { 'Content-Type': upstream.headers.get('content-type') ?? '' })
+    return response.end(target === '/admin/shards' ? String(bytes).replace(/"bytes": ?\w+/g, '"bytes":1e8') : bytes)
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => server.close().closeAllConnections())
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, targets }
+}
+
+/** Both shards have several chunks, one of which ends at a key of the maximum length. */
+async function startSource(t: TestContext) {
+  const source = await startFlotilla(t)
+  for (const side of ['!', '~']) {
+    await source.client.put(side.padEnd(4096, '!'), Buffer.alloc(1024 * 1024, 0xff))
+    await Promise.all(Array.from({ length: 300 }, (_, i) => source.put(`${side}key${i}`, `"é${i}\n`.repeat(i * 4))))
+  }
+  await source.client.put(Buffer.alloc(4096, 0xff), '')
+  await source.put('session', 'x', 600)
+  return source
+}
+
+for (const format of ['ndjson', 'binary']) {
+  test(`a parallel ${format} backup resumes at its point in time, and is verified without reading keys`, async (t) => {
+    const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
+    const expected = await source.contents()
+    // The first range fails after the second has been saved.
+    const saved = (): string => readFileSync(path.join(folder, readdirSync(folder)[0] ?? '', 'unfinished.json'), 'utf8')
+    const failing = await startProxy(t, source, async (url) => {
+      if (!/chunk.*start=.*end=/.test(url)) return undefined
+      await poll('the second range is saved', WAIT_MS, () => saved().includes('range-1-1'))
+      return 'deny'
+    })
+    assert.notEqual((await run(['-e', failing.url, 'backup', folder, '--format', format])).exitCode, 0)
+    await Promise.all([source.put('!key7', 'later'), source.delete('!key8')])
+    const { backup, keys } = await flotilla(source, 'backup', folder, '--format', format)
+    const names = ['000001', '000002'].map((name) => name + (format === 'binary' ? '.chunks' : '.ndjson.gz'))
+    assert.deepEqual([keys, readdirSync(backup).sort()], [604, [...names, 'manifest.json']])
+
+    const files = names.map((name) => path.join(backup, name))
+    const { stdout } = await run(['backup-cat', ...files])
+    const printed = stdout
+      .trimEnd()
+      .split('\n')
+      .map((line) => keyOf(JSON.parse(line)))
+    assert.deepEqual(printed, Object.keys(expected))
+    if (format === 'ndjson')
+      assert.ok(String(gunzipSync(Buffer.concat(files.map((file) => readFileSync(file))))) === stdout)
+
+    const observed = await startProxy(t, target)
+    await flotilla(observed, 'restore', folder)
+    assert.deepEqual(await target.contents(), expected)
+    await target.assertTtl('session', 600)
+    assert.deepEqual([observed.targets.includes('/ingest'), observed.targets.includes('/batch')], [true, false])
+  })
+}
+
+test('a restore resumes an earlier file although a later one is complete', async (t) => {
+  const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
+  await flotilla(await startProxy(t, source), 'backup', folder, '--format', 'binary')
+  const failing = await startProxy(t, target, async (url, body) => {
+    if (url !== '/ingest' || !body.includes('!key')) return undefined
+    await poll('the second file is restored', WAIT_MS, () => target.client.get('~key99'))
+    return 'deny'
+  })
+  assert.notEqual((await run(['-e', failing.url, 'restore', folder])).exitCode, 0)
+  assertExit(await run(['-e', target.url, 'restore', folder]), 2)
+  assert.equal((await flotilla(target, 'restore', folder, '--resume')).keys, 604)
+  assert.deepEqual(await target.contents(), await source.contents())
+})
+
+test('verification counts changed and deleted keys, but not additional ones', async (t) => {
+  const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
+  await flotilla(source, 'backup', folder)
+  const meddle = () => Promise.all([target.put('!key1', 'other'), target.delete('~key2'), target.put('~key99+', 'new')])
+  const proxy = await startProxy(t, target, (url) => url === '/snapshots' && meddle())
+  const ran = await run(['-e', proxy.url, 'restore', folder])
+  assert.deepEqual([ran.exitCode, JSON.parse(ran.stdout).different], [1, 2])
+})
+
+test('a chunk that is corrupted in transit fails a backup, and a file that vanishes fails a restore', async (t) => {
+  const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
+  const corrupting = await startProxy(t, source, (url) => url.includes('/chunk') && 'corrupt')
+  assert.notEqual((await run(['-e', corrupting.url, 'backup', folder])).exitCode, 0)
+  const { backup } = await flotilla(source, 'backup', folder)
+  const proxy = await startProxy(t, target, (url) => url === '/admin/revisions' && rmSync(`${backup}/000001.ndjson.gz`))
+  assertExit(await run(['-e', proxy.url, 'restore', folder]), 1)
+})
+
+test('binary backups can be incremental and salvaged, and are never the base of an NDJSON backup', async (t) => {
+  const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
+  await source.delete('session')
+  const full = await flotilla(source, 'backup', folder, '--format', 'binary')
+  await Promise.all([source.put('!key7', 'later'), source.delete('~key8')])
+  assert.equal((await flotilla(source, 'backup', folder, '--format', 'binary', '--incremental')).changes, 2)
+  await flotilla(target, 'restore', folder)
+  assert.deepEqual(await target.contents(), await source.contents())
+  assert.equal((await flotilla(source, 'backup', folder, '--incremental')).changes, undefined)
+
+  const file = path.join(full.backup, '000001.chunks')
+  truncateSync(file, readFileSync(file).length - 1)
+  await target.wipe()
+  assertExit(await run(['-e', target.url, 'restore', full.backup]), 1)
+  assertExit(await run(['backup-cat', file]), 1)
+  const { keys, lost } = await flotilla(target, 'restore', full.backup, '--salvage')
+  assert.deepEqual([keys + lost, lost > 0, Object.keys(await target.contents()).length], [603, true, keys])
+})
+
+test('stored backups of every format restore', async (t) => {
+  for (const format of [1, 2, 3]) {
+    const [target, folder] = [await startTarget(t), temporaryFolder(t)]
+    cpSync(path.join(ROOT, `test/tools/backup-format-${format}`), folder, { recursive: true })
+    await flotilla(target, 'restore', folder)
+    assert.equal(Object.keys(await target.contents()).length, (await readManifest(folder)).keys)
+  }
+})
+
+test('a large import is ingested, and the last line of a key wins', async (t) => {
+  const [target, file] = [await startTarget(t), path.join(temporaryFolder(t), 'large.ndjson')]
+  const entries = Array.from({ length: 6_000 }, (_, i) => [`k${(i * 7) % 5_000}`, String(i).padEnd(3_000)])
+  const lines = entries.map(([key, value]) => JSON.stringify({ key, value, ttl: key === 'k7' ? 600 : null }))
+  writeFileSync(file, lines.join('\n'))
+  const proxy = await startProxy(t, target)
+  assert.equal((await flotilla(proxy, 'import', file)).keys, 6_000)
+  assert.deepEqual([proxy.targets.includes('/batch'), await target.contents()], [false, Object.fromEntries(entries)])
+  await target.assertTtl('k7', 600)
+})
+
+test('the bulk routes validate their input and respect roles and prefixes', async (t) => {
+  const tokens = [
+    { name: 'reader', role: 'read' },
+    { name: 'shop', role: 'write', prefixes: ['shop/'] },
+  ]
+  const hashed = tokens.map((token) => ({ ...token, hash: `sha256:${hash('sha256', token.name)}` }))
+  const { base } = await startStore(t, { 'gateway.tokens': JSON.stringify(hashed) })
+  const send = (token: string, target: string, body?: Uint8Array | string) =>
+    fetch(base + target, {
+      headers: { Authorization: `Bearer ${token}`, 'Content-Type': 'application/json' },
+      ...(body === undefined ? {} : { method: 'POST', body }),
+    })
+  const block = (...keys: string[]): Buffer => {
+    const packer = new RecordPacker()
+    for (const key of keys) packer.add(key, Buffer.from('x'), 0, undefined)
+    return encodeBlock(packer.finish(), true)
+  }
+  for (const [token, body, status] of [
+    ['reader', block('shop/9'), 403],
+    ['shop', block('shop/9', 'user'), 403],
+    ['shop', block('shop/9', 'shop/8'), 400],
+    ['shop', block('shop/9', 'shop/9'.padEnd(4097)), 400],
+    ['shop', block('shop/9').subarray(0, -1), 400],
+    ['shop', encodeBlock(Buffer.alloc(5_000_000), true), 400],
+    ['shop', '{}', 400],
+    ['shop', block('shop/1', 'shop/2'), 200],
+  ] as const)
+    assert.equal((await send(token, '/ingest', body)).status, status)
+  const snapshot = async (token: string, body: string) =>
+    (await send(token, '/snapshots', body)).headers.get('location')
+  const [all, own] = [await snapshot('reader', '{}'), await snapshot('shop', '{"prefix":"shop/"}')]
+  for (const route of ['chunk', 'checksum']) assert.equal((await send('shop', `${all}/${route}`)).status, 403)
+  for (const query of ['format=csv', 'start=b&end=a', 'start=z'])
+    assert.equal((await send('shop', `${own}/chunk?${query}`)).status, 400)
+  const pages = await Promise.all(
+    Array.from({ length: 50 }, async () => (await send('shop', `${own}/checksum`)).json()),
+  )
+  for (const page of pages) assert.equal((page as { keys: number }).keys, 2)
+  assert.equal((await flotilla({ url: base }, '--token', 'reader', 'backup', temporaryFolder(t))).keys, 2)
+})

@@ -1,0 +1,81 @@
+/** The bookkeeping that the ranges of one backup share: ownership, progress, throttling and interruption. */
+import type { KeySpan } from '../../src/protocol/index.ts'
+import type { HttpClient, Session } from '../cli/index.ts'
+import { ProgressLine } from '../cli/progress.ts'
+import { pause } from '../cli/retry.ts'
+import { type Chunk, type FileFormat, readChunks } from '../transfer/bulk/read-chunks.ts'
+import { type BackupCheckpoint, renewOwnership } from './checkpoint.ts'
+import { keysOf } from './manifest.ts'
+import { type Pace, throttleDelayMs } from './throttle.ts'
+
+const ALIVE_EVERY_MS = 1_000
+
+export interface BackupInProgress {
+  readonly backup: string
+  readonly state: BackupCheckpoint
+}
+
+export interface CopyOptions extends Pace {
+  readonly format: FileFormat
+  readonly concurrency: number
+  /** Throws if a stop signal was received. */
+  readonly interrupted: () => void
+}
+
+export class CopyRun implements BackupInProgress {
+  readonly session: Session
+  readonly backup: string
+  readonly state: BackupCheckpoint
+  readonly options: CopyOptions
+  readonly progress: ProgressLine
+  readonly #total: number | undefined
+  readonly #startedMs: number
+  #keys: number
+  #bytes = 0
+  #aliveMs: number
+  #renewal: Promise<void> | undefined
+
+  /** `total` estimates the number of keys in the snapshot. */
+  constructor(session: Session, { backup, state }: BackupInProgress, options: CopyOptions, total: number | undefined) {
+    this.session = session
+    this.backup = backup
+    this.state = state
+    this.options = options
+    this.#total = total
+    this.#keys = state.incremental?.keys ?? keysOf(state.files)
+    this.progress = new ProgressLine(session.context, 'saved', this.#keys)
+    this.#startedMs = session.context.clock.nowMs()
+    this.#aliveMs = session.context.clock.wallMs()
+  }
+
+  /** Rejects with CliError if another process has taken over. */
+  heartbeat(): Promise<void> {
+    this.#aliveMs = this.session.context.clock.wallMs()
+    this.#renewal = renewOwnership(this.backup, this.#aliveMs)
+    return this.#renewal
+  }
+
+  /** Yields the non-empty chunks of a range after the key `after`, which is in base64. */
+  async *chunks(
+    client: HttpClient,
+    span: KeySpan,
+    after: string | undefined,
+    format: FileFormat,
+  ): AsyncGenerator<Chunk> {
+    const { session, options } = this
+    const { clock } = session.context
+    const source = { client, span, after, format, snapshot: this.state.snapshot.id, isAdaptive: options.isAdaptive }
+    for await (const chunk of readChunks(session, source)) {
+      // After a stall, every range waits for the renewal before it touches a file.
+      await (Math.abs(clock.wallMs() - this.#aliveMs) >= ALIVE_EVERY_MS ? this.heartbeat() : this.#renewal)
+      if (chunk.keys > 0) yield chunk
+      this.#keys += chunk.keys
+      this.#bytes += chunk.rawBytes
+      const fraction = this.#total === undefined ? undefined : this.#keys / this.#total
+      await this.progress.show({ keys: this.#keys, bytes: this.#bytes, fraction })
+      options.interrupted()
+      const delayMs = throttleDelayMs(options, this.#bytes, clock.nowMs() - this.#startedMs, chunk.unpacedMs)
+      if (delayMs > 0) await pause(session.context, delayMs)
+    }
+  }
+}

@@ -1,0 +1,74 @@
+/** Reads a backup of any format as sorted chunks, in segments that can be restored in parallel. */
+import type { Key } from '../../shard-map/index.ts'
+import { CHUNK_BYTES, RecordCursor, RecordPacker, readBlock } from '../../src/chunks/index.ts'
+import type { EntryDocument } from '../../src/gateway/documents/index.ts'
+import { keyOf } from '../transfer/keys.ts'
+import { mergedLines } from './changes.ts'
+import { formatOfFile, type Manifest } from './manifest.ts'
+import { blocksOf, readRecordFile } from './record-file.ts'
+
+/** Yields packed records in key order. Every call yields the same chunks. */
+export type Segment = () => AsyncGenerator<Buffer>
+
+/** Each file of a full backup is a segment. An incremental backup is merged in one. */
+export function segmentsOf(backup: string, { files, changes }: Manifest): Segment[] {
+  if (changes !== undefined) return [() => packLines(mergedLines(backup, files, changes))]
+  return files.map(
+    (file) =>
+      async function* () {
+        const { bytes } = await readRecordFile(backup, file)
+        yield* formatOfFile(file) === 'binary' ? joinBlocks(bytes) : packLines(blocksOf(bytes))
+      },
+  )
+}
+
+/** A backup that was taken under load has small blocks. */
+async function* joinBlocks(file: Buffer): AsyncGenerator<Buffer> {
+  let parts: Buffer[] = []
+  let bytes = 0
+  for (let offset = 0; offset < file.length; ) {
+    const { records, end } = await readBlock(file, offset)
+    offset = end
+    if (records === undefined) continue
+    parts.push(records)
+    bytes += records.length
+    if (bytes < CHUNK_BYTES) continue
+    yield parts.length === 1 ? records : Buffer.concat(parts)
+    parts = []
+    bytes = 0
+  }
+  if (bytes > 0) yield Buffer.concat(parts)
+}
+
+async function* packLines(source: AsyncIterable<string | readonly string[]>): AsyncGenerator<Buffer> {
+  let packer = new RecordPacker()
+  for await (const lines of source) {
+    for (const line of typeof lines === 'string' ? [lines] : lines) {
+      const entry = JSON.parse(line) as EntryDocument
+      packer.add(keyOf(entry), Buffer.from(entry.value ?? '', entry.encoding ?? 'utf8'), 0, entry.expiresIn)
+      if (!packer.isFull) continue
+      yield packer.finish()
+      packer = new RecordPacker(CHUNK_BYTES + CHUNK_BYTES / 8)
+    }
+  }
+  if (packer.count > 0) yield packer.finish()
+}
+
+/** The records must not be empty. */
+export function extentOf(records: Buffer): { readonly keys: number; readonly first: Key; readonly last: Key } {
+  const cursor = new RecordCursor(records)
+  let keys = 0
+  let first = ''
+  while (cursor.next()) if (keys++ === 0) first = cursor.key
+  return { keys, first, last: cursor.key }
+}
+
+/** Omits the first `count` records, and those with one of the keys. */
+export function without(records: Buffer, count: number, keys: ReadonlySet<Key>): Buffer {
+  if (count <= 0 && keys.size === 0) return records
+  const packer = new RecordPacker(records.length)
+  const cursor = new RecordCursor(records)
+  for (let index = 0; cursor.next(); index++)
+    if (index >= count && !keys.has(cursor.key)) packer.add(cursor.key, cursor.value, 0, cursor.expiresIn)
+  return packer.finish()
+}

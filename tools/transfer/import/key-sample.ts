@@ -1,0 +1,31 @@
+/** Samples the keys of an import by volume, to choose split keys for input in any order. */
+import type { Key } from '../../../shard-map/index.ts'
+import { textBytesOf } from '../batches.ts'
+import { keyOf } from '../keys.ts'
+import type { Put } from './line.ts'
+
+const SAMPLES_PER_SHARD = 64
+/** The revision, checksum and index data that a store adds to each record. */
+const RECORD_OVERHEAD_BYTES = 24
+
+export class KeySample {
+  readonly #intervalBytes: number
+  readonly #keys: Key[] = []
+  #bytes = 0
+
+  constructor(shardBytes: number) {
+    this.#intervalBytes = shardBytes / SAMPLES_PER_SHARD
+  }
+
+  add(put: Put): void {
+    this.#bytes += textBytesOf(put) + RECORD_OVERHEAD_BYTES
+    for (; this.#bytes >= this.#intervalBytes; this.#bytes -= this.#intervalBytes) this.#keys.push(keyOf(put))
+  }
+
+  /** Returns distinct keys in ascending order, which divide the input into equal shards. */
+  cuts(): Key[] {
+    const keys = [...new Set(this.#keys)].sort()
+    const shards = Math.ceil(keys.length / SAMPLES_PER_SHARD)
+    return Array.from({ length: shards - 1 }, (_, i) => keys[Math.floor(((i + 1) * keys.length) / shards)] as Key)
+  }
+}
