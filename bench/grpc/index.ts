@@ -1,0 +1,4 @@
+/** The gRPC load generator for etcd. */
+export { GrpcChannel } from './channel.ts'
+export { etcdKv } from './etcd-kv.ts'
+export { encodeMessage, Message } from './protobuf.ts'
