@@ -39,6 +39,8 @@ export const LIMITS = {
   raisedRevisionMax: 2 ** 52,
   /** Keys removed by one range-delete entry. Keeps applying short and deterministic. */
   rangeDeleteKeysMax: 512,
+  /** The same from cluster format 8. Fewer entries save round trips, and each still applies in milliseconds. */
+  extendedRangeDeleteKeysMax: 4096,
   /** Keys removed by one expiry entry. Rechecking each during apply takes about 10 us. */
   expireKeysMax: 512,
   /** About 30 years. A key that must last longer needs no TTL. */

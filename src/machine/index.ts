@@ -7,6 +7,7 @@ export {
   encodeKvCommand,
   isAtomicCommand,
   type MalformedCommand,
+  withLargerSlice,
 } from './kv/command.ts'
 export { commandKeys, commandSpan } from './kv/command-keys.ts'
 export { KvMachine, type KvShard } from './kv/kv-machine.ts'

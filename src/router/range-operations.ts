@@ -9,8 +9,6 @@ import type { RoutingContext } from './routing-context.ts'
 import type { CallOptions, CountAnswer, CountRequest, DeleteRangeAnswer, DeleteRangeOptions } from './types.ts'
 import { fingerprintOf, keyReused, requestOf } from './write-shapes.ts'
 
-const COUNT_PAGE_KEYS = 4096
-
 export async function countPage(
   context: RoutingContext,
   { start, end, consistency }: CountRequest,
@@ -29,7 +27,7 @@ export async function countPage(
       reverse: false,
       keysOnly: true,
       countOnly: true,
-      itemsMax: COUNT_PAGE_KEYS,
+      itemsMax: LIMITS.scanPageItemsMax,
       bytesMax: LIMITS.scanPageBytesMax,
     }),
     isRead: true,

@@ -326,7 +326,7 @@ export interface Router {
   findSnapshot(id: string, options?: CallOptions): Promise<Snapshot>
   /** The number of active watches. */
   readonly watchers: number
-  /** Counts the first few thousand keys of a range on their store. The caller continues at `next`. */
+  /** Counts the first page of a range on its store. The caller continues at `next`. */
   count(request: CountRequest, options: CallOptions): Promise<CountAnswer>
   /** Deletes a range in key order, one atomic slice at a time. */
   deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeAnswer>

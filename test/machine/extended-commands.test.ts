@@ -161,3 +161,15 @@ test('large lock sets have their own bounded budget, also after a restart', () =
   host.run({ kind: 'finish', rangeEpoch: 1, id: 'a'.repeat(16), part: 0, number: 1, isCommitted: false })
   assert.equal(host.run(large('b')).kind, 'prepared')
 })
+
+test('only an extended range delete removes expiry index entries', () => {
+  for (const [keysMax, left] of [
+    [LIMITS.rangeDeleteKeysMax, 1],
+    [LIMITS.extendedRangeDeleteKeysMax, 0],
+  ] as const) {
+    const host = new Host()
+    host.run(host.operations([put('', { ttlSeconds: 9 })]))
+    host.run({ kind: 'delete-range', rangeEpoch: 1, start: '', end: undefined, keysMax })
+    assert.deepEqual([host.data.records.size, host.data.due.size], [0, left])
+  }
+})

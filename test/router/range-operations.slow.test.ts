@@ -46,27 +46,27 @@ testBothClients('ranges', {
   },
 
   async 'watches see every deletion, snapshots none, and a retry spares new keys'(db) {
-    await db.batch(puts(3_000, { ttl: 600 }), ATOMIC)
+    await db.batch(puts(10_000, { ttl: 600 }), ATOMIC)
     await using snapshot = await db.snapshot()
     const watch = db.watch()
     await watch.next()
     const range = { prefix: '', idempotencyKey: 'clear' }
-    assert.equal(await db.deleteRange(range), 3_000)
+    assert.equal(await db.deleteRange(range), 10_000)
     const deleted = new Set()
-    for await (const event of watch) if (event.type === 'delete' && deleted.add(text(event.key)).size === 3_000) break
+    for await (const event of watch) if (event.type === 'delete' && deleted.add(text(event.key)).size === 10_000) break
     assert.equal(text(await snapshot.get(`0/${'0'.repeat(30)}`)), 'v')
     await db.put('0/new', '')
-    assert.deepEqual([await db.deleteRange(range), await db.count()], [3_000, 1])
+    assert.deepEqual([await db.deleteRange(range), await db.count()], [10_000, 1])
   },
 })
 
 test('a range delete resumes where it stopped', async () => {
   await TestCluster.with({ shards: 4 }, async ({ client, router }) => {
-    await client.batch(puts(3_000), ATOMIC)
+    await client.batch(puts(10_000), ATOMIC)
     const first = await router.deleteRange('0', undefined, { idempotencyKey: 'k', shouldContinue: () => false })
-    assert.equal(first.deleted, LIMITS.rangeDeleteKeysMax)
+    assert.equal(first.deleted, LIMITS.extendedRangeDeleteKeysMax)
     assert.deepEqual(await router.deleteRange('0', undefined, { idempotencyKey: 'k', from: first.next }), {
-      deleted: 3_000 - first.deleted,
+      deleted: 10_000 - first.deleted,
     })
   })
 })

@@ -1,7 +1,7 @@
 /** A range delete makes a single pass, so keys written behind its cursor survive. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LIMITS } from '../../src/base/index.ts'
+import { FORMAT_EXTENDED, FORMAT_REVISIONS, LIMITS } from '../../src/base/index.ts'
 import { encodeKvCommand } from '../../src/machine/index.ts'
 import { decodeReply, encodeReply, type Reply } from '../../src/protocol/index.ts'
 import { TestCluster } from './cluster.ts'
@@ -18,7 +18,10 @@ async function fill({ router }: TestCluster, keys: readonly string[]): Promise<v
 
 test('a key rewritten during a range delete is not deleted again', async () => {
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
-    const keys = Array.from({ length: SLICES * LIMITS.rangeDeleteKeysMax }, (_, i) => `k${String(i).padStart(5, '0')}`)
+    const keys = Array.from(
+      { length: SLICES * LIMITS.extendedRangeDeleteKeysMax },
+      (_, i) => `k${String(i).padStart(5, '0')}`,
+    )
     const [first = ''] = keys
     await fill(cluster, keys)
     const deleting = cluster.router.deleteRange('k', 'l', {})
@@ -48,4 +51,24 @@ test('the resume key is returned only on request, because older routers cannot d
     const last = await cluster.ask(leader, { ...bare, withPlace: true })
     assert.deepEqual(resultOf(last), { kind: 'delete-range', deleted: 1, more: false })
   })
+})
+
+test('slices are enlarged only in cluster format 8, and not for watches with previous values', async () => {
+  for (const [format, previous, expected] of [
+    [FORMAT_REVISIONS, false, LIMITS.rangeDeleteKeysMax],
+    [FORMAT_EXTENDED, true, LIMITS.rangeDeleteKeysMax],
+    [FORMAT_EXTENDED, false, 600],
+  ] as const) {
+    await TestCluster.with({ stores: 1, formatRead: () => format }, async (cluster) => {
+      if (format === FORMAT_EXTENDED) await cluster.client.increment('adopt the format')
+      await fill(
+        cluster,
+        Array.from({ length: 600 }, (_, i) => `k${i}`),
+      )
+      const watch = cluster.client.watch({ prefix: 'k', previous })
+      await watch.next()
+      assert.equal((await cluster.router.deleteRange('k', 'l', { shouldContinue: () => false })).deleted, expected)
+      await watch.return?.()
+    })
+  }
 })

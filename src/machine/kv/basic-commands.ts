@@ -106,7 +106,7 @@ export function encodeDeleteRange(command: KvCommand & { kind: 'delete-range' })
   assert(command.start.length <= BOUND_BYTES_MAX, `start of ${command.start.length} bytes`)
   assert(end.length <= BOUND_BYTES_MAX, `end of ${end.length} bytes`)
   assert(
-    command.keysMax >= 1 && command.keysMax <= LIMITS.rangeDeleteKeysMax,
+    command.keysMax >= 1 && command.keysMax <= LIMITS.extendedRangeDeleteKeysMax,
     `a range delete of ${command.keysMax} keys`,
   )
   return new ByteWriter(DELETE_RANGE_HEADER_BYTES + command.start.length + end.length)
@@ -122,14 +122,14 @@ export function encodeDeleteRange(command: KvCommand & { kind: 'delete-range' })
 }
 
 export function decodeDeleteRange(bytes: Uint8Array): KvCommand | string {
-  const flags = bytes[1] as number
+  const flags = flagsOf(bytes)
   if (flags > FLAG_HAS_END) return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const keysMax = reader.u16()
   const startBytes = reader.u16()
   const endBytes = reader.u16()
-  if (keysMax < 1 || keysMax > LIMITS.rangeDeleteKeysMax) return `a range delete of ${keysMax} keys`
+  if (keysMax < 1 || keysMax > LIMITS.extendedRangeDeleteKeysMax) return `a range delete of ${keysMax} keys`
   if (startBytes > BOUND_BYTES_MAX) return `start of ${startBytes} bytes`
   if (endBytes > BOUND_BYTES_MAX) return `end of ${endBytes} bytes`
   const start = reader.latin1(startBytes)

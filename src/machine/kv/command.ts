@@ -19,6 +19,7 @@ import {
   FORMAT_REVISIONS,
   FORMAT_TRANSACTIONS,
   FORMAT_WATCH,
+  LIMITS,
   unreachable,
 } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
@@ -101,6 +102,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
     decode: (bytes) => decodeOperations(bytes, true),
   },
   [FORMAT_DELETE_RANGE]: {
+    isExtensible: true,
     flagsMax: FLAG_HAS_END,
     clusterFormat: () => FORMAT_FIRST,
     needsTime: never,
@@ -267,6 +269,15 @@ export function withClusterTime(command: Uint8Array, timeMs: number): Uint8Array
   const stamped = Buffer.from(command)
   stamped.writeUIntBE(timeMs, TIME_OFFSET, TIME_BYTES)
   return stamped
+}
+
+/** Enlarges a full slice of a range delete to the limit of cluster format 8. Other commands are returned unchanged. */
+export function withLargerSlice(bytes: Uint8Array): Uint8Array {
+  const outer = decodeKvCommand(bytes)
+  const inner = outer.kind === 'once' ? outer.command : outer
+  if (inner.kind !== 'delete-range' || inner.keysMax !== LIMITS.rangeDeleteKeysMax) return bytes
+  const command = { ...inner, keysMax: LIMITS.extendedRangeDeleteKeysMax }
+  return encodeKvCommand(outer.kind === 'once' ? { ...outer, command } : command)
 }
 
 /** Whether the command adds data, not counting TTL changes and temporary metadata. Assumed if it is malformed. */

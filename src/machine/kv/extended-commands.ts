@@ -24,6 +24,8 @@ export function needsExtendedFlag(command: KvCommand): boolean {
     case 'operations':
     case 'transaction':
       return areExtended(command.operations)
+    case 'delete-range':
+      return command.keysMax > LIMITS.rangeDeleteKeysMax
     case 'once':
       return needsExtendedFlag(command.command)
     case 'prepare':

@@ -11,6 +11,7 @@
  * - TTLs: a record stays visible until an `expire` command with its exact expiry time deletes it. A key that was
  *   rewritten or touched therefore survives, and replicas agree regardless of their clocks.
  */
+
 import { isSideRow, KeyMap, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
 import type { MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import {
@@ -24,12 +25,13 @@ import {
   withClusterTime,
 } from './command.ts'
 import { type DecodedCommand, DecodedCommands } from './decoded-commands.ts'
+import { needsExtendedFlag } from './extended-commands.ts'
 import { applyIdempotent, dedupRowsOf, type WriteExecutor } from './idempotency/apply.ts'
 import { dedupRow } from './idempotency/dedup-record.ts'
 import { encodeState, readState } from './machine-state.ts'
 import { needsRecord, specOf } from './operation-table.ts'
 import { recordExpiry } from './record.ts'
-import { RecordWriter } from './record-writer.ts'
+import { forgetDue, RecordWriter } from './record-writer.ts'
 import { comparisonOf } from './txn/early-validation.ts'
 import { deletable, operationsConflict, transactionConflict } from './txn/lock-conflicts.ts'
 import type { LockSet } from './txn/lock-set.ts'
@@ -320,8 +322,12 @@ export class KvMachine implements StateMachine<KvResult> {
     const keys = present(data.found[0], 'the keys of a range')
     const { count: deleted, conflict } = deletable(command, keys, this.#participant.locks)
     if (conflict !== undefined && deleted === 0) return { kind: 'locked', ...conflict }
+    // Stale expiry index entries would delay other keys' expiry. The original command leaves them, and cannot change.
+    const cleansIndex = needsExtendedFlag(command)
     for (let i = 0; i < deleted; i++) {
-      data.delete(present(keys[i], `key ${i}`).key, this.#writer.nextRevision())
+      const { key, head } = present(keys[i], 'a key of the range')
+      if (cleansIndex) forgetDue(key, head, data)
+      data.delete(key, this.#writer.nextRevision())
     }
     if (conflict === undefined && keys.length <= keysMax) return { kind: 'delete-range', deleted, more: false }
     return { kind: 'delete-range', deleted, more: true, next: `${keys[deleted - 1]?.key}\0` }

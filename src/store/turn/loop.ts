@@ -82,6 +82,7 @@ export class Loop {
   readonly #logger: Logger
   readonly #rpc: RpcRecorder | undefined
   readonly #hooks: LoopHooks
+  readonly #formats: LoopOptions['formats']
   readonly #time: ClusterTime
   readonly #fetcher: Fetcher
   readonly #applier: Applier
@@ -120,6 +121,7 @@ export class Loop {
     this.traces = new TracedWrites(options.tracer ?? silentTracer, options.clock)
     this.#outgoing = new Outgoing(options.transport, options.rpc, this.stats, this.traces)
     this.#hooks = options.hooks
+    this.#formats = options.formats
     this.#time = options.time
     this.#replicas = options.replicas
     const wake = (replica: Replica): void => this.wake(replica)
@@ -402,7 +404,14 @@ export class Loop {
     if (replica.installing || this.#replicas.get(replica.group) !== replica) return
     // Proposals accumulate during a log write. They could not be persisted any earlier, and will share one frame.
     if (!this.#syncing)
-      this.stats.writesProposed += proposeWrites(replica, this.traces, this.#time, this.#logWrite, this.contention)
+      this.stats.writesProposed += proposeWrites(
+        replica,
+        this.traces,
+        this.#time,
+        this.#logWrite,
+        this.contention,
+        this.#formats.inUse,
+      )
     const readsWait = !beginReads(replica, this.liveness)
     if (replica.raft.hasReady()) this.#perform(replica, replica.raft.ready())
     // The Ready may have started a snapshot installation. Reads must wait for it.

@@ -1,4 +1,5 @@
-import { assert, type ClusterTime, LIMITS, present } from '../../base/index.ts'
+import { assert, type ClusterTime, FORMAT_EXTENDED, FORMAT_FIRST, LIMITS, present } from '../../base/index.ts'
+import { withLargerSlice } from '../../machine/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { answerError, type Call, type LogWrite } from '../replica/call.ts'
 import { notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
@@ -23,6 +24,7 @@ export function proposeWrites(
   time: ClusterTime,
   logWrite: LogWrite,
   contention: ContentionManager,
+  formatInUse = FORMAT_FIRST,
 ): number {
   if (!replica.writes.hasQueued) return 0
   const calls: Call[] = []
@@ -34,7 +36,12 @@ export function proposeWrites(
       answerError(call, staleEpoch(replica.group, replica.successors))
       continue
     }
-    const command = withTimestamp(replica, call.request.command, time)
+    const { command: requested, withPlace } = call.request
+    const command = withTimestamp(
+      replica,
+      withPlace === true ? sizedSlice(replica, requested, formatInUse) : requested,
+      time,
+    )
     if (command === undefined) {
       answerError(call, timeUnknown(replica.group, replica.leaderStore))
       continue
@@ -62,6 +69,14 @@ export function proposeWrites(
     propose(replica, proposed.firstIndex + i, proposed.term, call, traces)
   }
   return calls.length
+}
+
+/**
+ * The leader sizes the slices of a range delete, because routers do not know the cluster format and a delete must not
+ * trigger an upgrade. Slices stay small if watches want previous values, whose size is limited per entry.
+ */
+function sizedSlice({ changes }: Replica, command: Uint8Array, formatInUse: number): Uint8Array {
+  return formatInUse >= FORMAT_EXTENDED && changes?.keepsPrevious !== true ? withLargerSlice(command) : command
 }
 
 /** Makes the coordinator release its locks on other shards, which would block the snapshot, and retry. */

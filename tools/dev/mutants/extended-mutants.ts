@@ -66,4 +66,12 @@ export const EXTENDED_MUTANTS: readonly Mutant[] = [
     after: ' + ',
     breaks: 'a large batch does not block unrelated transactions',
   },
+  {
+    id: 'propose an extended range delete before format 8',
+    area: 'store',
+    file: 'src/store/turn/submission.ts',
+    before: 'formatInUse >= FORMAT_EXTENDED &&',
+    after: 'formatInUse >= FORMAT_EXTENDED - 1 &&',
+    breaks: 'no log contains a command that a store cannot apply',
+  },
 ]
