@@ -1,8 +1,19 @@
 /** Comparison and text conversion of byte strings. Keys are always ordered as unsigned bytes. */
 const encoder = new TextEncoder()
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+/** This file is also bundled for browsers, which have no Buffer. A polyfill lacks `latin1Slice`. */
+const nativeSlice = (globalThis.Buffer as BufferConstructor | undefined)?.prototype.latin1Slice
 /** Works on any Uint8Array. Wrapping it in a Buffer first would cost more than the conversion. */
-export const latin1Slice = Buffer.prototype.latin1Slice
+export const latin1Slice = nativeSlice ?? portableSlice
+/** Stays well below the argument limits of JavaScript engines. */
+const CHARS_PER_CALL = 8192
+
+function portableSlice(this: Uint8Array, start: number, end: number): string {
+  let text = ''
+  for (let at = start; at < end; at += CHARS_PER_CALL)
+    text += String.fromCharCode(...this.subarray(at, Math.min(end, at + CHARS_PER_CALL)))
+  return text
+}
 
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0)
 
@@ -16,8 +27,8 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length
 }
 
-export function utf8Encode(text: string): Uint8Array {
-  return encoder.encode(text)
+export function utf8Encode(text: string): Uint8Array<ArrayBuffer> {
+  return encoder.encode(text) as Uint8Array<ArrayBuffer>
 }
 
 /** Returns undefined if the bytes are not valid UTF-8. */
@@ -49,5 +60,8 @@ export function bytesToLatin1(bytes: Uint8Array): string {
 }
 
 export function latin1ToBytes(text: string): Uint8Array {
-  return Buffer.from(text, 'latin1')
+  if (nativeSlice !== undefined) return Buffer.from(text, 'latin1')
+  const bytes = new Uint8Array(text.length)
+  for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i)
+  return bytes
 }

@@ -39,7 +39,7 @@ export const FORMAT_TRANSACTIONS = 5
 export const FORMAT_LOCKS = 6
 /** Adds the command that raises a shard's revision. */
 export const FORMAT_REVISIONS = 7
-/** Adds increments, puts that keep a TTL, and large atomic batches. */
+/** Adds increments, puts that keep a TTL, large atomic batches, and receipts of machine commands. */
 export const FORMAT_EXTENDED = 8
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
 export const FORMAT_READ = Math.max(

@@ -105,6 +105,14 @@ export const LIMITS = {
    * The longest write barrier for a snapshot. The first attempt allows a fifth of this, and usually takes milliseconds.
    */
   restMsMax: 500,
+  /** The JSON text of a machine command, and of its result. A result must fit in one stored value with its header. */
+  commandBytesMax: 1_000_000,
+  /** The default time limit of a machine's `apply`, excluding reads. Later commands of the instance wait for it. */
+  commandMsDefault: 1_000,
+  /** Queued commands of one machine instance: about a second of work. */
+  instanceQueueMax: 10_000,
+  /** Queued commands of all instances on one store. */
+  commandQueuesBytesMax: 128 * MiB,
   /** Kept small, because waiting clients read the holder's name repeatedly. */
   lockHolderCharsMax: 1_000,
   storeIdCharsMax: 64,

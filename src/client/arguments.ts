@@ -1,6 +1,6 @@
 import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, type KeyRange, LIMITS, prefixEnd, utf8Encode } from '../base/index.ts'
-import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
+import { type ErrorCode, FlotillaError } from '../protocol/error-api/index.ts'
 import type { Bytes, ScanOptions, WatchOptions } from './types.ts'
 
 export function invalid(code: ErrorCode, message: string, hint?: string): FlotillaError {
@@ -56,6 +56,16 @@ export function toWatchedRange(options: WatchOptions): KeyRange {
     throw invalid('INVALID_ARGUMENT', 'key must not be combined with prefix, start or end')
   const name = toKey(key)
   return { start: name, end: `${name}\0` }
+}
+
+/** Prevents a range delete from removing everything because its bounds were forgotten. */
+export function requireBound<Range extends Pick<ScanOptions, 'prefix' | 'start' | 'end'>>(range: Range): Range {
+  if (range?.prefix !== undefined || range?.start !== undefined || range?.end !== undefined) return range
+  throw invalid(
+    'INVALID_ARGUMENT',
+    'deleteRange must have a prefix, start or end',
+    "to delete all keys, pass prefix: ''",
+  )
 }
 
 /** Like `toRange`, but rejects an empty range. */

@@ -1,9 +1,11 @@
 /** The port between `BaseClient` and its two transports, a router and HTTP. All arguments are already validated. */
+
 import type { Key } from '../../shard-map/index.ts'
 import type { KvOperation } from '../machine/index.ts'
-import type { Consistency } from '../protocol/index.ts'
+import type { Consistency, MachineCommand } from '../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../router/index.ts'
-import type { BatchResult, EntryOf, TxnResult, WatchEvent } from './types.ts'
+import type { AdminRequest } from './admin/index.ts'
+import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from './types.ts'
 
 export interface CallContext {
   readonly limits: { readonly timeoutMs?: number; readonly signal?: AbortSignal }
@@ -27,7 +29,7 @@ export interface ScanRange {
 
 /** The reads that live data and snapshots have in common. */
 export interface Reader {
-  getMany(keys: readonly Key[], call: CallContext): Promise<(Uint8Array | undefined)[]>
+  getMany(keys: readonly Key[], call: CallContext): Promise<(OwnedBytes | undefined)[]>
   /** Fetches each page on demand. */
   scan(range: ScanRange, call: CallContext): AsyncIterable<readonly EntryOf[]>
   close(): Promise<void>
@@ -38,7 +40,7 @@ export interface SnapshotReader extends Reader {
 }
 
 export interface Backend extends Reader {
-  get(key: Key, call: CallContext): Promise<Uint8Array | undefined>
+  get(key: Key, call: CallContext): Promise<OwnedBytes | undefined>
   getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined>
   put(operation: Operation<'put'>, call: CallContext): Promise<{ readonly revision: number }>
   increment(operation: Operation<'increment'>, call: CallContext): Promise<number>
@@ -48,6 +50,8 @@ export interface Backend extends Reader {
   deleteRange(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number>
   batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]>
   txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult>
+  execute(command: MachineCommand, call: CallContext): Promise<unknown>
+  admin(request: AdminRequest): Promise<unknown>
   snapshot(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader>
   /** `begin` must be called in the iterator's first step, so that validation errors reject that step. */
   watch(begin: () => readonly [WatchRequest, CallContext]): AsyncIterableIterator<WatchEvent>

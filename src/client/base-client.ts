@@ -1,8 +1,11 @@
 /** The implementation of `Client`. It validates arguments and adds locks and transactions on top of a `Backend`. */
-import { LIMITS, present } from '../base/index.ts'
-import { invalid, toKey, toList, toOneRange, toRange, toWatchedRange } from './arguments.ts'
+
+import { EMPTY_BYTES, LIMITS, present } from '../base/index.ts'
+import { type Admin, AdminApi } from './admin/index.ts'
+import { invalid, requireBound, toKey, toList, toOneRange, toRange, toWatchedRange } from './arguments.ts'
 import type { Backend, CallContext, Reader, SnapshotReader } from './backend.ts'
 import { Locks } from './locks.ts'
+import { checkInstanceKey, toJsonText, toMachineName } from './machines.ts'
 import { toCondition, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
 import { type Call, throwIfAborted, toCallOptions } from './options.ts'
 import { type ClientWorld, Transactions } from './transactions.ts'
@@ -18,6 +21,8 @@ import type {
   IncrementOptions,
   Lock,
   LockOptions,
+  Machine,
+  OwnedBytes,
   PutOptions,
   ReadOptions,
   RepeatableOptions,
@@ -30,10 +35,16 @@ import type {
   TxnOptions,
   TxnRequest,
   TxnResult,
+  View,
   WatchEvent,
   WatchOptions,
   WriteOptions,
 } from './types.ts'
+import { jsonCodec, TEXT } from './views/codecs.ts'
+import { KeyPrefix } from './views/key-prefix.ts'
+import { createNamespace, type Execute } from './views/namespace.ts'
+import type { Schema } from './views/schema.ts'
+import { clientView, withViews } from './views/typed-views.ts'
 
 export interface BaseClientOptions {
   /** Required for `lock` and `transact`. */
@@ -43,6 +54,10 @@ export interface BaseClientOptions {
 }
 
 export class BaseClient implements Client {
+  readonly admin: Admin = new AdminApi(async (request) => {
+    this.#checkOpen()
+    return await this.#backend.admin(request)
+  })
   readonly #backend: Backend
   readonly #locks: Locks | undefined
   readonly #transactions: Transactions | undefined
@@ -56,7 +71,7 @@ export class BaseClient implements Client {
     this.#transactions = world && new Transactions(this, world)
   }
 
-  async get(key: Bytes, options: ReadOptions = {}): Promise<Uint8Array | undefined> {
+  async get(key: Bytes, options: ReadOptions = {}): Promise<OwnedBytes | undefined> {
     const call = this.#begin('get', options)
     return await this.#backend.get(toKey(key), call)
   }
@@ -66,7 +81,7 @@ export class BaseClient implements Client {
     return await this.#backend.getEntry(toKey(key), call)
   }
 
-  async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<(Uint8Array | undefined)[]> {
+  async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<(OwnedBytes | undefined)[]> {
     return await getMany(this.#backend, keys, this.#begin('getMany', options))
   }
 
@@ -117,7 +132,7 @@ export class BaseClient implements Client {
     return scan(this.#backend, options, () => this.#begin('scan', options))
   }
 
-  async *keys(options: ScanOptions = {}): AsyncIterableIterator<Uint8Array> {
+  async *keys(options: ScanOptions = {}): AsyncIterableIterator<OwnedBytes> {
     for await (const { key } of scan(this.#backend, options, () => this.#begin('keys', options), true)) yield key
   }
 
@@ -128,13 +143,7 @@ export class BaseClient implements Client {
 
   async deleteRange(options: DeleteRangeOptions): Promise<number> {
     const call = this.#begin('deleteRange', options, true)
-    if (options.prefix === undefined && options.start === undefined && options.end === undefined)
-      throw invalid(
-        'INVALID_ARGUMENT',
-        'deleteRange must have a prefix, start or end',
-        "to delete all keys, pass prefix: ''",
-      )
-    const { start, end } = toRange(options)
+    const { start, end } = toRange(requireBound(options))
     // Gateways require a non-empty bound, and the zero byte is the lowest key.
     return await this.#backend.deleteRange({ start: start || '\0', end }, call)
   }
@@ -157,6 +166,40 @@ export class BaseClient implements Client {
     return await present(this.#locks, 'the lock manager of this client').take(key, options)
   }
 
+  execute<Command, Result>(
+    machine: Machine<Command, Result> | string,
+    key: string,
+    command: Command,
+    options?: RepeatableOptions,
+  ): Promise<Result> {
+    return this.#execute(EMPTY_BYTES, machine, key, command, options) as Promise<Result>
+  }
+
+  readonly #execute: Execute = async (namespace, machine, key, command, options = {}) => {
+    const call = this.#begin('execute', options, true)
+    checkInstanceKey(key)
+    const request = {
+      machine: toMachineName(machine),
+      key: toKey(new KeyPrefix(namespace).key(key)),
+      command: toJsonText(command ?? null, 'a command'),
+      namespaceBytes: namespace.length,
+      prefixes: [],
+    }
+    return await this.#backend.execute(request, call)
+  }
+
+  json<Value, Input = Value>(schema?: Schema<Value, Input>): View<Value, Input> {
+    return clientView(this, jsonCodec(schema))
+  }
+
+  text(): View<string> {
+    return clientView(this, TEXT)
+  }
+
+  namespace(prefix: Bytes): Client {
+    return createNamespace(this, this.#execute, prefix)
+  }
+
   close(): Promise<void> {
     this.#locks?.close()
     this.#closing ??= this.#backend.close()
@@ -177,14 +220,14 @@ export class BaseClient implements Client {
       closing ??= reader.close()
       return closing
     }
-    return {
+    return withViews({
       id: reader.id,
       get: async (key, options = {}) => (await getMany(reader, [key], begin('get', options)))[0],
       getMany: async (keys, options = {}) => await getMany(reader, keys, begin('getMany', options)),
       scan: (options = {}) => scan(reader, options, () => begin('scan', options)),
       close,
       [Symbol.asyncDispose]: close,
-    }
+    })
   }
 
   #begin(name: Call, options: ReadOptions & RepeatableOptions, takesKey = false): CallContext {
@@ -209,7 +252,7 @@ export class BaseClient implements Client {
   }
 }
 
-async function getMany(reader: Reader, keys: readonly Bytes[], call: CallContext): Promise<(Uint8Array | undefined)[]> {
+async function getMany(reader: Reader, keys: readonly Bytes[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {
   const names = toList(keys, 'keys', LIMITS.batchOpsMax).map(toKey)
   return names.length === 0 ? [] : await reader.getMany(names, call)
 }

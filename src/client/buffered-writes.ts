@@ -3,7 +3,7 @@
  * cannot replace an earlier one: an increment must check its bounds, and `keepTtl` depends on the preceding write.
  */
 import { incremented, integerBytes } from '../base/index.ts'
-import { FlotillaError, incrementFailed } from '../protocol/index.ts'
+import { FlotillaError, incrementFailed } from '../protocol/error-api/index.ts'
 import { toValue } from './arguments.ts'
 import type { BatchOperation } from './types.ts'
 

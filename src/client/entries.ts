@@ -1,7 +1,7 @@
 import type { Key } from '../../shard-map/index.ts'
 import { extended, latin1ToBytes } from '../base/index.ts'
 import type { Found } from '../protocol/index.ts'
-import type { EntryOf } from './types.ts'
+import type { EntryOf, OwnedBytes } from './types.ts'
 
 /** Converts router results to the public types. */
 
@@ -9,7 +9,7 @@ import type { EntryOf } from './types.ts'
  * Copies bytes for the caller. An in-process result aliases the store's own memory, and a remote one is a slice of a
  * large frame.
  */
-export function ownBytes(bytes: Uint8Array): Uint8Array {
+export function ownBytes(bytes: Uint8Array): OwnedBytes {
   return new Uint8Array(bytes)
 }
 

@@ -1,5 +1,5 @@
 import { CLOCK_RATE_RATIO_MAX } from '../base/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
+import { FlotillaError } from '../protocol/error-api/index.ts'
 import type { Bytes, Client, Lock, Signal } from './types.ts'
 
 /**

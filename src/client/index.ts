@@ -1,9 +1,28 @@
 /** The public client, over a router or over HTTP. */
-export { HttpClient } from './http/http-client.ts'
-export { decodeLock } from './lock-value.ts'
-export { RouterClient } from './router-client.ts'
-export type { ClientWorld } from './transactions.ts'
+
 export type {
+  Admin,
+  ChangeOptions,
+  ClusterStatus,
+  OperatorStatus,
+  SendAdmin,
+  ShardStatus,
+  StoreStatus,
+} from './admin/index.ts'
+export { invalid, toKey, toRange } from './arguments.ts'
+export { checkOptions, invalidOption } from './check-options.ts'
+export { openHttpClient, toGatewayUrls } from './http/connect.ts'
+export { HttpClient } from './http/http-client.ts'
+export { problemError } from './http/requests.ts'
+export { decodeLock } from './lock-value.ts'
+export { defineMachine, toJsonText } from './machines.ts'
+export { throwIfAborted } from './options.ts'
+export { RouterClient } from './router-client.ts'
+export { Attempt } from './transaction-attempt.ts'
+export type { ClientWorld } from './transactions.ts'
+export { toTxn } from './txn.ts'
+export type {
+  AnyMachine,
   BatchOperation,
   BatchResult,
   Bytes,
@@ -14,13 +33,17 @@ export type {
   IncrementOptions,
   Lock,
   LockOptions,
+  Machine,
+  OwnedBytes,
   PutOptions,
   ReadOptions,
   RequestOptions,
   ScanOptions,
+  Signal,
   Snapshot,
   SnapshotOptions,
   SnapshotScanOptions,
+  SnapshotView,
   TouchOptions,
   TransactOptions,
   Tx,
@@ -28,7 +51,12 @@ export type {
   TxnOptions,
   TxnRequest,
   TxnResult,
+  TxView,
+  View,
   WatchEvent,
   WatchOptions,
   WriteOptions,
 } from './types.ts'
+export { PrefixedTx } from './views/key-prefix.ts'
+export type { Schema } from './views/schema.ts'
+export { TxBase } from './views/tx-base.ts'

@@ -1,5 +1,5 @@
 import { type Clock, SuspendAwareClock, type Timer, utf8Decode } from '../base/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
+import { FlotillaError } from '../protocol/error-api/index.ts'
 import { invalid } from './arguments.ts'
 import { HeldLock } from './held-lock.ts'
 import { decodeLock, encodeLock } from './lock-value.ts'

@@ -1,5 +1,5 @@
 import { LIMITS } from '../base/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
+import { FlotillaError } from '../protocol/error-api/index.ts'
 import { invalid } from './arguments.ts'
 import type { RequestOptions } from './types.ts'
 
@@ -25,6 +25,9 @@ export type Call =
   | 'snapshot'
   | 'watch'
   | 'lock'
+  | 'execute'
+  | 'admin query'
+  | 'admin change'
 
 interface Rule {
   /** The requirement, as shown in error messages. */
@@ -79,7 +82,7 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
       typeof value === 'string' &&
       value.length <= LIMITS.idempotencyKeyCharsMax &&
       /^[\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?$/.test(value),
-    calls: ['put', 'touch', 'increment', 'del', 'deleteRange', 'batch', 'txn'],
+    calls: ['put', 'touch', 'increment', 'del', 'deleteRange', 'batch', 'txn', 'execute'],
   },
   revisions: { ...FLAG, calls: ['txn'] },
   attempts: {
@@ -90,8 +93,9 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
   wait: {
     is: 'a non-negative number of milliseconds, or Infinity',
     accepts: (value) => typeof value === 'number' && value >= 0,
-    calls: ['lock'],
+    calls: ['lock', 'admin change'],
   },
+  dryRun: { ...FLAG, calls: ['admin change'] },
   holder: {
     is: `a string of at most ${LIMITS.lockHolderCharsMax} characters`,
     accepts: (value) => typeof value === 'string' && value.length <= LIMITS.lockHolderCharsMax,
@@ -215,7 +219,7 @@ function takes(call: Call, rule: Rule | undefined): string {
   return `${call} takes ${names.map(([name]) => name).join(', ')}`
 }
 
-function checkObject(value: object, what: string): void {
+export function checkObject(value: object, what: string): void {
   if (typeof value === 'object' && value !== null) return
   throw invalid('INVALID_ARGUMENT', `${what} must be an object, not ${shown(value)}`)
 }

@@ -1,8 +1,10 @@
 /** The client over a router, which sends requests directly to the stores. Used in-process and over NATS. */
+
 import type { Key, ShardId } from '../../shard-map/index.ts'
 import { integerBytes, LIMITS, present, type TraceContext } from '../base/index.ts'
 import type { KvOperation, KvOperationResult } from '../machine/index.ts'
-import { FlotillaError, type Found } from '../protocol/index.ts'
+import { FlotillaError } from '../protocol/error-api/index.ts'
+import type { Found, MachineCommand } from '../protocol/index.ts'
 import type {
   BatchItemAnswer,
   GetAnswer,
@@ -12,12 +14,13 @@ import type {
   TxnRequest,
   WatchRequest,
 } from '../router/index.ts'
+import type { SendAdmin } from './admin/index.ts'
 import type { Backend, CallContext, Operation, ScanRange, SnapshotReader } from './backend.ts'
 import { BaseClient } from './base-client.ts'
 import { entryOf, ownBytes } from './entries.ts'
 import { type ClientTracing, tracedCall } from './request-trace.ts'
 import type { ClientWorld } from './transactions.ts'
-import type { BatchResult, EntryOf, TxnResult, WatchEvent } from './types.ts'
+import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from './types.ts'
 import { WatchIterator } from './watch-iterator.ts'
 
 export class RouterClient extends BaseClient {
@@ -28,23 +31,31 @@ export class RouterClient extends BaseClient {
     tracing?: ClientTracing,
     world?: ClientWorld,
     newKey?: () => string,
+    admin?: SendAdmin,
   ) {
-    super(new RouterBackend(router, close, tracing), { world, newKey })
+    super(new RouterBackend(router, close, tracing, admin), { world, newKey })
   }
 }
 
 class RouterBackend implements Backend {
   readonly close: () => Promise<void>
+  readonly admin: SendAdmin
   readonly #router: Router
   readonly #tracing: ClientTracing | undefined
 
-  constructor(router: Router, close: () => Promise<void>, tracing: ClientTracing | undefined) {
+  constructor(
+    router: Router,
+    close: () => Promise<void>,
+    tracing: ClientTracing | undefined,
+    admin: SendAdmin | undefined,
+  ) {
+    this.admin = (request) => present(admin, 'the admin API of this client')(request)
     this.#router = router
     this.close = close
     this.#tracing = tracing
   }
 
-  async get(key: Key, call: CallContext): Promise<Uint8Array | undefined> {
+  async get(key: Key, call: CallContext): Promise<OwnedBytes | undefined> {
     return copyValue((await this.#read(key, call, false)).found)
   }
 
@@ -53,7 +64,7 @@ class RouterBackend implements Backend {
     return found && entryOf(key, found)
   }
 
-  async getMany(keys: readonly Key[], call: CallContext): Promise<(Uint8Array | undefined)[]> {
+  async getMany(keys: readonly Key[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {
     const { limits, consistency } = call
     const found = await this.#traced('getMany', call, (trace) =>
       this.#router.getMany(keys, { ...limits, ...trace, consistency }),
@@ -136,6 +147,15 @@ class RouterBackend implements Backend {
     return { succeeded, results: results.map(fromResult) }
   }
 
+  async execute(command: MachineCommand, call: CallContext): Promise<unknown> {
+    const { limits, idempotencyKey } = call
+    return JSON.parse(
+      await this.#traced('execute', call, (trace) =>
+        this.#router.execute(command, { ...limits, ...trace, idempotencyKey }),
+      ),
+    )
+  }
+
   scan(range: ScanRange, call: CallContext): AsyncIterable<EntryOf[]> {
     const { limits, consistency } = call
     return pages(range, (page) =>
@@ -196,7 +216,7 @@ async function* pages(
   }
 }
 
-function copyValue(found: Found | undefined): Uint8Array | undefined {
+function copyValue(found: Found | undefined): OwnedBytes | undefined {
   return found && ownBytes(found.value)
 }
 

@@ -12,6 +12,7 @@ export class SeenRange {
   readonly #found: { readonly key: Uint8Array; readonly revision: number }[] = []
   /** The last key consumed. */
   #reached: Key | undefined
+  #seenCount = 0
   #isWhole = false
 
   constructor(start: Key, end: Key | undefined, isReverse: boolean) {
@@ -35,6 +36,7 @@ export class SeenRange {
 
   reach(key: Key): void {
     this.#reached = key
+    this.#seenCount = this.#found.length
   }
 
   reachEnd(): void {
@@ -51,7 +53,9 @@ export class SeenRange {
       if (this.#isReverse) start = this.#reached
       else end = `${this.#reached}\0`
     }
-    const holds = this.#isReverse ? this.#found.toReversed() : this.#found
+    // A scan that is still running may have found a key that it has not yet reached.
+    const seen = this.#found.slice(0, this.#seenCount)
+    const holds = this.#isReverse ? seen.reverse() : seen
     return { start: latin1ToBytes(start), holds, ...(end === undefined ? {} : { end: latin1ToBytes(end) }) }
   }
 }

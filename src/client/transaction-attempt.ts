@@ -2,13 +2,13 @@
 
 import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS, latin1ToBytes, present } from '../base/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
 import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
 import { bytesOf, isIncrement, needsStoredValue, valueAfter, type Write, withWrite } from './buffered-writes.ts'
 import { toOperation } from './operations.ts'
 import { rejectUnknownFields, throwIfAborted, toCallOptions } from './options.ts'
 import { SeenRange } from './seen-range.ts'
-import type { Bytes, Client, RequestOptions, ScanOptions, Tx, TxnCondition } from './types.ts'
+import type { Bytes, Client, OwnedBytes, RequestOptions, ScanOptions, Tx, TxnCondition, TxnRequest } from './types.ts'
+import { TxBase } from './views/tx-base.ts'
 
 /** The first read of a key, which later reads reuse. */
 interface CachedRead {
@@ -16,13 +16,15 @@ interface CachedRead {
   readonly value: Uint8Array | undefined
 }
 
-export class Attempt implements Tx {
-  readonly #client: Pick<Client, 'batch' | 'scan' | 'txn'>
+export class Attempt extends TxBase {
+  readonly #client: Pick<Client, 'batch' | 'scan'>
   /** Returns request options with the remaining time. Throws if the deadline has passed. */
   readonly #options: () => RequestOptions
   readonly #reads = new Map<Key, CachedRead>()
   readonly #ranges: SeenRange[] = []
   readonly #writes = new Map<Key, readonly Write[]>()
+  /** The writes that were replaced since the savepoint, if one is set. */
+  #undo: Map<Key, readonly Write[]> | undefined
   #writeCount = 0
   #bytesWritten = 0
   #foundLeft: number = LIMITS.transactionFoundMax
@@ -30,7 +32,8 @@ export class Attempt implements Tx {
   #isOver = false
   #hasFailed = false
 
-  constructor(client: Pick<Client, 'batch' | 'scan' | 'txn'>, options: () => RequestOptions) {
+  constructor(client: Pick<Client, 'batch' | 'scan'>, options: () => RequestOptions) {
+    super()
     this.#client = client
     this.#options = options
   }
@@ -40,11 +43,7 @@ export class Attempt implements Tx {
     return this.#hasFailed
   }
 
-  async get(key: Bytes): Promise<Uint8Array | undefined> {
-    return (await this.getMany([key]))[0]
-  }
-
-  async getMany(keys: readonly Bytes[]): Promise<(Uint8Array | undefined)[]> {
+  async getMany(keys: readonly Bytes[]): Promise<(OwnedBytes | undefined)[]> {
     const wanted = await this.#trackFailure(async () => {
       const names = toList(keys, 'keys', LIMITS.batchOpsMax).map(toKey)
       await this.#read(
@@ -63,6 +62,8 @@ export class Attempt implements Tx {
     const { limit = Number.POSITIVE_INFINITY } = options
     const { start, end } = toRange(options)
     if (limit === 0 || (end !== undefined && start >= end)) return
+    if (this.#ranges.length >= LIMITS.transactionRangesMax)
+      throw tooLarge(`a transaction must scan at most ${LIMITS.transactionRangesMax} ranges`)
     const range = new SeenRange(start, end, options.reverse === true)
     this.#ranges.push(range)
     let left = limit
@@ -109,40 +110,40 @@ export class Attempt implements Tx {
     this.#isOver = true
   }
 
-  /** Returns false, with nothing written, if validation of the read set fails. */
-  async commit(): Promise<boolean> {
-    // The shard of the first key takes no locks, so counters, which are often hot, go first.
-    const writes = [...this.#writes.values()]
-      .sort((a, b) => Number(b.some(isIncrement)) - Number(a.some(isIncrement)))
-      .flat()
-    try {
-      return (writes.length === 0 && this.#isSingleRead) || (await this.#send(writes))
-    } catch (error) {
-      // An increment may have failed only because its delta was computed from an inconsistent view.
-      const isFailedIncrement = error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED'
-      if (isFailedIncrement && !(await this.#send([]).catch(() => true))) return false
-      throw error
-    }
+  /** Sets the point to which `rollback` returns. */
+  savepoint(): void {
+    this.#undo = new Map()
   }
 
-  /**
-   * Validates the read set without writing. Returns true if that cannot be done, so the function's error is reported.
-   */
-  async validateReads(): Promise<boolean> {
-    return this.#isSingleRead || (await this.#send([]).catch(() => true))
+  /** Discards the writes since the savepoint. The read set is kept. */
+  rollback(): void {
+    for (const [name, write] of present(this.#undo, 'a savepoint')) this.#replace(name, write)
+    this.#undo = undefined
+  }
+
+  /** Makes a key part of the transaction, by reading it unless it has been read or written. */
+  async include(key: Bytes): Promise<undefined> {
+    const name = toKey(key)
+    if (!this.#writes.has(name) && !this.#reads.has(name)) await this.#read([name])
   }
 
   /** A single read is always consistent. */
-  get #isSingleRead(): boolean {
-    return this.#reads.size <= 1 && this.#ranges.length === 0
+  get needsValidation(): boolean {
+    return this.#reads.size > 1 || this.#ranges.length > 0
   }
 
-  async #send(writes: readonly Write[]): Promise<boolean> {
+  get needsCommit(): boolean {
+    return this.#writes.size > 0 || this.needsValidation
+  }
+
+  /** Returns the read set as conditions, and the buffered writes. */
+  toRequest(): TxnRequest {
     const conditions: TxnCondition[] = []
     for (const [name, { revision }] of this.#reads) conditions.push({ key: latin1ToBytes(name), revision })
     for (const range of this.#ranges) if (range.hasSeen) conditions.push(range.condition)
-    const options = { ...this.#options(), revisions: false }
-    return (await this.#client.txn({ if: conditions, then: writes }, options)).succeeded
+    // The shard of the first key takes no locks, so counters, which are often hot, go first.
+    const writes = [...this.#writes.values()].sort((a, b) => Number(b.some(isIncrement)) - Number(a.some(isIncrement)))
+    return { if: conditions, then: writes.flat() }
   }
 
   #check(): void {
@@ -177,7 +178,7 @@ export class Attempt implements Tx {
   }
 
   /** Returns a copy of the key's buffered write or cached read. */
-  #now(name: Key): Uint8Array | undefined {
+  #now(name: Key): OwnedBytes | undefined {
     const value = valueAfter(this.#writes.get(name) ?? [], this.#reads.get(name)?.value)
     return value && new Uint8Array(value)
   }
@@ -227,14 +228,20 @@ export class Attempt implements Tx {
     // Validate now, so that the error is thrown at the call that caused it.
     toOperation(write)
     const before = this.#writes.get(name) ?? []
-    const after = withWrite(before, write)
-    this.#bytesWritten += bytesOf(after) - bytesOf(before)
-    this.#writeCount += after.length - before.length
-    this.#writes.set(name, after)
+    if (this.#undo?.has(name) === false) this.#undo.set(name, before)
+    this.#replace(name, withWrite(before, write))
     if (this.#writeCount > LIMITS.batchOpsMax)
       throw tooLarge(`a transaction must write at most ${LIMITS.batchOpsMax} keys, counting each increment`)
     if (this.#bytesWritten > LIMITS.batchBytesMax)
       throw tooLarge(`a transaction must write at most ${LIMITS.batchBytesMax} bytes of keys and values`)
+  }
+
+  #replace(name: Key, writes: readonly Write[]): void {
+    const before = this.#writes.get(name) ?? []
+    this.#bytesWritten += bytesOf(writes) - bytesOf(before)
+    this.#writeCount += writes.length - before.length
+    if (writes.length === 0) this.#writes.delete(name)
+    else this.#writes.set(name, writes)
   }
 
   /** Accounts for a value that is cached for repeatable reads. */

@@ -4,12 +4,12 @@
  * with backoff.
  */
 import { type Clock, LIMITS, type Random } from '../base/index.ts'
-import { errorValue, FlotillaError } from '../protocol/index.ts'
+import { errorValue, FlotillaError } from '../protocol/error-api/index.ts'
 import { invalid } from './arguments.ts'
 import type { LocksOptions } from './locks.ts'
 import { throwIfAborted, toCallOptions } from './options.ts'
 import { Attempt } from './transaction-attempt.ts'
-import type { Client, RequestOptions, TransactOptions, Tx } from './types.ts'
+import type { Client, RequestOptions, TransactOptions, Tx, TxnRequest } from './types.ts'
 
 /** The time, randomness and identity that locks and transactions need. */
 export interface ClientWorld extends LocksOptions {
@@ -44,7 +44,7 @@ export class Transactions {
     const deadlineMs = this.#clock.nowMs() + timeout
     const left = (): RequestOptions => ({ ...request, timeout: this.#left(deadlineMs) })
     for (let attempt = 1; ; attempt++) {
-      const result = await this.#attempt(run, new Attempt(this.#client, left))
+      const result = await this.#attempt(run, left)
       if (result !== CONFLICT) return result
       const pauseMs = 1 + this.#random.below(Math.min(PAUSE_MS_MAX, 2 ** attempt))
       if (attempt >= attempts || this.#clock.nowMs() + pauseMs >= deadlineMs) throw conflictError(attempt)
@@ -53,18 +53,30 @@ export class Transactions {
     }
   }
 
-  async #attempt<T>(run: (tx: Tx) => Promise<T>, tx: Attempt): Promise<T | typeof CONFLICT> {
+  async #attempt<T>(run: (tx: Tx) => Promise<T>, options: () => RequestOptions): Promise<T | typeof CONFLICT> {
+    const tx = new Attempt(this.#client, options)
+    const send = async (request: TxnRequest): Promise<boolean> =>
+      (await this.#client.txn(request, { ...options(), revisions: false })).succeeded
+    // If the reads cannot be validated, the error that prompted the check is reported.
+    const wasConsistent = (): Promise<boolean> => send({ ...tx.toRequest(), then: [] }).catch(() => true)
     let answer: T
     try {
       answer = await run(tx)
     } catch (error) {
       tx.end()
       // An error caused by an inconsistent view is discarded, and the function is retried.
-      if (tx.hasFailed || (await tx.validateReads())) throw error
+      if (tx.hasFailed || !tx.needsValidation || (await wasConsistent())) throw error
       return CONFLICT
     }
     tx.end()
-    return (await tx.commit()) ? answer : CONFLICT
+    try {
+      return !tx.needsCommit || (await send(tx.toRequest())) ? answer : CONFLICT
+    } catch (error) {
+      // An increment may have failed only because its delta was computed from an inconsistent view.
+      const isFailedIncrement = error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED'
+      if (isFailedIncrement && !(await wasConsistent())) return CONFLICT
+      throw error
+    }
   }
 
   #left(deadlineMs: number): number {

@@ -4,20 +4,13 @@
  */
 // For projects whose `lib` setting lacks `AsyncDisposable`.
 /// <reference lib="esnext.disposable" preserve="true" />
-import type { FlotillaError } from '../protocol/index.ts'
+import type { FlotillaError } from '../protocol/error-api/index.ts'
 
-export type Bytes = string | Uint8Array
+import type { Admin } from './admin/types.ts'
+import type { Bytes, OwnedBytes, RequestOptions, Signal } from './basic-types.ts'
+import type { Schema } from './views/schema.ts'
 
-/** The global `AbortSignal`, declared so that it compiles without Node or DOM types. */
-export type Signal = typeof globalThis extends { AbortSignal: { prototype: infer Known } } ? Known : never
-
-export interface RequestOptions {
-  readonly signal?: Signal
-  /** Milliseconds, from 1 to 60,000. Defaults to 10,000. */
-  readonly timeout?: number
-  /** A W3C Trace Context header. The cluster's spans for this request join that trace. Ignored if malformed. */
-  readonly traceparent?: string
-}
+export type { Bytes, OwnedBytes, RequestOptions, Signal } from './basic-types.ts'
 
 export interface ReadOptions extends RequestOptions {
   /** Defaults to `linearizable`. A `stale` read may be served by any replica and may miss recent writes. */
@@ -122,18 +115,21 @@ export interface Snapshot extends AsyncDisposable {
   /** Identifies the snapshot at any gateway, as in `GET /kv?snapshot=ID`. */
   readonly id: string
   /** Returns the value, or undefined if the key did not exist. */
-  get(key: Bytes, options?: RequestOptions): Promise<Uint8Array | undefined>
+  get(key: Bytes, options?: RequestOptions): Promise<OwnedBytes | undefined>
   /** Returns the values in the order of `keys`. */
-  getMany(keys: readonly Bytes[], options?: RequestOptions): Promise<(Uint8Array | undefined)[]>
+  getMany(keys: readonly Bytes[], options?: RequestOptions): Promise<(OwnedBytes | undefined)[]>
   /** Iterates in key order. `expiresIn` is relative to the time of the snapshot. */
   scan(options?: SnapshotScanOptions): AsyncIterableIterator<EntryOf>
+  /** See `Client.json`. */
+  json<Value = unknown>(schema?: Schema<Value, unknown>): SnapshotView<Value>
+  text(): SnapshotView<string>
   /** Releases the snapshot on the stores. */
   close(): Promise<void>
 }
 
-export interface EntryOf {
-  readonly key: Uint8Array
-  readonly value: Uint8Array
+export interface EntryOf<Key = OwnedBytes, Value = OwnedBytes> {
+  readonly key: Key
+  readonly value: Value
   /** Increases with each write to this key. Revisions of different keys are not comparable. */
   readonly revision: number
   /** The remaining TTL in whole seconds; the key does not expire sooner. Absent if it has no TTL. */
@@ -159,31 +155,31 @@ export interface WatchOptions extends RequestOptions {
   readonly previous?: boolean
 }
 
-export type WatchEvent =
+export type WatchEvent<Key = OwnedBytes, Value = OwnedBytes> =
   | {
       readonly type: 'put'
-      readonly key: Uint8Array
-      readonly value: Uint8Array
+      readonly key: Key
+      readonly value: Value
       readonly revision: number
-      readonly previous?: Uint8Array
+      readonly previous?: Value
       readonly token: string
     }
   | {
       readonly type: 'delete'
-      readonly key: Uint8Array
+      readonly key: Key
       readonly revision: number
-      readonly previous?: Uint8Array
+      readonly previous?: Value
       /** Set if the key was deleted because its TTL expired. */
       readonly expired?: true
       readonly token: string
     }
   | { readonly type: 'progress' | 'synced' | 'restart'; readonly token: string }
 
-export type BatchOperation =
+export type BatchOperation<Value = Bytes> =
   | {
       readonly op: 'put'
       readonly key: Bytes
-      readonly value: Bytes
+      readonly value: Value
       readonly ifRevision?: number
       readonly ifAbsent?: boolean
       readonly ttl?: number
@@ -202,11 +198,11 @@ export type BatchOperation =
   | { readonly op: 'delete'; readonly key: Bytes; readonly ifRevision?: number; readonly ifAbsent?: boolean }
   | { readonly op: 'get'; readonly key: Bytes }
 
-export type BatchResult =
+export type BatchResult<Value = OwnedBytes> =
   | {
       readonly ok: true
       readonly revision?: number
-      readonly value?: Uint8Array
+      readonly value?: Value
       readonly found?: boolean
       readonly deleted?: 0 | 1
       /** The result of an increment, which `value` holds as decimal text. */
@@ -257,13 +253,13 @@ export interface TransactOptions extends RequestOptions {
 
 /** An open transaction. Writes are buffered until commit, and are visible only to its own reads until then. */
 export interface Tx {
-  get(key: Bytes): Promise<Uint8Array | undefined>
+  get(key: Bytes): Promise<OwnedBytes | undefined>
   /** Returns the values in the order of `keys`. */
-  getMany(keys: readonly Bytes[]): Promise<(Uint8Array | undefined)[]>
+  getMany(keys: readonly Bytes[]): Promise<(OwnedBytes | undefined)[]>
   /** Iterates in key order, including the transaction's writes made before the iteration started. */
   scan(
     options?: Pick<ScanOptions, 'prefix' | 'start' | 'end' | 'reverse' | 'limit'>,
-  ): AsyncIterableIterator<{ readonly key: Uint8Array; readonly value: Uint8Array }>
+  ): AsyncIterableIterator<{ readonly key: OwnedBytes; readonly value: OwnedBytes }>
   put(key: Bytes, value: Bytes, options?: Pick<PutOptions, 'ttl' | 'keepTtl'>): void
   /**
    * Increments the key at commit without adding it to the read set, so other writes to it cause no retry. If the
@@ -271,7 +267,57 @@ export interface Tx {
    */
   increment(key: Bytes, delta?: number, options?: Pick<IncrementOptions, 'ttl' | 'min' | 'max'>): void
   del(key: Bytes): void
+  /** See `Client.json`. A schema must be synchronous to validate a put. */
+  json<Value = unknown, Input = Value>(schema?: Schema<Value, Input>): TxView<Value, Input>
+  text(): TxView<string>
 }
+
+/** A snapshot with string keys and decoded values. */
+export interface SnapshotView<Value> {
+  get(key: string, options?: RequestOptions): Promise<Value | undefined>
+  getMany(keys: readonly string[], options?: RequestOptions): Promise<(Value | undefined)[]>
+  scan(options?: SnapshotScanOptions): AsyncIterableIterator<EntryOf<string, Value>>
+}
+
+/** A transaction with string keys and decoded values. */
+export interface TxView<Value, Input = Value> extends Pick<Tx, 'del' | 'increment'> {
+  get(key: string): Promise<Value | undefined>
+  getMany(keys: readonly string[]): Promise<(Value | undefined)[]>
+  scan(options?: Parameters<Tx['scan']>[0]): AsyncIterableIterator<{ readonly key: string; readonly value: Value }>
+  put(key: string, value: Input, options?: Parameters<Tx['put']>[2]): void
+}
+
+/** A client with string keys and decoded values. `Input` differs from `Value` if the schema transforms values. */
+export interface View<Value, Input = Value>
+  extends Pick<Client, 'del' | 'touch' | 'increment' | 'count' | 'deleteRange'> {
+  get(key: string, options?: ReadOptions): Promise<Value | undefined>
+  getEntry(key: string, options?: ReadOptions): Promise<EntryOf<string, Value> | undefined>
+  getMany(keys: readonly string[], options?: ReadOptions): Promise<(Value | undefined)[]>
+  put(key: string, value: Input, options?: PutOptions): Promise<{ readonly revision: number }>
+  scan(options?: ScanOptions): AsyncIterableIterator<EntryOf<string, Value>>
+  keys(options?: ScanOptions): AsyncIterableIterator<string>
+  watch(options?: WatchOptions): AsyncIterableIterator<WatchEvent<string, Value>>
+  batch(
+    operations: readonly BatchOperation<Input>[],
+    options?: Parameters<Client['batch']>[1],
+  ): Promise<BatchResult<Value>[]>
+  transact<T>(run: (tx: TxView<Value, Input>) => Promise<T>, options?: TransactOptions): Promise<T>
+}
+
+/** An application state machine; see `defineMachine`. Commands and results are JSON values. */
+export interface Machine<Command = unknown, Result = unknown> {
+  /** 1 to 64 letters, digits, `.`, `_` and `-`. */
+  readonly name: string
+  /**
+   * Evaluates a command for the instance `key`. Throwing rejects the command and discards its writes. The function may
+   * run more than once for a command, so it must have no effects outside `tx`. It need not be deterministic.
+   */
+  apply(tx: Tx, key: string, command: Command): Result | Promise<Result>
+  /** The time limit of `apply` in milliseconds, excluding reads. Defaults to 1,000, and is at most 30,000. */
+  readonly timeout?: number
+}
+
+export type AnyMachine = Machine<never, unknown>
 
 export interface Client extends AsyncDisposable {
   /**
@@ -279,7 +325,7 @@ export interface Client extends AsyncDisposable {
    * @example
    * const value = await db.get('user/1')
    */
-  get(key: Bytes, options?: ReadOptions): Promise<Uint8Array | undefined>
+  get(key: Bytes, options?: ReadOptions): Promise<OwnedBytes | undefined>
   /**
    * Returns the value with its revision and remaining TTL, or undefined if the key does not exist.
    * @example
@@ -292,7 +338,7 @@ export interface Client extends AsyncDisposable {
    * @example
    * const [ada, grace] = await db.getMany(['user/1', 'user/2'])
    */
-  getMany(keys: readonly Bytes[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
+  getMany(keys: readonly Bytes[], options?: ReadOptions): Promise<(OwnedBytes | undefined)[]>
   /**
    * Writes a value of up to 1 MiB under a key of up to 4 KiB. Rejects with PRECONDITION_FAILED, and the current
    * `revision`, if a condition fails.
@@ -373,7 +419,7 @@ export interface Client extends AsyncDisposable {
    * @example
    * for await (const key of db.keys({ prefix: 'user/' })) console.log(key)
    */
-  keys(options?: ScanOptions): AsyncIterableIterator<Uint8Array>
+  keys(options?: ScanOptions): AsyncIterableIterator<OwnedBytes>
   /**
    * Counts the keys of a range on the stores. As with `scan`, the result is not a snapshot, and `timeout` applies to
    * each page.
@@ -409,6 +455,42 @@ export interface Client extends AsyncDisposable {
    * }
    */
   watch(options?: WatchOptions): AsyncIterableIterator<WatchEvent>
+  /**
+   * Runs a command on the instance `key` of a state machine, and returns its result. A machine that returns nothing
+   * yields null. Rejects with COMMAND_REJECTED if the machine throws, and with MACHINE_NOT_FOUND if no store has it.
+   * @example
+   * const { left } = await db.execute(stock, 'stock/anchor', { reserve: 2 }, { idempotencyKey: orderId })
+   */
+  execute<Command = unknown, Result = unknown>(
+    machine: Machine<Command, Result> | string,
+    key: string,
+    command: Command,
+    options?: RepeatableOptions,
+  ): Promise<Result>
+  /**
+   * Returns a view with string keys and JSON values. An optional Standard Schema validator checks writes, which reject
+   * with INVALID_ARGUMENT, and reads, which reject with INVALID_VALUE.
+   * @example
+   * const users = db.json<{ name: string }>()
+   * await users.put('user/1', { name: 'Ada' })
+   */
+  json<Value = unknown, Input = Value>(schema?: Schema<Value, Input>): View<Value, Input>
+  /**
+   * Returns a view with string keys and values. Reading data that is not UTF-8 rejects with INVALID_VALUE.
+   * @example
+   * const greeting = await db.text().get('greeting')
+   */
+  text(): View<string>
+  /**
+   * Returns a client whose keys are relative to `prefix`. Closing it ends its watches and releases its locks, and leaves
+   * this client open.
+   * @example
+   * const tenant = db.namespace('tenant/7/')
+   * await tenant.put('plan', 'free')
+   */
+  namespace(prefix: Bytes): Client
+  /** Cluster status and placement changes. Over HTTP, changes require a token with the `admin` role. */
+  readonly admin: Admin
   /** Ends all watches and stops renewing locks. Later calls reject with CLOSED. */
   close(): Promise<void>
 }

@@ -10,6 +10,7 @@ export {
   withLargerSlice,
 } from './kv/command.ts'
 export { commandKeys, commandSpan } from './kv/command-keys.ts'
+export { type ReceiptConflict, receiptConflictOf } from './kv/idempotency/receipts.ts'
 export { KvMachine, type KvShard } from './kv/kv-machine.ts'
 export { decodeRecord, encodeRecord, RECORD_HEAD_BYTES, recordRevision } from './kv/record.ts'
 export {
@@ -45,6 +46,7 @@ export type {
   KvOperation,
   KvOperationResult,
   KvRangeCheck,
+  KvReceipt,
   KvRecord,
   KvRepeatable,
   KvResult,

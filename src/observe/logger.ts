@@ -10,6 +10,8 @@ export interface LogOptions {
   readonly format: LogFormat
   /** The store id included in every line. */
   readonly store: string
+  /** An application's logger, which replaces standard error. */
+  readonly destination?: Logger | undefined
 }
 
 /** A destination for log lines, such as `process.stderr`. */
@@ -41,7 +43,20 @@ export function createLogger(options: LogOptions): AdjustableLogger {
 }
 
 function linesOf(options: LogOptions): Logger {
+  if (options.destination !== undefined) return forwardingLogger(options.destination, options.level)
   return options.format === 'json' ? jsonLogger(options) : prettyLogger(options)
+}
+
+function forwardingLogger(destination: Logger, lowest: LogLevel): Logger {
+  return {
+    log(level, message, fields): void {
+      try {
+        if (LEVEL_RANK[level] >= LEVEL_RANK[lowest]) destination.log(level, message, fields)
+      } catch {
+        // A failing logger must not stop the store, and there is nowhere else to report the failure.
+      }
+    },
+  }
 }
 
 function jsonLogger(options: LogOptions): Logger {

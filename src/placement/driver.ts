@@ -131,7 +131,10 @@ export class Driver {
         const map = machine()?.map
         return map === undefined ? undefined : storeById(map, id)?.state
       },
-      replicas: () => bootstrap.replicas,
+      replicas: () => {
+        const current = machine()
+        return current === undefined ? bootstrap.replicas : this.settings(current).plan.replicas
+      },
       propose,
       learned,
       ended: (operator) => {
@@ -267,7 +270,7 @@ export class Driver {
       heat: this.#heat,
       ledNow: () => this.#context.liveness.ledNow(this.#context.options.clock.nowMs()),
       wallMs,
-      replicas: this.#context.options.bootstrap.replicas,
+      replicas: this.settings(machine).plan.replicas,
       paused: this.#paused(machine, wallMs),
       propose: this.#context.propose,
       acceptsSetting: this.#context.options.acceptsSetting ?? isDriverSetting,

@@ -7,6 +7,8 @@ import type { ClusterConfig } from '../machine/index.ts'
  * bytes and durations in milliseconds.
  */
 export interface PlacementDefaults {
+  /** Overrides the bootstrap replication factor. */
+  readonly replicas?: number | undefined
   readonly splitBytes: number
   readonly splitOpsPerSecond: number
   /** True if `splitOpsPerSecond` was set explicitly, even to its default value. */
@@ -39,6 +41,7 @@ export interface DriverSettings {
 
 /** Maps setting names to fields of `PlacementDefaults`. */
 const NAMES = {
+  'placement.replicas': 'replicas',
   'placement.split.bytes': 'splitBytes',
   'placement.split.opsPerSecond': 'splitOpsPerSecond',
   'placement.merge.bytes': 'mergeBytes',
@@ -64,7 +67,10 @@ export function driverSettings(
   replicas: number,
   shardsMin: number,
 ): DriverSettings {
-  const values: Record<(typeof NAMES)[keyof typeof NAMES], number> = { ...defaults }
+  const values: Record<(typeof NAMES)[keyof typeof NAMES], number> = {
+    ...defaults,
+    replicas: defaults.replicas ?? replicas,
+  }
   for (const [name, place] of Object.entries(NAMES)) {
     const value = config.settings.get(name)
     if (typeof value === 'number' && Number.isFinite(value) && value >= 0) values[place] = value
@@ -82,7 +88,7 @@ export function driverSettings(
     snapshotBytesPerSecond: Math.max(SNAPSHOT_BYTES_PER_SECOND_MIN, values.snapshotBytesPerSecond),
     plan: {
       ...base,
-      replicas,
+      replicas: Math.max(1, values.replicas),
       split: { ...base.split, ...sparing, bytes: values.splitBytes, opsPerSecond: values.splitOpsPerSecond },
       merge: {
         ...base.merge,

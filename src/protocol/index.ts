@@ -15,6 +15,14 @@ export {
   timeout,
 } from './error-values.ts'
 export { type ErrorCode, type ErrorValue, FlotillaError, type Outcome } from './errors.ts'
+export {
+  ANY_STORE,
+  type CommandOutcome,
+  decodeOutcome,
+  type ExecuteRequest,
+  encodeOutcome,
+  type MachineCommand,
+} from './execute-codec.ts'
 export { FieldReader } from './field-reader.ts'
 export { incrementFailed } from './increment-error.ts'
 export type { Item } from './item.ts'

@@ -36,6 +36,7 @@ import {
   readPlacementStatus,
 } from './description-codec.ts'
 import { errorToPlain, readError, readShards } from './error-codec.ts'
+import { outcomeToPlain, readOutcome } from './execute-codec.ts'
 import { FieldReader } from './field-reader.ts'
 import { heartbeatAnswerToPlain, leadersToPlain, readHeartbeatAnswer, readLeaders } from './heartbeat-codec.ts'
 import { itemsBytes, LIFETIME_BYTES, readItems, readLifetimes, writeItems, writeLifetimes } from './item-codec.ts'
@@ -94,6 +95,7 @@ const KINDS = [
   'pinned',
   'view-items',
   'view-chunk',
+  'execute',
 ] as const satisfies readonly Reply['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Reply['kind'], number>
@@ -131,6 +133,8 @@ export function encodeReply(reply: Reply): Uint8Array {
       return cold(reply.kind, errorToPlain(reply.error))
     case 'done':
       return cold(reply.kind, [])
+    case 'execute':
+      return cold(reply.kind, outcomeToPlain(reply.outcome))
     case 'decision':
       return cold(reply.kind, decisionToPlain(reply))
     case 'locks':
@@ -309,6 +313,8 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
       return { kind, error: readError(fields) }
     case 'done':
       return { kind }
+    case 'execute':
+      return { kind, outcome: readOutcome(fields) }
     case 'decision':
       return readDecision(fields)
     case 'locks':

@@ -29,6 +29,7 @@ import { appended, DISK_STATES, extended, LIMITS, type TraceContext } from '../b
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { type Decoded, decoded, undecodable } from './decoded.ts'
 import { RECALLED } from './diagnostics-topics.ts'
+import { executeToPlain, readExecute } from './execute-codec.ts'
 import { FieldReader } from './field-reader.ts'
 import { configToPlain, heartbeatToPlain, readConfig, readHeartbeat } from './heartbeat-codec.ts'
 import { decisionRequestToPlain, readDecisionRequest, readLocksRequest } from './lock-codec.ts'
@@ -81,6 +82,7 @@ const KINDS = [
   'scan-view',
   'export-view',
   'admit-ingest',
+  'execute',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>
@@ -163,13 +165,7 @@ function extend(request: Extensible, extensions: Extensions): Request {
 function encodePlain(request: Request): Uint8Array {
   switch (request.kind) {
     case 'write':
-      return new ByteWriter(WRITE_HEADER_BYTES + request.command.length)
-        .u8(FORMAT)
-        .u8(CODES.write)
-        .u48(request.shard)
-        .u32(request.rangeEpoch)
-        .bytes(request.command)
-        .finish()
+      return encodeWrite(request)
     case 'get':
       return encodeGet(request)
     case 'scan':
@@ -220,6 +216,8 @@ function encodePlain(request: Request): Uint8Array {
       return cold(request.kind, [RECALLED.indexOf(request.what), request.query])
     case 'recover':
       return cold(request.kind, recoveryStepToPlain(request.step))
+    case 'execute':
+      return cold(request.kind, executeToPlain(request))
     case 'decision':
       return cold(request.kind, decisionRequestToPlain(request))
     case 'locks':
@@ -229,6 +227,11 @@ function encodePlain(request: Request): Uint8Array {
     default:
       return cold(request.kind, viewRequestToPlain(request))
   }
+}
+
+function encodeWrite({ shard, rangeEpoch, command }: Request & { kind: 'write' }): Uint8Array {
+  const writer = new ByteWriter(WRITE_HEADER_BYTES + command.length).u8(FORMAT).u8(CODES.write)
+  return writer.u48(shard).u32(rangeEpoch).bytes(command).finish()
 }
 
 function encodeGet(request: Request & { kind: 'get' }): Uint8Array {
@@ -445,6 +448,8 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       const step = readRecoveryStep(fields)
       return step === undefined ? undefined : { kind, step }
     }
+    case 'execute':
+      return readExecute(fields)
     case 'decision':
       return readDecisionRequest(fields)
     case 'locks':

@@ -13,6 +13,7 @@ import type { DiskFigures, DiskState, TraceContext } from '../base/index.ts'
 import type { ClusterConfig, KvResult, LockConflict, TransactionRecord } from '../machine/index.ts'
 import type { Recalled } from './diagnostics-topics.ts'
 import type { ErrorValue } from './errors.ts'
+import type { CommandOutcome, ExecuteRequest } from './execute-codec.ts'
 import type { Item } from './item.ts'
 import type { OperateAnswer, OperateRequest } from './operate.ts'
 import type { KeySpan, Positions } from './positions.ts'
@@ -243,6 +244,7 @@ export type Request =
   | { readonly kind: 'upkeep'; readonly compact: ShardId | undefined }
   /** A diagnostics query in JSON. Older stores reject it. */
   | { readonly kind: 'recall'; readonly what: Recalled; readonly query: unknown }
+  | ExecuteRequest
   /** A step of unsafe recovery. Older stores reject it. */
   | { readonly kind: 'recover'; readonly step: RecoveryStep }
 
@@ -341,6 +343,7 @@ export type Reply =
   | { readonly kind: 'identity'; readonly life: StoreInstance | undefined }
   /** A JSON response. */
   | { readonly kind: 'recall'; readonly document: unknown }
+  | { readonly kind: 'execute'; readonly outcome: CommandOutcome }
   | { readonly kind: 'survey'; readonly survey: StoreSurvey }
 
 export interface Load {

@@ -1,7 +1,7 @@
 import { LIMITS } from '../base/index.ts'
 import type { Bytes, Client, RequestOptions } from '../client/index.ts'
 import { webTimers } from '../http/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
+import { FlotillaError } from '../protocol/error-api/index.ts'
 
 /** How long a counter keeps using compare-and-set before it tries `increment` again. */
 const FALLBACK_MS = 10_000

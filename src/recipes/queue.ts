@@ -1,5 +1,5 @@
 import type { Bytes, Client, Lock, LockOptions, RequestOptions } from '../client/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
+import { FlotillaError } from '../protocol/error-api/index.ts'
 import { Counter } from './counter.ts'
 
 /** An item that a worker has taken from a `Queue`. The worker holds a lock on it. */

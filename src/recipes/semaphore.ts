@@ -1,5 +1,5 @@
 import type { Client, Lock, LockOptions } from '../client/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
+import { FlotillaError } from '../protocol/error-api/index.ts'
 
 /**
  * All users must agree on `permits`. An increase takes effect for each user that adopts it, and a decrease only once

@@ -7,12 +7,14 @@ import {
   type Item,
   type KeySpan,
   type LockResolver,
+  type MachineCommand,
   type Reply,
 } from '../protocol/index.ts'
 import { sendAtomicBatch } from './atomic-batch.ts'
 import { ingest } from './bulk/ingest.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { commit } from './commit.ts'
+import { Execution } from './execute.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
 import { raiseRevisions } from './raise-revisions.ts'
 import { countPage, deleteRange } from './range-operations.ts'
@@ -21,6 +23,7 @@ import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { scatter } from './scatter.ts'
 import { Snapshots } from './snapshot/snapshots.ts'
+import { commitReceipts } from './transactions/commit-receipts.ts'
 import { runTxn } from './txn.ts'
 import type {
   AdminRouter,
@@ -33,13 +36,13 @@ import type {
   DeleteRangeAnswer,
   DeleteRangeOptions,
   GetAnswer,
-  Router,
   RouterStats,
   ScanAnswer,
   ScanRequest,
   Served,
   Snapshot,
   SnapshotCallOptions,
+  StoreRouter,
   TxnAnswer,
   TxnRequest,
   Watch,
@@ -66,7 +69,7 @@ const ONLY = [0]
  * deletes may span shards, are split along the shard map, and their results put together again. Callers validate their
  * arguments first.
  */
-export class DataRouter implements Router {
+export class DataRouter implements StoreRouter {
   readonly admin: AdminRouter
   readonly stats: Readonly<RouterStats>
   readonly #context: RoutingContext
@@ -229,6 +232,14 @@ export class DataRouter implements Router {
       ? this.#repetition(idempotencyKey, { kind: 'transaction', rangeEpoch: 0, ...request })
       : undefined
     return commit(this.#context, this.admin, { request, options, repetition })
+  }
+
+  commitReceipts(...call: Parameters<StoreRouter['commitReceipts']>): ReturnType<StoreRouter['commitReceipts']> {
+    return commitReceipts(this.#context, ...call)
+  }
+
+  execute(command: MachineCommand, options: WriteCallOptions): Promise<string> {
+    return new Execution(this.#context, command, options).run()
   }
 
   txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnAnswer> {

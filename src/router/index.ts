@@ -3,7 +3,6 @@
  * the public client are built on it.
  */
 import { type Clock, type Random, silentTracer, type Tracer } from '../base/index.ts'
-import type { LockResolver } from '../protocol/index.ts'
 import type { Transport } from '../transport/index.ts'
 import { Channel, type LocalStore } from './channel.ts'
 import { ClusterView } from './cluster-view.ts'
@@ -13,7 +12,7 @@ import { MapRefresher } from './map-refresher.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { ContendedKeys } from './transactions/contended-keys.ts'
 import { RouterLockResolver } from './transactions/lock-resolver.ts'
-import type { Router } from './types.ts'
+import type { StoreRouter } from './types.ts'
 
 export type { LocalStore } from './channel.ts'
 export type { ShardOutlook } from './recovery/plan.ts'
@@ -35,6 +34,7 @@ export type {
   Served,
   Snapshot,
   SnapshotScan,
+  StoreRouter,
   TxnAnswer,
   TxnCondition,
   TxnRequest,
@@ -57,7 +57,7 @@ export function createRouter(options: {
   readonly close: () => Promise<void>
   /** Tracing is disabled if omitted. */
   readonly tracer?: Tracer
-}): Router & { readonly locks: LockResolver } {
+}): StoreRouter {
   const view = new ClusterView()
   const channel = new Channel(options.transport, options.local, options.anyStore)
   const refresher = new MapRefresher(options.clock, view, channel)

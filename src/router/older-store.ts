@@ -8,10 +8,13 @@ import { type ErrorValue, errorValue } from '../protocol/index.ts'
 /** Releases up to 0.2.0 send no `reason`, and are recognised by the end of their message. */
 const LEGACY_SUFFIX = '; upgrade this store'
 
+export function isFromOlderStore({ code, reason, message }: ErrorValue): boolean {
+  return code === 'INVALID_ARGUMENT' && (reason === 'upgrade-required' || message.endsWith(LEGACY_SUFFIX))
+}
+
 /** Translates the rejection of an outdated store. Other errors are returned unchanged. */
 export function namingOlderStore(error: ErrorValue, store: StoreId): ErrorValue {
-  if (error.code !== 'INVALID_ARGUMENT') return error
-  if (error.reason !== 'upgrade-required' && !error.message.endsWith(LEGACY_SUFFIX)) return error
+  if (!isFromOlderStore(error)) return error
   const message = `the cluster cannot do this yet: store ${store} runs an older release; upgrade that store`
   const shard = error.shard === undefined ? {} : { shard: error.shard }
   return errorValue('NOT_READY', message, { reason: 'upgrade-required', ...shard })

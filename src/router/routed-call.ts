@@ -11,7 +11,7 @@ import {
 import type { RequestFailure } from '../transport/index.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
-import { namingOlderStore } from './older-store.ts'
+import { isFromOlderStore, namingOlderStore } from './older-store.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { requestTraced } from './traced-request.ts'
 import type { CallAccount, CallOptions, Detour } from './types.ts'
@@ -43,6 +43,10 @@ export interface CallTarget {
   readonly anyReplica: boolean
   /** Set for an idempotent write. */
   readonly repetition?: IdempotentRetry | undefined
+  /** Sends the request to this store instead of the leader. */
+  readonly store?: StoreId | undefined
+  /** The reply to assume if `store` is unreachable, or if the receiver runs a release that lacks the request. */
+  readonly unserved?: Reply
 }
 
 export class RoutedCall implements CallAccount {
@@ -129,6 +133,11 @@ export class RoutedCall implements CallAccount {
       return
     }
     const store = this.#choose(shard, request)
+    const { unserved } = this.#target
+    if (unserved !== undefined && store === this.#target.store && channel.isAbsent(store)) {
+      this.#answered(unserved, shard, store, view)
+      return
+    }
     this.#attempts++
     this.#context.stats.attempts++
     this.#sentMs = nowMs
@@ -147,6 +156,7 @@ export class RoutedCall implements CallAccount {
 
   #choose(shard: Shard, request: Request): StoreId {
     const { view, channel } = this.#context
+    if (this.#target.store !== undefined) return this.#target.store
     if (this.#target.anyReplica) {
       const stores = view.storesOf(shard)
       if (this.#attempts === 0 && channel.localId !== undefined && stores.includes(channel.localId))
@@ -190,7 +200,7 @@ export class RoutedCall implements CallAccount {
       this.#over = true
       if ('timing' in reply) this.timing = reply.timing
       this.#signal?.removeEventListener('abort', this.#abort)
-      if (this.#target.anyReplica) {
+      if (this.#target.anyReplica || this.#target.store !== undefined) {
         this.#done(reply, shard, store)
         return
       }
@@ -201,7 +211,9 @@ export class RoutedCall implements CallAccount {
       this.#done(reply, shard, leader)
       return
     }
-    this.#refused(reply.error, shard, store)
+    const { unserved } = this.#target
+    if (unserved !== undefined && isFromOlderStore(reply.error)) this.#answered(unserved, shard, store, view)
+    else this.#refused(reply.error, shard, store)
   }
 
   #remember(store: StoreId, reply: RequestFailure | (Reply & { kind: 'error' })): void {

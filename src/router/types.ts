@@ -1,11 +1,21 @@
 import type { Epoch, Key, Shard, ShardId, ShardMap, StoreId } from '../../shard-map/index.ts'
 import type { CancelSignal, TraceContext } from '../base/index.ts'
-import type { KvCondition, KvOperation, KvOperationResult, KvRangeCheck, KvTransaction } from '../machine/index.ts'
+import type {
+  KvCondition,
+  KvOperation,
+  KvOperationResult,
+  KvRangeCheck,
+  KvReceipt,
+  KvTransaction,
+  ReceiptConflict,
+} from '../machine/index.ts'
 import type {
   Consistency,
   ErrorValue,
   Found,
   Item,
+  LockResolver,
+  MachineCommand,
   OperateRequest,
   PlacementStatus,
   Recalled,
@@ -307,6 +317,8 @@ export interface Router {
    * otherwise it rejects with INVALID_ARGUMENT.
    */
   txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnAnswer>
+  /** Runs a command of an application state machine, and resolves with its result as JSON text. */
+  execute(command: MachineCommand, options: WriteCallOptions): Promise<string>
   scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer>
   /**
    * Without `initial`, a `progress` event signals that the watch is established and will see all later writes. An idle
@@ -338,6 +350,26 @@ export interface Router {
   locate(key: Key, options?: CallOptions): Promise<Shard>
   readonly admin: AdminRouter
   close(): Promise<void>
+}
+
+/** The receipts of a group of commands. The transaction must include `instance`, at which they are stored. */
+export interface Receipts {
+  readonly instance: Key
+  readonly items: readonly KvReceipt[]
+}
+
+/** The additional operations that a store needs from its local router. */
+export interface StoreRouter extends Router {
+  readonly locks: LockResolver
+  /**
+   * Like `commit`, but also stores receipts, provided that none exists. Resolves with undefined after committing, and
+   * otherwise with each receipt's conflict. The router must already have a shard map.
+   */
+  commitReceipts(
+    request: CommitRequest,
+    receipts: Receipts,
+    options: CallOptions,
+  ): Promise<(ReceiptConflict | undefined)[] | undefined>
 }
 
 export interface SnapshotCallOptions extends CallOptions {

@@ -1,10 +1,17 @@
-import { type Client, HttpClient, RouterClient } from '../client/index.ts'
+import {
+  type Client,
+  checkOptions,
+  invalidOption,
+  openHttpClient,
+  RouterClient,
+  toGatewayUrls,
+} from '../client/index.ts'
 import { type ClientTls, NodeWire } from '../http-node/index.ts'
 import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
 import { createRouter } from '../router/index.ts'
 import { discoverCluster, openNatsTransport, TransportError, type TransportErrorCode } from '../transport/index.ts'
-import { checkOptions } from './check-options.ts'
 import { withoutCredentials } from './config/address.ts'
+import { LocalAdmin } from './local-admin.ts'
 import { withoutUndefined } from './nats-credentials.ts'
 import { readTextFile } from './runtime/read-text-file.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
@@ -116,54 +123,37 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
   if (/^https?:\/\//.test(url)) return await connectOverHttp(url, options)
   if (!/^(nats|tls):\/\//i.test(url)) {
     const shown = JSON.stringify(withoutCredentials(String(url)).slice(0, 80))
-    throw refused(`the address must begin with nats://, tls://, http:// or https://, but is ${shown}`)
+    throw invalidOption(`the address must begin with nats://, tls://, http:// or https://, but is ${shown}`)
   }
   return await connectOverNats(url, options).catch((error: unknown) => {
     throw explained(error)
   })
 }
 
-function refused(message: string): FlotillaError {
-  return new FlotillaError({ code: 'INVALID_ARGUMENT', message, outcome: 'none', retryable: false })
-}
-
 async function connectOverHttp(text: string, options: ConnectOptions): Promise<Client> {
-  const urls = [...new Set(text.split(',').map((url) => url.trim()))]
-  for (const url of urls) checkGateway(url)
+  const urls = toGatewayUrls(text)
   // Credentials must never be ignored silently.
   const misplaced = NATS_NAMES.find((name) => options[name] !== undefined)
   if (misplaced !== undefined)
-    throw refused(`${misplaced} applies only to nats:// addresses; a gateway takes token and tls`)
-  const { token, tls, maxConnections } = options
-  if (maxConnections !== undefined && !(Number.isSafeInteger(maxConnections) && maxConnections >= 1))
-    throw refused(`maxConnections must be a positive integer, but is ${maxConnections}`)
-  const wire = tls === undefined ? undefined : new NodeWire(toHttpsTls(urls, tls))
-  return new HttpClient(urls, { token, wire, maxConnections, world: newClientWorld(), newKey: newKeyOf(options) })
+    throw invalidOption(`${misplaced} applies only to nats:// addresses; a gateway takes token and tls`)
+  const { tls } = options
+  return openHttpClient(urls, options, tls && new NodeWire(toHttpsTls(urls, tls)))
 }
 
 function newKeyOf({ exactlyOnce }: ConnectOptions): (() => string) | undefined {
   return exactlyOnce === true ? uniqueName : undefined
 }
 
-function checkGateway(url: string): void {
-  const shown = JSON.stringify(url.slice(0, 80))
-  if (!/^https?:\/\//.test(url) || !URL.canParse(url))
-    throw refused(`a gateway address must be an http:// or https:// URL, but is ${shown}`)
-  const { username, password, search, hash } = new URL(url)
-  // The message omits the address, which contains a secret.
-  if (username !== '' || password !== '')
-    throw refused('a gateway address must not contain credentials; use the token option')
-  if (search !== '' || hash !== '') throw refused(`a gateway address must not have a query or fragment: ${shown}`)
-}
-
 function toHttpsTls(urls: readonly string[], tls: ConnectTls): ClientTls {
-  if (!urls.every((url) => url.startsWith('https:'))) throw refused('with tls, every gateway address must use https://')
-  if (tls.handshakeFirst !== undefined) throw refused('tls.handshakeFirst applies only to brokers')
+  if (!urls.every((url) => url.startsWith('https:')))
+    throw invalidOption('with tls, every gateway address must use https://')
+  if (tls.handshakeFirst !== undefined) throw invalidOption('tls.handshakeFirst applies only to brokers')
   const pem: Partial<Record<(typeof TLS_FILES)[number], string>> = {}
   for (const name of TLS_FILES) {
     const text = tls[name]
     const file = tls[`${name}File`]
-    if (text !== undefined && file !== undefined) throw refused(`tls.${name} and tls.${name}File must not be combined`)
+    if (text !== undefined && file !== undefined)
+      throw invalidOption(`tls.${name} and tls.${name}File must not be combined`)
     if (text !== undefined) pem[name] = text
     if (file !== undefined) pem[name] = readPem(name, file)
   }
@@ -173,12 +163,12 @@ function toHttpsTls(urls: readonly string[], tls: ConnectTls): ClientTls {
 function readPem(name: string, file: string): string {
   const read = readTextFile(file)
   if (read.ok) return read.text
-  throw refused(`tls.${name}File${read.line === undefined ? ' ' : ': '}${read.why}`)
+  throw invalidOption(`tls.${name}File${read.line === undefined ? ' ' : ': '}${read.why}`)
 }
 
 async function connectOverNats(url: string, options: ConnectOptions): Promise<Client> {
   if (options.maxConnections !== undefined)
-    throw refused('maxConnections applies only to http:// and https:// addresses')
+    throw invalidOption('maxConnections applies only to http:// and https:// addresses')
   const servers = url.split(',').map((server) => server.trim())
   const { user, password, token, nkey, creds, clusterKey, tls } = options
   const broker = {
@@ -209,5 +199,7 @@ async function connectOverNats(url: string, options: ConnectOptions): Promise<Cl
     anyStore: () => found.stores[next++ % found.stores.length] ?? '',
     close: () => transport.close(),
   })
-  return new RouterClient(router, () => router.close(), undefined, newClientWorld(), newKeyOf(options))
+  const admin = new LocalAdmin(router)
+  const close = (): Promise<void> => admin.close().finally(() => router.close())
+  return new RouterClient(router, close, undefined, newClientWorld(), newKeyOf(options), admin.send)
 }

@@ -1,16 +1,18 @@
 import path from 'node:path'
 import { assert, DEFAULTS, type EventSink, type Logger, silentEvents, silentLogger } from '../base/index.ts'
-import { type Client, RouterClient } from '../client/index.ts'
+import { type AnyMachine, type Client, checkOptions, RouterClient } from '../client/index.ts'
+import { toMachineTable } from '../executor/index.ts'
 import type { EventBus } from '../observe/index.ts'
 import { PLACEMENT_DEFAULTS } from '../placement/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import { createRouter } from '../router/index.ts'
-import { LogStoreError } from '../storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../store/index.ts'
 import { createMemoryHub, type MemoryHub, openMemoryTransport } from '../transport/index.ts'
-import { checkOptions } from './check-options.ts'
 import { type EmbeddedTracer, openEmbeddedTracer, type TracingOptions } from './diagnostics/embedded-tracing.ts'
+import { LocalAdmin } from './local-admin.ts'
 import { type Node, openNode } from './node.ts'
+import { runAll } from './runtime/closers.ts'
+import { keepAlive, publicStartError } from './runtime/embedding.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
 
 /** Runs a store or a whole cluster inside an application, with an in-memory transport and no HTTP server. */
@@ -28,6 +30,8 @@ export interface OpenStoreOptions {
   readonly logger?: Logger
   /** A bus from `createEvents`. The caller must close it after the store. */
   readonly events?: EventBus
+  /** The state machines that `execute` can run. */
+  readonly machines?: readonly AnyMachine[]
   /** Enables tracing. */
   readonly tracing?: TracingOptions
 }
@@ -55,12 +59,11 @@ export async function openStore(dir: string, options: OpenStoreOptions = {}): Pr
     await (node ?? traces).close()
     throw error
   }
-  return new RouterClient(
-    node.router,
-    () => node.close(),
-    { tracer: traces.tracer, clock: systemClock },
-    newClientWorld(),
-  )
+  const admin = new LocalAdmin(node.router, { storeId: node.id, notReady: node.notReady })
+  const close = (): Promise<void> =>
+    runAll([() => admin.close(), () => node.executor.drain(), () => node.router.close(), () => node.close()])
+  const tracing = { tracer: traces.tracer, clock: systemClock }
+  return new RouterClient(node.router, close, tracing, newClientWorld(), undefined, admin.send)
 }
 
 function openTracer(name: string, { tracing }: OpenStoreOptions): Promise<EmbeddedTracer> {
@@ -145,18 +148,28 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
     close: () => transport.close(),
     tracer,
   })
+  const admin = new LocalAdmin(router)
   const close = async (): Promise<void> => {
+    await admin.close()
     await router.close()
     await closeAll()
     await closeTraces()
   }
-  const client = new RouterClient(router, close, { tracer, clock: systemClock }, newClientWorld())
+  const client = new RouterClient(
+    router,
+    close,
+    { tracer, clock: systemClock },
+    newClientWorld(),
+    undefined,
+    admin.send,
+  )
   return Object.assign(client, {
     stores: ids,
     stopStore: async (id: string): Promise<void> => {
       assert(ids.includes(id), `the store must be one of ${ids.join(', ')}, but is ${id}`)
       const node = nodes.get(id)
       await node?.store.handOver()
+      await node?.executor.drain()
       await node?.close()
       nodes.delete(id)
     },
@@ -181,6 +194,7 @@ const STORE_OPTIONS = {
   logger: 'object',
   events: 'object',
   tracing: 'object',
+  machines: 'object',
 } as const
 const CLUSTER_OPTIONS = {
   ...STORE_OPTIONS,
@@ -198,7 +212,6 @@ const WITHOUT_SPLITS = {
 const STORES_MAX = 9
 const SHARDS_MAX = 65_536
 const CLUSTER_ID = 'embedded'
-const KEEP_ALIVE_MS = 2 ** 30
 
 async function openEmbedded(
   hub: MemoryHub,
@@ -210,8 +223,7 @@ async function openEmbedded(
 ): Promise<Node> {
   const { logger = silentLogger } = options
   const events: EventSink = options.events?.of(id) ?? silentEvents
-  // The clock's timers are unreferenced, but an open store must keep the process alive.
-  const alive = setInterval(() => {}, KEEP_ALIVE_MS)
+  const release = keepAlive()
   try {
     const node = await openNode({
       id,
@@ -228,6 +240,7 @@ async function openEmbedded(
       logger,
       events,
       tracer: traces.tracer,
+      machines: toMachineTable(options.machines),
       openTransport: async (incarnation) =>
         openMemoryTransport(hub, {
           clusterId: CLUSTER_ID,
@@ -244,18 +257,11 @@ async function openEmbedded(
         node
           .close()
           .finally(() => traces.close())
-          .finally(() => clearInterval(alive)),
+          .finally(release),
     }
   } catch (error) {
-    clearInterval(alive)
-    // STORE_LOCKED is part of the public API, so convert it to a FlotillaError.
-    if (error instanceof LogStoreError && error.code === 'STORE_LOCKED') {
-      throw new FlotillaError(
-        { code: 'STORE_LOCKED', message: error.message, outcome: 'none', retryable: true },
-        { cause: error },
-      )
-    }
-    throw error
+    release()
+    throw publicStartError(error)
   }
 }
 

@@ -19,6 +19,7 @@ type Settings = Omit<
   | 'shared'
   | 'acceptsSetting'
   | 'recall'
+  | 'machines'
   | 'beginsWithNewestFormat'
 >
 
@@ -40,6 +41,7 @@ export function nodeSettings(
     bootstrap: cluster.bootstrap,
     raft: { ...raft, maxUncommittedBytes: LIMITS.uncommittedBytesMax },
     placement: {
+      replicas: placement.replicas,
       splitBytes: placement.split.bytes,
       splitOpsPerSecond: placement.split.opsPerSecond,
       isSplitOpsSet: (sources.get('placement.split.opsPerSecond') ?? 'default') !== 'default',

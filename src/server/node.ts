@@ -1,5 +1,6 @@
 import { planPlacementShard } from '../../shard-map/index.ts'
 import type { Clock, EventSink, RpcRecorder, Tracer } from '../base/index.ts'
+import { Executor, type MachineTable } from '../executor/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import { type PlacementDefaults, PlacementService } from '../placement/index.ts'
 import type { ProcessInfo } from '../protocol/index.ts'
@@ -13,6 +14,7 @@ import { neighboursOnDisk } from './identity/neighbours.ts'
 import { RecoveryRecords } from './identity/recovery-records.ts'
 import { createMachine } from './machines.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from './node-storage.ts'
+import { Closers } from './runtime/closers.ts'
 import { VERSION } from './version.ts'
 
 /**
@@ -35,6 +37,8 @@ export interface NodeOptions extends StorageOptions {
   /** Validates cluster-wide settings. By default, only placement settings are accepted. */
   readonly acceptsSetting?: (name: string, value: JsonValue) => boolean
   readonly events: EventSink
+  /** The application state machines that this store evaluates. */
+  readonly machines?: MachineTable
   /** Enables tracing. */
   readonly tracer?: Tracer
   /** Serves diagnostics queries; see `StoreOptions`. */
@@ -68,6 +72,7 @@ export interface Node {
   readonly id: string
   readonly store: Store
   readonly router: Router
+  readonly executor: Executor
   readonly log: LogStore
   readonly data: DataStore
   readonly transport: Transport
@@ -110,8 +115,17 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
       ...(tracer === undefined ? {} : { tracer }),
     })
     store.unfinished.settler = router.locks
+    const executor = new Executor({
+      router,
+      clock,
+      random: options.random,
+      machines: options.machines ?? new Map(),
+      onFatal: (error) => store.fail(error),
+    })
+    store.executor = executor
+    closers.add(async () => executor.close())
     const notReady = (): string[] => store.readiness.reasons()
-    return { id, store, router, log, data, transport, failed, notReady, close: () => closers.closeAll() }
+    return { id, store, router, executor, log, data, transport, failed, notReady, close: () => closers.closeAll() }
   } catch (error) {
     await closers.closeAll()
     throw error
@@ -256,32 +270,6 @@ async function startUnderSharedId(
   const isInTime = await Promise.race([taken.then(() => true), timeout(options.clock, START_WAIT_MS)])
   // The broker or the id's current holder is unresponsive. Continue in the background, so that probes report the wait.
   if (isInTime === undefined) taken.catch(fail)
-}
-
-/** Closes resources in reverse order of opening. */
-class Closers {
-  readonly #closers: (() => Promise<void>)[] = []
-  #closing: Promise<void> | undefined
-
-  get isClosing(): boolean {
-    return this.#closing !== undefined
-  }
-
-  add(close: () => Promise<void>): void {
-    this.#closers.push(close)
-  }
-
-  closeAll(): Promise<void> {
-    this.#closing ??= this.#closeInReverse()
-    return this.#closing
-  }
-
-  /** Continues after a failure, so that a disk error cannot leave connections open or the directory locked. */
-  async #closeInReverse(): Promise<void> {
-    const failures: unknown[] = []
-    for (const close of [...this.#closers].reverse()) await close().catch((error: unknown) => failures.push(error))
-    if (failures.length > 0) throw failures[0]
-  }
 }
 
 function createIdentityGuard(

@@ -12,9 +12,12 @@ import { makeBundle } from './diagnostics/support-bundle.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
 import { type Feeds, startFeeds } from './feeds/index.ts'
 import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings.ts'
+import { loadMachines } from './load-machines.ts'
 import { natsConnection } from './nats-connection.ts'
 import { type Node, type NodeOptions, openNode } from './node.ts'
 import { nodeSettings, whereabouts } from './node-settings.ts'
+import { runAll } from './runtime/closers.ts'
+import type { Host } from './runtime/embedding.ts'
 import { closeProcessServices, openProcessServices, type ProcessServices } from './runtime/process-services.ts'
 import { systemClock, systemRandom, uniqueName } from './system.ts'
 import { COMMIT, VERSION } from './version.ts'
@@ -32,34 +35,51 @@ export interface RunningNode {
   stop(): Promise<void>
 }
 
-/** `sources` gives the origin of each setting for `GET /admin/config`. Missing entries are shown as defaults. */
+/**
+ * `sources` gives the origin of each setting for `GET /admin/config`. Missing entries are shown as defaults. `host` is
+ * set if the store runs inside an application.
+ */
 export async function startNode(
   config: Config,
   sources: ReadonlyMap<string, SettingSource> = new Map(),
-): Promise<RunningNode> {
-  const gatewayOptions = gatewaySettings(config)
-  const services = await openProcessServices(config)
+  host?: Host,
+): Promise<RunningStore> {
+  const listens = host === undefined || sources.get('gateway.listen') !== 'default'
+  const gatewayOptions = { ...gatewaySettings(config), ...(listens ? {} : { listen: undefined }) }
+  const machines = host?.machines ?? (await loadMachines(config.machines))
+  const services = await openProcessServices(config, host)
   const { events, processEvents } = services
   let node: Node | undefined
   let readiness: ReadinessEvents | undefined
+  let gateway: Gateway | undefined
   try {
-    const opened = await openNode({ ...nodeSettings(config, sources), ...serviceOptions(config, services) })
+    const opened = await openNode({
+      ...nodeSettings(config, sources),
+      ...serviceOptions(config, services),
+      ...(listens ? {} : { address: '' }),
+      machines,
+    })
     node = opened
     await processEvents.keepHistory(config.storage.engine === 'memory' ? undefined : config.store.dir)
     readiness = new ReadinessEvents(events, systemClock, () => opened.notReady())
     const phase: Phase = { isStopping: false }
     const settings = new DynamicSettings({ config, sources }, opened.store.settings, events)
     let feeds: Feeds | undefined
-    const served = { config, services, node: opened, settings, phase, feeds: () => feeds?.describe() ?? [] }
-    const gateway = await openGateway(served, gatewayOptions)
+    const served = { config, services, node: opened, settings, phase, host, feeds: () => feeds?.describe() ?? [] }
+    gateway = await openGateway(served, gatewayOptions)
     feeds = await startFeeds(config, opened.router, systemClock, services.logger)
     events.emit({ type: 'node_started', data: { address: gateway.address, version: VERSION } })
     return new RunningStore({ config, services, node: opened, readiness, gateway, feeds, phase })
   } catch (error) {
     readiness?.stop()
-    await node?.close()
-    await closeProcessServices(services)
-    await processEvents.close()
+    // The cause of the failed start takes precedence over an error during the cleanup.
+    await runAll([
+      () => gateway?.close(),
+      () => services.diagnostics.close(),
+      () => node?.close(),
+      () => closeProcessServices(services),
+      () => processEvents.close(),
+    ]).catch(() => {})
     throw error
   }
 }
@@ -99,6 +119,7 @@ function serviceOptions(
 }
 
 interface Served {
+  readonly host: Host | undefined
   readonly feeds: Feeds['describe']
   readonly config: Config
   readonly services: ProcessServices
@@ -114,7 +135,10 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
   const clock = systemClock
   let gateway: Gateway | undefined
   const metered = { node, events, rpcLog, feeds, inflight: () => gateway?.inflight ?? 0 }
-  const metrics = createMetrics(() => readMetrics(metered), new LoopDelay(clock))
+  const metrics = createMetrics(
+    () => readMetrics(metered),
+    served.host === undefined ? new LoopDelay(clock) : undefined,
+  )
   const history = eventsPort(processEvents)
   settings.follow((now) => adjust(services, node, now))
   const slow = await openDiagnostics({
@@ -184,43 +208,47 @@ interface RunningParts {
   readonly phase: Phase
 }
 
-class RunningStore implements RunningNode {
-  readonly #parts: RunningParts
+export class RunningStore implements RunningNode {
+  readonly parts: RunningParts
   readonly address: string
   readonly failed: Promise<Error>
 
   constructor(parts: RunningParts) {
-    this.#parts = parts
+    this.parts = parts
     this.address = parts.gateway.address
     this.failed = parts.node.failed
   }
 
   notReady(): string[] {
-    return this.#parts.node.notReady()
+    return this.parts.node.notReady()
   }
 
   reload(changed: Config): string | undefined {
-    const { config, gateway, services } = this.#parts
+    const { config, gateway, services } = this.parts
     return reloadGateway(gateway, config, changed, services.events)
   }
 
   async stop(): Promise<void> {
-    const { services, node, readiness, gateway, feeds, phase } = this.#parts
+    const { services, node, readiness, gateway, feeds, phase } = this.parts
     const { events, processEvents } = services
     events.emit({ type: 'node_stopping' })
     readiness.stop()
     phase.isStopping = true
-    await feeds.stop()
-    // Transfer leadership while still serving, so that requests wait for a transfer instead of an election.
-    await node.store.handOver()
-    await gateway.close()
-    // Leadership may have returned while the last requests finished.
-    await node.store.handOver()
-    // Complete other gateways' long-poll requests while the transport is still open.
-    await services.diagnostics.close()
-    await node.close()
-    await closeProcessServices(services)
-    events.emit({ type: 'node_stopped' })
-    await processEvents.close()
+    await runAll([
+      () => feeds.stop(),
+      // Transfer leadership while still serving, so that requests wait for a transfer instead of an election.
+      () => node.store.handOver(),
+      () => gateway.close(),
+      // Leadership may have returned while the last requests finished.
+      () => node.store.handOver(),
+      () => node.executor.drain(),
+      // Complete other gateways' long-poll requests while the transport is still open.
+      () => services.diagnostics.close(),
+      () => node.router.close(),
+      () => node.close(),
+      () => closeProcessServices(services),
+      () => events.emit({ type: 'node_stopped' }),
+      () => processEvents.close(),
+    ])
   }
 }

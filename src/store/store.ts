@@ -13,7 +13,7 @@ import { wrongDirectoryMessage } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaTable } from './replica/replica-table.ts'
 import { noteMembers } from './replica/shard-membership.ts'
-import type { PlacementHandler, RequestContext } from './requests/request-context.ts'
+import type { CommandExecutor, PlacementHandler, RequestContext } from './requests/request-context.ts'
 import { RequestHandler } from './requests/request-handler.ts'
 import { BulkService } from './snapshots/bulk-service.ts'
 import { SnapshotBudgets } from './snapshots/byte-budget.ts'
@@ -61,6 +61,10 @@ export class Store implements RequestContext {
   readonly reserve = new DiskReserve(this)
   readonly readiness: Readiness
   readonly views: PinnedViews
+  /** Set by the composition root once the local router exists. */
+  executor: CommandExecutor | undefined
+  /** Called within a turn when a replica is added or removed, or may have changed its range or role. */
+  onReplicasChanged: (() => void) | undefined
   readonly #table: ReplicaTable
   readonly #lifecycle: Lifecycle
   readonly #requests: RequestHandler
@@ -87,7 +91,11 @@ export class Store implements RequestContext {
     this.bulk = new BulkService(options, this.budgets.pacer)
     this.#startedMs = options.clock.nowMs()
     this.time = new ClusterClock(options.clock)
-    const table = new ReplicaTable({ ...options, lossOf: (replica) => this.fence.lossOf(replica) })
+    const table = new ReplicaTable({
+      ...options,
+      lossOf: (replica) => this.fence.lossOf(replica),
+      onChange: () => this.onReplicasChanged?.(),
+    })
     const { replicas, damaged } = table
     this.#table = table
     this.replicas = replicas
@@ -99,10 +107,7 @@ export class Store implements RequestContext {
       fence: this.fence,
       gone: (replica, reason) => this.#gone(replica, reason),
       settings: () => this.settings.config,
-      changed: (replica) => {
-        this.#heartbeats.changed(replica.group)
-        if (replica.isLeader) this.#expiry.reconsider()
-      },
+      changed: (replica) => this.#rangeChanged(replica),
     })
     const { creation, quarantine, recovery } = this.#lifecycle
     this.recovery = recovery
@@ -332,7 +337,14 @@ export class Store implements RequestContext {
     this.#lifecycle.follow(map)
   }
 
+  #rangeChanged(replica: Replica): void {
+    this.onReplicasChanged?.()
+    this.#heartbeats.changed(replica.group)
+    if (replica.isLeader) this.#expiry.reconsider()
+  }
+
   #membershipChanged(replica: Replica, before: Shard | undefined): void {
+    this.onReplicasChanged?.()
     if (before !== undefined) noteMembers(this.options.events, before, replica.shard)
     this.#heartbeats.changed(replica.group)
     this.loop.liveness.membershipChanged()
@@ -342,6 +354,7 @@ export class Store implements RequestContext {
   }
 
   #leadershipChanged(replica: Replica): void {
+    this.onReplicasChanged?.()
     const leader = replica.leaderStore
     if (leader !== undefined && this.map.leaders[replica.group] !== leader) {
       this.map.learnLeader(replica.group, leader)

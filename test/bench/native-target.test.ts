@@ -35,7 +35,7 @@ test('lanes share the clients; answers, absence and errors arrive', async () => 
   let disposed = 0
   const connect = async (url: string): Promise<NativeClient> => {
     urls.push(url)
-    const store = new Map<string, Uint8Array>()
+    const store = new Map<string, Uint8Array<ArrayBuffer>>()
     return {
       put: async (key, value) => {
         if (key === 'bad') throw new FakeError()
@@ -75,7 +75,7 @@ test('lanes share the clients; answers, absence and errors arrive', async () => 
 })
 
 test('an abandoned operation settles once', async () => {
-  let answer: (value: Uint8Array | undefined) => void = () => {}
+  let answer: (value: Uint8Array<ArrayBuffer> | undefined) => void = () => {}
   const connect = async (): Promise<NativeClient> => ({
     put: async () => ({ revision: 1 }),
     get: () =>

@@ -41,6 +41,8 @@ import {
   type EntryOf, type ErrorCode, type Event, type EventBus, type EventOutput, type EventRecord, type EventSubscription, type FileOutputOptions, type Lock, type LockOptions, type LogLevel, type OpenStoreOptions,
   type Outcome, type PutOptions, type ReadOptions, type RequestOptions, type ScanOptions, type TouchOptions, type TracingOptions, type WriteOptions,
 } from 'flotilla'
+import { defineMachine, startStore } from 'flotilla'
+import { connect as connectOverHttp } from 'flotilla/client'
 import { type CampaignOptions, Counter, campaign, type Item, leaderOf, Queue, Semaphore, type SemaphoreOptions } from 'flotilla/recipes'
 import { EMPTY_MAP, locate, planRound, type ShardMap } from 'flotilla/shard-map'
 import { checkHistory, FAULT_FAMILIES, type SimulationFailure, type SimulationOptions, type SimulationResult, simulate, TICK_MS, TICKS_DEFAULT } from 'flotilla/testing'
@@ -68,6 +70,18 @@ await using lock: Lock = await db.lock('key', { ttl: 10, wait: 0 })
 export const led: number = await campaign(db, 'leader', { ttl: 10 }, async ({ token, isHeld }) => (isHeld ? token : 0))
 await using cluster: Cluster = await createCluster({ stores: 3 })
 await cluster.stopStore('s1').catch((error: unknown) => error instanceof FlotillaError && error.code)
+const stock = defineMachine({
+  name: 'stock',
+  async apply(tx, key, command: { reserve: number }) {
+    return { left: ((await tx.json<number>().get(key)) ?? 0) - command.reserve }
+  },
+})
+await using store = await startStore({ store: { id: 'a' }, storage: { overlayBytes: '8MiB' }, machines: [stock] })
+export const left: number = (await store.execute(stock, 'anchor', { reserve: 2 })).left
+// @ts-expect-error The command has the wrong type.
+await store.execute(stock, 'anchor', { reserve: '2' })
+export const isHealthy: boolean = (await store.admin.status()).ok
+export const light: Client = (await connectOverHttp('http://127.0.0.1:8080')).namespace('a/')
 export const result: SimulationResult = await simulate({ seed: 1 })
 `
 /** These include the types of abstract-level, which require Node's types. */
@@ -86,8 +100,11 @@ export const born: number | undefined = (await db.get('ada'))?.born
 for await (const [key, { born }] of db.iterator({ gte: 'a', limit: 5 })) key.at(born)
 export const inDirectory: Pick<AbstractLevel<Uint8Array>, 'get' | 'put' | 'clear' | 'status'> = new FlotillaLevel('./data')
 `
-/** Signals have the type `AbortSignal` if the application declares it. */
-const SIGNAL = "await db.get('key', { signal: new AbortController().signal })\n"
+/** Signals, requests and response bodies have their web types if the application declares them. */
+const SIGNAL = `
+export const body = new Response(await db.get('key', { signal: new AbortController().signal }))
+export const served: Response = await store.fetch(new Request('http://localhost/livez'))
+`
 
 const project = mkdtempSync(path.join(tmpdir(), 'flotilla-package-'))
 const installed = path.join(project, 'node_modules/flotilla')

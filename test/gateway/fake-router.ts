@@ -254,6 +254,10 @@ export class FakeRouter implements Router {
     })
   }
 
+  async execute(): Promise<string> {
+    throw new FlotillaError({ code: 'MACHINE_NOT_FOUND', message: 'no machines', outcome: 'none', retryable: false })
+  }
+
   async count(request: Parameters<Router['count']>[0], options: CallOptions): ReturnType<Router['count']> {
     const { items, next } = await this.scan({ ...request, reverse: false, keysOnly: true, itemsMax: 1000 }, options)
     return { count: items.length, next }

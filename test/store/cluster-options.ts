@@ -1,10 +1,14 @@
 /** Options of `TestCluster`. */
+
 import type { EventSink } from '../../src/base/index.ts'
+import type { AnyMachine } from '../../src/client/index.ts'
 import type { PlacementOptions } from '../../src/placement/index.ts'
 import type { DiskSpace, MemoryDiskOptions } from '../../src/storage/index.ts'
 import type { RaftSettings } from '../../src/store/index.ts'
 
 export interface TestClusterOptions {
+  /** The application state machines of each store. */
+  readonly machines?: (store: string) => readonly AnyMachine[]
   /** Use the real clock instead of virtual time. Required if the test waits for sockets, files or processes. */
   readonly realTime?: boolean
   readonly stores?: number

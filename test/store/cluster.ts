@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { type Epoch, planPlacementShard, type Shard, type ShardId } from '../../shard-map/index.ts'
 import { SeededRandom, silentEvents, silentLogger } from '../../src/base/index.ts'
 import { RouterClient } from '../../src/client/router-client.ts'
+import { Executor, toMachineTable } from '../../src/executor/index.ts'
 import { type PlacementOptions, PlacementService } from '../../src/placement/index.ts'
 import type { MembershipStep, Reply, Request } from '../../src/protocol/index.ts'
 import { createRouter } from '../../src/router/index.ts'
@@ -19,7 +20,7 @@ import {
   openDataStore,
   openSegmentLog,
 } from '../../src/storage/index.ts'
-import { RAFT_SETTINGS_DEFAULT, type RaftSettings, type Replica, Store } from '../../src/store/index.ts'
+import { RAFT_SETTINGS_DEFAULT, type RaftSettings, type Replica, RouterPort, Store } from '../../src/store/index.ts'
 import { createMemoryHub, type MemoryHub, openMemoryTransport, type Transport } from '../../src/transport/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { ClientTarget } from '../support/client-target.ts'
@@ -215,6 +216,21 @@ export class TestCluster {
       events,
       transport,
       ...this.#placement,
+    })
+    const router = createRouter({
+      clock,
+      random,
+      transport,
+      local: new RouterPort(store),
+      anyStore: () => id,
+      close: async () => {},
+    })
+    store.executor = new Executor({
+      router,
+      clock,
+      random,
+      onFatal,
+      machines: toMachineTable(this.#options.machines?.(id)),
     })
     store.unfinished.settler = this.router.locks
     await store.start(placement, isNew && this.#founders.includes(id))

@@ -1,6 +1,7 @@
 /** Lists shards and their key ranges, for commands that traverse the key space. */
 import type { ShardDocument } from '../../src/gateway/documents/index.ts'
-import { CliError, type HttpClient, parseAnswer, percentEncode, type Session } from './index.ts'
+import { callAdmin } from './admin.ts'
+import { CliError, type HttpClient, type Session } from './index.ts'
 
 export type ShardRange = Pick<
   ShardDocument,
@@ -9,16 +10,7 @@ export type ShardRange = Pick<
 
 /** Returns all shards by id, including the placement shard. */
 export async function allShards(client: HttpClient): Promise<readonly ShardRange[]> {
-  const shards: ShardRange[] = []
-  let next: string | null | undefined
-  do {
-    const cursor = next ? `?cursor=${percentEncode(Buffer.from(next, 'utf8'))}` : ''
-    const { body } = await client.send({ method: 'GET', path: `/admin/shards${cursor}` })
-    const page = parseAnswer<{ shards: readonly ShardRange[]; next?: string | null }>(body.toString('utf8'))
-    shards.push(...page.shards)
-    next = page.next
-  } while (next)
-  return shards
+  return (await callAdmin(client, (admin) => admin.shards())).document
 }
 
 /** Returns the data shards in key order. */

@@ -7,7 +7,7 @@
  */
 import { LIMITS, present, type Timer } from '../../base/index.ts'
 import { GRACE_MS, onAbort, webTimers } from '../../http/index.ts'
-import { type ErrorCode, FlotillaError } from '../../protocol/index.ts'
+import { type ErrorCode, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { CallContext, Operation } from '../backend.ts'
 import type { BatchResult } from '../types.ts'
 

@@ -1,8 +1,9 @@
 /** The JSON bodies of the HTTP API. Requests encode keys and values in base64, so that any bytes are preserved. */
-import { latin1ToBytes, utf8Encode } from '../../base/index.ts'
+
+import { bytesToLatin1, latin1ToBytes, utf8Encode } from '../../base/index.ts'
 import type { KvOperation } from '../../machine/index.ts'
 import type { TxnRequest } from '../../router/index.ts'
-import type { BatchResult, EntryOf } from '../types.ts'
+import type { BatchResult, EntryOf, OwnedBytes } from '../types.ts'
 import { problemError } from './requests.ts'
 
 export interface JsonItem {
@@ -15,11 +16,11 @@ export interface JsonItem {
 }
 
 export function base64(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64')
+  return btoa(bytesToLatin1(bytes))
 }
 
-export function bytesOf(text: string, encoding: string | undefined): Uint8Array {
-  return encoding === 'base64' ? new Uint8Array(Buffer.from(text, 'base64')) : utf8Encode(text)
+export function bytesOf(text: string, encoding: string | undefined): OwnedBytes {
+  return encoding === 'base64' ? new Uint8Array(latin1ToBytes(atob(text))) : utf8Encode(text)
 }
 
 export function toJsonOperation(operation: KvOperation): object {

@@ -1,4 +1,5 @@
 /** The client over the public HTTP API of one or more gateways. */
+
 import type { Key } from '../../../shard-map/index.ts'
 import { extended, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
 import {
@@ -12,12 +13,14 @@ import {
   webTimers,
 } from '../../http/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
-import { FlotillaError } from '../../protocol/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
+import type { MachineCommand } from '../../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../../router/index.ts'
+import type { AdminRequest } from '../admin/index.ts'
 import { invalid } from '../arguments.ts'
 import type { Backend, CallContext, Operation, ScanRange, SnapshotReader } from '../backend.ts'
 import { BaseClient, type BaseClientOptions } from '../base-client.ts'
-import type { BatchResult, EntryOf, TxnResult, WatchEvent } from '../types.ts'
+import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from '../types.ts'
 import { type Coalescable, Coalescer, type Success } from './coalescer.ts'
 import {
   base64,
@@ -68,7 +71,7 @@ class HttpBackend implements Backend {
     })
   }
 
-  async get(key: Key, call: CallContext): Promise<Uint8Array | undefined> {
+  async get(key: Key, call: CallContext): Promise<OwnedBytes | undefined> {
     return (await this.#coalescer.run({ kind: 'get', key }, call)).value
   }
 
@@ -78,7 +81,7 @@ class HttpBackend implements Backend {
       const { response } = await this.#send({ method: 'GET', path, isWrite: false }, call)
       const entry = {
         key: new Uint8Array(latin1ToBytes(key)),
-        value: response.body,
+        value: response.body as OwnedBytes,
         revision: revisionOf(response, false),
       }
       const expiresIn = response.headers['flotilla-expires-in']
@@ -89,7 +92,7 @@ class HttpBackend implements Backend {
     }
   }
 
-  async getMany(keys: readonly Key[], call: CallContext, snapshot?: string): Promise<(Uint8Array | undefined)[]> {
+  async getMany(keys: readonly Key[], call: CallContext, snapshot?: string): Promise<(OwnedBytes | undefined)[]> {
     // Batches have no stale mode.
     if (call.consistency === 'stale' && snapshot === undefined)
       return await Promise.all(keys.map((key) => this.get(key, call)))
@@ -168,6 +171,26 @@ class HttpBackend implements Backend {
     // The lost attempt may be the reason why the conditions no longer hold.
     if (!succeeded && lost !== undefined) throw lost
     return { succeeded, results: results.map((result) => unwrap(fromJsonResult(result))) }
+  }
+
+  async execute({ machine, key, command, namespaceBytes }: MachineCommand, call: CallContext): Promise<unknown> {
+    const query = namespaceBytes === 0 ? '' : `?namespace=${percent(key.slice(0, namespaceBytes))}`
+    const path = `/machines/${machine}/${percent(key.slice(namespaceBytes))}${query}`
+    const headers = { 'content-type': 'application/json' }
+    const { response } = await this.#send(
+      { method: 'POST', path, headers, body: utf8Encode(command), isWrite: true },
+      call,
+    )
+    if (response.json?.result === undefined) throw responseError(response, true)
+    return response.json.result
+  }
+
+  async admin({ method, path, body, isWrite, limits }: AdminRequest): Promise<unknown> {
+    const request = body === undefined ? { method, path, isWrite } : post(path, body, isWrite)
+    const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
+    const { response } = await sendOnce(this.#transport, { ...request, timeoutMs, signal })
+    if (response.json === undefined) throw responseError(response, isWrite)
+    return response.json
   }
 
   async *scan(

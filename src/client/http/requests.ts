@@ -8,7 +8,7 @@ import {
   sleep,
   webTimers,
 } from '../../http/index.ts'
-import { type ErrorValue, FlotillaError } from '../../protocol/index.ts'
+import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 
 export interface Reply {
   readonly response: HttpResponse

@@ -7,7 +7,7 @@ import {
   sleep,
   webTimers,
 } from '../../http/index.ts'
-import { FlotillaError } from '../../protocol/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { invalid } from '../arguments.ts'
 import { throwIfAborted } from '../options.ts'
 import type { WatchEvent } from '../types.ts'

@@ -25,12 +25,15 @@ const RANK: Readonly<Record<Role, number>> = { read: 0, write: 1, admin: 2 }
 /** The permissions of one token. */
 export class Grant {
   readonly name: string
+  /** Empty if all keys are allowed. */
+  readonly prefixes: readonly Key[]
   readonly #rank: number
   /** Sorted and disjoint. Undefined if all keys are allowed. */
   readonly #ranges: readonly KeyRange[] | undefined
 
   constructor(token: AccessToken) {
     this.name = token.name
+    this.prefixes = token.prefixes
     this.#rank = RANK[token.role]
     this.#ranges = token.prefixes.length === 0 ? undefined : mergedRanges(token.prefixes)
   }

@@ -23,6 +23,7 @@ import { rpcLogRoutes } from './diagnostics/rpc-log.ts'
 import { slowRoutes } from './diagnostics/slow.ts'
 import { batchRoutes } from './kv/batch.ts'
 import { keyRoutes } from './kv/key.ts'
+import { machineRoutes } from './kv/machines.ts'
 import { rangeRoutes } from './kv/range.ts'
 import { snapshotRoutes } from './kv/snapshots.ts'
 import { transactionRoutes } from './kv/txn.ts'
@@ -34,6 +35,7 @@ export function routeTable(options: GatewayOptions, set: ExchangeSet, limiter: L
     ...rangeRoutes(),
     ...batchRoutes(),
     ...transactionRoutes(),
+    ...machineRoutes(),
     ...snapshotRoutes(),
     ...chunkRoutes(),
     ingestRoute,

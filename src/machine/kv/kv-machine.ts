@@ -12,7 +12,7 @@
  *   rewritten or touched therefore survives, and replicas agree regardless of their clocks.
  */
 
-import { isSideRow, KeyMap, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
+import { isSideRow, KeyMap, NONE, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
 import type { MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import {
   commandFormat,
@@ -28,6 +28,7 @@ import { type DecodedCommand, DecodedCommands } from './decoded-commands.ts'
 import { needsExtendedFlag } from './extended-commands.ts'
 import { applyIdempotent, dedupRowsOf, type WriteExecutor } from './idempotency/apply.ts'
 import { dedupRow } from './idempotency/dedup-record.ts'
+import { receiptRow } from './idempotency/receipts.ts'
 import { encodeState, readState } from './machine-state.ts'
 import { needsRecord, specOf } from './operation-table.ts'
 import { recordExpiry } from './record.ts'
@@ -186,6 +187,8 @@ export class KvMachine implements StateMachine<KvResult> {
         if (decoded.commit !== undefined) needTransaction(decoded.commit.transaction, needs)
         if (decoded.commit?.once !== undefined)
           needs.keys.push(dedupRow(decoded.attempt.home, 0, decoded.commit.once.key))
+        for (const receipt of decoded.commit?.receipts ?? NONE)
+          needs.keys.push(receiptRow(decoded.attempt.home, receipt))
         return
       case 'finish':
         this.#participant.needsOfFinish(decoded, needs)

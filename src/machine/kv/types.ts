@@ -134,6 +134,13 @@ export interface KvCommit {
   readonly once?:
     | (Omit<KvOnce, 'positions'> & { readonly results: readonly (KvOperationResult | undefined)[] })
     | undefined
+  /** Set for a group of application commands with idempotency keys; see `idempotency/receipts.ts`. */
+  readonly receipts?: readonly KvReceipt[] | undefined
+}
+
+/** The deduplication record of an application command. */
+export interface KvReceipt extends Omit<KvOnce, 'positions'> {
+  readonly outcome: Uint8Array
 }
 
 /** The commands that can be made idempotent. Their TTLs start at the proposal time of the envelope. */

@@ -8,6 +8,7 @@ import {
   EVENT_CATALOGUE,
   type EventRecord,
   type EventSink,
+  type EventType,
   eventDefinition,
   type LogLevel,
   utf8Encode,
@@ -22,6 +23,8 @@ export interface EventBusOptions {
   readonly outputs?: readonly EventSubscription[]
   /** The maximum number of events queued per output. */
   readonly queueMax?: number
+  /** Also receives every event, and applies its own subscriptions. */
+  readonly parent?: EventSink | undefined
 }
 
 export interface EventBusStats {
@@ -59,6 +62,7 @@ export class EventBus implements EventSink {
   readonly #clock: Clock
   readonly #queueMax: number
   readonly #idPrefix: string
+  readonly #parent: EventSink | undefined
   #outlets: readonly Subscriber[] = []
   #wanted: ReadonlySet<string> = new Set()
   #customRankMin = Number.POSITIVE_INFINITY
@@ -70,6 +74,7 @@ export class EventBus implements EventSink {
 
   constructor(options: EventBusOptions) {
     this.#store = options.store
+    this.#parent = options.parent
     this.#clock = options.clock
     this.#queueMax = options.queueMax ?? QUEUE_MAX
     this.#idPrefix = Math.floor(options.clock.wallMs()).toString(36) + nameMark(options.store)
@@ -110,11 +115,12 @@ export class EventBus implements EventSink {
   }
 
   wants(type: string): boolean {
-    return this.#wanted.has(type)
+    return this.#wanted.has(type) || this.#parent?.wants(type as EventType) === true
   }
 
   emit(record: EventRecord): void {
     this.#enqueue(record, this.#store)
+    this.#parent?.emit(record)
   }
 
   /** Returns a sink for another store in the same process. */

@@ -27,11 +27,14 @@ const NEVER_MS = 2 ** 31 - 1
 /** A guard against label cardinality bugs. Normal use creates far fewer series. */
 const REQUEST_SERIES_MAX = 500
 
-export function createMetrics(read: () => Partial<PartReading>, delay: LoopDelayStats): MetricsPage {
+/** An embedded store passes no `delay` and omits the process metrics, whose collectors can never be stopped. */
+export function createMetrics(read: () => Partial<PartReading>, delay: LoopDelayStats | undefined): MetricsPage {
   const registry = new Registry()
-  collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: NEVER_MS })
-  replaceLoopLag(registry, delay)
-  for (const name of MISNAMED) registry.removeSingleMetric(name)
+  if (delay !== undefined) {
+    collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: NEVER_MS })
+    replaceLoopLag(registry, delay)
+    for (const name of MISNAMED) registry.removeSingleMetric(name)
+  }
   const requests: HistogramSample[] = []
   const byStatus: HistogramSample[][] = []
   return {

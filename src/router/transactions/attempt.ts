@@ -28,13 +28,14 @@ import type { IdempotentRetry } from '../idempotent-retry.ts'
 import { unlessLate, until } from '../route.ts'
 import { type CallTarget, RoutedCall } from '../routed-call.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions } from '../types.ts'
+import type { CallOptions, Receipts } from '../types.ts'
 import { keyReused } from '../write-shapes.ts'
 import { type Finished, finishParts } from './finish.ts'
 import { coversSpan, type Piece, repartition } from './partition.ts'
 
 export interface Shared {
   readonly transaction: KvTransaction
+  readonly receipts?: Receipts
   readonly options: CallOptions
   /** On the router's monotonic clock. */
   readonly deadlineMs: number
@@ -111,7 +112,7 @@ export class Attempt {
     this.#defersFinish = defersFinish
     let id = ''
     while (id.length < ATTEMPT_ID_CHARS) id += fourChars(random.below(2 ** 32))
-    const home = operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
+    const home = shared.receipts?.instance ?? operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
     this.#attempt = { id, home: present(home, 'a key'), deadlineMs: time.nowMs + ATTEMPT_TTL_MS }
   }
 
@@ -121,7 +122,7 @@ export class Attempt {
    * unreachable or the outcome is unknown.
    */
   async run(pieces: readonly Piece[], isOrdered: boolean): Promise<AttemptResult> {
-    const isReading = this.#shared.transaction.operations.length === 0
+    const isReading = this.#shared.transaction.operations.length === 0 && this.#shared.receipts === undefined
     const home = present(
       pieces.find(({ span }) => isWithin(this.#attempt.home, span)),
       'the piece with the primary key',
@@ -177,7 +178,7 @@ export class Attempt {
     const elsewhere = this.#prepared.filter(({ isPrimary: isHome }) => !isHome)
     const parts = elsewhere.map(({ name: { part, number }, piece: { span } }) => ({ part, number, span }))
     const once = repetition && extended(repetition.once(), { results: this.#resultsToStore(elsewhere) })
-    const commit = { parts, transaction: home.transaction, once }
+    const commit = { parts, transaction: home.transaction, once, receipts: this.#shared.receipts?.items }
     const attempt = this.#attempt
     const timeoutMs = Math.min(DECISION_MS, (deadlineMs - this.#context.clock.nowMs()) / 2)
     const decision = this.#send(home.span, false, decide(attempt, commit), timeoutMs)

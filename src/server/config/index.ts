@@ -14,7 +14,7 @@ export {
 } from './effective.ts'
 export type { FeedSetting } from './feeds.ts'
 export { IDENTIFIER, IDENTIFIER_EXPECTED } from './leaf.ts'
-export { type LoadOptions, type LoadResult, loadConfig, type SettingSource } from './load.ts'
+export { type LoadOptions, type LoadResult, loadConfig, loadSettings, type SettingSource } from './load.ts'
 export { type PatchPlan, planPatch } from './patch.ts'
 export { formatConfig, formatSettings } from './print.ts'
 export { REDACTED, redactConfig } from './redact.ts'

@@ -139,6 +139,10 @@ export function path(what: string): Leaf<string> {
   return { schema: writtenPath(), form: 'text', expected: `the path of ${what}, ${WRITTEN_OUT}` }
 }
 
+export function paths(what: string): Leaf<string[]> {
+  return { schema: z.array(writtenPath()), form: 'list', expected: `a list of paths of ${what}, ${WRITTEN_OUT}` }
+}
+
 /** Null is equivalent to an absent setting. */
 export function optionalPath(what: string): Leaf<string | undefined> {
   return {

@@ -8,6 +8,7 @@ import { type Assignment, type Layer, onLine } from './assignment.ts'
 import { conflicts, type Finding, gatewayWarnings, storeWarnings } from './cross-checks.ts'
 import { dependentDefaults } from './dependent-defaults.ts'
 import { readFileLayer } from './file-layer.ts'
+import { readObjectLayer } from './object-layer.ts'
 import { type Config, configSchema } from './schema.ts'
 import { SETTINGS, type Setting, setAt, type Tree } from './settings.ts'
 import { shownValue } from './shown-value.ts'
@@ -57,6 +58,11 @@ export function loadConfig(options: LoadOptions): LoadResult {
   if (options.needsSettings === true && others.every(isEmptyLayer)) return { ok: false, errors: [emptyFileMessage] }
   const merged = merge(others)
   return merged.ok ? { ...merged, warnings: [emptyFileMessage, ...merged.warnings] } : merged
+}
+
+/** Loads a store's configuration from an object only. `origin` prefixes error messages. */
+export function loadSettings(settings: object, origin: string): LoadResult {
+  return mergeLayers([readObjectLayer(settings, origin)], storeWarnings)
 }
 
 function isEmptyLayer({ assignments, errors }: Layer): boolean {

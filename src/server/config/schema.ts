@@ -26,6 +26,7 @@ import {
   optionalText,
   origins,
   path,
+  paths,
   percents,
   share,
   size,
@@ -247,6 +248,11 @@ const raft = z.strictObject({
 })
 
 const placement = z.strictObject({
+  replicas: setting(
+    optional(whole(1, 9)),
+    'changes the replication factor of a running cluster. Defaults to `cluster.bootstrap.replicas`. Set it cluster-wide, or identically on all stores',
+    { dynamic: true },
+  ),
   split: z.strictObject({
     bytes: setting(size(64 * KiB, 1024 * GiB), 'a shard larger than this is split', {
       default: PLAN_SETTINGS_DEFAULT.split.bytes,
@@ -438,6 +444,11 @@ export const configSchema = z.strictObject({
   feeds: setting(
     feeds(),
     'change feeds to publish to NATS, each with `name`, `prefix` and `subject`; must be identical on all stores. See [feeds.md](../guides/feeds.md)',
+    { default: [] },
+  ),
+  machines: setting(
+    paths('JavaScript modules'),
+    'modules whose exported state machines this store evaluates; see [machines.md](../guides/machines.md)',
     { default: [] },
   ),
   raft,

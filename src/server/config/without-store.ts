@@ -4,7 +4,7 @@ import type { Config } from './schema.ts'
 import { getAt, SETTINGS, type Setting } from './settings.ts'
 
 const OF_STORES =
-  /^(?:cluster\.bootstrap|store|storage|watch|raft|placement|transport\.embedded|observability\.rpcLog)(?:\.|$)/
+  /^(?:cluster\.bootstrap|store|storage|watch|machines|raft|placement|transport\.embedded|observability\.rpcLog)(?:\.|$)/
 
 /** The settings that it shows: its own, and the cluster-wide settings, which any gateway can change. */
 export const SETTINGS_WITHOUT_STORE: ReadonlySet<string> = new Set(

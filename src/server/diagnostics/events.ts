@@ -1,6 +1,6 @@
 /** Creates event buses: one for embedding applications, and one with log output and history for server processes. */
 import path from 'node:path'
-import { EVENT_CATALOGUE, type LogLevel } from '../../base/index.ts'
+import { EVENT_CATALOGUE, type Logger, type LogLevel } from '../../base/index.ts'
 import type { EventsPort } from '../../gateway/index.ts'
 import {
   consoleOutput,
@@ -22,7 +22,7 @@ export interface CreateEventsOptions {
 }
 
 /**
- * Creates a bus for `openStore` and `createCluster`. Close it after closing the stores.
+ * Creates a bus for `startStore`, `openStore` and `createCluster`. Close it after closing the stores.
  *
  * @example
  * const events = createEvents({ outputs: [{ output: consoleOutput() }] })
@@ -48,10 +48,16 @@ export interface ProcessEvents {
 
 const HISTORY_FOLDER = 'events'
 
-export function openProcessEvents(store: string, level: LogLevel, format: LogFormat): ProcessEvents {
-  let lines = linesOf(format)
+export function openProcessEvents(
+  store: string,
+  level: LogLevel,
+  format: LogFormat,
+  host?: { readonly logger: Logger | undefined; readonly events: EventBus | undefined },
+): ProcessEvents {
+  let lines = linesOf(format, host?.logger)
   const told: EventOutput = { name: 'console', write: (events) => lines.write(events) }
-  const bus = new EventBus({ store, clock: systemClock, outputs: [{ output: told, level }] })
+  const parent = host?.events?.of(store)
+  const bus = new EventBus({ store, clock: systemClock, outputs: [{ output: told, level }], parent })
   let history: EventHistory | undefined
   let settle: () => void = () => {}
   const begun = new Promise<void>((resolve) => {
@@ -73,7 +79,7 @@ export function openProcessEvents(store: string, level: LogLevel, format: LogFor
       settle()
     },
     adjust(level, format, historyLevel) {
-      lines = linesOf(format)
+      lines = linesOf(format, host?.logger)
       bus.setLevel(told, level)
       bus.setLevel(memory, historyLevel)
     },
@@ -84,8 +90,14 @@ export function openProcessEvents(store: string, level: LogLevel, format: LogFor
   }
 }
 
-function linesOf(format: LogFormat): EventOutput {
-  return format === 'json' ? jsonOutput() : consoleOutput()
+function linesOf(format: LogFormat, logger: Logger | undefined): EventOutput {
+  if (logger === undefined) return format === 'json' ? jsonOutput() : consoleOutput()
+  return {
+    name: 'logger',
+    write(events): void {
+      for (const { level, type, data, ...fields } of events) logger.log(level, type, { ...fields, ...data })
+    },
+  }
 }
 
 /** Adapts the bus and its history for the gateway. */

@@ -9,6 +9,7 @@ import { Tracing } from '../diagnostics/tracing.ts'
 import { systemClock, systemRandom } from '../system.ts'
 import { VERSION } from '../version.ts'
 import { hostBroker } from './broker-host.ts'
+import type { Host } from './embedding.ts'
 import { checkThreadPool, scheduleAsBatch } from './scheduling.ts'
 import { tuneV8 } from './v8-settings.ts'
 
@@ -24,23 +25,36 @@ export interface ProcessServices {
   readonly broker: Broker | undefined
 }
 
-export async function openProcessServices(config: Config): Promise<ProcessServices> {
+export async function openProcessServices(config: Config, host?: Host): Promise<ProcessServices> {
   const { store, transport, observability } = config
   const clock = systemClock
   const { level } = observability.log
   const format = logFormat(config)
-  const logger = createLogger({ level, format, store: store.id })
-  scheduleAsBatch(logger)
-  tuneV8(clock)
-  checkThreadPool(logger)
+  const logger = createLogger({ level, format, store: store.id, destination: host?.logger })
+  if (host === undefined) {
+    scheduleAsBatch(logger)
+    tuneV8(clock)
+    checkThreadPool(logger)
+  }
   const tracing = new Tracing(clock, systemRandom, logger)
   await tracing.configure(config)
-  const processEvents = openProcessEvents(store.id, level, format)
+  const processEvents = openProcessEvents(store.id, level, format, host)
   const events = processEvents.bus
   events.emit({ type: 'node_starting', data: { version: VERSION, pid: process.pid } })
   const { embedded, servers, tls, user, password, token } = transport
   const isEncrypted = tls !== undefined && tls !== null
-  const broker = await hostBroker({ embedded, servers, isEncrypted, auth: { user, password, token }, clock, logger })
+  const broker = await hostBroker({
+    embedded,
+    servers,
+    isEncrypted,
+    auth: { user, password, token },
+    clock,
+    logger,
+  }).catch(async (error: unknown) => {
+    await tracing.close()
+    await processEvents.close()
+    throw error
+  })
   if (broker !== undefined) events.emit({ type: 'broker_hosted', data: { url: broker.url } })
   return {
     logger,

@@ -17,6 +17,8 @@ export interface TableOptions {
   readonly data: Pick<DataStore, 'state'>
   readonly events: EventSink
   readonly logger: Logger
+  /** Called after a replica is added or retired. */
+  readonly onChange?: () => void
   /** See `IdFence.lossOf`. */
   readonly lossOf: (replica: ReplicaId) => string | undefined
 }
@@ -85,6 +87,7 @@ export class ReplicaTable {
     const { group } = replica
     assert(!this.#replicas.has(group), `group ${group} has a replica here already`)
     this.#replicas.set(group, replica)
+    this.#options.onChange?.()
   }
 
   /** Removes and retires the replica. Returns false if that has already happened. */
@@ -92,6 +95,7 @@ export class ReplicaTable {
     if (this.#replicas.get(replica.group) !== replica) return false
     this.#replicas.delete(replica.group)
     replica.retire()
+    this.#options.onChange?.()
     return true
   }
 

@@ -1,5 +1,5 @@
 /** The store components that request handlers need in addition to `StoreContext`. */
-
+import type { ExecuteRequest } from '../../protocol/index.ts'
 import type { StoreRecovery } from '../lifecycle/recovery.ts'
 import type { Call } from '../replica/call.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -14,6 +14,7 @@ import type { PinnedViews } from '../views/pinned-views.ts'
 
 export interface RequestContext extends StoreContext {
   readonly placement: PlacementHandler | undefined
+  readonly executor: CommandExecutor | undefined
   readonly settings: SettingsCache
   readonly recovery: Pick<StoreRecovery, 'handle'>
   readonly shutdown: Shutdown
@@ -28,6 +29,11 @@ export interface RequestContext extends StoreContext {
   readonly unansweredMs: number
   /** Returns the shard that absorbed `shard`, if this store has a tombstone for the merge. */
   mergedInto(shard: number): number | undefined
+}
+
+/** Evaluates the commands of application state machines, outside the store loop. */
+export interface CommandExecutor {
+  submit(request: ExecuteRequest, call: Call): void
 }
 
 /** The store's interface to the placement driver, which serves requests while this store leads group 1. */

@@ -1,6 +1,12 @@
 import { middleOfLoad, PLACEMENT_SHARD, PLAN_SETTINGS_DEFAULT, type Shard } from '../../../shard-map/index.ts'
 import { FORMAT_FIRST, LIMITS, unreachable } from '../../base/index.ts'
-import type { ErrorValue, Request, ViewRequest } from '../../protocol/index.ts'
+import {
+  ANY_STORE,
+  type ErrorValue,
+  type ExecuteRequest,
+  type Request,
+  type ViewRequest,
+} from '../../protocol/index.ts'
 import { DataStoreError } from '../../storage/index.ts'
 import { findMiddleKey } from '../lifecycle/middle-key.ts'
 import { answerError, type Call, LocalCall } from '../replica/call.ts'
@@ -101,6 +107,9 @@ export class RequestHandler {
       case 'locks':
         this.#data(call, request)
         return
+      case 'execute':
+        this.#execute(call, request)
+        return
       case 'changes':
         this.#changes(call, request)
         return
@@ -182,6 +191,16 @@ export class RequestHandler {
   #changes(call: Call, request: Extract<Call['request'], { kind: 'changes' }>): void {
     const replica = this.#dataReplica(call, request.shard)
     if (replica !== undefined) this.#store.loop.polls.submit(replica, call, request)
+  }
+
+  #execute(call: Call, request: ExecuteRequest): void {
+    if (request.shard !== ANY_STORE) {
+      const replica = this.#dataReplica(call, request.shard)
+      if (replica === undefined || !this.#serves(call, replica, request.rangeEpoch)) return
+    }
+    const { executor } = this.#store
+    if (executor === undefined) answerError(call, notReady(request.shard, 'the store is starting'))
+    else executor.submit(request, call)
   }
 
   #describeReplica(call: Call, shard: number): void {

@@ -1,6 +1,7 @@
 /** Placement commands: `flotilla scheduler ls|pause|resume`, `rebalance plan|run` and `hot read|write|keys`. */
 import type { Command } from 'commander'
-import type { OperatorDocument, SchedulerDocument } from '../../../src/gateway/documents/index.ts'
+import type { SchedulerDocument } from '../../../src/gateway/documents/index.ts'
+import { callAdmin } from '../../cli/admin.ts'
 import { type Column, formatTable, parseAnswer, parseWhole, percentEncode } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { DRY_RUN_HELP, OPERATOR_COLUMNS, withDryRun } from './operator-request.ts'
@@ -97,10 +98,9 @@ export function addRebalance(parent: Command, registry: Registry): void {
   const rebalance = parent.command('rebalance').description('run all schedulers now')
   const run = (command: Command, isDryRun: boolean): Promise<void> =>
     withSession(registry, command, async (session) => {
-      const path = `/admin/rebalance${isDryRun ? '?dry_run=true' : ''}`
-      const answer = await session.client.send({ method: 'POST', path })
-      const raw = answer.body.toString('utf8')
-      const document = parseAnswer<{ operators: readonly OperatorDocument[] }>(raw)
+      const { document, text: raw } = await callAdmin(session.client, async (admin) => ({
+        operators: await admin.rebalance({ dryRun: isDryRun, wait: 0 }),
+      }))
       const table = (): string =>
         document.operators.length === 0
           ? 'no changes needed; see flotilla explain'

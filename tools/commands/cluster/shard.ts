@@ -1,6 +1,7 @@
 /** `flotilla shard ls|show|lookup|map`. Commands that modify shards are in shard-changes.ts. */
 import type { Command } from 'commander'
 import type { ReplicaDocument, ShardDocument } from '../../../src/gateway/documents/index.ts'
+import { callAdmin } from '../../cli/admin.ts'
 import {
   type Column,
   formatDetails,
@@ -107,24 +108,13 @@ export function addShard(parent: Command, registry: Registry): void {
 }
 
 async function listShards(session: Session, draw: (shards: readonly ShardDocument[]) => string): Promise<void> {
-  const shards: ShardDocument[] = []
-  const texts: string[] = []
-  let next: string | null | undefined
-  do {
-    const cursor = next ? `?cursor=${percentEncode(Buffer.from(next, 'utf8'))}` : ''
-    const page: { document: { shards: ShardDocument[]; next?: string | null }; text: string } = await session.getJson(
-      `/admin/shards${cursor}`,
-    )
-    shards.push(...page.document.shards)
-    texts.push(page.text)
-    next = page.document.next
-  } while (next)
+  const { document: shards, text } = await callAdmin(session.client, (admin) => admin.shards())
   await session.print({
     document: { shards },
     items: shards,
     columns: COLUMNS,
     table: () => draw(shards),
-    raw: texts.join('\n'),
+    raw: text,
   })
 }
 

@@ -1,6 +1,7 @@
 /** `flotilla status`: a summary of the cluster's health. */
 import type { Command } from 'commander'
 import type { StatusDocument, StoreNetworkDocument } from '../../../src/gateway/documents/index.ts'
+import { callAdmin } from '../../cli/admin.ts'
 import {
   CliError,
   type Column,
@@ -8,7 +9,6 @@ import {
   formatDetails,
   formatTable,
   known,
-  parseAnswer,
   printable,
   type Session,
   wrapFor,
@@ -63,11 +63,10 @@ export function addStatus(parent: Command, registry: Registry): void {
 
 /** An isolated store knows nothing about the cluster, so the other endpoints are tried too. */
 async function fetchStatus(session: Session): Promise<{ readonly document: Status; readonly text: string }> {
-  const first = await session.getJson<Status>('/admin/status')
+  const first = await callAdmin(session.client, (admin) => admin.status())
   if (first.document.isolated !== true || session.endpoints.length === 1) return first
   const attempts = session.endpoints.map(async (endpoint) => {
-    const text = (await session.clientAt(endpoint).send({ method: 'GET', path: '/admin/status' })).body.toString('utf8')
-    const document = parseAnswer<Status>(text)
+    const { document, text } = await callAdmin(session.clientAt(endpoint), (admin) => admin.status())
     if (document.isolated === true) throw new CliError(EXIT.unavailable, 'UNAVAILABLE', document.health)
     return { endpoint, document, text }
   })

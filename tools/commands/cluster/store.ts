@@ -1,6 +1,7 @@
 /** `flotilla store ls|show`. Commands that modify stores are in store-changes.ts. */
 import type { Command } from 'commander'
 import type { StoreDocument } from '../../../src/gateway/documents/index.ts'
+import { callAdmin } from '../../cli/admin.ts'
 import {
   type Column,
   formatDetails,
@@ -88,7 +89,7 @@ export function addStore(parent: Command, registry: Registry): void {
     .addHelpText('after', examples('flotilla store ls', 'flotilla store ls -o csv'))
     .action((_flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
-        const { document, text } = await session.getJson<{ stores: readonly Store[] }>('/admin/stores')
+        const { document, text } = await callAdmin(session.client, async (admin) => ({ stores: await admin.stores() }))
         await session.print({
           document,
           items: document.stores,

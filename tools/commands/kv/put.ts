@@ -79,7 +79,7 @@ export function ifRevisionHeader(text: string): Record<string, string> {
 }
 
 /** Reads at most one byte more than the value limit, so that the gateway rejects an oversized value. */
-async function readValue(stdin: Readable): Promise<Buffer> {
+export async function readValue(stdin: Readable): Promise<Buffer> {
   const chunks: Buffer[] = []
   let bytes = 0
   for await (const chunk of stdin) {

@@ -4,6 +4,7 @@ import { BULK_MUTANTS } from './bulk-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
 import { EXTENDED_MUTANTS } from './extended-mutants.ts'
+import { EXECUTOR_MUTANTS } from './executor-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
 import { LIVENESS_MUTANTS } from './liveness-mutants.ts'
@@ -34,5 +35,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...SNAPSHOT_MUTANTS,
   ...BULK_MUTANTS,
+  ...EXECUTOR_MUTANTS,
   ...TRANSFER_MUTANTS,
 ]

@@ -30,6 +30,7 @@ export type Area =
   | 'formats and time'
   | 'locks'
   | 'client'
+  | 'executor'
   | 'transactions'
   | 'snapshots'
   | 'bulk'
@@ -62,6 +63,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/router/watch.test.ts',
     'test/router/watch-rules.test.ts',
   ],
+  executor: ['test/executor/executor.test.ts'],
   client: ['test/client'],
   checker: ['test/check', 'test/sim'],
   transactions: [

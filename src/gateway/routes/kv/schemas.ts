@@ -158,3 +158,7 @@ export const txnRequest = z
 export const txnAnswer = z
   .object({ succeeded: z.boolean().describe('Whether the conditions held.'), results: z.array(done) })
   .meta({ id: 'TransactionAnswer' })
+
+export const commandAnswer = z
+  .object({ result: z.unknown().describe('Null if the machine returned nothing.') })
+  .meta({ id: 'CommandAnswer' })

@@ -16,6 +16,7 @@ import { appended, NONE } from '../../../base/index.ts'
 import type { MachineData, Needs } from '../../machine.ts'
 import { RETENTION_MS as DEDUP_RETENTION_MS, isInRetryWindow } from '../idempotency/apply.ts'
 import { decodeDedupRecord, dedupRow, encodeDedupRecord } from '../idempotency/dedup-record.ts'
+import { checkReceipts, storeReceipts } from '../idempotency/receipts.ts'
 import { currentRevision, recordExpiry, withRevision } from '../record.ts'
 import { forgetDue, type RecordWriter } from '../record-writer.ts'
 import type { KvCheck, KvCommand, KvCommit, KvOperationResult, KvResult, KvTransaction } from '../types.ts'
@@ -96,10 +97,11 @@ export class Participant {
       if (!isOver) data.putMetadata(row, encodeTransactionRecord({ isCommitted: false }, attempt.deadlineMs))
       return { kind: 'decided', isCommitted: false, clockMs, results: [] }
     }
-    const { transaction, parts, once } = commit
+    const { transaction, parts, once, receipts } = commit
     const refusal =
       checkDeadline(attempt, clockMs) ??
       previousResult(attempt, once, clockMs, data) ??
+      (receipts && checkReceipts(attempt.home, receipts, clockMs, data)) ??
       this.#busy(transaction, attempt)
     if (refusal !== undefined) return refusal
     const broken = firstInvalidRead(transaction, data)
@@ -109,6 +111,7 @@ export class Participant {
     // A coordinator that misses this reply has no other way to learn the sums.
     const kept = result.results.some(({ kind }) => kind === 'increment') ? result.results : undefined
     data.putMetadata(row, encodeTransactionRecord({ isCommitted: true, parts }, attempt.deadlineMs, kept))
+    if (receipts !== undefined) storeReceipts(attempt.home, receipts, clockMs, data)
     if (once !== undefined) {
       const own = result.results.values()
       const results = once.results.map((known) => known ?? own.next().value ?? NOTHING_READ)

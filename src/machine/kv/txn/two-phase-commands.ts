@@ -3,7 +3,7 @@
  * `lock-codec.ts`, and read and write sets in `transaction-codec.ts`.
  *
  *   0   1   format: 5 prepare, 6 decide, 7 finish
- *   1   1   flags: 1 commit (decide, finish), 2 idempotent (decide)
+ *   1   1   flags: 1 commit (decide, finish), 2 idempotent (decide), 4 receipts (decide)
  *   2   4   range epoch
  *
  *   prepare
@@ -18,6 +18,7 @@
  *           each participant: 2 index, 8 prepare revision, span
  *           with flag 2: 6 time of the first attempt, 8 fingerprint, 2 length, idempotency key,
  *                        2 number of operations, a result summary each (`result-codec.ts`)
+ *           with flag 4: receipts (`receipts.ts`)
  *           the primary shard's read and write sets
  *
  *   finish
@@ -30,6 +31,7 @@ import { LIMITS } from '../../../base/index.ts'
 import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
 import { flagsOf } from '../extended-commands.ts'
+import { readReceipts, receiptsBytes, writeReceipts } from '../idempotency/receipts.ts'
 import { readSummary, summariesBytes, writeSummary } from '../result-codec.ts'
 import type { KvCommand, KvCommit, KvOperationResult } from '../types.ts'
 import { attemptBytes, readAttempt, readSpan, spanBytes, writeAttempt, writeSpan } from './lock-codec.ts'
@@ -41,6 +43,7 @@ export const FORMAT_DECIDE = 6
 export const FORMAT_FINISH = 7
 export const FLAG_COMMIT = 1
 export const FLAG_ONCE = 2
+export const FLAG_RECEIPTS = 4
 const HEADER_BYTES = 14
 const PART_BYTES = 10
 const FINISH_BYTES = 32
@@ -79,11 +82,17 @@ export function decodePrepare(bytes: Uint8Array): Prepare | string {
 export function encodeDecide({ rangeEpoch, proposedMs, attempt, commit }: Decide): Uint8Array {
   const once = commit?.once
   const onceBytes = once === undefined ? 0 : ONCE_BYTES + once.key.length + summariesBytes(once.results)
+  const receipts = commit?.receipts
+  const dedupBytes = onceBytes + (receipts === undefined ? 0 : receiptsBytes(receipts))
   const committed =
-    commit === undefined ? 0 : partsBytes(commit.parts) + onceBytes + transactionBytes(commit.transaction)
+    commit === undefined ? 0 : partsBytes(commit.parts) + dedupBytes + transactionBytes(commit.transaction)
   const writer = new ByteWriter(HEADER_BYTES + attemptBytes(attempt) + committed)
     .u8(FORMAT_DECIDE)
-    .u8((commit === undefined ? 0 : FLAG_COMMIT) | (once === undefined ? 0 : FLAG_ONCE))
+    .u8(
+      (commit === undefined ? 0 : FLAG_COMMIT) |
+        (once === undefined ? 0 : FLAG_ONCE) |
+        (receipts === undefined ? 0 : FLAG_RECEIPTS),
+    )
     .u32(rangeEpoch)
     .u16(commit?.parts.length ?? 0)
     .u48(commit === undefined ? 0 : proposedMs)
@@ -91,13 +100,15 @@ export function encodeDecide({ rangeEpoch, proposedMs, attempt, commit }: Decide
   if (commit === undefined) return writer.finish()
   writeParts(writer, commit.parts)
   if (once !== undefined) writeOnce(writer, once)
+  if (receipts !== undefined) writeReceipts(writer, receipts)
   writeTransaction(writer, commit.transaction)
   return writer.finish()
 }
 
 export function decodeDecide(bytes: Uint8Array): Decide | string {
   const flags = flagsOf(bytes)
-  if (flags > (FLAG_COMMIT | FLAG_ONCE) || flags === FLAG_ONCE) return `unknown flags ${flags}`
+  if (flags > (FLAG_COMMIT | FLAG_RECEIPTS) || flags === FLAG_ONCE || flags === FLAG_RECEIPTS)
+    return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const count = reader.u16()
@@ -109,9 +120,12 @@ export function decodeDecide(bytes: Uint8Array): Decide | string {
   }
   const parts = readParts(reader, count)
   const once = (flags & FLAG_ONCE) === 0 ? undefined : readOnce(reader)
+  const receipts = (flags & FLAG_RECEIPTS) === 0 ? undefined : readReceipts(reader)
   const transaction = readTransaction(reader)
   if (typeof transaction === 'string') return transaction
   if (!reader.isComplete) return 'the length does not match the contents'
+  if (receipts !== undefined)
+    return { kind: 'decide', rangeEpoch, proposedMs, attempt, commit: { parts, transaction, receipts } }
   const commit = once === undefined ? { parts, transaction } : { parts, transaction, once }
   return { kind: 'decide', rangeEpoch, proposedMs, attempt, commit }
 }

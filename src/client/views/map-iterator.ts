@@ -1,0 +1,37 @@
+/**
+ * Maps an async iterator, which is opened at the first step so that invalid arguments reject that step. Unlike with an
+ * async generator, `return` reaches the source while a step is pending, which an idle watch requires.
+ */
+export function mapIterator<From, To>(
+  open: () => AsyncIterator<From>,
+  map: (item: From) => To | Promise<To>,
+): AsyncIterableIterator<To> & AsyncDisposable {
+  let source: AsyncIterator<From> | undefined
+  let isOver = false
+  const end = async (): Promise<IteratorReturnResult<undefined>> => {
+    const wasOver = isOver
+    isOver = true
+    if (!wasOver) await source?.return?.()
+    return { done: true, value: undefined }
+  }
+  return {
+    async next() {
+      if (isOver) return await end()
+      try {
+        source ??= open()
+        const step = await source.next()
+        return step.done === true ? await end() : { done: false, value: await map(step.value) }
+      } catch (error) {
+        await end()
+        throw error
+      }
+    },
+    return: end,
+    [Symbol.asyncIterator]() {
+      return this
+    },
+    async [Symbol.asyncDispose]() {
+      await end()
+    },
+  }
+}

@@ -1,0 +1,133 @@
+/** JSON and text views of clients, transactions and snapshots. */
+import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { invalid, toList } from '../arguments.ts'
+import type {
+  BatchOperation,
+  BatchResult,
+  Client,
+  Snapshot,
+  SnapshotView,
+  Tx,
+  TxView,
+  View,
+  WatchEvent,
+} from '../types.ts'
+import { type Codec, jsonCodec, keyText, TEXT } from './codecs.ts'
+import { mapIterator } from './map-iterator.ts'
+
+export function clientView<Value, Input>(client: Client, codec: Codec<Value, Input>): View<Value, Input> {
+  return {
+    ...readView(client, codec),
+    getEntry: async (key, options) => {
+      const entry = await client.getEntry(key, options)
+      return entry && (await decodeEntry(codec, entry))
+    },
+    put: async (key, value, options) => await client.put(key, await codec.encode(value), options),
+    del: (key, options) => client.del(key, options),
+    touch: (key, options) => client.touch(key, options),
+    increment: (...call) => client.increment(...call),
+    count: (options) => client.count(options),
+    deleteRange: (options) => client.deleteRange(options),
+    keys: (options) => mapIterator(() => client.keys(options), keyText),
+    watch: (options) =>
+      mapIterator(
+        () => client.watch(options),
+        (event) => decodeEvent(codec, event),
+      ),
+    transact: (run, options) => client.transact((tx) => run(txView(tx, codec)), options),
+    async batch(operations, options) {
+      const encoded: BatchOperation[] = []
+      for (const operation of toList(operations, 'operations', Number.POSITIVE_INFINITY))
+        encoded.push(operation?.op === 'put' ? { ...operation, value: await codec.encode(operation.value) } : operation)
+      const results = await client.batch(encoded, options)
+      return await Promise.all(results.map((result, i) => decodeResult(codec, result, String(encoded[i]?.key))))
+    },
+  }
+}
+
+export function txView<Value, Input>(tx: Tx, codec: Codec<Value, Input>): TxView<Value, Input> {
+  return {
+    ...pointReads(tx, codec),
+    scan: (options) =>
+      mapIterator(
+        () => tx.scan(options),
+        (entry) => decodeEntry(codec, entry),
+      ),
+    put(key, value, options) {
+      const text = codec.encode(value)
+      if (typeof text === 'string') return tx.put(key, text, options)
+      // The error below replaces the schema's verdict.
+      text.catch(() => {})
+      throw invalid('INVALID_ARGUMENT', 'a schema must be synchronous to validate a put in a transaction')
+    },
+    increment: (...call) => tx.increment(...call),
+    del: (key) => tx.del(key),
+  }
+}
+
+/** Adds `json` and `text` to a snapshot. */
+export function withViews(snapshot: Omit<Snapshot, 'json' | 'text'>): Snapshot {
+  return { ...snapshot, json: (schema) => readView(snapshot, jsonCodec(schema)), text: () => readView(snapshot, TEXT) }
+}
+
+function readView<Value>(
+  source: Pick<Snapshot, 'get' | 'getMany' | 'scan'>,
+  codec: Codec<Value, never>,
+): SnapshotView<Value> {
+  return {
+    ...pointReads(source, codec),
+    scan: (options) =>
+      mapIterator(
+        () => source.scan(options),
+        (entry) => decodeEntry(codec, entry),
+      ),
+  }
+}
+
+function pointReads<Value>(
+  source: Pick<Snapshot, 'get' | 'getMany'>,
+  codec: Codec<Value, never>,
+): Pick<SnapshotView<Value>, 'get' | 'getMany'> {
+  const decode = async (bytes: Uint8Array | undefined, key: unknown): Promise<Value | undefined> =>
+    bytes && (await codec.decode(bytes, String(key)))
+  return {
+    get: async (key, options) => await decode(await source.get(key, options), key),
+    getMany: async (keys, options) =>
+      await Promise.all((await source.getMany(keys, options)).map((bytes, i) => decode(bytes, keys[i]))),
+  }
+}
+
+async function decodeEntry<Value, Entry extends { readonly key: Uint8Array; readonly value: Uint8Array }>(
+  codec: Codec<Value, never>,
+  entry: Entry,
+): Promise<Omit<Entry, 'key' | 'value'> & { key: string; value: Value }> {
+  const key = keyText(entry.key)
+  return { ...entry, key, value: await codec.decode(entry.value, key) }
+}
+
+async function decodeEvent<Value>(codec: Codec<Value, never>, event: WatchEvent): Promise<WatchEvent<string, Value>> {
+  if (event.type !== 'put' && event.type !== 'delete') return event
+  const { previous, ...change } = event
+  const key = keyText(change.key)
+  const before = previous === undefined ? {} : { previous: await codec.decode(previous, key) }
+  if (change.type === 'delete') return { ...change, key, ...before }
+  return { ...change, key, value: await codec.decode(change.value, key), ...before }
+}
+
+/** An undecodable value fails only its own result, because the batch's writes have already been applied. */
+async function decodeResult<Value>(
+  codec: Codec<Value, never>,
+  result: BatchResult,
+  key: string,
+): Promise<BatchResult<Value>> {
+  if (!result.ok) return result
+  const { value, ...rest } = result
+  // An increment reports its sum in `number`, whatever the view's type.
+  if (rest.number !== undefined) return rest
+  try {
+    return value === undefined ? rest : { ...rest, value: await codec.decode(value, key) }
+  } catch (error) {
+    if (error instanceof FlotillaError) return { ok: false, error }
+    throw error
+  }
+}

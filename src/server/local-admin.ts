@@ -1,0 +1,62 @@
+/**
+ * The admin API of clients that have a router instead of a gateway. It calls the gateway's own routes in this process,
+ * so every client returns the same documents. This gateway has no port, and is created on first use.
+ */
+import { silentLogger } from '../base/index.ts'
+import { problemError, type SendAdmin } from '../client/index.ts'
+import { type Gateway, type GatewayOptions, startGateway } from '../gateway/index.ts'
+import { errorValue, FlotillaError } from '../protocol/index.ts'
+import type { Router } from '../router/index.ts'
+import { systemClock, systemRandom } from './system.ts'
+import { VERSION } from './version.ts'
+
+/** Describes the store in this process. */
+type LocalStore = Pick<GatewayOptions, 'storeId' | 'network' | 'feeds' | 'events'> & { notReady(): string[] }
+
+export class LocalAdmin {
+  readonly #router: Router
+  readonly #store: LocalStore | undefined
+  #gateway: Promise<Gateway> | undefined
+
+  constructor(router: Router, store?: LocalStore) {
+    this.#router = router
+    this.#store = store
+  }
+
+  readonly send: SendAdmin = async ({ method, path, body, isWrite, limits: { timeoutMs, signal = null } }) => {
+    this.#gateway ??= this.#open()
+    const headers = timeoutMs === undefined ? {} : { 'flotilla-timeout-ms': String(Math.ceil(timeoutMs)) }
+    const init = { method, headers, signal, body: body === undefined ? null : JSON.stringify(body) }
+    const response = await (await this.#gateway).fetch(new Request(`http://localhost${path}`, init))
+    if (signal?.aborted === true)
+      throw new FlotillaError(
+        errorValue('ABORTED', 'the request was aborted', { outcome: isWrite ? 'unknown' : 'none' }),
+      )
+    if (!response.ok) throw problemError(await response.json())
+    return await response.json()
+  }
+
+  async close(): Promise<void> {
+    await (await this.#gateway)?.close()
+  }
+
+  #open(): Promise<Gateway> {
+    const store = this.#store
+    return startGateway({
+      storeId: 'client',
+      ...store,
+      hasStore: store !== undefined,
+      listen: undefined,
+      allowAnonymous: true,
+      router: this.#router,
+      version: VERSION,
+      readiness: () => {
+        const reasons = store?.notReady() ?? []
+        return { ready: reasons.length === 0, reasons }
+      },
+      clock: systemClock,
+      random: systemRandom,
+      logger: silentLogger,
+    })
+  }
+}
