@@ -25,6 +25,7 @@ import type { World } from './sim/world.ts'
 import { heldKeys, lastTransactions } from './workloads/last-transactions.ts'
 import { retryUntilSuccess } from './workloads/retry.ts'
 import type { Gateway } from './workloads/simulated-client.ts'
+import { checkTickets } from './workloads/ticket-history.ts'
 
 /** Virtual time within which a new cluster must serve. */
 const FOUNDING_MS_MAX = 60_000
@@ -150,6 +151,7 @@ async function conclude(world: World): Promise<void> {
   judge(world, checkLinearizable(world.recorder.counters))
   judge(world, checkRepetitions(world.recorder.repetitions))
   for (const complaint of world.recorder.complaints) world.fail(complaint)
+  for (const violation of checkTickets(world.recorder.tickets)) world.fail(violation)
   judge(world, checkAudits(world.recorder.audits, 0))
   judge(world, checkTransactions(world.recorder.transactions))
   judge(world, checkSnapshots(world.recorder.history.operations, world.recorder.snapshots))

@@ -33,7 +33,7 @@ const DOCUMENTS = [
 const textOf = (name: string): string => readFileSync(path.join(ROOT, name), 'utf8')
 const PROGRAM = path.join(ROOT, 'dist/tools/flotilla.js')
 /** Third-party packages that the examples import. */
-const BESIDE = ['classic-level', 'keyv', 'unstorage']
+const BESIDE = ['classic-level', 'keyv', 'unstorage', 'zod']
 const STORES = ['s1', 's2', 's3']
 const READY_MS_MAX = 60_000
 const run = promisify(execFile)

@@ -67,7 +67,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   /** The checkers need only `base`. The simulator is a composition root and also decodes state machine records. */
   testing: {
     uses: ['base', 'shard-map', 'machine', 'storage', 'protocol', 'transport', 'store', 'router', 'server'],
-    types: ['raft'],
+    types: ['raft', 'client', 'executor'],
   },
   /** The public entry point, `src/index.ts`. */
   src: { uses: ['server', 'client', 'protocol', 'observe'], types: ['base'] },

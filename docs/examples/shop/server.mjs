@@ -26,7 +26,9 @@ const countOf = (c) => Number(c.req.query('count') ?? 1)
 
 app.get('/items/:item', async (c) => c.json({ left: (await store.json().get(keyOf(c))) ?? 0 }))
 
-app.post('/items/:item/stock', async (c) => c.json(await store.execute(inventory, keyOf(c), { type: 'restock', count: countOf(c) })))
+app.post('/items/:item/stock', async (c) =>
+  c.json(await store.execute(inventory, keyOf(c), { type: 'restock', count: countOf(c) })),
+)
 
 // The order id is the idempotency key, so a client can repeat an order at any process for ten minutes.
 app.put('/items/:item/orders/:order', async (c) => {

@@ -2,11 +2,13 @@
  * A store across restarts, with one disk and successive processes. It runs the production composition root on simulated
  * ports.
  */
+
 import { type EventRecord, type EventSink, silentLogger } from '../../base/index.ts'
 import { composeNode, type Node } from '../../server/index.ts'
 import { openSegmentLog } from '../../storage/index.ts'
 import type { RaftSettings } from '../../store/index.ts'
 import { CONNECTIONS, FrameTransport } from '../../transport/index.ts'
+import { machinesOf } from '../workloads/ticket-machine.ts'
 import type { SimulatedDisk } from './disk.ts'
 import type { Network, SimulatedWire } from './network.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
@@ -108,6 +110,7 @@ export class SimulatedStore {
         id,
         address: `${id}:7000`,
         labels: {},
+        machines: machinesOf(process.number),
         overlayBytes,
         bootstrap,
         raft,

@@ -16,6 +16,7 @@ import { decodeValue, encodeValue } from './padded-values.ts'
 import type { DrawContext, OperationEnd, OperationKind, PlannedOperation } from './planned-operation.ts'
 import { isReserved, RESERVED_IN_THE_MIDDLE } from './reserved-keys.ts'
 import { SNAPSHOT } from './snapshot-operations.ts'
+import { TICKET } from './ticket-operations.ts'
 import { TRANSACTION } from './transaction-operations.ts'
 import { LIFETIME } from './ttl-operations.ts'
 
@@ -329,6 +330,7 @@ export const OPERATION_KINDS: readonly OperationKind[] = [
   TRANSACTION,
   SNAPSHOT,
   COUNTER,
+  TICKET,
 ]
 
 /** The errors allowed under faults. CROSS_SHARD occurs because generated atomic batches may span shards. */

@@ -2,6 +2,7 @@
  * Records client histories in virtual milliseconds. An operation that is pending when its process dies or the run ends
  * has an unknown outcome.
  */
+
 import type {
   Audit,
   History,
@@ -13,6 +14,7 @@ import type {
   SnapshotSeen,
   StaleRead,
 } from '../check/index.ts'
+import type { TicketCall } from './ticket-history.ts'
 
 export class Recorder {
   readonly #operations: Operation[] = []
@@ -22,6 +24,7 @@ export class Recorder {
   readonly #repeated: RepeatedStep[] = []
   readonly #transactions = new Map<object, ListTransaction>()
   readonly #audits: Audit[] = []
+  readonly tickets: TicketCall[] = []
   /** The history of the counter workload. */
   readonly counters: Operation[] = []
   /** Violations that a client has detected directly. */

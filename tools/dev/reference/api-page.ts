@@ -9,12 +9,17 @@ const MANIFEST = createRequire(import.meta.url).resolve('flotilla/package.json')
 export function apiPage(): string {
   const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { exports: Record<string, { default?: string }> }
   const sources = new Map<string, ts.SourceFile>()
+  const described = new Set<string>()
   const sections = Object.entries(exports).flatMap(([subpath, { default: built }]) => {
     if (built === undefined) return []
     const entry = path.join(path.dirname(MANIFEST), built.replace('/dist', '').replace(/\.js$/, '.ts'))
     const names = reExports(parse(entry, sources)).map(({ name }) => name)
     const items = names.sort().map((name) => describe(name, declarationsOf(entry, name, sources)))
-    return [`## \`${path.posix.join('flotilla', subpath)}\``, ...items]
+    const repeated = names.filter((_, position) => described.has(items[position] ?? ''))
+    const own = items.filter((item) => !described.has(item))
+    for (const item of own) described.add(item)
+    if (repeated.length > 0) own.unshift(`Also exports, as described above: \`${repeated.join('`, `')}\`.`)
+    return [`## \`${path.posix.join('flotilla', subpath)}\``, ...own]
   })
   const introduction =
     'Generated from the public types by `npm run reference`. See also the [guide](../guides/javascript.md).'
