@@ -289,7 +289,7 @@ export class DataRouter implements StoreRouter {
     return deleteRange(this.#context, start, end, options)
   }
 
-  ingest(puts: Parameters<Router['ingest']>[0], options: CallOptions): Promise<void> {
+  ingest(puts: Parameters<StoreRouter['ingest']>[0], options: CallOptions): Promise<void> {
     return ingest(this.#context, this, puts, options)
   }
 

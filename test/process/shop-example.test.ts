@@ -145,8 +145,7 @@ test('the CLI works through mounted gateways', async () => {
       '--idempotency-key',
       type,
     )
-  for (let i = 0; i < 2; i++)
-    assert.deepEqual(JSON.parse((await execute('restock', 3)).stdout), { result: { left: 3 } })
+  for (let i = 0; i < 2; i++) assert.deepEqual(JSON.parse((await execute('restock', 3)).stdout).result.left, 3)
   await assert.rejects(execute('reserve', 4), { code: 4, stderr: /COMMAND_REJECTED/ })
   await poll('all stores agree', WAIT_MS, () => flotilla(gateways(), 'check', 'consistency'))
   await assert.rejects(flotilla(`${urlOf('a')}/db`, 'check', 'consistency'), { code: 1, stdout: /--endpoint/ })

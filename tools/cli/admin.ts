@@ -1,5 +1,7 @@
 /** Runs the clients' admin API over the CLI's HTTP client, so that failures keep their exit codes. */
 import { AdminApi } from '../../src/client/admin/index.ts'
+import { FlotillaError } from '../../src/protocol/error-api/index.ts'
+import { UsageError } from './cli-error.ts'
 import type { HttpClient } from './http-client.ts'
 import { parseAnswer } from './session.ts'
 
@@ -15,5 +17,9 @@ export async function callAdmin<Document>(
     bodies.push(text)
     return parseAnswer(text)
   })
-  return { document: await call(admin), text: bodies.join('\n') }
+  const document = await call(admin).catch((error: unknown) => {
+    // Requests fail with `CliError`, so this one comes from the validation of an argument.
+    throw error instanceof FlotillaError ? new UsageError(error.message) : error
+  })
+  return { document, text: bodies.join('\n') }
 }

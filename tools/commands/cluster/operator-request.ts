@@ -1,6 +1,8 @@
 /** Shared code for commands that start an operator: `--dry-run`, `--wait` and output. */
 import type { Command } from 'commander'
+import type { AdminApi, ChangeOptions } from '../../../src/client/admin/index.ts'
 import type { OperatorDocument } from '../../../src/gateway/documents/index.ts'
+import { callAdmin } from '../../cli/admin.ts'
 import {
   CliError,
   type Column,
@@ -8,7 +10,6 @@ import {
   formatDetails,
   formatTable,
   isDuration,
-  parseAnswer,
   parseDuration,
   percentEncode,
   printable,
@@ -39,9 +40,7 @@ const STEP_COLUMNS: readonly Column<OperatorDocument['steps'][number]>[] = [
 
 export const WAIT_DEFAULT = '30s'
 export const DRY_RUN_HELP = 'show what would be done, without changing anything'
-/** A gateway holds a request for at most this long. For a longer wait, the CLI polls. */
-const GATEWAY_WAIT_MS_MAX = 10 * 60_000
-const POLL_MS = 250
+const POLL_MS = 100
 
 export interface OperatorFlags {
   readonly wait?: string
@@ -66,12 +65,18 @@ export function completeWait(words: readonly string[]): string[] {
   return words.map((word, index) => (word === '--wait' && isAlone(index) ? `--wait=${WAIT_DEFAULT}` : word))
 }
 
-/** Starts an operator, waits if requested, and prints it. `inspectCommand` is suggested if the operator fails. */
+interface OperatorRequest {
+  readonly start: (admin: AdminApi, options: ChangeOptions) => Promise<OperatorDocument>
+  /** Suggested if the operator fails. */
+  readonly inspectCommand: string
+}
+
+/** Starts an operator, waits if requested, and prints it. */
 export function requestOperator(
   registry: Registry,
   command: Command,
   flags: OperatorFlags,
-  request: { readonly path: string; readonly body: object; readonly inspectCommand: string },
+  request: OperatorRequest,
 ): Promise<void> {
   const waitMs = parseWait(flags)
   const isDryRun = flags.dryRun === true
@@ -93,28 +98,24 @@ interface OperatorResponse {
 
 async function start(
   session: Session,
-  request: { readonly path: string; readonly body: object },
+  request: OperatorRequest,
   isDryRun: boolean,
   waitMs: number | undefined,
 ): Promise<OperatorResponse> {
-  // On a terminal the CLI polls to display progress, so the gateway does not need to wait.
-  const isPolled =
-    waitMs !== undefined && !isDryRun && (session.context.stderr.isTTY === true || waitMs > GATEWAY_WAIT_MS_MAX)
-  const query = isDryRun ? '?dry_run=true' : waitMs === undefined || isPolled ? '' : `?wait=${waitMs}ms`
-  const answer = await session.client.send({
-    method: 'POST',
-    path: `${request.path}${query}`,
-    headers: { 'Content-Type': 'application/json' },
-    body: Buffer.from(JSON.stringify(request.body), 'utf8'),
-    extraMs: isPolled ? 0 : (waitMs ?? 0),
-  })
-  const raw = answer.body.toString('utf8')
-  const operator = parseAnswer<OperatorDocument>(raw)
-  return isPolled && operator.id !== null ? await waitForOperator(session, operator.id, waitMs) : { raw, operator }
+  // The CLI does its own waiting, to display progress.
+  const options = { dryRun: isDryRun, wait: 0 }
+  const { document: operator, text: raw } = await callAdmin(session.client, (admin) => request.start(admin, options))
+  if (waitMs === undefined || isDryRun || operator.id === null || operator.state !== 'running') return { raw, operator }
+  return await waitForOperator(session, operator.id, waitMs, true)
 }
 
 /** Polls an operator until it ends or `waitMs` passes. On a terminal, prints each step as it starts. */
-export async function waitForOperator(session: Session, id: string, waitMs: number): Promise<OperatorResponse> {
+export async function waitForOperator(
+  session: Session,
+  id: string,
+  waitMs: number,
+  isKnown = false,
+): Promise<OperatorResponse> {
   const { clock, stderr, onSignal, exit } = session.context
   onSignal(() => {
     // A signal stops the wait but does not cancel the operator.
@@ -128,7 +129,7 @@ export async function waitForOperator(session: Session, id: string, waitMs: numb
   const poll = () => session.getJson<OperatorDocument>(operatorPath(id))
   for (;;) {
     // A wrong address fails at once, but a wait in progress survives a failover.
-    const { document: operator, text: raw } = await (lastLine === '' ? poll() : withRetries(session, poll))
+    const { document: operator, text: raw } = await (lastLine === '' && !isKnown ? poll() : withRetries(session, poll))
     const running = operator.steps.findIndex(({ state }) => state === 'running')
     const what = operator.steps[running]?.what
     const line =

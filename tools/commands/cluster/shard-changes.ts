@@ -8,8 +8,10 @@ import { type OperatorFlags, operatorOptions, requestOperator } from './operator
 export function addShardChanges(shard: Command, registry: Registry): void {
   const send = (command: Command, flags: OperatorFlags, kind: string, id: string, body: object): Promise<void> => {
     const number = parseShardId(id)
-    const request = { path: `/admin/shards/${number}/${kind}`, body, inspectCommand: `flotilla shard show ${number}` }
-    return requestOperator(registry, command, flags, request)
+    return requestOperator(registry, command, flags, {
+      start: (admin, options) => admin.changeShard(number, kind, body, options),
+      inspectCommand: `flotilla shard show ${number}`,
+    })
   }
   operatorOptions(shard.command('transfer-leader'))
     .description('transfer leadership of a shard to another store')
@@ -85,8 +87,7 @@ function addShardMaintenance(shard: Command, registry: Registry): void {
     .addHelpText('after', examples('flotilla shard compact 2', 'flotilla shard compact 2 --dry-run'))
     .action((id: string, flags: OperatorFlags, command: Command) =>
       requestOperator(registry, command, flags, {
-        path: `/admin/shards/${parseShardId(id)}/compact`,
-        body: {},
+        start: (admin, options) => admin.changeShard(parseShardId(id), 'compact', {}, options),
         inspectCommand: `flotilla shard show ${id}`,
       }),
     )
@@ -97,8 +98,8 @@ function addShardMaintenance(shard: Command, registry: Registry): void {
     .addHelpText('after', examples('flotilla shard flush 2 --wait', 'flotilla shard flush --dry-run'))
     .action((id: string | undefined, flags: OperatorFlags, command: Command) =>
       requestOperator(registry, command, flags, {
-        path: '/admin/snapshot',
-        body: id === undefined ? {} : { shard: parseShardId(id) },
+        start: (admin, options) =>
+          admin.start('snapshot', id === undefined ? {} : { shard: parseShardId(id) }, options),
         inspectCommand: 'flotilla store ls',
       }),
     )

@@ -32,8 +32,7 @@ export function addStoreChanges<Store>(
         const isSafe = name !== 'decommission' || flags.dryRun === true
         await confirm(registry.context, isSafe || yes === true, `permanently decommission store ${id}`)
         await requestOperator(registry, command, flags, {
-          path: `${storePath(id)}/${name}`,
-          body: {},
+          start: (admin, options) => admin[name](id, options),
           inspectCommand: `flotilla store show ${id}`,
         })
       })

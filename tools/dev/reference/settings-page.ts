@@ -48,7 +48,12 @@ export function settingsPage(): string {
   const all = [...SETTINGS.values()]
   const sections = Object.entries(SECTIONS).map(([section, title]) => {
     const rows = all
-      .filter(({ name }) => name.startsWith(`${section}.`) || (name === 'feeds' && section === 'watch'))
+      .filter(
+        ({ name }) =>
+          name.startsWith(`${section}.`) ||
+          (name === 'feeds' && section === 'watch') ||
+          (name === 'machines' && section === 'store'),
+      )
       .map((setting) => [code(setting.name), defaultText(setting), setting.dynamic ? 'live' : '', setting.meaning])
     return `## ${title}\n\n${table(['setting', 'default', '', 'meaning'], rows)}\n`
   })
