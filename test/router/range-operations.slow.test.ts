@@ -1,5 +1,7 @@
 /** `keys`, `count`, `deleteRange` and large atomic batches through the clients, HTTP and the CLI. */
+
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { LIMITS } from '../../src/base/index.ts'
 import { type BatchOperation, connect } from '../../src/index.ts'
@@ -88,4 +90,26 @@ test('the CLI increments, lists, counts and deletes', async (t) => {
     [await json('count n/'), await json('delete-range n/'), await json('count')],
     [{ count: 2 }, { deleted: 2 }, { count: 0 }],
   )
+})
+
+test('increments and range operations respect the role and prefixes of a token', async (t) => {
+  const tokens = ['read', 'write'].map((role) => ({
+    name: role,
+    hash: `sha256:${createHash('sha256').update(role.repeat(8)).digest('hex')}`,
+    role,
+    prefixes: ['a/'],
+  }))
+  const { base } = await startStore(t, { 'gateway.tokens': JSON.stringify(tokens) })
+  await using reader = await connect(base, { token: 'read'.repeat(8) })
+  await using writer = await connect(base, { token: 'write'.repeat(8) })
+  await writer.increment('a/n')
+  for (const call of [
+    () => reader.increment('a/n'),
+    () => reader.deleteRange({ prefix: 'a/' }),
+    () => writer.increment('b'),
+    () => writer.count(),
+    () => writer.deleteRange({ prefix: 'a' }),
+  ])
+    await assert.rejects(call, { code: 'PERMISSION_DENIED' })
+  assert.deepEqual([await reader.count({ prefix: 'a/' }), await writer.deleteRange({ prefix: 'a/' })], [1, 1])
 })

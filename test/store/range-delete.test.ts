@@ -61,6 +61,7 @@ test('slices are enlarged only in cluster format 8, and not for watches with pre
   ] as const) {
     await TestCluster.with({ stores: 1, formatRead: () => format }, async (cluster) => {
       if (format === FORMAT_EXTENDED) await cluster.client.increment('adopt the format')
+      else await cluster.router.raiseRevisions(1)
       await fill(
         cluster,
         Array.from({ length: 600 }, (_, i) => `k${i}`),
