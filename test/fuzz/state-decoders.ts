@@ -207,7 +207,18 @@ export const STATE_DECODERS: readonly Decoder[] = [
       commandRangeEpoch(bytes)
       return decodeKvCommand(bytes).kind !== 'malformed'
     },
-    seeds: fc.sample(command, { seed: 5, numRuns: 40 }).map(encodeKvCommand),
+    seeds: [
+      ...fc.sample(command, { seed: 5, numRuns: 40 }).map(encodeKvCommand),
+      encodeKvCommand({
+        kind: 'operations',
+        rangeEpoch: 1,
+        atomic: true,
+        operations: [
+          { kind: 'increment', key: 'n', condition: { kind: 'none' }, delta: -2, min: -9, max: 9, ttlSeconds: 5 },
+          { kind: 'put', key: 'k', condition: { kind: 'none' }, value: Uint8Array.of(1), keepTtl: true },
+        ],
+      }),
+    ],
   },
   {
     name: 'outcome',

@@ -279,6 +279,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
     covers: [
       'src/protocol/reply-codec.ts#decodeReply',
       'src/machine/kv/result-codec.ts#readWireResults',
+      'src/machine/kv/result-codec.ts#readFailedIncrement',
       ...IN_REPLIES,
     ],
     decode: (bytes) => decodeReply(bytes).ok,
