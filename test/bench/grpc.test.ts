@@ -22,7 +22,6 @@ const METHODS: Record<string, (stream: ServerHttp2Stream, body: Buffer) => void>
   '/no-status': (stream, body) => respond(stream, body, undefined),
   '/truncated': (stream, body) => respond(stream, body.subarray(0, -1), '0'),
   '/reset': (stream) => stream.close(2),
-  '/disconnect': (stream) => stream.session?.destroy(),
   '/silent': () => {},
 }
 
@@ -40,7 +39,7 @@ async function serve(t: TestContext, methods = METHODS) {
     channel.close()
     server.close()
   })
-  return { channel, endpoint }
+  return { channel, endpoint, server }
 }
 
 test('protobuf encodes varints, strings and nested messages, and rejects truncation', () => {
@@ -87,9 +86,11 @@ test('only a complete message with status 0 is a success', async (t) => {
 })
 
 test('the channel recovers from a timeout and from a lost connection', async (t) => {
-  const { channel } = await serve(t)
+  const { channel, server } = await serve(t)
+  const [[socket]] = await Promise.all([once(server, 'connection'), channel.open()])
   await assert.rejects(channel.call('/silent', [], 20), { code: 'TIMEOUT' })
-  const pending = [channel.call('/silent', []), channel.call('/disconnect', [])]
-  await Promise.all(pending.map((call) => assert.rejects(call, { code: /CONNECTION_CLOSED|ECONNRESET/ })))
+  const pending = [channel.call('/silent', []), channel.call('/silent', [])]
+  socket.destroy()
+  await Promise.all(pending.map((call) => assert.rejects(call, { code: /CONNECTION_CLOSED|ECONNRESET|EPIPE/ })))
   assert.equal((await channel.call('/echo', [[1, 7]])).integer(1), 7)
 })
