@@ -38,6 +38,9 @@ const COMPARED_VALUE_BYTES_MAX = 1024 * 1024
 const OVERLOAD_FACTOR_MAX = 100
 const CONNECTIONS_MAX = 10_000
 const SCALE_SHARDS_MAX = 65_536
+const STORES_MIN = 3
+const STORES_MAX = 64
+const BROKERS_MAX = 9
 const KILLS_MAX = 1_000
 const SYSTEMS = ['flotilla', 'etcd', 'jetstream']
 
@@ -278,6 +281,8 @@ interface ScaleFlags extends ServersFlags {
   readonly idleShards: string
   readonly syncDelay: string
   readonly kills: string
+  readonly stores: string
+  readonly brokers: string
   readonly endingKeys: string
   readonly endingSpread: string
   readonly rounds: string
@@ -288,12 +293,14 @@ interface ScaleFlags extends ServersFlags {
 function addScale(program: Command, action: (flags: ScaleFlags) => Promise<void>): void {
   const command = program
     .command('scale')
-    .description('start local clusters and measure many shards, a slow disk, idle shards, failover and mass expiry')
+    .description('start local clusters and measure many shards, a slow disk, idle shards, failover, mass expiry and scale-out')
     .option('--parts <list>', `some of ${SCALE_PARTS.join(', ')} (default: all)`)
     .option('--shards <n>', 'number of shards under load, compared with the default count', SCALE_DEFAULTS.shards)
     .option('--idle-shards <n>', 'number of idle shards', SCALE_DEFAULTS.idleShards)
     .option('--sync-delay <time>', 'delay added to each sync on one of three stores', SCALE_DEFAULTS.syncDelay)
     .option('--kills <n>', 'how often a store is killed', SCALE_DEFAULTS.kills)
+    .option('--stores <list>', 'store counts for scale-out', SCALE_DEFAULTS.stores)
+    .option('--brokers <list>', 'broker counts for scale-out', SCALE_DEFAULTS.brokers)
     .option('--ending-keys <n>', 'number of keys with a TTL', SCALE_DEFAULTS.endingKeys)
     .option('--ending-spread <time>', 'time between the first and the last expiry', SCALE_DEFAULTS.endingSpread)
     .option('--rounds <n>', 'how often each load is measured on each cluster', '5')
@@ -309,17 +316,24 @@ function addScale(program: Command, action: (flags: ScaleFlags) => Promise<void>
 function parseScaleFlags(flags: ScaleFlags): ScaleOptions {
   return {
     ...parseServersFlags(flags),
-    parts: someOf('--parts', flags.parts, SCALE_PARTS) ?? SCALE_PARTS,
+    parts: someOf('--parts', flags.parts, SCALE_PARTS) ?? SCALE_PARTS.filter((part) => part !== 'scale-out' || process.platform === 'linux'),
     shards: whole('--shards', flags.shards, 1, SCALE_SHARDS_MAX),
     idleShards: whole('--idle-shards', flags.idleShards, 1, SCALE_SHARDS_MAX),
     syncDelayMs: durationMs('--sync-delay', flags.syncDelay, 1),
     kills: whole('--kills', flags.kills, 1, KILLS_MAX),
+    storeCounts: counts('--stores', flags.stores, STORES_MIN, STORES_MAX),
+    brokerCounts: counts('--brokers', flags.brokers, 1, BROKERS_MAX),
     endingKeys: whole('--ending-keys', flags.endingKeys, 1, COMPARED_KEYS_MAX),
     endingSpreadMs: durationMs('--ending-spread', flags.endingSpread, 1000),
     rounds: whole('--rounds', flags.rounds, 1, ROUNDS_MAX),
     durationMs: durationMs('--duration', flags.duration, 1),
     runInMs: durationMs('--run-in', flags.runIn, 0),
   }
+}
+
+/** Returns distinct numbers in ascending order. */
+function counts(flag: string, text: string, min: number, max: number): number[] {
+  return [...new Set(text.split(',').map((word) => whole(flag, word, min, max)))].sort((a, b) => a - b)
 }
 
 function someOf(flag: string, text: string | undefined, choices: readonly string[]): readonly string[] | undefined {

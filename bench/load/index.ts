@@ -13,7 +13,7 @@ export { KEY_COUNT_MAX, KEY_LAYOUTS, KEY_PREFIX_PATTERN, type KeyLayout, KeySpac
 export { LatencyRecorder, type LatencySummary } from './latency-recorder.ts'
 export { Ledger, type ReadTicket, type Verdict, type WriteOutcome } from './ledger.ts'
 export { OperationSource } from './operation-source.ts'
-export { type LoadResult, ResultRecorder } from './result.ts'
+export { invalidReason, type LoadResult, ResultRecorder } from './result.ts'
 export type { Lane, LaneObserver, Target } from './target.ts'
 export { runTransactions, type TransactionLoadOptions } from './transaction-driver.ts'
 export { hasEnoughKeys, TransactionKeys, type TransactionShape } from './transaction-keys.ts'

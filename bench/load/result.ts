@@ -39,6 +39,16 @@ export interface LoadResult {
   readonly generatorCpuUsPerOperation: number | undefined
 }
 
+/** Above this share of failures, a result describes the failures instead of the workload. */
+const ERROR_SHARE_MAX = 0.01
+
+/** Explains why a result must not be compared with others, or returns undefined if it is valid. */
+export function invalidReason({ violationCount, errorCount, errors, operations }: LoadResult): string | undefined {
+  if (violationCount > 0) return `${violationCount} wrong reads`
+  const isFailing = errorCount > ERROR_SHARE_MAX * (operations + errorCount)
+  return isFailing ? `too many errors: ${JSON.stringify(errors)}` : undefined
+}
+
 /** Accumulates a `LoadResult`. */
 export class ResultRecorder {
   readonly put = new LatencyRecorder()

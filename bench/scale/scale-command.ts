@@ -16,10 +16,12 @@ import {
 } from './goals.ts'
 import { measureIdle } from './idle.ts'
 import { measureEndings } from './mass-expiry.ts'
+import { measureScaleOut, type ScaleOutOptions } from './scale-out.ts'
+import { scaleOutRows, scaleOutTables, scaleOutVerdicts } from './sizing.ts'
 
 /** What `compare --all-goals` adds to a comparison. */
 export const GOAL_PARTS = ['many-shards', 'slow-disk', 'idle', 'failover'] as const
-export const SCALE_PARTS = [...GOAL_PARTS, 'lifetimes'] as const
+export const SCALE_PARTS = [...GOAL_PARTS, 'lifetimes', 'scale-out'] as const
 
 /** The flag defaults, for which the goals are defined. */
 export const SCALE_DEFAULTS = {
@@ -27,11 +29,13 @@ export const SCALE_DEFAULTS = {
   idleShards: '10000',
   syncDelay: '100ms',
   kills: '10',
+  stores: '3,6,12',
+  brokers: '1,3',
   endingKeys: '300000',
   endingSpread: '60s',
 } as const
 
-export interface ScaleOptions {
+export interface ScaleOptions extends Pick<ScaleOutOptions, 'storeCounts' | 'brokerCounts'> {
   readonly parts: readonly string[]
   readonly shards: number
   readonly idleShards: number
@@ -115,6 +119,13 @@ async function measurePart(
     print(`${options.endingKeys} keys with a lifetime end within ${options.endingSpreadMs / 1000} s`)
     const figures = await measureEndings(baseline, options, clock)
     return withVerdicts(part, figures, endingVerdicts(figures), print)
+  }
+  if (part === 'scale-out') {
+    print(`the cost of a put with ${options.storeCounts.join(', ')} stores`)
+    const samples = await measureScaleOut(children, options, clock, print)
+    const medians = scaleOutRows(samples)
+    for (const line of scaleOutTables(medians)) print(line)
+    return withVerdicts(part, { samples, medians }, scaleOutVerdicts(medians), print)
   }
   if (part === 'slow-disk') {
     print(`one disk of three takes ${options.syncDelayMs} ms longer for each sync; the baseline has three equal ones`)

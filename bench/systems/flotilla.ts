@@ -1,4 +1,4 @@
-/** Runs three Flotilla stores and a nats-server on loopback, with a minimal configuration. */
+/** Runs Flotilla stores and their brokers on loopback, with a minimal configuration. */
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,20 +12,28 @@ import {
   HttpTransactionTarget,
 } from '../http/index.ts'
 import { FlotillaNativeTarget } from '../targets/index.ts'
+import { startBrokers } from './brokers.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
 import { packageRoot } from './package-root.ts'
-import { fetchText, findProgram, freePorts, isListening, waitUntilReady } from './readiness.ts'
+import { fetchText, findProgram, freePorts, waitUntilReady } from './readiness.ts'
 import type { RunningSystem, System, SystemName } from './system.ts'
 
-const STORES = ['s1', 's2', 's3']
+const REPLICAS = 3
+const UNREACHABLE_OPS_PER_SECOND = 1_000_000
 /** The time allowed for bootstrap on two cores. */
-const READY_MS = 30_000
+const READY_MS_PER_STORE = 10_000
 const READY_MS_PER_SHARD = 20
 /** One client serves all lanes, as in an application; it batches what they send in one turn. */
 const NATIVE_CLIENTS = 1
 
 export interface FlotillaShape {
   readonly name?: SystemName
+  /** Defaults to 3. */
+  readonly stores?: number
+  /** Defaults to 1. Stores are assigned round-robin, and native clients use the first. */
+  readonly brokers?: number
+  /** Defaults to true. */
+  readonly splitsByLoad?: boolean
   /** The bootstrap shard count. */
   readonly shards?: number
   /** The delay added to each log sync of the last store. */
@@ -36,6 +44,7 @@ export interface RunningFlotilla extends RunningSystem {
   /** In the order of `stores` and `metricsUrls`. */
   readonly storeIds: readonly string[]
   readonly stores: readonly Child[]
+  readonly brokers: readonly Child[]
   /** Restarts an exited store and waits until the cluster is ready. */
   restart(index: number): Promise<void>
 }
@@ -43,6 +52,7 @@ export interface RunningFlotilla extends RunningSystem {
 export class FlotillaSystem implements System {
   readonly name: SystemName
   readonly #shape: FlotillaShape
+  readonly #storeIds: readonly string[]
   readonly #children: ChildProcesses
   readonly #broker = findProgram('nats-server', 'NATS_SERVER_BIN')
   /** FLOTILLA_BIN measures another build than this package's own. */
@@ -51,6 +61,7 @@ export class FlotillaSystem implements System {
   constructor(children: ChildProcesses, shape: FlotillaShape = {}) {
     this.#children = children
     this.#shape = shape
+    this.#storeIds = Array.from({ length: shape.stores ?? REPLICAS }, (_, i) => `s${i + 1}`)
     this.name = shape.name ?? 'flotilla'
   }
 
@@ -71,44 +82,42 @@ export class FlotillaSystem implements System {
 
   /** Reuses any existing data in `directory`. */
   async start(directory: string): Promise<RunningFlotilla> {
-    const [brokerPort, ...gatewayPorts] = await freePorts(1 + STORES.length)
-    assert(brokerPort !== undefined && this.#broker !== undefined, 'no broker to start')
-    const broker = await this.#children.start(
-      'nats-server',
-      this.#broker,
-      ['-a', '127.0.0.1', '-p', String(brokerPort)],
-      directory,
-    )
-    await waitUntilReady([broker], () => isListening(brokerPort))
-    const brokerUrl = `nats://127.0.0.1:${brokerPort}`
+    assert(this.#broker !== undefined, 'no broker to start')
+    const brokerCount = this.#shape.brokers ?? 1
+    const gatewayPorts = await freePorts(2 * brokerCount + this.#storeIds.length)
+    const ports = { clients: gatewayPorts.splice(0, brokerCount), routes: gatewayPorts.splice(0, brokerCount) }
+    const brokers = await startBrokers(this.#children, this.#broker, ports, directory)
+    const brokerUrlOf = (i: number): string => `nats://127.0.0.1:${ports.clients[i % brokerCount]}`
+    const brokerUrl = brokerUrlOf(0)
     const startStore = (i: number): Promise<Child> => {
-      const store = present(STORES[i], 'a store of the cluster')
+      const store = present(this.#storeIds[i], 'a store of the cluster')
       const file = join(directory, `${store}.yaml`)
-      const settings = { store, directory: join(directory, store), brokerUrl, gatewayPort: gatewayPorts[i] as number }
-      writeFileSync(file, configuration({ ...settings, shards: this.#shape.shards }))
+      const settings = { store, directory: join(directory, store), brokerUrl: brokerUrlOf(i), gatewayPort: gatewayPorts[i] as number }
+      writeFileSync(file, configuration(settings, this.#storeIds, this.#shape))
       const words = [...this.#nodeFlags(store), this.#tool, 'start', '-c', file]
       return this.#children.start(`store ${store}`, process.execPath, words, directory)
     }
     const stores: Child[] = []
-    for (const i of STORES.keys()) stores.push(await startStore(i))
+    for (const i of this.#storeIds.keys()) stores.push(await startStore(i))
     const isReady = async (): Promise<boolean> => {
       const answers = await Promise.all(gatewayPorts.map((port) => fetchText(`http://127.0.0.1:${port}/readyz`)))
       return answers.every((answer) => answer?.status === 200)
     }
-    const readyMs = READY_MS + READY_MS_PER_SHARD * (this.#shape.shards ?? 0)
-    await waitUntilReady([broker, ...stores], isReady, readyMs)
+    const readyMs = READY_MS_PER_STORE * stores.length + READY_MS_PER_SHARD * (this.#shape.shards ?? 0)
+    await waitUntilReady([...brokers, ...stores], isReady, readyMs)
     const endpoints = gatewayPorts.map((port) => ({ host: '127.0.0.1', port }))
     return {
-      storeIds: STORES,
+      storeIds: this.#storeIds,
       stores,
+      brokers,
       restart: async (i) => {
         stores[i] = await startStore(i)
-        await waitUntilReady([broker, ...stores], isReady, readyMs)
+        await waitUntilReady([...brokers, ...stores], isReady, readyMs)
       },
-      pause: () => pausing([broker, ...stores]).pause(),
-      resume: () => pausing([broker, ...stores]).resume(),
+      pause: () => pausing([...brokers, ...stores]).pause(),
+      resume: () => pausing([...brokers, ...stores]).resume(),
       get pids() {
-        return [broker, ...stores].map((child) => child.pid)
+        return [...brokers, ...stores].map((child) => child.pid)
       },
       metricsUrls: gatewayPorts.map((port) => `http://127.0.0.1:${port}/metrics`),
       target: (access) => {
@@ -120,14 +129,14 @@ export class FlotillaSystem implements System {
       stop: async () => {
         // Stop the stores first, because graceful shutdown needs the broker.
         await Promise.all(stores.map((store) => store.stop()))
-        await broker.stop()
+        await Promise.all(brokers.map((broker) => broker.stop()))
       },
     }
   }
 
   #nodeFlags(store: string): string[] {
     const { slowSyncMs } = this.#shape
-    if (slowSyncMs === undefined || store !== STORES.at(-1)) return []
+    if (slowSyncMs === undefined || store !== this.#storeIds.at(-1)) return []
     return ['--import', new URL(`./slow-disk.js?ms=${slowSyncMs}`, import.meta.url).href]
   }
 }
@@ -137,13 +146,13 @@ interface StoreSettings {
   readonly directory: string
   readonly brokerUrl: string
   readonly gatewayPort: number
-  readonly shards: number | undefined
 }
 
 /** JSON is YAML. Only what a cluster needs is set; everything else is the default that is being measured. */
-function configuration({ store, directory, brokerUrl, gatewayPort, shards }: StoreSettings): string {
+function configuration({ store, directory, brokerUrl, gatewayPort }: StoreSettings, stores: readonly string[], { shards, splitsByLoad = true }: FlotillaShape): string {
   const settings = {
-    cluster: { id: 'bench', bootstrap: { stores: STORES, replicas: STORES.length, shards } },
+    cluster: { id: 'bench', bootstrap: { stores, replicas: REPLICAS, shards } },
+    placement: splitsByLoad ? undefined : { split: { opsPerSecond: UNREACHABLE_OPS_PER_SECOND } },
     store: { id: store, dir: directory },
     transport: { servers: [brokerUrl], embedded: false },
     gateway: { listen: `127.0.0.1:${gatewayPort}` },

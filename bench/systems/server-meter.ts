@@ -49,7 +49,7 @@ function difference(end: number | undefined, start: number | undefined): number 
   return end === undefined || start === undefined ? undefined : end - start
 }
 
-function cpuMsOf(pids: readonly number[]): number | undefined {
+export function cpuMsOf(pids: readonly number[]): number | undefined {
   if (pids.length === 0) return undefined
   let ticks = 0
   for (const pid of pids) {

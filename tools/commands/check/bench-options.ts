@@ -77,6 +77,8 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
       ['--idle-shards <n>', 'number of idle shards'],
       ['--sync-delay <time>', 'delay added to each sync of one disk'],
       ['--kills <n>', 'number of times to kill a store'],
+      ['--stores <list>', 'store counts for scale-out'],
+      ['--brokers <list>', 'broker counts for scale-out'],
       ['--ending-keys <n>', 'number of keys with a TTL'],
       ['--ending-spread <time>', 'period over which those keys expire'],
       ['--rounds <n>', 'number of measurements per workload'],
