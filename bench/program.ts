@@ -42,7 +42,8 @@ const STORES_MIN = 3
 const STORES_MAX = 64
 const BROKERS_MAX = 9
 const KILLS_MAX = 1_000
-const SYSTEMS = ['flotilla', 'etcd', 'jetstream']
+const SYSTEMS = ['flotilla', 'etcd', 'etcd-json', 'jetstream', 'jetstream-fsync']
+const YCSB_KEYS = '1000000'
 
 const helpText = (command: string): string => `
 Every value read is checked: it must be intact, belong to its key, and be at least as new as the last
@@ -53,9 +54,10 @@ Latency of an open loop (--rate) counts from when an operation was due, not from
 Examples:
   ${command} run                                    256 B puts over HTTP, 64 connections, 10 s
   ${command} run --workload mix --rate 5000         fixed rate, half of it reads
-  ${command} run --target etcd-http --workload get  the same load on an etcd
+  ${command} run --target etcd-grpc --workload get  the same load on an etcd
   ${command} compare                                Flotilla, etcd and JetStream side by side, about half an hour
   ${command} compare --rounds 1 --duration 2s       a quick look
+  ${command} compare --workloads ycsb               YCSB A to F on a million keys
   ${command} overload                               five times the peak for a minute, and what comes after
   ${command} scale                                  what a thousand shards, a slow disk, idle shards and a killed store cost
 
@@ -222,13 +224,16 @@ function addCompare(program: Command, action: (flags: CompareFlags) => Promise<v
     .option('-d, --duration <time>', 'measurement time per workload', '3s')
     .option('--warm-up <time>', 'load before each window', '2s')
     .option('--run-in <time>', 'duration of the initial mixed load, for each client type', '40s')
-    .option('--systems <list>', `some of ${SYSTEMS.join(', ')} (default: all that are installed)`)
+    .option('--systems <list>', `some of ${SYSTEMS.join(', ')} (default: all that are installed, except etcd-json)`)
     .option(
       '--workloads <list>',
-      `some of ${WORKLOAD_WORDS.join(', ')}; the last selects all transaction workloads (default: all)`,
+      `some of ${WORKLOAD_WORDS.join(', ')}; the last two select groups. With YCSB, --keys defaults to ${YCSB_KEYS} (default: all except YCSB)`,
     )
     .option('--all-goals', `also run these parts of scale: ${GOAL_PARTS.join(', ')}`)
-  addServersOptions(command).action(action)
+  addServersOptions(command).action((flags: CompareFlags) => {
+    const needsYcsbKeys = flags.workloads?.includes('ycsb') && command.getOptionValueSource('keys') === 'default'
+    return action(needsYcsbKeys ? { ...flags, keys: YCSB_KEYS } : flags)
+  })
 }
 
 function parseCompareFlags(flags: CompareFlags, command: string): CompareOptions {
@@ -293,7 +298,9 @@ interface ScaleFlags extends ServersFlags {
 function addScale(program: Command, action: (flags: ScaleFlags) => Promise<void>): void {
   const command = program
     .command('scale')
-    .description('start local clusters and measure many shards, a slow disk, idle shards, failover, mass expiry and scale-out')
+    .description(
+      'start local clusters and measure many shards, a slow disk, idle shards, failover, mass expiry and scale-out',
+    )
     .option('--parts <list>', `some of ${SCALE_PARTS.join(', ')} (default: all)`)
     .option('--shards <n>', 'number of shards under load, compared with the default count', SCALE_DEFAULTS.shards)
     .option('--idle-shards <n>', 'number of idle shards', SCALE_DEFAULTS.idleShards)
@@ -316,7 +323,9 @@ function addScale(program: Command, action: (flags: ScaleFlags) => Promise<void>
 function parseScaleFlags(flags: ScaleFlags): ScaleOptions {
   return {
     ...parseServersFlags(flags),
-    parts: someOf('--parts', flags.parts, SCALE_PARTS) ?? SCALE_PARTS.filter((part) => part !== 'scale-out' || process.platform === 'linux'),
+    parts:
+      someOf('--parts', flags.parts, SCALE_PARTS) ??
+      SCALE_PARTS.filter((part) => part !== 'scale-out' || process.platform === 'linux'),
     shards: whole('--shards', flags.shards, 1, SCALE_SHARDS_MAX),
     idleShards: whole('--idle-shards', flags.idleShards, 1, SCALE_SHARDS_MAX),
     syncDelayMs: durationMs('--sync-delay', flags.syncDelay, 1),

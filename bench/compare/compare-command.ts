@@ -1,7 +1,8 @@
 /** `bench compare`: detects the installed systems, runs the rounds and evaluates the ratios. */
 import { writeFileSync } from 'node:fs'
 import type { Clock } from '../../src/base/index.ts'
-import { hasEnoughKeys, KeySpace } from '../load/index.ts'
+import { hasEnoughKeys, invalidReason, KeySpace } from '../load/index.ts'
+import { OperatingError } from '../operating-error.ts'
 import { violationsText } from '../run/index.ts'
 import {
   type ChildProcesses,
@@ -15,7 +16,7 @@ import { KEY_LAYOUT, KEY_PREFIX, runComparison } from './comparison.ts'
 import { machineFacts } from './machine.ts'
 import { medianRows, type Ratio, ratios, type Sample } from './ratios.ts'
 import { describeMachine, medianTable, ratioTable } from './table.ts'
-import { isWanted, RATIO_RULES, WORKLOADS, type Workload } from './workloads.ts'
+import { isWanted, RATIO_RULES, WORKLOADS, type Workload, YCSB_RULES, YCSB_WORKLOADS } from './workloads.ts'
 
 export interface CompareOptions {
   readonly rounds: number
@@ -24,9 +25,9 @@ export interface CompareOptions {
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
-  /** Defaults to all installed systems. */
+  /** Defaults to all installed systems except `etcd-json`. */
   readonly systems: readonly string[] | undefined
-  /** Defaults to all workloads. */
+  /** Defaults to all workloads except YCSB. */
   readonly workloads: readonly string[] | undefined
   readonly directory: string
   readonly jsonFile: string | undefined
@@ -52,12 +53,13 @@ const NOTES = [
   'Every system first serves the same load for --run-in on each client type.',
   'A transaction reads its keys and writes them if none has changed. It retries immediately after a conflict.',
   'Flotilla and etcd acknowledge a write when a quorum has fsynced it. JetStream acknowledges from memory and syncs every',
-  'two minutes. Ratios are computed per round, and their median is reported.',
+  'two minutes; jetstream-fsync syncs every write. In the HTTP workloads, etcd uses gRPC and etcd-json the JSON gateway.',
+  'Ratios are computed per round, and their median is reported. Rounds with wrong reads or over 1% errors are excluded.',
 ]
 
 /**
- * Returns exit code 1 if Flotilla returned a wrong value or, with `enforce`, missed a bound. `judgeRest` measures the
- * goals that need no other system.
+ * Returns exit code 1 if Flotilla returned a wrong value, if a system has no valid round of a workload or, with
+ * `enforce`, if a bound was missed. `judgeRest` measures the goals that need no other system.
  */
 export async function compareCommand(
   options: CompareOptions,
@@ -82,7 +84,8 @@ export async function compareCommand(
       onStart: (system) => print(`starting ${system.name}, and warming it up`),
       onSample: (sample) => print(sampleLine(sample, workloads)),
     })
-    const judged = ratios(samples, RATIO_RULES)
+    if (samples.length === 0) throw new OperatingError('none of the selected systems supports the selected workloads')
+    const judged = ratios(samples, [...RATIO_RULES, ...YCSB_RULES])
     printTables(samples, judged, workloads, print)
     const names = workloads.map((workload) => workload.name)
     const report = { machine, versions, options, medians: medianRows(samples, names), ratios: judged, samples }
@@ -106,8 +109,14 @@ function installedSystems(
   options: CompareOptions,
   print: (line: string) => void,
 ): readonly System[] {
-  const all = [new FlotillaSystem(children), new EtcdSystem(children), new JetStreamSystem(children)]
-  const wanted = all.filter((system) => options.systems?.includes(system.name) ?? true)
+  const all = [
+    new FlotillaSystem(children),
+    new EtcdSystem(children),
+    new EtcdSystem(children, 'etcd-json'),
+    new JetStreamSystem(children),
+    new JetStreamSystem(children, 'jetstream-fsync'),
+  ]
+  const wanted = all.filter((system) => options.systems?.includes(system.name) ?? system.name !== 'etcd-json')
   return wanted.filter((system) => {
     const missing = system.missing()
     if (missing !== undefined) print(`skipping ${system.name}: ${missing}`)
@@ -117,7 +126,7 @@ function installedSystems(
 
 function possibleWorkloads(options: CompareOptions, print: (line: string) => void): readonly Workload[] {
   const keys = new KeySpace(options.keyCount, KEY_PREFIX, KEY_LAYOUT)
-  return WORKLOADS.filter((workload) => {
+  return [...WORKLOADS, ...YCSB_WORKLOADS].filter((workload) => {
     const { name, transaction, lanes } = workload
     if (!isWanted(workload, options.workloads)) return false
     if (transaction === undefined || hasEnoughKeys(keys, transaction, lanes)) return true
@@ -133,7 +142,7 @@ function sampleLine(sample: Sample, workloads: readonly Workload[]): string {
   const conflicts = load.conflicts === 0 ? '' : `, ${load.conflicts} conflicts`
   const wrong = load.violationCount === 0 ? '' : `, ${violationsText(load)}`
   const place = `${title} ${sample.round + 1}`.padEnd(30)
-  return `  ${place} ${sample.system.padEnd(9)} ${Math.round(load.operationsPerSecond)} ops/s, p50 ${load.latency.p50Ms.toFixed(3)} ms${conflicts}${errors}${wrong}`
+  return `  ${place} ${sample.system.padEnd(15)} ${Math.round(load.operationsPerSecond)} ops/s, p50 ${load.latency.p50Ms.toFixed(3)} ms${conflicts}${errors}${wrong}`
 }
 
 function printTables(
@@ -148,11 +157,18 @@ function printTables(
   if (judged.length > 0) print('')
   if (judged.length > 0) for (const line of ratioTable(judged, workloads)) print(line)
   print('')
+  for (const { system, workload, round, measurement } of samples) {
+    const reason = invalidReason(measurement.load)
+    if (reason !== undefined) print(`INVALID: ${system}, ${workload}, round ${round + 1}: ${reason}`)
+  }
   for (const line of NOTES) print(line)
 }
 
 function exitCode(samples: readonly Sample[], judged: readonly Ratio[], enforce: boolean): number {
   const own = samples.filter((sample) => sample.system === 'flotilla')
   if (own.some((sample) => sample.measurement.load.violationCount > 0)) return 1
+  const nameOf = ({ system, workload }: Sample): string => `${system} ${workload}`
+  const valid = new Set(samples.filter(({ measurement }) => invalidReason(measurement.load) === undefined).map(nameOf))
+  if (samples.some((sample) => !valid.has(nameOf(sample)))) return 1
   return enforce && judged.some((ratio) => ratio.passed === false) ? 1 : 0
 }

@@ -5,10 +5,20 @@
  */
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
 import { assert, type Clock } from '../../src/base/index.ts'
 import type { KeyDistribution, KeyLayout } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
-import { createDataSet, type DataSet, type Measurement, measure, measureTransactions, preload } from '../run/index.ts'
+import {
+  createDataSet,
+  type DataSet,
+  type Measurement,
+  measure,
+  measureTransactions,
+  measureYcsb,
+  preload,
+  preloadInBatches,
+} from '../run/index.ts'
 import type { Access, RunningSystem, System } from '../systems/index.ts'
 import type { Sample } from './ratios.ts'
 import type { Workload } from './workloads.ts'
@@ -40,6 +50,8 @@ export const KEY_PREFIX = 'bench'
 export const KEY_LAYOUT: KeyLayout = 'spread'
 const DISTRIBUTION: KeyDistribution = 'uniform'
 const RUN_IN_LANES = 64
+/** Larger data sets are loaded in batches. */
+const SINGLE_PUT_KEYS_MAX = 10_000
 /** Long enough to show warm-up. Rounds are few, because each needs a fresh start. */
 const COLD_MS = 10_000
 const COLD_ROUNDS_MAX = 2
@@ -56,7 +68,7 @@ export async function runComparison(options: ComparisonOptions): Promise<Sample[
   const samples: Sample[] = []
   try {
     const warm = options.workloads.filter(({ isCold }) => !isCold)
-    for (const system of warm.length === 0 ? [] : options.systems) {
+    for (const system of systemsFor(warm, options)) {
       options.onStart(system)
       contenders.push(await enter(system, options))
     }
@@ -75,7 +87,7 @@ export async function runComparison(options: ComparisonOptions): Promise<Sample[
   }
   for (const workload of options.workloads.filter(({ isCold }) => isCold)) {
     for (let round = 0; round < Math.min(options.rounds, COLD_ROUNDS_MAX); round++) {
-      for (const system of rotated(options.systems, round)) {
+      for (const system of rotated(systemsFor([workload], options), round)) {
         const sample = await takeCold(system, workload, round, options)
         if (sample === undefined) continue
         samples.push(sample)
@@ -84,6 +96,10 @@ export async function runComparison(options: ComparisonOptions): Promise<Sample[
     }
   }
   return samples
+}
+
+function systemsFor(workloads: readonly Workload[], { systems }: ComparisonOptions): System[] {
+  return systems.filter(({ accesses }) => workloads.some(({ access }) => accesses?.includes(access) ?? true))
 }
 
 export function rotated<T>(items: readonly T[], by: number): T[] {
@@ -132,12 +148,12 @@ function canServe(running: RunningSystem, { access, transaction }: Workload): bo
 async function load(
   running: RunningSystem,
   data: DataSet,
-  workload: Pick<Workload, 'access' | 'lanes' | 'readRatio' | 'transaction'>,
+  workload: Workload,
   round: number,
   options: ComparisonOptions,
 ): Promise<Measurement> {
-  const shape = { ...workload, ...options, distribution: DISTRIBUTION, seed: seedOf(round) }
-  const { transaction } = workload
+  const shape = { ...workload, ...options, distribution: DISTRIBUTION, seed: seedOf(workload, round) }
+  const { transaction, ycsb: mix } = workload
   if (transaction !== undefined) {
     const target = running.transactionTarget?.()
     assert(target !== undefined, 'a system lost its transactions')
@@ -145,6 +161,7 @@ async function load(
   }
   const target = running.target(workload.access)
   assert(target !== undefined, 'a system lost one of its accesses')
+  if (mix !== undefined) return await measureYcsb(target, data, { ...shape, mix }, running, options.clock)
   return await measure(target, data, shape, running, options.clock)
 }
 
@@ -219,15 +236,17 @@ async function runIn(running: RunningSystem, data: DataSet, options: ComparisonO
   }
   const times = { warmUpMs: 0, durationMs: options.runInMs }
   for (const workload of runIns.values())
-    if (canServe(running, workload)) await load(running, data, workload, 0, { ...options, ...times })
+    if (canServe(running, workload)) await load(running, data, workload, options.rounds, { ...options, ...times })
 }
 
-/** All systems get the same key sequence within a round. */
-function seedOf(round: number): number {
-  return round * 2 + 1
+/** All systems get the same key sequence. It differs between measurements, which would otherwise find it cached. */
+function seedOf({ name }: Workload, round: number): number {
+  return crc32(`${name} ${round}`) >>> 1
 }
 
 async function preloadKeys(running: RunningSystem, data: DataSet, options: ComparisonOptions): Promise<void> {
+  if (running.batchWriter !== undefined && options.keyCount > SINGLE_PUT_KEYS_MAX)
+    return await preloadInBatches(await running.batchWriter(), data, options.clock)
   const accesses: readonly Access[] = ['http', 'native']
   const target = accesses.map((access) => running.target(access)).find((candidate) => candidate !== undefined)
   assert(target !== undefined, 'a system without any access')

@@ -2,6 +2,7 @@
  * Computes medians, ratios and verdicts. Ratios are computed per round, where both systems had the same machine
  * conditions, and the median ratio is evaluated.
  */
+import { invalidReason } from '../load/index.ts'
 import type { Measurement } from '../run/index.ts'
 import type { SystemName } from '../systems/index.ts'
 import type { Bound, Metric, RatioRule } from './workloads.ts'
@@ -86,7 +87,7 @@ function medianRow(workload: string, system: SystemName, measurements: readonly 
   }
 }
 
-/** Omits rules for which no round has results from both systems. */
+/** Omits rules for which no round has valid results from both systems. */
 export function ratios(samples: readonly Sample[], rules: readonly RatioRule[]): Ratio[] {
   const judged: Ratio[] = []
   for (const rule of rules) {
@@ -121,7 +122,8 @@ function roundRatio(samples: readonly Sample[], rule: RatioRule, round: number):
     const found = samples.find(
       (sample) => sample.round === round && sample.system === system && sample.workload === rule.workload,
     )
-    return found === undefined ? undefined : metricOf(found.measurement, rule.metric)
+    if (found === undefined || invalidReason(found.measurement.load) !== undefined) return undefined
+    return metricOf(found.measurement, rule.metric)
   }
   const own = figure('flotilla')
   if (rule.peer === undefined) return own === 0 ? undefined : own

@@ -1,5 +1,6 @@
 /** The comparison as text: machine, medians, ratios with pass or fail. Pure. */
 
+import { markdownTable } from '../markdown-table.ts'
 import type { MachineFacts } from './machine.ts'
 import type { MedianRow, Ratio } from './ratios.ts'
 import type { Bound, Metric, Workload } from './workloads.ts'
@@ -21,7 +22,7 @@ export function describeMachine(machine: MachineFacts, versions: readonly string
 export function medianTable(rows: readonly MedianRow[], workloads: readonly Workload[]): string[] {
   const header = ['workload', 'system', 'ops/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'server us/op', 'client us/op']
   header.push('ops/fsync', 'conflicts', 'errors', 'wrong reads')
-  return columns([
+  return markdownTable([
     header,
     ...rows.map((row) => [
       workloads.find((workload) => workload.name === row.workload)?.title ?? row.workload,
@@ -41,7 +42,7 @@ export function medianTable(rows: readonly MedianRow[], workloads: readonly Work
 }
 
 export function ratioTable(ratios: readonly Ratio[], workloads: readonly Workload[]): string[] {
-  return columns([
+  return markdownTable([
     ['ratio', 'median', 'min', 'max', 'demanded', 'verdict', 'goal', 'reached'],
     ...ratios.map((ratio) => {
       const { workload, metric, peer, bound, goal } = ratio.rule
@@ -68,15 +69,4 @@ function boundText(bound: Bound | undefined): string {
 
 function fixed(value: number | undefined): string {
   return value === undefined ? '-' : value.toFixed(1)
-}
-
-/** Left-aligns the first column and right-aligns the others. */
-function columns(rows: readonly (readonly string[])[]): string[] {
-  const widths: number[] = []
-  for (const row of rows) {
-    for (const [i, cell] of row.entries()) widths[i] = Math.max(widths[i] ?? 0, cell.length)
-  }
-  return rows.map((row) =>
-    row.map((cell, i) => (i < 1 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0))).join('  '),
-  )
 }

@@ -1,5 +1,5 @@
 /** The workloads and bounds of `compare`. */
-import type { TransactionShape } from '../load/index.ts'
+import { type TransactionShape, YCSB_MIXES, type YcsbMix } from '../load/index.ts'
 import type { Access, SystemName } from '../systems/index.ts'
 
 export interface Workload {
@@ -10,6 +10,8 @@ export interface Workload {
   readonly readRatio: number
   /** If set, replaces puts and gets, and `readRatio` is ignored. */
   readonly transaction?: TransactionShape
+  /** If set, replaces the uniform puts and gets. */
+  readonly ycsb?: YcsbMix
   /** Measured directly after a fresh start, without warm-up. */
   readonly isCold?: true
 }
@@ -46,11 +48,26 @@ function transactions(place: TransactionShape['place'], isHot: boolean): Workloa
   }))
 }
 
-/** The workload names, and `txn` for all transaction workloads. */
-export const WORKLOAD_WORDS = [...WORKLOADS.map(({ name }) => name), 'txn']
+/** These run only on request, because they need a large data set. */
+export const YCSB_WORKLOADS: readonly Workload[] = Object.entries(YCSB_MIXES).map(([letter, ycsb]) => ({
+  name: `ycsb-${letter}`,
+  title: `YCSB ${letter.toUpperCase()} @64`,
+  access: 'http',
+  lanes: 64,
+  readRatio: ycsb.readRatio,
+  ycsb,
+}))
 
-export function isWanted({ name, transaction }: Workload, words: readonly string[] | undefined): boolean {
-  return words === undefined || words.includes(name) || (transaction !== undefined && words.includes('txn'))
+/** The workload names, and the groups `txn` and `ycsb`. */
+export const WORKLOAD_WORDS = [...[...WORKLOADS, ...YCSB_WORKLOADS].map(({ name }) => name), 'txn', 'ycsb']
+
+export function isWanted({ name, transaction, ycsb }: Workload, words: readonly string[] | undefined): boolean {
+  if (words === undefined) return ycsb === undefined
+  return (
+    words.includes(name) ||
+    (transaction !== undefined && words.includes('txn')) ||
+    (ycsb !== undefined && words.includes('ycsb'))
+  )
 }
 
 /** `spread`: p99 over p50. */
@@ -75,6 +92,10 @@ export interface RatioRule {
 const atLeast = (value: number): Bound => ({ kind: 'floor', value })
 const atMost = (value: number): Bound => ({ kind: 'ceiling', value })
 
+export const YCSB_RULES = YCSB_WORKLOADS.map(
+  ({ name }): RatioRule => ({ workload: name, metric: 'throughput', peer: 'etcd' }),
+)
+
 export const RATIO_RULES: readonly RatioRule[] = [
   { workload: 'http-put', metric: 'throughput', peer: 'etcd', bound: atLeast(1.5), goal: atLeast(2) },
   { workload: 'http-get', metric: 'throughput', peer: 'etcd', bound: atLeast(1.5), goal: atLeast(2.5) },
@@ -86,6 +107,10 @@ export const RATIO_RULES: readonly RatioRule[] = [
   { workload: 'http-get-1', metric: 'p50', peer: 'etcd', bound: atMost(1.2), goal: atMost(0.5) },
   { workload: 'native-put', metric: 'throughput', peer: 'jetstream', bound: atLeast(1), goal: atLeast(2) },
   { workload: 'native-get', metric: 'throughput', peer: 'jetstream', goal: atLeast(3) },
+  { workload: 'native-put', metric: 'throughput', peer: 'jetstream-fsync' },
+  { workload: 'native-get', metric: 'throughput', peer: 'jetstream-fsync' },
+  { workload: 'http-put', metric: 'throughput', peer: 'etcd-json' },
+  { workload: 'http-get', metric: 'throughput', peer: 'etcd-json' },
   { workload: 'cold-put', metric: 'throughput', peer: 'etcd', goal: atLeast(2) },
   { workload: 'cold-get', metric: 'throughput', peer: 'etcd', goal: atLeast(2.5) },
   ...WORKLOADS.flatMap(({ name, transaction }): RatioRule[] => {

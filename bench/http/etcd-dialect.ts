@@ -18,6 +18,17 @@ export function etcdDialect(): HttpDialect {
       const body = `{"key":"${base64(key)}"}`
       request.text(`POST /v3/kv/range HTTP/1.1\r\nHost: ${host}\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
     },
+    writeScan(request, host, start, end, limit) {
+      const body = `{"key":"${base64(start)}","range_end":"${base64(end)}","limit":${limit}}`
+      request.text(`POST /v3/kv/range HTTP/1.1\r\nHost: ${host}\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
+    },
+    readScan(body) {
+      const { kvs = [] } = JSON.parse(body.toString()) as { kvs?: { key: string; value: string }[] }
+      return kvs.map(({ key, value }) => ({
+        key: Buffer.from(key, 'base64').toString(),
+        value: Buffer.from(value, 'base64'),
+      }))
+    },
     readPut(lane, status, _body, observer) {
       if (status === 200) observer.putDone(lane)
       // A 4xx response means that the write was not proposed. Any other failure has an unknown outcome.

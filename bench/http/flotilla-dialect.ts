@@ -2,6 +2,10 @@
 import type { HttpDialect } from './dialect.ts'
 import { readProblem } from './problem.ts'
 
+interface Page {
+  readonly items: readonly { readonly key: string; readonly value: string; readonly encoding?: 'utf8' | 'base64' }[]
+}
+
 /** `headers` are CRLF-terminated lines added to every request. */
 export function flotillaDialect(headers = ''): HttpDialect {
   return {
@@ -12,6 +16,13 @@ export function flotillaDialect(headers = ''): HttpDialect {
     },
     writeGet(request, host, key) {
       request.text(`GET /kv/${key} HTTP/1.1\r\nHost: ${host}\r\n${headers}\r\n`)
+    },
+    writeScan(request, host, start, end, limit) {
+      request.text(`GET /kv?start=${start}&end=${end}&limit=${limit} HTTP/1.1\r\nHost: ${host}\r\n${headers}\r\n`)
+    },
+    readScan(body) {
+      const { items } = JSON.parse(body.toString()) as Page
+      return items.map(({ key, value, encoding }) => ({ key, value: Buffer.from(value, encoding) }))
     },
     readPut(lane, status, body, observer) {
       if (status === 204 || status === 200) {

@@ -1,5 +1,5 @@
-/** Puts and gets over one HTTP connection. */
-import type { Lane, LaneObserver } from '../load/index.ts'
+/** Puts, gets and scans over one HTTP connection. */
+import type { Entry, Lane, LaneObserver } from '../load/index.ts'
 import type { HttpDialect } from './dialect.ts'
 import { type AnswerHandler, HttpConnection, type HttpEndpoint } from './http-connection.ts'
 
@@ -8,7 +8,7 @@ export class HttpLane implements Lane, AnswerHandler {
   readonly #connection: HttpConnection
   readonly #dialect: HttpDialect
   readonly #observer: LaneObserver
-  #isPut = false
+  #operation: 'put' | 'get' | 'scan' = 'get'
 
   constructor(index: number, endpoint: HttpEndpoint, dialect: HttpDialect, observer: LaneObserver, readBuffer: Buffer) {
     this.#index = index
@@ -26,14 +26,20 @@ export class HttpLane implements Lane, AnswerHandler {
   }
 
   put(key: string, value: Buffer): void {
-    this.#isPut = true
+    this.#operation = 'put'
     this.#dialect.writePut(this.#connection.begin(), this.#connection.host, key, value)
     this.#connection.send()
   }
 
   get(key: string): void {
-    this.#isPut = false
+    this.#operation = 'get'
     this.#dialect.writeGet(this.#connection.begin(), this.#connection.host, key)
+    this.#connection.send()
+  }
+
+  scan(start: string, end: string, limit: number): void {
+    this.#operation = 'scan'
+    this.#dialect.writeScan(this.#connection.begin(), this.#connection.host, start, end, limit)
     this.#connection.send()
   }
 
@@ -42,11 +48,25 @@ export class HttpLane implements Lane, AnswerHandler {
   }
 
   answered(status: number, body: Buffer): void {
-    if (this.#isPut) this.#dialect.readPut(this.#index, status, body, this.#observer)
-    else this.#dialect.readGet(this.#index, status, body, this.#observer)
+    if (this.#operation === 'put') this.#dialect.readPut(this.#index, status, body, this.#observer)
+    else if (this.#operation === 'get') this.#dialect.readGet(this.#index, status, body, this.#observer)
+    else if (status === 200) this.#scanned(body)
+    else this.#observer.failed(this.#index, `HTTP_${status}`, 'none')
+  }
+
+  #scanned(body: Buffer): void {
+    let entries: Entry[]
+    try {
+      entries = this.#dialect.readScan(body)
+    } catch {
+      // Not JSON, or not a page.
+      this.#observer.failed(this.#index, 'MALFORMED_RESPONSE', 'none')
+      return
+    }
+    this.#observer.scanDone?.(this.#index, entries)
   }
 
   lost(code: string, sent: boolean): void {
-    this.#observer.failed(this.#index, code, this.#isPut && sent ? 'unknown' : 'none')
+    this.#observer.failed(this.#index, code, this.#operation === 'put' && sent ? 'unknown' : 'none')
   }
 }

@@ -35,19 +35,19 @@ export interface ReadTicket {
 }
 
 export class Ledger {
-  readonly #floors: Float64Array
+  readonly #floors: number[]
   readonly #overlapping: (readonly number[] | undefined)[]
   readonly #active: (ActiveWrite[] | undefined)[]
   readonly #refused = new Set<number>()
   #lastWrite = 0
 
   constructor(keyCount: number) {
-    this.#floors = new Float64Array(keyCount)
+    this.#floors = new Array<number>(keyCount).fill(0)
     this.#overlapping = new Array<readonly number[] | undefined>(keyCount)
     this.#active = new Array<ActiveWrite[] | undefined>(keyCount)
   }
 
-  /** Numbers a write that is about to be sent. */
+  /** Numbers a write that is about to be sent. Inserts may use key numbers beyond the initial count. */
   writeStarted(key: number): number {
     const number = ++this.#lastWrite
     const active = this.#active[key]
@@ -76,7 +76,7 @@ export class Ledger {
   }
 
   readStarted(key: number, ticket: ReadTicket): void {
-    ticket.floor = this.#floors[key] as number
+    ticket.floor = this.#floors[key] ?? 0
     ticket.overlapping = this.#overlapping[key]
   }
 
@@ -103,7 +103,7 @@ export class Ledger {
   }
 
   #raiseFloor(key: number, write: ActiveWrite): void {
-    if (write.number <= (this.#floors[key] as number)) return
+    if (write.number <= (this.#floors[key] ?? 0)) return
     this.#floors[key] = write.number
     this.#overlapping[key] = write.overlapping
   }

@@ -9,7 +9,7 @@
  * | 14     | 2    | zero                                               |
  * | 16     | 4    | total length                                       |
  * | 20     | 4    | CRC-32 of the filler followed by bytes 0 to 19     |
- * | 24     | ...  | pseudo-random filler, the same in every value      |
+ * | 24     | ...  | pseudo-random filler, which varies with the write  |
  */
 import { crc32 } from 'node:zlib'
 import { assert, SeededRandom } from '../../src/base/index.ts'
@@ -17,6 +17,8 @@ import { assert, SeededRandom } from '../../src/base/index.ts'
 export const VALUE_BYTES_MIN = 24
 const CHECKED_HEAD_BYTES = 20
 const FILLER_SEED = 1
+/** Fillers are slices of one random buffer. Identical fillers would favour an engine that compresses its blocks. */
+const FILLER_OFFSET_BITS = 16
 
 /** A decoded value: written by this run, written by another run, or corrupt. */
 export type ReadValue =
@@ -28,31 +30,30 @@ export class ValueCodec {
   readonly bytes: number
   readonly #runId: number
   readonly #filler: Buffer
-  readonly #fillerChecksum: number
 
   constructor(bytes: number, runId: number) {
     assert(bytes >= VALUE_BYTES_MIN, `a value of ${bytes} bytes cannot hold its ${VALUE_BYTES_MIN} checked bytes`)
     this.bytes = bytes
     this.#runId = runId >>> 0
-    this.#filler = makeFiller(bytes - VALUE_BYTES_MIN)
-    this.#fillerChecksum = crc32(this.#filler)
+    this.#filler = makeFiller(bytes + 2 ** FILLER_OFFSET_BITS)
   }
 
-  /** A buffer with the filler in place; `write` then only sets the first 24 bytes. */
   createBuffer(): Buffer {
-    const buffer = Buffer.allocUnsafe(this.bytes)
-    this.#filler.copy(buffer, VALUE_BYTES_MIN)
-    return buffer
+    return Buffer.allocUnsafe(this.bytes)
   }
 
-  /** Writes the header into a buffer from `createBuffer`. */
+  /** Writes a value into a buffer from `createBuffer`. */
   write(buffer: Buffer, key: number, write: number): void {
+    // Squaring decorrelates the offset from the multiplicative hash that orders the keys.
+    const offset = Math.imul(Math.imul(write, write), 0x85ebca6b) >>> (32 - FILLER_OFFSET_BITS)
+    const filler = this.#filler.subarray(offset, offset + this.bytes - VALUE_BYTES_MIN)
+    buffer.set(filler, VALUE_BYTES_MIN)
     buffer.writeUInt32LE(this.#runId, 0)
     buffer.writeUInt32LE(key, 4)
     buffer.writeUIntLE(write, 8, 6)
     buffer.writeUInt16LE(0, 14)
     buffer.writeUInt32LE(this.bytes, 16)
-    buffer.writeUInt32LE(crc32(buffer.subarray(0, CHECKED_HEAD_BYTES), this.#fillerChecksum), CHECKED_HEAD_BYTES)
+    buffer.writeUInt32LE(crc32(buffer.subarray(0, CHECKED_HEAD_BYTES), crc32(filler)), CHECKED_HEAD_BYTES)
   }
 
   /** Decodes and verifies a value of any size, because other runs may use other sizes. */

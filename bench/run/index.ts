@@ -1,4 +1,6 @@
 /** `bench run` and the measuring step that `compare` shares with it. */
+
+export { preloadInBatches } from './batch-preload.ts'
 export {
   createDataSet,
   type DataSet,
@@ -6,6 +8,7 @@ export {
   type Measurement,
   measure,
   measureTransactions,
+  measureYcsb,
   preload,
 } from './measure.ts'
 export { violationsText } from './report.ts'

@@ -7,14 +7,17 @@ import {
   Ledger,
   type LoadResult,
   OperationSource,
+  RecordSet,
   runLoad,
   runTransactions,
+  runYcsb,
   SeededRandom,
   type Target,
   TransactionKeys,
   type TransactionShape,
   type TransactionTarget,
   ValueCodec,
+  type YcsbMix,
 } from '../load/index.ts'
 import { ServerMeter } from '../systems/index.ts'
 
@@ -23,6 +26,8 @@ export interface DataSet {
   readonly keys: KeySpace
   readonly values: ValueCodec
   readonly ledger: Ledger
+  /** Created by the first YCSB workload. */
+  records?: RecordSet
 }
 
 interface TimedShape {
@@ -120,6 +125,19 @@ export async function measureTransactions(
   return await withCosts(servers, (onWindow) =>
     runTransactions(target, { ...data, chooser, ...timesOf(shape), clock, cpuMs: ownCpuMs, onWindow }),
   )
+}
+
+/** Measures a YCSB workload on preloaded data. A scan or a read-modify-write counts as one operation. */
+export async function measureYcsb(
+  target: Target,
+  data: DataSet,
+  shape: TimedShape & { readonly mix: YcsbMix },
+  servers: Servers,
+  clock: Clock,
+): Promise<Measurement> {
+  data.records ??= new RecordSet(data.keys)
+  const options = { ...data, ...timesOf(shape), records: data.records, mix: shape.mix, seed: shape.seed }
+  return await withCosts(servers, (onWindow) => runYcsb(target, { ...options, clock, cpuMs: ownCpuMs, onWindow }))
 }
 
 function timesOf({ lanes, warmUpMs, durationMs, timeoutMs }: TimedShape) {

@@ -1,6 +1,7 @@
 /** `bench run`: preloads and measures an existing cluster. */
 import { writeFileSync } from 'node:fs'
 import { type Clock, unreachable } from '../../src/base/index.ts'
+import { EtcdGrpcTarget, EtcdGrpcTransactionTarget } from '../grpc/index.ts'
 import {
   EtcdLeader,
   etcdDialect,
@@ -12,7 +13,7 @@ import {
   HttpTarget,
   HttpTransactionTarget,
 } from '../http/index.ts'
-import { hasEnoughKeys, type Target } from '../load/index.ts'
+import { hasEnoughKeys, type Target, type TransactionTarget } from '../load/index.ts'
 import { FlotillaNativeTarget, JetStreamTarget } from '../targets/index.ts'
 import { createDataSet, measure, measureTransactions, preload } from './measure.ts'
 import { describeMeasurement, describeRun } from './report.ts'
@@ -60,6 +61,10 @@ function createTarget(options: RunOptions): Target {
       const leaders = new FlotillaLeaders(endpoints, authorization === undefined ? {} : { authorization })
       return new HttpTarget(flotillaDialect(headers), endpoints, options.leaders ? leaders : undefined)
     }
+    case 'etcd-grpc': {
+      const endpoints = options.endpoints.map(parseHttpEndpoint)
+      return new EtcdGrpcTarget(endpoints, options.leaders ? new EtcdLeader(endpoints) : undefined)
+    }
     case 'etcd-http': {
       const endpoints = options.endpoints.map(parseHttpEndpoint)
       return new HttpTarget(etcdDialect(), endpoints, options.leaders ? new EtcdLeader(endpoints) : undefined)
@@ -78,7 +83,8 @@ function createTarget(options: RunOptions): Target {
   }
 }
 
-function createTransactionTarget({ target, endpoints }: RunOptions): HttpTransactionTarget {
+function createTransactionTarget({ target, endpoints }: RunOptions): TransactionTarget {
+  if (target === 'etcd-grpc') return new EtcdGrpcTransactionTarget(endpoints.map(parseHttpEndpoint))
   const dialect = target === 'etcd-http' ? etcdTransactions : flotillaTransactions
   return new HttpTransactionTarget(dialect, endpoints.map(parseHttpEndpoint))
 }

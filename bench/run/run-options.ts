@@ -12,7 +12,7 @@ import {
   VALUE_BYTES_MIN,
 } from '../load/index.ts'
 
-export const TARGETS = ['flotilla-http', 'flotilla-native', 'etcd-http', 'jetstream'] as const
+export const TARGETS = ['flotilla-http', 'flotilla-native', 'etcd-grpc', 'etcd-http', 'jetstream'] as const
 export type TargetName = (typeof TARGETS)[number]
 
 export const WORKLOADS = ['put', 'get', 'mix'] as const
@@ -23,6 +23,7 @@ export const TRANSACTIONS_FORM = 'txn-KEYS[-shards][-hot]'
 export const DEFAULT_ENDPOINTS: Readonly<Record<TargetName, string>> = {
   'flotilla-http': '127.0.0.1:8080,127.0.0.1:8081,127.0.0.1:8082',
   'flotilla-native': 'nats://127.0.0.1:4222',
+  'etcd-grpc': '127.0.0.1:2379',
   'etcd-http': '127.0.0.1:2379',
   jetstream: 'nats://127.0.0.1:4222',
 }
@@ -131,7 +132,7 @@ function transactionOf(flags: RunFlags, target: TargetName): TransactionShape | 
   const [, keys, shards, hot] = TRANSACTIONS.exec(flags.workload) ?? []
   if (keys === undefined) return undefined
   const obstacles: readonly (readonly [boolean, string])[] = [
-    [target !== 'flotilla-http' && target !== 'etcd-http', `--target ${target}`],
+    [target === 'flotilla-native' || target === 'jetstream', `--target ${target}`],
     [flags.rate !== undefined, '--rate'],
     [flags.leaders, '--leaders'],
     [flags.token !== undefined, '--token'],

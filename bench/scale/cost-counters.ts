@@ -6,7 +6,16 @@ import { cpuMsOf, type RunningFlotilla } from '../systems/index.ts'
 /** Sums over all stores or all brokers. */
 export type Costs = Readonly<Record<CostName, number>>
 
-const COST_NAMES = ['storeUs', 'brokerUs', 'brokerBytes', 'raftMessages', 'frames', 'turns', 'syncs', 'wakeUps'] as const
+const COST_NAMES = [
+  'storeUs',
+  'brokerUs',
+  'brokerBytes',
+  'raftMessages',
+  'frames',
+  'turns',
+  'syncs',
+  'wakeUps',
+] as const
 type CostName = (typeof COST_NAMES)[number]
 
 const SCRAPE_TIMEOUT_MS = 30_000
@@ -41,7 +50,10 @@ function processCounters({ stores, brokers }: RunningFlotilla) {
   return {
     storeUs: cpuUs(stores),
     brokerUs: cpuUs(brokers),
-    brokerBytes: total(brokers.map(({ pid }) => read(`${pid}/io`)), 'wchar:'),
+    brokerBytes: total(
+      brokers.map(({ pid }) => read(`${pid}/io`)),
+      'wchar:',
+    ),
     wakeUps: total(threads.map(read), 'voluntary_ctxt_switches:'),
   }
 }

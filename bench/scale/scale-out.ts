@@ -59,7 +59,8 @@ export async function measureScaleOut(
   clock: Clock,
   print: (line: string) => void,
 ): Promise<ScaleOutSample[]> {
-  if (process.platform !== 'linux') throw new OperatingError('the scale-out part requires Linux, because it reads /proc')
+  if (process.platform !== 'linux')
+    throw new OperatingError('the scale-out part requires Linux, because it reads /proc')
   const samples: ScaleOutSample[] = []
   for (const brokers of options.brokerCounts) {
     const clusters: Cluster[] = []
@@ -97,7 +98,14 @@ async function measureRound(cluster: Cluster, round: number, options: ScaleOutOp
     requireValid(result, stores)
     // The costs include the puts that were still in flight at the end of the window.
     const perPut = mapCosts((name) => costs[name] / result.putLatency.count)
-    samples.push({ round, stores, brokers: running.brokers.length, lanes, putsPerSecond: result.operationsPerSecond, perPut })
+    samples.push({
+      round,
+      stores,
+      brokers: running.brokers.length,
+      lanes,
+      putsPerSecond: result.operationsPerSecond,
+      perPut,
+    })
   }
   running.pause()
   return samples

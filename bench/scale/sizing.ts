@@ -19,15 +19,28 @@ const LINK_BYTES_PER_SECOND = 1e9 / 8
 export function scaleOutRows(samples: readonly ScaleOutSample[]): ScaleOutRow[] {
   const smallest = Math.min(...samples.map(({ stores }) => stores))
   const growthOf = ({ round, brokers, perPut }: ScaleOutSample): number => {
-    const base = samples.find((other) => other.round === round && other.brokers === brokers && other.stores === smallest)
+    const base = samples.find(
+      (other) => other.round === round && other.brokers === brokers && other.stores === smallest,
+    )
     return perPut.storeUs / present(base, 'the baseline of a round').perPut.storeUs
   }
-  return samples.filter(({ round }) => round === 0).map(({ stores, brokers, lanes }) => {
-    const rounds = samples.filter((other) => other.stores === stores && other.brokers === brokers && other.lanes === lanes)
-    const middle = (pick: (sample: ScaleOutSample) => number): number => present(median(rounds.map(pick)), 'a round')
-    const perPut = mapCosts((name) => middle((sample) => sample.perPut[name]))
-    return { stores, brokers, lanes, perPut, putsPerSecond: middle((sample) => sample.putsPerSecond), growth: middle(growthOf) }
-  })
+  return samples
+    .filter(({ round }) => round === 0)
+    .map(({ stores, brokers, lanes }) => {
+      const rounds = samples.filter(
+        (other) => other.stores === stores && other.brokers === brokers && other.lanes === lanes,
+      )
+      const middle = (pick: (sample: ScaleOutSample) => number): number => present(median(rounds.map(pick)), 'a round')
+      const perPut = mapCosts((name) => middle((sample) => sample.perPut[name]))
+      return {
+        stores,
+        brokers,
+        lanes,
+        perPut,
+        putsPerSecond: middle((sample) => sample.putsPerSecond),
+        growth: middle(growthOf),
+      }
+    })
 }
 
 /** Projects the puts per second at which each resource saturates, assuming even load and an unchanged cost per put. */
@@ -42,10 +55,12 @@ export function projectLimits({ stores, brokers, perPut }: ScaleOutRow) {
 export function scaleOutVerdicts(rows: readonly ScaleOutRow[]): Verdict[] {
   const sizes = rows.map(({ stores }) => stores)
   const [smallest, largest] = [Math.min(...sizes), Math.max(...sizes)]
-  return rows.filter(({ stores }) => stores === largest && stores > smallest).map(({ brokers, lanes, growth }) => ({
-    what: `a put costs ${growth.toFixed(2)} times as much with ${largest} stores as with ${smallest} (brokers: ${brokers}, in flight: ${lanes}, goal: ${GROWTH_MAX})`,
-    reached: growth <= GROWTH_MAX,
-  }))
+  return rows
+    .filter(({ stores }) => stores === largest && stores > smallest)
+    .map(({ brokers, lanes, growth }) => ({
+      what: `a put costs ${growth.toFixed(2)} times as much with ${largest} stores as with ${smallest} (brokers: ${brokers}, in flight: ${lanes}, goal: ${GROWTH_MAX})`,
+      reached: growth <= GROWTH_MAX,
+    }))
 }
 
 export function scaleOutTables(rows: readonly ScaleOutRow[]): string[] {
@@ -82,6 +97,8 @@ function measuredCells({ stores, brokers, lanes, putsPerSecond, growth, perPut }
 
 function projectedCells(row: ScaleOutRow): string[] {
   const limits = Object.values(projectLimits(row))
-  const rates = [...limits, Math.min(...limits)].map((rate) => rate.toLocaleString('en-US', { maximumSignificantDigits: 2 }))
+  const rates = [...limits, Math.min(...limits)].map((rate) =>
+    rate.toLocaleString('en-US', { maximumSignificantDigits: 2 }),
+  )
   return [String(row.stores), String(row.brokers), ...rates, (row.perPut.storeUs / row.perPut.brokerUs).toFixed(1)]
 }

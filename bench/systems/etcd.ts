@@ -1,21 +1,35 @@
-/** A three-member etcd on loopback with its defaults: fsync on, HTTP gateway under /v3. */
+/** A three-member etcd on loopback with its defaults, except for a larger storage quota. */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { assert } from '../../src/base/index.ts'
-import { EtcdLeader, etcdDialect, etcdTransactions, HttpTarget, HttpTransactionTarget } from '../http/index.ts'
+import { assert, present } from '../../src/base/index.ts'
+import { EtcdGrpcTarget, EtcdGrpcTransactionTarget } from '../grpc/index.ts'
+import {
+  EtcdLeader,
+  etcdDialect,
+  etcdTransactions,
+  type HttpEndpoint,
+  HttpTarget,
+  HttpTransactionTarget,
+} from '../http/index.ts'
+import { etcdBatchWriter } from '../targets/index.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
 import { fetchText, findProgram, freePorts, waitUntilReady } from './readiness.ts'
 import type { RunningSystem, System } from './system.ts'
 
 const MEMBERS = ['e1', 'e2', 'e3']
+/** A large data set and its uncompacted history would exceed the default of 2 GiB. */
+const QUOTA_BYTES = 8 * 2 ** 30
 
 export class EtcdSystem implements System {
-  readonly name = 'etcd'
+  readonly name: 'etcd' | 'etcd-json'
+  readonly accesses = ['http', 'http-leaders'] as const
   readonly #children: ChildProcesses
   readonly #program = findProgram('etcd', 'ETCD_BIN')
 
-  constructor(children: ChildProcesses) {
+  /** `etcd` is reached over gRPC, and `etcd-json` through the JSON gateway. */
+  constructor(children: ChildProcesses, name: EtcdSystem['name'] = 'etcd') {
+    this.name = name
     this.#children = children
   }
 
@@ -28,10 +42,11 @@ export class EtcdSystem implements System {
   async version(): Promise<string> {
     assert(this.#program !== undefined, 'etcd is missing')
     const { stdout } = await promisify(execFile)(this.#program, ['--version'])
-    return `etcd ${/etcd Version: (\S+)/.exec(stdout)?.[1] ?? 'of unknown version'}`
+    const api = this.name === 'etcd' ? 'gRPC' : 'its JSON gateway'
+    return `etcd ${/etcd Version: (\S+)/.exec(stdout)?.[1] ?? 'of unknown version'} over ${api}`
   }
 
-  async start(directory: string): Promise<RunningSystem> {
+  async start(directory: string): Promise<RunningSystem & { readonly endpoints: readonly HttpEndpoint[] }> {
     assert(this.#program !== undefined, 'etcd is missing')
     const ports = await freePorts(MEMBERS.length * 2)
     const clientPorts = ports.slice(0, MEMBERS.length)
@@ -40,7 +55,14 @@ export class EtcdSystem implements System {
     const children: Child[] = []
     for (const [i, member] of MEMBERS.entries()) {
       const clientUrl = `http://127.0.0.1:${clientPorts[i]}`
-      const args = ['--name', member, '--data-dir', join(directory, member)]
+      const args = [
+        '--name',
+        member,
+        '--data-dir',
+        join(directory, member),
+        '--quota-backend-bytes',
+        String(QUOTA_BYTES),
+      ]
       args.push('--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl)
       args.push('--listen-peer-urls', `${peerUrls[i]}`, '--initial-advertise-peer-urls', `${peerUrls[i]}`)
       args.push('--initial-cluster', cluster, '--initial-cluster-state', 'new', '--log-level', 'error')
@@ -51,15 +73,20 @@ export class EtcdSystem implements System {
       return answers.every((answer) => answer?.status === 200 && answer.body.includes('"true"'))
     })
     const endpoints = clientPorts.map((port) => ({ host: '127.0.0.1', port }))
+    const isGrpc = this.name === 'etcd'
     return {
+      endpoints,
       ...pausing(children),
       pids: children.map((child) => child.pid),
       metricsUrls: [],
       target: (access) => {
         if (access === 'native') return undefined
-        return new HttpTarget(etcdDialect(), endpoints, access === 'http' ? undefined : new EtcdLeader(endpoints))
+        const leader = access === 'http' ? undefined : new EtcdLeader(endpoints)
+        return isGrpc ? new EtcdGrpcTarget(endpoints, leader) : new HttpTarget(etcdDialect(), endpoints, leader)
       },
-      transactionTarget: () => new HttpTransactionTarget(etcdTransactions, endpoints),
+      transactionTarget: () =>
+        isGrpc ? new EtcdGrpcTransactionTarget(endpoints) : new HttpTransactionTarget(etcdTransactions, endpoints),
+      batchWriter: async () => etcdBatchWriter(present(endpoints[0], 'a member')),
       stop: async () => {
         await Promise.all(children.map((child) => child.stop()))
       },

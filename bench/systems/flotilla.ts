@@ -11,7 +11,7 @@ import {
   HttpTarget,
   HttpTransactionTarget,
 } from '../http/index.ts'
-import { FlotillaNativeTarget } from '../targets/index.ts'
+import { FlotillaNativeTarget, flotillaBatchWriter } from '../targets/index.ts'
 import { startBrokers } from './brokers.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
 import { packageRoot } from './package-root.ts'
@@ -92,7 +92,12 @@ export class FlotillaSystem implements System {
     const startStore = (i: number): Promise<Child> => {
       const store = present(this.#storeIds[i], 'a store of the cluster')
       const file = join(directory, `${store}.yaml`)
-      const settings = { store, directory: join(directory, store), brokerUrl: brokerUrlOf(i), gatewayPort: gatewayPorts[i] as number }
+      const settings = {
+        store,
+        directory: join(directory, store),
+        brokerUrl: brokerUrlOf(i),
+        gatewayPort: gatewayPorts[i] as number,
+      }
       writeFileSync(file, configuration(settings, this.#storeIds, this.#shape))
       const words = [...this.#nodeFlags(store), this.#tool, 'start', '-c', file]
       return this.#children.start(`store ${store}`, process.execPath, words, directory)
@@ -126,6 +131,7 @@ export class FlotillaSystem implements System {
         return new HttpTarget(flotillaDialect(), endpoints, leaders)
       },
       transactionTarget: () => new HttpTransactionTarget(flotillaTransactions, endpoints),
+      batchWriter: () => flotillaBatchWriter(brokerUrl),
       stop: async () => {
         // Stop the stores first, because graceful shutdown needs the broker.
         await Promise.all(stores.map((store) => store.stop()))
@@ -149,7 +155,11 @@ interface StoreSettings {
 }
 
 /** JSON is YAML. Only what a cluster needs is set; everything else is the default that is being measured. */
-function configuration({ store, directory, brokerUrl, gatewayPort }: StoreSettings, stores: readonly string[], { shards, splitsByLoad = true }: FlotillaShape): string {
+function configuration(
+  { store, directory, brokerUrl, gatewayPort }: StoreSettings,
+  stores: readonly string[],
+  { shards, splitsByLoad = true }: FlotillaShape,
+): string {
   const settings = {
     cluster: { id: 'bench', bootstrap: { stores, replicas: REPLICAS, shards } },
     placement: splitsByLoad ? undefined : { split: { opsPerSecond: UNREACHABLE_OPS_PER_SECOND } },

@@ -1,8 +1,8 @@
 /**
- * A three-server JetStream cluster on loopback. JetStream acknowledges a write when a quorum has it in memory and syncs
- * files every two minutes; nats-server before 2.10 cannot do otherwise. The comparison says so next to the numbers.
+ * A three-server JetStream cluster on loopback. By default, JetStream acknowledges a write when a quorum has it in
+ * memory, and syncs files every two minutes. `jetstream-fsync` syncs every write.
  */
-import { execFile } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -18,24 +18,30 @@ const BUCKET = 'bench'
 const TIMEOUT_MS = 10_000
 
 export class JetStreamSystem implements System {
-  readonly name = 'jetstream'
+  readonly name: 'jetstream' | 'jetstream-fsync'
+  readonly accesses = ['native'] as const
   readonly #children: ChildProcesses
   readonly #program = findProgram('nats-server', 'NATS_SERVER_BIN')
 
-  constructor(children: ChildProcesses) {
+  constructor(children: ChildProcesses, name: JetStreamSystem['name'] = 'jetstream') {
+    this.name = name
     this.#children = children
   }
 
   missing(): string | undefined {
-    return this.#program === undefined
-      ? 'nats-server is not installed: apt-get install nats-server (or set NATS_SERVER_BIN)'
+    if (this.#program === undefined)
+      return 'nats-server is not installed: apt-get install nats-server (or set NATS_SERVER_BIN)'
+    if (this.name === 'jetstream') return undefined
+    const { stdout } = spawnSync(this.#program, ['--version'], { encoding: 'utf8' })
+    return /: v?2\.\d\./.test(stdout)
+      ? 'sync_interval requires nats-server 2.10 or later (set NATS_SERVER_BIN)'
       : undefined
   }
 
   async version(): Promise<string> {
     assert(this.#program !== undefined, 'nats-server is missing')
     const { stdout } = await promisify(execFile)(this.#program, ['--version'])
-    return `JetStream of ${stdout.trim().replace(/: v?/, ' ')}`
+    return `JetStream of ${stdout.trim().replace(/: v?/, ' ')}${this.name === 'jetstream' ? '' : ' with fsync'}`
   }
 
   async start(directory: string): Promise<RunningSystem> {
@@ -51,7 +57,10 @@ export class JetStreamSystem implements System {
       const configuration = {
         server_name: server,
         listen: `127.0.0.1:${clientPorts[i]}`,
-        jetstream: { store_dir: join(directory, server) },
+        jetstream: {
+          store_dir: join(directory, server),
+          sync_interval: this.name === 'jetstream' ? undefined : 'always',
+        },
         cluster,
       }
       writeFileSync(file, JSON.stringify(configuration, undefined, 2))

@@ -1,11 +1,13 @@
 /** A database that `compare` can start on loopback, load and stop. */
-import type { Target, TransactionTarget } from '../load/index.ts'
+import type { BatchWriter, Target, TransactionTarget } from '../load/index.ts'
 
 /** `baseline` is Flotilla with its defaults, for comparison with a modified Flotilla. */
-export type SystemName = 'flotilla' | 'etcd' | 'jetstream' | 'baseline'
+export type SystemName = 'flotilla' | 'etcd' | 'etcd-json' | 'jetstream' | 'jetstream-fsync' | 'baseline'
 
 export interface System {
   readonly name: SystemName
+  /** If set, the system is not started for workloads with other access methods. */
+  readonly accesses?: readonly Access[]
   /** Returns installation instructions if the system is missing. */
   missing(): string | undefined
   version(): Promise<string>
@@ -15,6 +17,7 @@ export interface System {
 
 /**
  * How a workload reaches a system: over HTTP at any member, over HTTP straight at leaders, or with the native client.
+ * etcd's gRPC API counts as HTTP.
  */
 export type Access = 'http' | 'http-leaders' | 'native'
 
@@ -23,6 +26,8 @@ export interface RunningSystem {
   target(access: Access): Target | undefined
   /** Absent if the system has no transactions. */
   transactionTarget?(): TransactionTarget
+  /** Absent if the system has no multi-key write. */
+  batchWriter?(): Promise<BatchWriter>
   /** The server processes, for their processor time; brokers included. */
   readonly pids: readonly number[]
   /** Where `/metrics` with `storage_syncs_total` is served; empty when nowhere. */

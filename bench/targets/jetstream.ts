@@ -1,7 +1,6 @@
 /**
  * A load target for a replicated JetStream KV bucket, through the `nats` client. Reads go to the stream leader, the
- * closest equivalent of a linearizable read. Writes are acknowledged without fsync. Results include the client's
- * promise overhead.
+ * closest equivalent of a linearizable read. Results include the client's promise overhead.
  */
 import { connect, type KV, type KvEntry, type NatsConnection, NatsError, StorageType } from 'nats'
 import type { Lane, LaneObserver, Target } from '../load/index.ts'

@@ -5,7 +5,9 @@ import { once } from 'node:events'
 import { createServer, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { encodeMessage, GrpcChannel, Message } from '../../bench/grpc/index.ts'
+import { EtcdGrpcTarget, encodeMessage, etcdKv, GrpcChannel, Message } from '../../bench/grpc/index.ts'
+import { createDataSet, preload } from '../../bench/run/index.ts'
+import { systemClock } from '../../bench/system-clock.ts'
 
 function respond(stream: ServerHttp2Stream, body: Buffer, status: string | undefined): void {
   stream.respond({ ':status': 200 }, { waitForTrailers: status !== undefined })
@@ -93,4 +95,12 @@ test('the channel recovers from a timeout and from a lost connection', async (t)
   socket.destroy()
   await Promise.all(pending.map((call) => assert.rejects(call, { code: /CONNECTION_CLOSED|ECONNRESET|EPIPE/ })))
   assert.equal((await channel.call('/echo', [[1, 7]])).integer(1), 7)
+})
+
+test('etcd responses without a revision are errors, not fast operations', async (t) => {
+  const empty = (stream: ServerHttp2Stream): void => respond(stream, Buffer.alloc(5), '0')
+  const { endpoint } = await serve(t, { [etcdKv.PUT]: empty })
+  const data = createDataSet(10, 'bench', 'spread', 64, 1)
+  const { operations, errors } = await preload(new EtcdGrpcTarget([endpoint]), data, 60_000, systemClock)
+  assert.deepEqual([operations, errors], [0, { MALFORMED_RESPONSE: 10 }])
 })

@@ -82,7 +82,7 @@ test('a missed goal is reported without failing', () => {
   assert.deepEqual([ratio?.passed, ratio?.reached], [true, false])
   assert.match(
     ratioTable(ratio === undefined ? [] : [ratio], WORKLOADS).join(),
-    /at least 1.5 +pass +at least 2 +not yet/,
+    /at least 1.5 \| +pass \| +at least 2 \| +not yet/,
   )
 })
 
@@ -97,6 +97,15 @@ test('the p99/p50 ratio needs no peer', () => {
   )
   assert.ok(Math.abs((ratio?.median ?? 0) - 4) < 0.1, `${ratio?.median}`)
   assert.equal(ratio?.reached, false)
+})
+
+test('a round with wrong reads or more than 1% errors gives no ratio', () => {
+  const rounds = (changes: object): number | undefined => {
+    const peer = sample(0, 'etcd', 'w', 100, 1)
+    const measurement = { ...peer.measurement, load: { ...peer.measurement.load, ...changes } }
+    return ratios([sample(0, 'flotilla', 'w', 100, 1), { ...peer, measurement }], [floor])[0]?.rounds
+  }
+  assert.deepEqual([{ errorCount: 1 }, { errorCount: 2 }, { violationCount: 1 }].map(rounds), [1, undefined, undefined])
 })
 
 test('a system that is missing or did nothing gives no ratio', () => {

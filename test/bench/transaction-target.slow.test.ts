@@ -82,18 +82,18 @@ test('Flotilla compares what was read, and writes all or nothing', async (t) => 
 })
 
 const children = new ChildProcesses()
-const etcd = new EtcdSystem(children)
 
-test('etcd behaves the same', { skip: etcd.missing() ?? false }, async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-txn-'))
-  const running = await etcd.start(directory)
-  t.after(async () => {
-    await running.stop()
-    rmSync(directory, { recursive: true, force: true })
+for (const etcd of [new EtcdSystem(children), new EtcdSystem(children, 'etcd-json')])
+  test(`${etcd.name} behaves the same`, { skip: etcd.missing() ?? false }, async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-txn-'))
+    const running = await etcd.start(directory)
+    t.after(async () => {
+      await running.stop()
+      rmSync(directory, { recursive: true, force: true })
+    })
+    assert.ok(running.transactionTarget !== undefined)
+    await comparesAndWrites(t, running.transactionTarget())
   })
-  assert.ok(running.transactionTarget !== undefined)
-  await comparesAndWrites(t, running.transactionTarget())
-})
 
 test('Flotilla: TRANSACTION_CONFLICT is a conflict, and other problems are errors', async (t) => {
   let code = 'TRANSACTION_CONFLICT'
