@@ -50,6 +50,7 @@ test('invalid arguments exit with 2 and one line on stderr', async () => {
     ['run', '--frobnicate'],
     ['sprint'],
     ['compare', '--systems', 'redis'],
+    ['scale', '--stores', '3,2'],
   ]) {
     const ended = await bench(...words)
     assert.equal(ended.code, 2, words.join(' '))
@@ -183,6 +184,31 @@ test('additional goals affect the report and the exit code', {
   const { samples, scale } = JSON.parse(readFileSync(jsonFile, 'utf8'))
   assert.deepEqual([samples.length, scale], [1, { parts: ['idle'] }])
   assert.doesNotMatch(lines.join('\n'), /not judged/)
+})
+
+test('YCSB runs without errors on data that was loaded in batches', {
+  skip: missingFlotilla ?? (missingPeers.join('; ') || false),
+}, async () => {
+  const file = join(directory, 'ycsb.json')
+  const words = ['compare', '--systems', 'flotilla,etcd,etcd-json', '--workloads', 'ycsb-e,ycsb-f', '-k', '10001']
+  const times = ['--rounds', '1', '-d', '1s', '--warm-up', '0', '--run-in', '0']
+  const ended = await bench(...words, ...times, '--dir', directory, '--json', file)
+  assert.equal(ended.code, 0, ended.stderr + ended.stdout)
+  const { medians } = JSON.parse(readFileSync(file, 'utf8'))
+  assert.equal(medians.length, 6)
+  for (const row of medians) assert.ok(row.p50Ms > 0 && row.violations === 0, JSON.stringify(row))
+})
+
+test('scale-out reports every cost of a cluster with three brokers', {
+  skip: missingFlotilla ?? (process.platform !== 'linux' && 'requires /proc'),
+}, async () => {
+  const file = join(directory, 'scale-out.json')
+  const words = ['scale', '--parts', 'scale-out', '--stores', '3', '--brokers', '3', '-k', '500']
+  const ended = await bench(...words, '--rounds', '1', '-d', '1s', '--run-in', '0', '--dir', directory, '--json', file)
+  assert.equal(ended.code, 0, ended.stderr + ended.stdout)
+  const [{ perPut }] = JSON.parse(readFileSync(file, 'utf8')).parts[0].figures.medians
+  for (const [name, cost] of Object.entries(perPut)) assert.ok(Number(cost) > 0, name)
+  assert.ok(perPut.brokerBytes > 5 * 256, 'a value reaches three stores and crosses at least two routes')
 })
 
 test('a failover is measured on real stores, one of which is killed and started again', {
