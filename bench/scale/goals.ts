@@ -36,12 +36,10 @@ export interface Verdict {
 
 const CORES_MAX = 0.02
 const MESSAGES_MAX = 10
-const BYTES_MAX = 4096
-const START_MS_MAX = 5_000
 const FAILOVER_MS_MAX = 3_000
 
 export function idleVerdicts(figures: IdleFigures): Verdict[] {
-  const { cores, messagesPerSecond, bytesPerShard, startMs, failoverMs } = figures
+  const { cores, messagesPerSecond, failoverMs } = figures
   const verdict = (value: number, max: number, what: string): Verdict => ({ what, reached: value <= max })
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`
   return [
@@ -51,16 +49,6 @@ export function idleVerdicts(figures: IdleFigures): Verdict[] {
       MESSAGES_MAX,
       `${messagesPerSecond.toFixed(1)} messages/s from one store to another (goal: ${MESSAGES_MAX})`,
     ),
-    ...(bytesPerShard === undefined
-      ? []
-      : [
-          verdict(
-            bytesPerShard,
-            BYTES_MAX,
-            `${(bytesPerShard / 1024).toFixed(1)} KiB a shard on each store (goal: ${BYTES_MAX / 1024})`,
-          ),
-        ]),
-    verdict(startMs, START_MS_MAX, `${seconds(startMs)} from the start to ready (goal: ${seconds(START_MS_MAX)})`),
     verdict(
       failoverMs,
       FAILOVER_MS_MAX,

@@ -108,6 +108,9 @@ async function measurePart(
   if (part === 'idle') {
     print(`${options.idleShards} idle shards`)
     const figures = await measureIdle(children, options.directory, options.idleShards, clock)
+    const { bytesPerShard, startMs } = figures
+    if (bytesPerShard !== undefined) print(`  ${(bytesPerShard / 1024).toFixed(1)} KiB per shard on each store`)
+    print(`  ${(startMs / 1000).toFixed(1)} s from the start to ready`)
     return withVerdicts(part, figures, idleVerdicts(figures), print)
   }
   if (part === 'failover') {

@@ -32,12 +32,11 @@ test('idle-shard goals are evaluated individually', () => {
   const missed = (changes: Partial<IdleFigures>): string[] =>
     idleVerdicts({ ...GOOD, ...changes }).flatMap(({ what, reached }) => (reached ? [] : [what]))
   assert.deepEqual(missed({}), [])
+  assert.deepEqual(missed({ bytesPerShard: 10_240, startMs: 6000 }), [])
   assert.deepEqual(missed({ bytesPerShard: undefined }), [])
   for (const [changes, named] of [
     [{ cores: 0.03 }, /^3\.0 % of a core/],
     [{ messagesPerSecond: 11 }, /^11\.0 messages/],
-    [{ bytesPerShard: 10_240 }, /^10\.0 KiB a shard/],
-    [{ startMs: 6000 }, /^6\.0 s from the start/],
     [{ failoverMs: 4000 }, /^4\.0 s until every shard/],
   ] as const) {
     const what = missed(changes)

@@ -21,12 +21,20 @@ const rows = scaleOutRows(
 )
 
 test('cost is compared with the smallest cluster of the same round and broker count', () => {
-  assert.deepEqual(rows.map(({ growth }) => growth), [1, 3, 1.2, 1, 1.5])
-  assert.deepEqual(scaleOutVerdicts(rows).map(({ reached }) => reached), [false, true, false])
+  assert.deepEqual(
+    rows.map(({ growth }) => growth),
+    [1, 3, 1.2, 1, 1.5],
+  )
+  assert.deepEqual(
+    scaleOutVerdicts(rows).map(({ reached }) => reached),
+    [false, true, false],
+  )
 })
 
 test('the projection is the lowest limit, at a load proportional to the cluster size', () => {
   assert.deepEqual(rows.map(projectLimits).at(-1), { storeCpu: 100_000, brokerCpu: 150_000, brokerNetwork: 375_000 })
-  const projected = scaleOutTables(rows).slice(-5, -1).map((line) => line.split('|')[6]?.trim())
+  const projected = scaleOutTables(rows)
+    .slice(-5, -1)
+    .map((line) => line.split('|')[6]?.trim())
   assert.deepEqual(projected, ['30,000', '50,000', '38,000', '100,000'])
 })
