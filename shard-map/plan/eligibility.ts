@@ -65,9 +65,11 @@ export function sourceLimit(store: IndexedStore, settings: PlanSettings): PlanRe
   })
 }
 
-/** Returns a rejection while repair is copying replicas, because a balancing move would compete for the same stores. */
-export function repairLimit({ isRepairing }: { readonly isRepairing: boolean }): PlanRefusal | undefined {
-  return isRepairing ? refusePlan('store-limit', 'balancing moves wait until lost replicas are replaced') : undefined
+/** Returns a rejection during a repair or decommission, because a balancing move would compete for the same stores. */
+export function balancingLimit({ hasUrgentCopies }: { readonly hasUrgentCopies: boolean }): PlanRefusal | undefined {
+  return hasUrgentCopies
+    ? refusePlan('store-limit', 'balancing moves wait for the running repair or decommission')
+    : undefined
 }
 
 /** Returns the reason why the store's replica cannot become leader, if any. */

@@ -34,7 +34,7 @@ export class PlacementIndex {
   /** Shards that a running merge will remove. */
   readonly #merging = new IndexedSet<IndexedShard>()
   #mapBytes = 0
-  #repairCopies = 0
+  #urgentCopies = 0
 
   constructor(settings: PlanSettings) {
     this.settings = settings
@@ -45,9 +45,9 @@ export class PlacementIndex {
     return this.#irregular
   }
 
-  /** Whether a running or planned repair is copying a replica. */
-  get isRepairing(): boolean {
-    return this.#repairCopies > 0
+  /** Whether a running or planned repair or decommission is copying a replica. */
+  get hasUrgentCopies(): boolean {
+    return this.#urgentCopies > 0
   }
 
   get large(): IndexedSet<IndexedShard> {
@@ -234,7 +234,7 @@ export class PlacementIndex {
           const store = this.#storeOf(step.store)
           store.replicaOperators += sign
           store.receiving += sign
-          if (operator.scheduler === 'repair') this.#repairCopies += sign
+          if (operator.scheduler === 'repair' || operator.scheduler === 'drain') this.#urgentCopies += sign
           store.receivingBytes += bytes
           break
         }

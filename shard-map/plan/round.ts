@@ -4,7 +4,7 @@
  * without cycles. The caller executes or displays the resulting operators.
  */
 
-import { repairLimit } from './eligibility.ts'
+import { balancingLimit } from './eligibility.ts'
 import { type Decision, type PlannedOperator, SCHEDULERS, type SchedulerName } from './operators/operator.ts'
 import type { PlacementIndex } from './placement-index.ts'
 import { type PlanClock, Planning } from './planning.ts'
@@ -65,7 +65,7 @@ const PLANNERS: Readonly<Record<SchedulerName, (planning: Planning) => void>> = 
   'balance-load': planLoadBalance,
   'balance-replicas': (planning) => {
     planDiskRelief(planning)
-    const waiting = repairLimit(planning.index)
+    const waiting = balancingLimit(planning.index)
     if (waiting === undefined) planReplicaBalance(planning)
     else planning.record('balance-replicas', {}, waiting)
   },

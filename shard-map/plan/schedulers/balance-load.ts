@@ -5,11 +5,11 @@
  * target stays, and the decision records why.
  */
 import {
+  balancingLimit,
   canTakeLeader,
   canTakeReplica,
   hasWorseDisk,
   isWithinLimits,
-  repairLimit,
   sourceLimit,
 } from '../eligibility.ts'
 import { Heat, type HeatDimension } from '../heat.ts'
@@ -218,7 +218,7 @@ function planTransfer({ planning, entry, from, room, numbers }: MoveCandidate): 
 
 function planMove({ planning, heat, entry, from, dimension, room, numbers }: MoveCandidate): Plan {
   const { settings } = planning
-  const limit = repairLimit(planning.index) ?? sourceLimit(from, settings)
+  const limit = balancingLimit(planning.index) ?? sourceLimit(from, settings)
   if (limit !== undefined) return limit
   if (isInCooldown(entry, 'replica', planning.nowMs, settings)) {
     return refusePlan('too-soon', `shard ${entry.shard.id} is in cooldown after a recent replica move`, numbers)
