@@ -26,6 +26,7 @@ import {
   type SnapshotRunner,
   type Staging,
   WorkerRunner,
+  WorkerTasks,
 } from './snapshot/index.ts'
 
 export type DataEngine =
@@ -164,7 +165,7 @@ function placeOf(engine: DataEngine, clock: Clock, pause: Pause): Place {
         isEmpty: async () => !existsSync(path.join(directory, 'CURRENT')),
         planAside: () => files.planAside(),
         ...withRecordKeeper(clock, () => files.open(() => openRocksKvStore(directory, engine.moduleDirectory))),
-        runnerOn: (kv) => new InlineRunner(kv, staging, pause),
+        runnerOn: (kv) => new InlineRunner(kv, staging, pause, new WorkerTasks()),
       }
     }
     case 'memory': {

@@ -33,6 +33,17 @@ function importFile(t: TestContext, keys: readonly string[], valueBytes: number)
   return file
 }
 
+test('one range of a backup spans stores that each hold only some of its shards', async (t) => {
+  const { flotilla } = await startCluster(t, { stores: 4, shards: 8 })
+  const keys = Array.from({ length: 90 }, (_, i) => `${String.fromCharCode(33 + i)}key`)
+  await flotilla('s1', 'import', importFile(t, keys, 100))
+  const { backup } = JSON.parse(await flotilla('s2', 'backup', temporaryFolder(t)))
+  assert.equal(
+    await flotilla('s3', 'backup-cat', path.join(backup, '000001.ndjson.gz')),
+    await flotilla('s3', 'export'),
+  )
+})
+
 test('backup and restore work through old and new gateways of a mixed cluster', {
   skip: reasonToSkip(RELEASES['0.2.0']),
 }, async (t) => {

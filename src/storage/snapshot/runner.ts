@@ -12,6 +12,7 @@ import type { GroupId } from '../log-store.ts'
 import { InlineExport } from './inline-export.ts'
 import { type Destruction, destroyRange, installRange, type Pause } from './range-changer.ts'
 import type { Staging } from './staging.ts'
+import type { WorkerTasks } from './worker-tasks.ts'
 
 export interface SnapshotRunner extends BulkWork {
   /** Starts once `ready` resolves, and fails if it rejects. */
@@ -28,9 +29,12 @@ export class InlineRunner implements SnapshotRunner {
   readonly #kv: KvStore
   readonly #staging: Staging
   readonly #pause: Pause
+  readonly #workers: WorkerTasks | undefined
   readonly #exports = new Set<InlineExport>()
 
-  constructor(kv: KvStore, staging: Staging, pause: Pause) {
+  /** With `workers`, backup chunks are encoded off the main thread. */
+  constructor(kv: KvStore, staging: Staging, pause: Pause, workers?: WorkerTasks) {
+    this.#workers = workers
     this.#kv = kv
     this.#staging = staging
     this.#pause = pause
@@ -55,7 +59,7 @@ export class InlineRunner implements SnapshotRunner {
   }
 
   async encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk> {
-    return encodeRecords(records, encoding)
+    return this.#workers?.encode(records, encoding) ?? encodeRecords(records, encoding)
   }
 
   /** Inline work yields to the event loop after every batch instead. */
@@ -63,5 +67,6 @@ export class InlineRunner implements SnapshotRunner {
 
   async close(): Promise<void> {
     await Promise.all([...this.#exports].map((run) => run.end()))
+    await this.#workers?.close()
   }
 }

@@ -45,7 +45,7 @@ test('the defaults match the documentation', () => {
       split: { bytes: 96 * MiB, opsPerSecond: 2000 },
       merge: { bytes: 20 * MiB, afterSplit: 3_600_000 },
       downAfter: 300_000,
-      limits: { operatorsPerStore: 4, snapshotBytesPerSecond: 64 * MiB },
+      limits: { operatorsPerStore: 4, snapshotBytesPerSecond: 512 * MiB },
     },
     gateway: {
       listen: { host: '127.0.0.1', port: 8080, text: '127.0.0.1:8080' },

@@ -3,6 +3,14 @@ import type { Mutant } from './mutant.ts'
 
 export const BULK_MUTANTS: readonly Mutant[] = [
   {
+    id: 'export chunks beyond the shards that a store has pinned',
+    area: 'bulk',
+    file: 'src/router/snapshot/pinned-snapshot.ts',
+    before: 'const pieceEnd = earlier(piece.end, end)',
+    after: 'const pieceEnd = end',
+    breaks: 'a backup reads every shard from the view of its leader',
+  },
+  {
     id: 'resume every backup range after the last saved file',
     area: 'bulk',
     file: 'tools/backup/copy-ranges.ts',
