@@ -16,7 +16,7 @@ import type {
 } from '../../kv-store.ts'
 import { LINK_RANGE } from '../../layout.ts'
 import { engineError } from '../engine-error.ts'
-import { loadRocks, type RocksBatch, type RocksDatabase, type RocksIterator } from './rocks-module.ts'
+import { loadRocks, type RocksBatch, type RocksDatabase, type RocksIterator } from './legacy-binding.ts'
 
 const CACHE_BYTES = 64 * 1024 * 1024
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024
